@@ -1,17 +1,20 @@
 package conversations
 
 const (
-	// Up to ampleShare of its cache, a pod takes long conversations by its load alone. The rest is for what they will add.
+	// While at most ampleShare of a pod's cache is in use, only the pod's load decides whether it gets a new long
+	// conversation. The rest of the cache is for the text that the conversations will add.
 	ampleShare = 0.5
 
-	// Above ampleShare, a cache may become fuller than the mean by unevenShare, which leaves a choice by load among equal pods.
+	// unevenShare is how much fuller than the mean of all caches a cache may become, once it is above ampleShare. This
+	// tolerance leaves the balancer a choice by load among pods that are about equally full.
 	unevenShare = 0.1
 
-	// A pod has the text of a turn if it lacks less than questionShare of it, as with a new question on a document.
+	// A pod counts as having a turn's text cached if it lacks less than questionShare of the turn's tokens, as when a
+	// client asks a new question about the same document.
 	questionShare = 0.15
 )
 
-// MeanFill returns the share of all caches that is in use once a turn is added.
+// MeanFill returns the share of all caches together that the protected contexts fill, counting t among them.
 func (l *Ledger) MeanFill(t *Turn) float64 {
 	var tokens int64
 	if t.countedIn.protected == nil {
@@ -23,9 +26,9 @@ func (l *Ledger) MeanFill(t *Turn) float64 {
 	return float64(tokens) / float64(max(1, l.size))
 }
 
-// Overfills reports whether a long turn should avoid a pod, because other pods have more room. As the caches fill, this divides
-// the conversations in proportion to the caches' sizes. A turn avoids a pod that has its text only if that pod's cache overflows.
-// meanFill is the result of [Ledger.MeanFill].
+// Overfills reports whether t, a long turn, should avoid pod because t would make that pod's cache much fuller than the others.
+// As the caches fill, this rule divides the conversations in proportion to the caches' sizes. A pod that already has t's text is
+// avoided only if its cache would be both nearly full and far above the mean. meanFill is the result of [Ledger.MeanFill].
 func (l *Ledger) Overfills(t *Turn, pod Name, meanFill float64) bool {
 	c := l.byPod[pod]
 	if c == nil || !t.isLong() || !l.KnowsSize() {

@@ -7,34 +7,39 @@ import (
 )
 
 const (
-	// Turns are admitted up to usableShare of a cache. The rest holds responses, short prompts and what conversations add.
+	// usableShare is the share of a cache up to which turns are normally admitted. The rest of the cache is for responses,
+	// short prompts and the text that conversations add.
 	usableShare = 0.9
 
-	// While the contexts do not fit, a new turn is admitted only up to cautiousShare, which spares the conversations in a longer
-	// pause. The share rises to overdueShare as the turn waits. An engine evicts last what a conversation has just given up, so
-	// that text needs room too.
+	// While the region's contexts do not fit in its caches, a new turn is admitted only up to cautiousShare of a cache.
+	// That avoids evicting conversations that are in a longer pause. As the turn waits, the share rises to overdueShare. It
+	// goes no higher, because an engine evicts the most recently used text last: the context of a conversation that has
+	// just given up its place still takes room.
 	cautiousShare = 0.55
 	overdueShare  = 0.75
 
-	// A pod whose running turns fill less than idleShare of its cache takes a turn for which it has no room. Otherwise
-	// it would stand idle for conversations that pause or have ended. The share rises to overdueIdleShare as the turn waits.
+	// If a pod's running turns fill at most idleShare of its cache, the pod takes a held turn even without room for it. The
+	// pod would otherwise stand idle to keep the contexts of conversations that are pausing or have ended. As the turn
+	// waits, the share rises to overdueIdleShare.
 	idleShare        = 0.1
 	overdueIdleShare = 0.3
 
-	// A pod with spareShare of its cache free takes conversations from other pods.
+	// spareShare is the share of its cache that a pod must have free to take over a conversation from another pod.
 	spareShare = 0.25
 
-	// A pod whose running turns fill over swampedShare of its cache gives up the places that exceed the cache.
+	// A pod is swamped if its running turns fill more than swampedShare of its cache. Its conversations then give up their
+	// places as their turns end, until the protected contexts fit in the cache again.
 	swampedShare = 0.6
 
-	// Once a turn has been held for overdueAfter, conversations give up their places for it.
+	// overdueAfter is how long a turn is held before other conversations on its pod give up their places for it.
 	overdueAfter = 270 * time.Second
 
-	// LongestHold is the wait after which a turn is admitted without room.
+	// LongestHold is the longest time for which a turn is held. After that time, the turn is admitted even without room.
 	LongestHold = 5*time.Minute - time.Second
 )
 
-// Hold makes a new turn wait if the model's setting says so and no pod has room for it. mayUse reports whether a pod can serve the turn.
+// Hold makes t, a new turn, wait for room if it is long, the model's setting is [Wait], and no pod has room for it. If a
+// pod has room, Hold reserves that room. mayUse reports whether the named pod can serve t.
 func (l *Ledger) Hold(now time.Time, t *Turn, mayUse func(Name) bool) {
 	if l.overflow != Wait || !t.isLong() || !l.KnowsSize() {
 		return
@@ -49,13 +54,14 @@ func (l *Ledger) Hold(now time.Time, t *Turn, mayUse func(Name) bool) {
 	l.admit(now, t)
 }
 
-// IsHeld reports whether the turn waits for room.
+// IsHeld reports whether the turn waits for room in a cache.
 func (t *Turn) IsHeld() bool { return t.Phase == held }
 
 // IsReturning reports whether a pod in rotation has served the turn's conversation before.
 func (t *Turn) IsReturning() bool { return !t.homeless }
 
-// admitHeld gives the held turns the room that has become free. All agents use the same order, and each admits its own turns.
+// admitHeld gives the room that has become free to the held turns. Turns of higher priority come first, then those whose
+// senders have the fewest protected tokens, then the oldest. All agents use this order, and each admits only its own turns.
 func (l *Ledger) admitHeld(now time.Time) {
 	for _, c := range l.caches {
 		c.first = nil
@@ -93,7 +99,8 @@ func (l *Ledger) admitHeld(now time.Time) {
 	}
 }
 
-// admit reserves room for an own held turn, or else puts it in line for a pod.
+// admit tries to reserve room for t, an own turn that is held, and puts t in line for a pod if there is none. It releases t
+// without a reservation if holding no longer applies, or if t has waited for LongestHold.
 func (l *Ledger) admit(now time.Time, t *Turn) {
 	home := l.byPod[t.Pod]
 	if home == nil || !t.mayUse(t.Pod) {
@@ -123,7 +130,8 @@ func (l *Ledger) admit(now time.Time, t *Turn) {
 	l.enter(now, t, queued)
 }
 
-// usableFor returns the share of a cache up to which a turn is admitted.
+// usableFor returns the share of a cache that the protected contexts may fill once t is admitted. The share is lower while
+// the region's caches are tight, unless t's sender is owed room.
 func (l *Ledger) usableFor(now time.Time, t *Turn) float64 {
 	expected := l.here.tokens + min(l.newcomers.tokens, 2*l.here.tokens)
 	if float64(expected) <= tightShare*float64(l.size) || l.isOwed(t) {
@@ -132,23 +140,27 @@ func (l *Ledger) usableFor(now time.Time, t *Turn) float64 {
 	return t.rising(now, cautiousShare, overdueShare)
 }
 
-// rising returns a share that goes from first to last as the turn waits, slowly at the start.
+// rising returns a share that grows from first to last as t waits. It grows slowly at the start, and reaches last after
+// overdueAfter.
 func (t *Turn) rising(now time.Time, first, last float64) float64 {
 	urgency := min(1, float64(now.Sub(t.since))/float64(overdueAfter))
 	return first + (last-first)*urgency*urgency
 }
 
-// isOwed reports whether a turn's sender would hold less than half as much as another, which has over a quarter of all caches.
+// isOwed reports whether t's sender is owed room for fairness. That is so if another sender holds over a quarter of all
+// caches, and over twice as many tokens as t's sender would hold with t.
 func (l *Ledger) isOwed(t *Turn) bool {
 	return l.mostHeld > max(l.size/4, 2*(l.holdings[t.Sender]+int64(t.Tokens)))
 }
 
+// await puts t, a held turn, in line for room in the cache.
 func (c *cache) await(t *Turn) {
 	c.first = cmp.Or(c.first, t)
 	c.awaited += int64(t.Tokens)
 }
 
-// roomiest returns the suitable cache with the most room that a turn may use, or nil.
+// roomiest returns the cache with the most room among those for which suits is true and whose pods can serve t. It returns
+// nil if there is none.
 func (l *Ledger) roomiest(t *Turn, suits func(*cache) bool) (best *cache) {
 	for _, c := range l.caches {
 		isRoomier := best == nil || c.room() > best.room()
@@ -163,7 +175,8 @@ func (c *cache) room() int64              { return c.Tokens - c.protected.tokens
 func (c *cache) share(part float64) int64 { return int64(part * float64(c.Tokens)) }
 func (c *cache) fits(t *Turn) bool        { return c.protected.with(t) <= c.share(t.usable) }
 
-// takes reports whether the pod can start a turn that is in line for it.
+// takes reports whether the cache's pod can admit the held turn t now. No other turn may be ahead of t in line, and either
+// t must fit or the pod must be nearly idle.
 func (c *cache) takes(now time.Time, t *Turn) bool {
 	if c.first != nil {
 		return false
@@ -171,7 +184,7 @@ func (c *cache) takes(now time.Time, t *Turn) bool {
 	return c.busy.tokens <= c.share(t.rising(now, idleShare, overdueIdleShare)) || c.fits(t)
 }
 
-// spares reports whether the pod can take a turn from another pod.
+// spares reports whether the cache has enough spare room to take t, whose conversation belongs to another pod.
 func (c *cache) spares(t *Turn) bool {
 	return c.first == nil && c.room() >= c.share(spareShare) && c.fits(t)
 }
@@ -184,13 +197,16 @@ func (l *Ledger) Reserved(t *Turn) Name {
 	return t.Pod
 }
 
-// Allows reports whether a turn that has room reserved may start on a pod.
+// Allows reports whether t, which has room reserved, may start on pod. It may start on the pod with the reservation, on a
+// pod with spare room, and on a pod that the ledger does not know.
 func (l *Ledger) Allows(t *Turn, pod Name) bool {
 	c := l.byPod[pod]
 	return c == nil || pod == t.Pod || c.spares(t)
 }
 
-// mustYield reports whether a conversation gives up its place at the end of a turn.
+// mustYield reports whether t's conversation must give up its place in the cache now that t has ended. It must if the pod
+// is swamped (see swampedShare), or if the first held turn in line for the pod has a higher priority. At equal priority it
+// must if that turn is overdue, and that turn's sender holds no more tokens than t's sender.
 func (l *Ledger) mustYield(now time.Time, t *Turn) bool {
 	c := l.byPod[t.Pod]
 	switch {

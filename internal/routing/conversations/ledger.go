@@ -10,28 +10,32 @@ import (
 )
 
 const (
-	// UpdateEvery is the interval for [Ledger.Update].
+	// UpdateEvery is the interval at which the caller should call [Ledger.Update].
 	UpdateEvery = 250 * time.Millisecond
 
-	// maxIdle bounds the remembered turns that take no room, and maxTurns all those that have ended. The oldest are forgotten first.
+	// These bound a ledger's memory. maxTurns is the most ended turns that the ledger remembers, and maxIdle is the most of
+	// those that are neither active nor placed in a cache. The oldest turns are forgotten first.
 	maxIdle  = 4096
 	maxTurns = 1 << 15
 
-	// assumedTokensPerByte applies until an engine has counted a prompt.
+	// assumedTokensPerByte converts a prompt's bytes to tokens until an engine has reported the token count of a prompt.
 	assumedTokensPerByte = 0.25
 )
 
-// Pod is a pod in rotation.
+// Pod describes the prefix cache of a pod that is in rotation, which means that the pod takes requests.
 type Pod struct {
 	Name   Name
-	Tokens int64 // that its cache holds, or 0 if that is unknown
-	Proven int64 // that its cache is known to hold
-	// Meter, if not nil, is told of each turn that the pod gets from any agent.
+	Tokens int64 // the estimated size of the pod's cache, or 0 if the size is unknown
+	Proven int64 // the number of tokens that the cache is known to hold
+	// Meter measures the cache's real size. If it is not nil, the ledger reports to it each turn that any agent sends the pod.
 	Meter *cachesize.Meter
 }
 
-// Sharing returns the pod as one of several models that use its cache. own and others are the tokens of their conversations. The
-// model may use the room that the others leave. But when a region is lost, all of them grow, so it can count only on its present share.
+// Sharing returns p with its cache sizes reduced to one model's part, for a cache that several models use. own is the
+// tokens of that model's conversations, and others is the tokens of the other models' conversations.
+//
+// Tokens becomes the room that the other models leave, or the model's present share of the cache if that is more. Proven
+// becomes only the present share, because the conversations of all the models grow when another region is lost.
 func (p Pod) Sharing(own, others float64) Pod {
 	if others == 0 {
 		return p
@@ -44,39 +48,40 @@ func (p Pod) Sharing(own, others float64) Pod {
 	return p
 }
 
-// cache is the use of a pod's cache. Each union is a part of the one before.
+// cache records which turns use one pod's prefix cache. protected is a subset of placed, and busy is a subset of protected.
 type cache struct {
 	Pod
-	placed    union // what it is expected to have
-	protected union // what must not be evicted
-	busy      union // the turns that run or are about to
+	placed    union // the turns whose contexts the cache is expected to hold
+	protected union // the placed turns whose contexts must not be evicted
+	busy      union // the placed turns that are running or about to run
 
-	first   *Turn // the held turn that gets its next room
-	awaited int64 // the tokens of all turns that are held for it
+	first   *Turn // the held turn that is first in line for room in this cache, or nil
+	awaited int64 // the total tokens of the held turns that are in line for this cache
 }
 
-// Ledger holds the conversations of one model in one region. The zero value knows no pod.
+// Ledger holds the conversations of one model in one region. The zero value is an empty ledger without pods.
 type Ledger struct {
 	overflow Overflow
 	caches   []*cache
 	byPod    map[Name]*cache
-	size     int64 // of all caches, or 0 if that of any is unknown
+	size     int64 // the total tokens of all caches, or 0 if the size of any cache is unknown
 
 	turns    []*Turn // in order of arrival
 	byID     map[uint64]*Turn
 	byAnchor map[uint32]*Turn
 
-	here, elsewhere union            // the active conversations
-	low             union            // the part of here that has low priority
-	newcomers       union            // see Turn.isNewcomer
+	here, elsewhere union            // the active conversations in this region, and those that have moved away
+	low             union            // the conversations in here that have low priority
+	newcomers       union            // long turns that may begin a conversation; see Turn.isNewcomer
 	holdings        map[uint32]int64 // the protected tokens of each sender, as of the last update
-	mostHeld        int64            // of holdings
-	moving          map[Name]int64   // see Turn.isMoving
+	mostHeld        int64            // the largest value in holdings
+	moving          map[Name]int64   // by region, the tokens sent there that it does not count yet; see Turn.isMoving
 	tokensPerByte   float64
-	changed         bool // a turn is due to be shared
+	changed         bool // a turn is due to be sent to the peers
 }
 
-// Update applies the passing of time, the model's setting and its pods, and admits the held turns that have room.
+// Update brings the ledger up to date with the time, the model's overflow setting and the model's current pods. It forgets
+// old turns, and admits the held turns for which there is now room.
 func (l *Ledger) Update(now time.Time, overflow Overflow, pods []Pod) {
 	l.overflow = overflow
 	l.setPods(pods)
@@ -111,6 +116,8 @@ func (l *Ledger) setPods(pods []Pod) {
 	}
 }
 
+// forgetOld removes the ended turns that are too old, too many or superseded by a later turn. It also removes the
+// unfinished turns that a peer has stopped reporting.
 func (l *Ledger) forgetOld(now time.Time) {
 	var idle, ended int
 	for _, t := range slices.Backward(l.turns) {
@@ -135,7 +142,8 @@ func (l *Ledger) forgetOld(now time.Time) {
 	l.turns = slices.DeleteFunc(l.turns, func(t *Turn) bool { return t.gone })
 }
 
-// evict takes the places of the oldest unprotected turns in overfull caches, as the engines do.
+// evict mirrors the engines' own eviction. While the placed turns of a cache exceed its size, the oldest turns that are not
+// protected lose their places.
 func (l *Ledger) evict(now time.Time) {
 	if !l.KnowsSize() {
 		return
@@ -149,7 +157,7 @@ func (l *Ledger) evict(now time.Time) {
 	}
 }
 
-// recount makes a turn count where its state says.
+// recount makes t count in exactly the unions that match its current phase, age and pod.
 func (l *Ledger) recount(now time.Time, t *Turn) {
 	var in unions
 	switch {
@@ -176,19 +184,19 @@ func (l *Ledger) recount(now time.Time, t *Turn) {
 	t.countIn(in)
 }
 
-// enter moves an own turn to a phase.
+// enter moves t, an own turn, to the phase next, and marks the change to be sent to the peers.
 func (l *Ledger) enter(now time.Time, t *Turn, next phase) {
 	t.Phase = next
 	t.synced = time.Time{}
 	if next > queued {
-		t.mayUse = nil // it refers to the request
+		t.mayUse = nil // the function refers to the request, which the ledger must not keep in memory
 	}
 	l.changed = true
 	l.recount(now, t)
 	l.meter(t)
 }
 
-// lastTurn returns the turn whose prompt a new one continues, or nil.
+// lastTurn returns the previous turn of the conversation that a prompt with the given blocks continues, or nil if there is none.
 func (l *Ledger) lastTurn(blocks []uint32) *Turn {
 	for i, hash := range slices.Backward(blocks) {
 		if t := l.byAnchor[hash]; t != nil && len(t.blocks)-2 == i {
@@ -198,7 +206,7 @@ func (l *Ledger) lastTurn(blocks []uint32) *Turn {
 	return nil
 }
 
-// insert adds a turn in the place of its conversation's last one, which may be nil.
+// insert adds t to the ledger. last is the previous turn of t's conversation, or nil. If last has ended, t replaces it.
 func (l *Ledger) insert(t, last *Turn) {
 	if l.byID == nil {
 		l.byID = map[uint64]*Turn{}
@@ -226,13 +234,14 @@ func (l *Ledger) remove(t *Turn) {
 	}
 }
 
-// KnowsSize reports whether the size of the caches is known.
+// KnowsSize reports whether the ledger has pods, and knows the size of every pod's cache.
 func (l *Ledger) KnowsSize() bool { return l.size > 0 }
 
 // IsEmpty reports whether the ledger has no turn.
 func (l *Ledger) IsEmpty() bool { return len(l.turns) == 0 }
 
-// meter tells the meter of a turn's pod that the turn has entered its phase, or that its agent has fallen silent.
+// meter informs the cache meter of t's pod that t has started, finished or been dropped. A running turn that was removed
+// because its agent stopped reporting counts as dropped.
 func (l *Ledger) meter(t *Turn) {
 	c := l.byPod[t.Pod]
 	if c == nil {
@@ -249,7 +258,8 @@ func (l *Ledger) meter(t *Turn) {
 	}
 }
 
-// Arrive adds a request that [Counts]. id must be unique in the region. The caller must later call [Ledger.End] or [Ledger.Move].
+// Arrive adds a turn for a new request and returns the turn. [Counts] must be true for req, and id must be unique in the
+// region. The caller must later call [Ledger.End] or [Ledger.Move] for the turn.
 func (l *Ledger) Arrive(now time.Time, id uint64, sender uint32, req *regions.Request) *Turn {
 	t := &Turn{blocks: blocksOf(req), since: now, own: true}
 	t.record = record{ID: id, Sender: sender, Class: req.Class, Bytes: uint32(req.PromptBytes)}
@@ -268,7 +278,7 @@ func (l *Ledger) Arrive(now time.Time, id uint64, sender uint32, req *regions.Re
 	return t
 }
 
-// Waiting returns the turn with an ID if it has neither started nor ended, and otherwise nil.
+// Waiting returns the turn with the given id if that turn has neither started nor ended. Otherwise it returns nil.
 func (l *Ledger) Waiting(id uint64) *Turn {
 	if t := l.byID[id]; t != nil && t.Phase <= queued {
 		return t
@@ -308,8 +318,9 @@ func (l *Ledger) End(now time.Time, t *Turn, out *regions.Outcome) {
 	l.enter(now, t, served)
 }
 
-// learnDensity updates the estimate for first turns. The bounds keep one client's images or odd text from making
-// others' short prompts seem long.
+// learnDensity updates the ledger's mean tokens per byte from t, whose tokens an engine has counted. The mean estimates the
+// size of a conversation's first turn. Each sample is clamped, so that one client's images or unusual text cannot make
+// other clients' short prompts seem long.
 func (l *Ledger) learnDensity(t *Turn) {
 	sample := min(max(float64(t.Tokens)/float64(t.Bytes), 1.0/6), 1.0/3)
 	mean := cmp.Or(l.tokensPerByte, sample)

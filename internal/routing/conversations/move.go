@@ -8,15 +8,18 @@ import (
 )
 
 const (
-	// A region sends conversations away above tightShare of its caches, and takes those of others up to roomyShare. The gap
-	// leaves room for conversations to grow, and for several regions to send at once.
+	// A region sends conversations away once they need more than tightShare of its caches. It takes other regions'
+	// conversations only up to roomyShare of its caches. The gap between the two leaves room for conversations to grow, and
+	// for several regions to send conversations at once.
 	tightShare = 0.95
 	roomyShare = 0.85
 
-	// movingFor is the longest that a conversation is added to the report of its new region, which counts it from its second turn.
+	// movingFor is the longest time for which this region adds a conversation that it has just moved to the cache use that
+	// the new region reports. The new region itself counts the conversation only from its second turn there.
 	movingFor = time.Minute
 
-	// SlotPatience is how long a turn waits for a slot in the region that has its context, before it is read again elsewhere.
+	// SlotPatience is how long a turn waits for a slot in the region that has its context cached. After that time the turn
+	// may go to another region, which must read the whole prompt again.
 	SlotPatience = 10 * time.Second
 )
 
@@ -28,16 +31,19 @@ type Target struct {
 	HeldBack                   uint32
 }
 
-// Advice says where a turn should run. The zero value leaves that to the other rules.
+// Advice says in which region a turn should run, judging by room in the caches. The zero value has no preference, and
+// leaves the decision to the other rules of placement.
 type Advice struct {
 	// Held means that the turn must not start in this region yet.
 	Held bool
-	// Moved is the region to which the conversation has moved, if that is still a target.
+	// Moved is the region to which the conversation has moved earlier. It is empty unless that region is still a target.
 	Moved regions.ID
-	// Roomy lists the regions that the turn should move to, best first. Avoided lists those that it must not overflow to.
+	// Roomy lists the regions with room to which the turn should move, best first. Avoided lists the regions to which the
+	// turn must not spill over.
 	Roomy, Avoided []regions.ID
 
-	// These are set only for a long turn. They are not exported, because a release would freeze their types.
+	// These fields are set only for a long turn, and are read with [RoomAtHome] and [RoomIn]. They are not exported,
+	// because their types would then become part of the released API and could no longer change.
 	tokens float64
 	home   soonest.Room
 	rooms  []targetRoom
@@ -48,12 +54,14 @@ type targetRoom struct {
 	soonest.Room
 }
 
-// RoomAtHome returns the size of a long turn, and the use of this region's caches with it. Both are zero for other turns.
+// RoomAtHome returns the tokens of the turn that advice is for, and the size and use of this region's caches with that turn
+// included. Both results are zero unless the turn is long.
 func RoomAtHome(advice *Advice) (tokens float64, room soonest.Room) {
 	return advice.tokens, advice.home
 }
 
-// RoomIn returns the use of a target's caches with a long turn, or the zero value.
+// RoomIn returns the size of region's caches, and their use if the turn that advice is for went there. It returns the zero
+// value if the turn is not long or region is not a target.
 func RoomIn(advice *Advice, region regions.ID) soonest.Room {
 	for _, room := range advice.rooms {
 		if room.region == region {
@@ -63,7 +71,8 @@ func RoomIn(advice *Advice, region regions.ID) soonest.Room {
 	return soonest.Room{}
 }
 
-// Advise returns where a turn that has not started should run.
+// Advise returns in which region t, a turn that has not started, should run. targets lists the regions that t may spill
+// over to.
 func (l *Ledger) Advise(now time.Time, t *Turn, targets []Target) Advice {
 	advice := Advice{Held: t.IsHeld()}
 	if !t.isLong() || !l.KnowsSize() {
@@ -90,7 +99,8 @@ func (l *Ledger) Advise(now time.Time, t *Turn, targets []Target) Advice {
 	return advice
 }
 
-// usedWith returns the tokens of the active conversations and of those that may have just begun, with a turn that has not started.
+// usedWith returns the tokens that this region's active conversations and newcomers need, including t, a turn that has not
+// started.
 func (l *Ledger) usedWith(now time.Time, t *Turn) int64 {
 	if t.isNewcomer(now) {
 		return l.here.tokens + l.newcomers.tokens
@@ -98,14 +108,15 @@ func (l *Ledger) usedWith(now time.Time, t *Turn) int64 {
 	return l.here.with(t) + l.newcomers.tokens
 }
 
-// isShared reports whether other active turns have nearly the same prompt, as questions on one document do. Those may need the
-// pods of several regions.
+// isShared reports whether several active turns have nearly the same prompt as t, as questions about one document do. Such
+// turns are not tied to one region, because together they may need the pods of several.
 func (l *Ledger) isShared(t *Turn) bool {
-	const few = 3 // an agent also sends side requests with its history
+	const few = 3 // not 1, because a coding agent also sends side requests that repeat its history
 	return l.here.blocks[t.anchor()].turns > few
 }
 
-// Move records that a turn has been sent to another region, for any reason. A long conversation then stays there.
+// Move records that t has been sent to another region, given as to, for any reason. If t is long and its prompt is not
+// shared with other conversations, the conversation's later turns follow it to that region.
 func (l *Ledger) Move(now time.Time, t *Turn, to regions.ID) {
 	if !t.isLong() || l.isShared(t) {
 		t.Region = 0
@@ -116,7 +127,7 @@ func (l *Ledger) Move(now time.Time, t *Turn, to regions.ID) {
 	t.Moving = t.Region != NameOf(to)
 	t.Region = NameOf(to)
 	t.releaseRoom()
-	t.Placed = t.Placed && t.Moving // the region may yet refuse the turn
+	t.Placed = t.Placed && t.Moving // a first move keeps the local place, since the region may yet refuse the turn
 	t.since = now
 	l.enter(now, t, away)
 	l.countMove(now, t)
@@ -128,7 +139,8 @@ func (l *Ledger) countMove(now time.Time, t *Turn) {
 	}
 }
 
-// isMoving reports whether the turn's new region does not count its conversation yet.
+// isMoving reports whether t has just taken its conversation to another region, which does not count the conversation in
+// its status yet.
 func (t *Turn) isMoving(now time.Time) bool {
 	return t.Phase == away && t.Moving && now.Sub(t.since) < movingFor
 }

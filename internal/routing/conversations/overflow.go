@@ -1,11 +1,11 @@
 package conversations
 
-// Overflow is what a model's gateways do when its conversations outgrow the caches.
+// Overflow is the operator's choice of what a model's gateways do when the model's conversations outgrow the caches.
 type Overflow uint8
 
 // The values of the setting cache_overflow.
 const (
 	Spill  Overflow = iota // move long conversations to a region with room
-	Wait                   // also hold some back while no region has room
-	Ignore                 // count no conversations
+	Wait                   // like Spill, but also hold long turns while no region has room
+	Ignore                 // do not track conversations at all
 )

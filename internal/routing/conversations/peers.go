@@ -6,18 +6,21 @@ import (
 	"time"
 )
 
-// An agent sends its peers each change of its own turns. A message holds all of a turn, so a later one makes up for a lost one.
+// An agent sends its peers a message for each change of an own turn. A report is a series of such messages. Each message
+// holds the turn's whole record, so a later message makes up for a lost one.
 
 const (
-	// A turn that has not ended is repeated, without its blocks, every repeatEvery. Peers forget it after peerSilence.
+	// An agent sends a turn that has not ended again every repeatEvery, without its blocks. A peer forgets such a turn if
+	// it receives no message about it for peerSilence.
 	repeatEvery = 4 * time.Second
 	peerSilence = 14 * time.Second
 
-	// reportBytes is the size from which a report leaves further turns to the next report.
+	// reportBytes limits the size of a report. Once a report has this many bytes, the remaining turns wait for the next report.
 	reportBytes = 24 << 10
 )
 
-// header begins a message. So many hashes of four bytes follow. All numbers are little-endian.
+// header begins the message about one turn. It is followed by as many four-byte block hashes as the field Blocks says. All
+// numbers are little-endian.
 type header struct {
 	Model     Name
 	Record    record
@@ -27,7 +30,7 @@ type header struct {
 
 var errMalformed = errors.New("malformed report of conversations")
 
-// isDue reports whether the turn must be sent to the peers.
+// isDue reports whether t is an own turn that must be sent to the peers, because it has changed or is due to be repeated.
 func (t *Turn) isDue(now time.Time) bool {
 	if !t.own {
 		return false
@@ -39,7 +42,8 @@ func (t *Turn) isDue(now time.Time) bool {
 // HasNews reports whether [Ledger.AppendReport] may have anything to add.
 func (l *Ledger) HasNews() bool { return l.changed }
 
-// AppendReport adds the turns that are due to a report for the region's other agents.
+// AppendReport appends a message to report for each own turn that is due to be sent to the region's other agents, and
+// returns the extended report. model identifies this ledger's model to the receivers.
 func (l *Ledger) AppendReport(report []byte, now time.Time, model Name) []byte {
 	if !l.changed {
 		return report
@@ -70,7 +74,8 @@ func (t *Turn) appendMessage(report []byte, now time.Time, model Name, blocks []
 	return report
 }
 
-// Merge applies another agent's report. ledgerOf returns nil for an unknown model.
+// Merge applies another agent's report to this agent's ledgers. ledgerOf returns the ledger of a model, or nil if the model
+// is unknown, in which case the model's turns are skipped.
 func Merge(now time.Time, report []byte, ledgerOf func(model Name) *Ledger) error {
 	for len(report) > 0 {
 		var h header

@@ -10,84 +10,91 @@ import (
 )
 
 const (
-	// countedBytes is the size of the shortest prompt that is counted, about 8,000 tokens. A shorter one is quickly read again.
+	// countedBytes is the size in bytes of the shortest prompt that a ledger counts, about 8,000 tokens. A pod quickly
+	// reads a shorter prompt again, so its eviction hardly matters.
 	countedBytes = 32_000
 
-	// longTokens is the size of the shortest prompt that is moved or held back.
+	// longTokens is the size in tokens from which a turn is long, so that it may be moved to another region or held.
 	longTokens = 32_000
 
-	// headBlocks is the number of a prompt's first blocks, about 14 KB, that count as one block.
+	// headBlocks is the number of blocks at the start of a prompt, about 14 KB, that the ledger treats as a single block.
 	headBlocks = 48
 
-	// placeKept is for how long after a turn a conversation is sure of its place. That covers three of four pauses of a coding agent.
+	// placeKept is how long an active conversation's place in a cache stays protected after a turn has ended. It covers
+	// three out of four pauses of a coding agent.
 	placeKept = 30 * time.Second
 
-	// No client says that its conversation has ended. A conversation is active for twice its recent pauses, within these bounds.
+	// Clients do not announce the end of a conversation. After a turn, a conversation therefore stays active for twice the
+	// length of its recent pauses, but for at least minActive and at most maxActive.
 	minActive = placeKept
 	maxActive = 2 * time.Minute
 
-	// remembered is for how long after a turn its conversation returns to the same pod or region.
+	// remembered is how long the ledger keeps an ended turn. Within that time, the conversation's next turn returns to the
+	// same pod or region.
 	remembered = 10 * time.Minute
 )
 
-// Counts reports whether a [Ledger] counts a request.
+// Counts reports whether a [Ledger] tracks req. The request must take a slot, and have a large prompt with block hashes.
 func Counts(req *regions.Request) bool {
 	return req.PromptBytes >= countedBytes && len(req.Prefix) > headBlocks && !req.Aside
 }
 
-// Name is the hash by which all agents know a pod, a region or a model. Zero names nothing.
+// Name is a hash that identifies a pod, a region or a model, and is the same in all agents. Zero means none.
 type Name uint32
 
 // NameOf returns the Name of an ID.
 func NameOf[ID ~string](id ID) Name { return Name(xxhash.Sum64String(string(id))) | 1 }
 
-// phase is how far a turn has come.
+// phase is the stage of its life that a turn has reached.
 type phase uint8
 
 const (
-	held    phase = iota // waits for room in a cache
-	queued               // waits at most for a slot
-	running              // on a local pod
-	served               // has ended on a local pod
-	dropped              // has ended without a response
-	away                 // was sent to another region
+	held    phase = iota // the turn waits for room in a cache
+	queued               // the turn does not wait for room, but may wait for a slot
+	running              // the turn runs on a local pod
+	served               // the turn has ended on a local pod
+	dropped              // the turn has ended without a response
+	away                 // the turn was sent to another region
 )
 
-// record is the part of a turn that agents exchange. Its layout is a wire format.
+// record is the part of a turn that agents exchange. The order and sizes of its fields are a wire format.
 type record struct {
 	ID     uint64
 	Sender uint32
-	Pod    Name // where it runs, has run or waits to run
-	Region Name // where its conversation has moved to, if anywhere
+	Pod    Name // the pod on which the turn runs, has run or waits to run
+	Region Name // the region to which the conversation has moved, or 0
 	Tokens uint32
 	Bytes  uint32
-	// PauseMillis is about the longest of the conversation's recent pauses. It is 0 until a turn has soon followed another.
+	// PauseMillis is roughly the longest of the conversation's recent pauses between turns. It is 0 until one turn has
+	// followed another within maxActive.
 	PauseMillis uint32
 	Class       regions.Class
 	Phase       phase
-	Placed      bool // Pod's cache has the context, or has room reserved for it
-	Moving      bool // Region has had no earlier turn
+	Placed      bool // Pod's cache holds the context, or has room reserved for it
+	Moving      bool // the turn is the first that its conversation has sent to Region
 }
 
-// Turn is a request, and after its end the pause until the conversation's next request.
+// Turn is one request of a conversation. After the request has ended, the Turn stands for the pause until the
+// conversation's next request.
 type Turn struct {
 	record
 	blocks []uint32
-	since  time.Time // its arrival, or its end if it was served or sent away
-	synced time.Time // when it was last sent to the peers, or heard from one; zero while a change is unsent
-	own    bool      // this agent has received it
-	gone   bool      // it has left the ledger
+	since  time.Time // when the turn arrived; once it was served or sent away, when that happened
+	synced time.Time // when the turn was last sent to the peers or received from one; zero while a change is unsent
+	own    bool      // this agent, not a peer, received the request
+	gone   bool      // the turn has been removed from the ledger
 
 	// These are set only for own turns.
-	resident bool            // it arrived while its conversation had a place
-	homeless bool            // no pod in rotation has served its conversation
-	usable   float64         // see Ledger.usableFor
-	mayUse   func(Name) bool // reports whether a pod can serve it
+	resident bool            // the conversation still had a place in a cache when the turn arrived
+	homeless bool            // no pod in rotation has served the conversation
+	usable   float64         // the share of a cache up to which the turn is admitted; see Ledger.usableFor
+	mayUse   func(Name) bool // reports whether the named pod can serve the turn
 
 	countedIn unions
 }
 
-// blocksOf returns the hashes that stand for a prompt. Each adapter has its own cached text.
+// blocksOf returns the hashes of the blocks of req's prompt, with the first headBlocks blocks as one. The hashes are salted
+// with the name of the adapter or model, because an engine caches the text of each adapter separately.
 func blocksOf(req *regions.Request) []uint32 {
 	salt := uint32(NameOf(cmp.Or(req.Adapter, req.Model)))
 	hashes := req.Prefix[headBlocks-1:]
@@ -98,7 +105,8 @@ func blocksOf(req *regions.Request) []uint32 {
 	return blocks
 }
 
-// anchor returns the block by which the next turn finds this one. Clients often rewrite the very end of a prompt.
+// anchor returns the hash by which the conversation's next turn finds t. It is that of the second-to-last block, because
+// clients often rewrite the very end of a prompt.
 func (t *Turn) anchor() uint32 { return t.blocks[len(t.blocks)-2] }
 
 func (t *Turn) isLong() bool   { return t.Tokens >= longTokens }
@@ -112,15 +120,16 @@ func (t *Turn) isActive(now time.Time) bool {
 	return t.PauseMillis > 0 && isExpected
 }
 
-// isNewcomer reports whether the turn may be the first of a long conversation, such as one whose region was lost. It makes admission
-// cautious only while other conversations fill the caches, since it may also be a single document.
+// isNewcomer reports whether t may be the first turn here of a long conversation, such as one whose region was lost. Such a
+// turn may also be a single document that nothing follows. Newcomers therefore make the admission of held turns cautious
+// only while active conversations also fill the caches.
 func (t *Turn) isNewcomer(now time.Time) bool {
 	mayGoOn := t.Phase == served && now.Sub(t.since) < placeKept
 	isPending := mayGoOn || !t.hasEnded()
 	return t.PauseMillis == 0 && t.isLong() && isPending
 }
 
-// isProtected reports whether a placed turn keeps its place even if the room is needed.
+// isProtected reports whether t, a placed turn, keeps its place in the cache even if another turn needs the room.
 func (t *Turn) isProtected(now time.Time) bool {
 	if t.Phase == served {
 		return t.isActive(now) && now.Sub(t.since) < placeKept
@@ -128,30 +137,32 @@ func (t *Turn) isProtected(now time.Time) bool {
 	return t.Phase == queued || t.Phase == running
 }
 
-// wasSent reports whether a pod or region has the turn, and has not rejected it.
+// wasSent reports whether t was sent to a pod or another region, and has not been dropped.
 func (t *Turn) wasSent() bool { return t.Phase != dropped && t.Phase > queued }
 
-// follow makes t the next turn of a conversation.
+// follow makes t the turn that comes after last in a conversation. t inherits the pod and region of last and, unless t adds
+// very much text, the conversation's place in the cache and the length of its pauses.
 func (t *Turn) follow(now time.Time, last *Turn) {
 	t.Tokens = clampTokens(int64(t.Bytes) * int64(last.Tokens) / int64(max(1, last.Bytes)))
 	t.Pod = last.Pod
 	t.Region = last.Region
 	if t.Tokens >= last.Tokens+longTokens {
-		return // so much new text counts as a new conversation, which an engine has yet to accept
+		return // with this much new text, t counts as a new conversation, which no engine has accepted yet
 	}
-	t.Placed = last.Placed && t.isLong() == last.isLong() // a conversation is admitted when it becomes long
+	t.Placed = last.Placed && t.isLong() == last.isLong() // a conversation that becomes long must be admitted first
 	t.resident = t.Placed
 	t.PauseMillis = last.PauseMillis - last.PauseMillis/32
 	pause := now.Sub(last.since)
 	switch isRetry := t.Bytes == last.Bytes; {
 	case isRetry && last.Phase == dropped && pause < LongestHold:
-		t.since = last.since // a client with a short timeout would otherwise never reach the front
+		t.since = last.since // a retry keeps its place in line, or a client with a short timeout would never reach the front
 	case !isRetry && pause <= maxActive && last.wasSent():
 		t.PauseMillis = max(t.PauseMillis, uint32(max(1, pause.Milliseconds())))
 	}
 }
 
-// releaseRoom gives up what was reserved or awaited for a turn that will not start here.
+// releaseRoom gives up the room that was reserved or awaited for t, which will not start in this region. A place that the
+// conversation already had when t arrived is kept.
 func (t *Turn) releaseRoom() {
 	t.Placed = t.Placed && t.resident
 	if t.homeless {

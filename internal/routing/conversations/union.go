@@ -2,7 +2,8 @@ package conversations
 
 import "github.com/rhumb-lb/rhumb/regions/prefix"
 
-// union is the memory that some turns take together. As in an engine, the text with which several begin counts once.
+// union sums the cache memory that a set of turns takes. As in an engine's cache, text with which several turns begin
+// counts only once.
 type union struct {
 	blocks map[uint32]sharedBlock
 	tokens int64
@@ -10,7 +11,8 @@ type union struct {
 
 type sharedBlock struct{ turns, tokens int32 }
 
-// tokensIn returns the tokens of a turn's first n blocks. The text after the last whole block is spread over all.
+// tokensIn estimates the number of tokens in t's first n blocks. The tokens after the prompt's last whole block are spread
+// over all the blocks.
 func (t *Turn) tokensIn(n int) int64 {
 	if n == 0 {
 		return 0
@@ -46,7 +48,7 @@ func (u *union) remove(t *Turn) {
 	}
 }
 
-// with returns the tokens that the union would have with t.
+// with returns the tokens that the union would have if t were added. It does not change the union.
 func (u *union) with(t *Turn) int64 {
 	common := 0
 	for common < len(t.blocks) && u.blocks[t.blocks[common]].turns > 0 {
@@ -55,10 +57,10 @@ func (u *union) with(t *Turn) int64 {
 	return u.tokens + int64(t.Tokens) - t.tokensIn(common)
 }
 
-// unions lists where one turn counts. Any may be nil.
+// unions lists the unions in which one turn is counted. A nil field means that the turn is in no union of that kind.
 type unions struct{ active, low, newcomer, placed, protected, busy *union }
 
-// countIn makes the turn count in the given unions, and in no others.
+// countIn adds t to the unions in next, and removes it from all others.
 func (t *Turn) countIn(next unions) {
 	move := func(from, to *union) {
 		if from != nil && from != to {

@@ -21,8 +21,9 @@ func (l *Ledger) Describe(status *regions.ModelStatus) {
 	}
 }
 
-// Demand returns this agent's part of the pods whose caches the active conversations would fill, and how much of that part has low
-// priority. Conversations that have moved count too, since more pods would have kept them here.
+// Demand returns, for autoscalers, the number of pods whose caches the active conversations would fill. pods is only this
+// agent's part of that number, and low is the part of pods that is due to conversations of low priority. Conversations that
+// have moved to another region count too, since more pods would have kept them here.
 func (l *Ledger) Demand() (pods, low float64) {
 	var all, own, ownLow float64
 	for _, t := range l.turns {
@@ -44,8 +45,9 @@ func (l *Ledger) Demand() (pods, low float64) {
 	return whole * own / all, whole * ownLow / all
 }
 
-// TurnsPerPod returns how many turns of the active conversations fit in one cache. It returns 0 if the pods hold more requests than
-// there are such conversations, since those then do not stand for the load.
+// TurnsPerPod returns how many of the region's long, active conversations fit in one pod's cache, at their mean size.
+// requests is the number of requests that the pods hold. If that exceeds the number of such conversations, they are not
+// representative of the load, and the result is 0. It is also 0 if the size of the caches is unknown.
 func (l *Ledger) TurnsPerPod(requests int) int {
 	var conversations, tokens int64
 	for _, t := range l.turns {
@@ -60,7 +62,7 @@ func (l *Ledger) TurnsPerPod(requests int) int {
 	return int(l.size / int64(len(l.caches)) * conversations / tokens)
 }
 
-// TokensPerPod returns the mean tokens that the active conversations need of one cache.
+// TokensPerPod returns the tokens of the region's active conversations, divided by the number of pods.
 func (l *Ledger) TokensPerPod() float64 {
 	return float64(l.here.tokens) / float64(max(1, len(l.caches)))
 }
