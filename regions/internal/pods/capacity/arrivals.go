@@ -8,33 +8,36 @@ const burstTime = 100 * time.Millisecond
 
 // Arrivals tracks the order in which one agent's requests reach a pod.
 type Arrivals struct {
-	began time.Time // of the latest burst: requests that were sent together, while none ended
-	first Ticket    // of that burst
+	began time.Time // when the latest burst began; a burst is the requests sent within burstTime while none ended
+	first Ticket    // the first ticket of the latest burst
 	sizes []int     // unused storage for Ticket.burst, allocated in bulk
 }
 
-// Ticket is a request's place in the order.
+// Ticket records the state of a pod when a request was sent to it. [Ticket.Sample] later derives the request's position
+// from it.
 type Ticket struct {
 	held   int    // the agent's other requests on the pod
-	before int    // those of them that were sent before its burst
-	others int    // the requests of other senders
-	ended  uint64 // the agent's requests that had ended
-	burst  *int   // the size of its burst, which may still grow
+	before int    // how many of the held requests were sent before this request's burst
+	others int    // the requests that other agents and clients had on the pod
+	ended  uint64 // how many of the agent's requests on the pod had ended
+	burst  *int   // the number of requests in this request's burst, which may still grow
 }
 
 // Sample describes a completed request.
 type Sample struct {
-	// Position is the number of requests on the pod when it arrived, including itself.
+	// Position is the number of requests that the pod held when this request arrived, including this request.
 	Position int
-	// It ended before at least Overtook requests that had arrived earlier, and at most MayHaveOvertaken.
+	// Overtook and MayHaveOvertaken are a lower and an upper bound on the number of earlier requests that were still on the
+	// pod when this request ended.
 	Overtook, MayHaveOvertaken int
 	Took                       time.Duration
-	// Streamed means that its first token has shown how many requests ran beside it.
+	// Streamed means that the response was a stream, whose first token has already shown how many requests ran beside it.
 	Streamed bool
 }
 
-// Add returns the ticket of a new request. The pod holds so many of this agent's requests and of other senders', and
-// ended counts this agent's that have ended.
+// Add returns the ticket of a request that is being sent to the pod. held is the number of this agent's other requests on
+// the pod, and others is the number from other agents and clients. ended is the running total of this agent's requests that
+// have ended on the pod.
 func (a *Arrivals) Add(now time.Time, held, others int, ended uint64) Ticket {
 	t := Ticket{held: held, before: held, others: others, ended: ended}
 	if a.first.burst == nil || now.Sub(a.began) >= burstTime || ended != a.first.ended {
@@ -49,12 +52,14 @@ func (a *Arrivals) Add(now time.Time, held, others int, ended uint64) Ticket {
 	return t
 }
 
-// Sample describes the ticket's request once it is complete. ended does not include it.
+// Sample describes the ticket's request once the request is complete. ended is the running total as in [Arrivals.Add], not
+// yet counting this request, and took is the request's duration.
 func (t Ticket) Sample(ended uint64, took time.Duration) Sample {
 	meanwhile := int(ended - t.ended)
 	// Within a burst, the order of completion is the best sign of the order of arrival.
 	ahead := min(max(meanwhile, t.before), t.before+*t.burst-1)
-	// The requests of other senders are assumed to fare like this agent's.
+	// ofAll scales a count of this agent's requests up to all requests, assuming that those of other agents and clients
+	// fare alike.
 	ofAll := func(own int) int { return max(0, own) * (t.held + 1 + t.others) / (t.held + 1) }
 	return Sample{
 		Position:         ahead + t.others + 1,

@@ -1,7 +1,38 @@
-// Package capacity decides how many requests a pod is given, and what it has proven, for every frontend, streamed or not.
+// Package capacity decides how many requests a pod is given at once, and how many the pod has proven that it can run. It
+// works for every protocol, and for responses that are streamed or not. An [Estimator] collects the evidence on one model
+// of one pod, and [Estimator.Size] turns the evidence into limits.
 //
-// A limit comes from the operator's setting, the engine's configuration or queue, a refusal, or a measurement that more
-// concurrency gave no more throughput. Without one, a window opens for as long as nothing seems to wait in the pod.
+// A limit comes from the operator's setting, from the engine's configuration or queue, from a request that the pod has
+// refused, or from a measurement that more concurrency gave no more throughput. A pod without such a limit gets more and
+// more requests for as long as none seems to wait inside it.
+//
+// # Terms
+//
+//   - A pod's load is the number of requests that it holds, running or waiting. The pod is full if further requests only wait.
+//   - A size is stated if the operator or the engine gives it, found if the pod was seen to be full, and otherwise guessed.
+//   - A proof is the number of requests that a pod has shown that it runs at once. The guess is twice the proof.
+//   - The window is the limit on the load of a pod whose size is guessed. To open the window is to double it.
+//   - Gauges are the engine's own metrics: running requests, waiting requests and use of the KV cache. A report is one reading.
+//   - A plateau is a number of running requests at which a pod stays although it has a queue.
+//   - A request's position is the pod's load when the request arrived, including the request itself. A request overtakes an
+//     earlier one by ending before it.
+//   - The curve is a pod's throughput by position, and a level is one point of the curve. The knee is the concurrency
+//     beyond which throughput stops rising.
+//   - A round is a run of completed requests that is long enough to average over. A trial doubles a limit for a round, to
+//     test whether throughput rises.
+//   - A batch is the number of requests that Triton's scheduler, or another engine, runs together.
+//
+// # Reading order
+//
+//  1. capacity.go: how all evidence combines into a size, and so when a pod is found full.
+//  2. window.go: when a pod of unknown size gets more requests.
+//  3. proof.go: when a pod has proven its size, and how much of it requests of low priority may use.
+//  4. gauges.go and scheduler.go: limits from an engine's gauges, and from Triton's queue.
+//  5. throughput.go: the limit of a pod without gauges. It uses the order in which requests arrive (arrivals.go) and end
+//     (order.go), their latency (curve.go), and trials (trial.go).
+//  6. margin.go and weight.go: the extra requests that keep a full pod busy, and the pod's weight for balancing.
+//
+// Judge a change with "make scorecard".
 package capacity
 
 import (
@@ -12,25 +43,26 @@ import (
 )
 
 const (
-	// Unlimited is [Size.Admits] for a pod that keeps its own queue.
+	// Unlimited stands for no limit. It is the value of [Size.Admits] for a pod whose engine keeps its own queue.
 	Unlimited = 1 << 24
 
-	// MinInferred is the lowest limit that neither the operator nor the engine's gauges have stated. It leaves a
-	// one-slot server some work while a client is slow to read its response.
+	// MinInferred is the lowest limit that the estimator infers by itself; only the operator or the engine's gauges can set
+	// a lower one. With two requests, a one-slot server still has work while a client is slow to read its response.
 	MinInferred = 2
 
-	// maxGuess is vLLM's default limit on concurrent sequences on the largest GPUs.
+	// maxGuess caps the guess of a pod's size. It is vLLM's default limit on concurrent sequences on the largest GPUs.
 	maxGuess = 1024
 
-	// smallGuess is the first guess for a small engine. Ollama's releases run one to four requests by default.
+	// smallGuess is the first guess of the size of a small engine (see Given.Small). Ollama's releases run one to four
+	// requests at once by default.
 	smallGuess = 4
 )
 
-// Estimator holds the evidence on one model of one pod. The zero value has none.
+// Estimator holds the evidence on how many requests one pod can run for one model. The zero value has no evidence.
 type Estimator struct {
-	// Refusals is the limit from requests that the pod has refused as full.
+	// Refusals is the limit learned from requests that the pod has refused because it was full.
 	Refusals slots.Limit
-	// Queue is the limit from a queue inside the engine. Requests beyond it only wait.
+	// Queue is the limit learned from seeing a queue inside the engine. Requests beyond this limit would only wait there.
 	Queue slots.Limit
 
 	memory      slots.Limit
@@ -41,59 +73,64 @@ type Estimator struct {
 	window      window
 	proof       proof
 
-	mostReported int // the highest count of running requests in the gauges
+	mostReported int // the most running requests that the gauges have ever reported
 }
 
-// Given is what is known about a pod without watching it. Zero fields are unknown.
+// Given holds the inputs to an estimate that the caller supplies, as opposed to those that the [Estimator] learns. A zero
+// field means that the value is unknown.
 type Given struct {
-	Configured int // the operator's maximum
-	Reported   int // the engine's maximum
+	Configured int // the maximum number of requests that the operator has set
+	Reported   int // the maximum number of requests that the engine reports
 	Batch      int // the requests that Triton's scheduler runs at once, by its configuration
-	// Default is the size assumed without any of those, at least 1. Guess is the highest [Estimator.Guess] among the
-	// model's pods.
+	// Default is the size to assume if Configured, Reported and Batch are all unknown, and must be at least 1. Guess is the
+	// highest [Estimator.Guess] among the model's pods.
 	Default, Guess int
-	// Sibling is a limit that was recently found for a pod of the same model.
+	// Sibling is the size at which a pod of the same model was recently found to be full.
 	Sibling int
-	// Gauged means that the pod reports its queue, which makes measurements unnecessary.
+	// Gauged means that the pod reports the length of its queue, so that its throughput need not be measured.
 	Gauged bool
 	// Silent means that the pod holds requests, and has shown no output for some seconds.
 	Silent bool
 	// Small means that the engine is of a kind that runs few requests at once.
 	Small bool
-	// OwnQueue means that the engine's queue has priorities or a policy, which act only on the requests that it holds.
+	// OwnQueue means that the engine's queue has priorities or a policy of its own. Those act only on requests that are
+	// inside the engine, so the gateway does not hold requests back unless the operator has set a maximum.
 	OwnQueue bool
 }
 
-// stated returns the lower of the operator's and the engine's maximum, or 0.
+// stated returns the lower of the operator's and the engine's maximum, ignoring one that is unknown. It returns 0 if both
+// are unknown.
 func (g *Given) stated() int {
 	return min(cmp.Or(g.Configured, g.Reported), cmp.Or(g.Reported, g.Configured))
 }
 
-// Basis is what a size rests on.
+// Basis is the kind of evidence on which a [Size] rests.
 type Basis uint8
 
 // The bases of a size.
 const (
-	Guessed Basis = iota
-	Stated        // by the operator, the engine or its configuration
-	Found         // the pod was seen to be full below any stated maximum
+	Guessed Basis = iota // no limit is known yet
+	Stated               // the operator, the engine or the engine's configuration gives the size
+	Found                // the pod was seen to be full below any stated maximum
 )
 
 // Size is the estimator's result.
 type Size struct {
-	// Slots is the capacity by which traffic is planned.
+	// Slots is the number of concurrent requests that the pod counts for when traffic is planned.
 	Slots int
-	// Weight ranks the pod. It leaves out measurements, whose noise would make equal pods seem unequal.
+	// Weight is the pod's size relative to other pods, for balancing. It ignores throughput measurements, whose noise would
+	// make equal pods seem unequal.
 	Weight int
-	// Admits is the load at which requests are held back. It is at least Slots.
+	// Admits is the load at which the pod gets no more requests, so that they wait in the gateway. It is at least Slots.
 	Admits int
 	Basis  Basis
-	// Shared means that Admits only keeps the pod's own queue short. An agent may use its share of it even if
-	// other senders, which need not observe it, keep that queue long.
+	// Shared means that Admits is no hard limit, and only serves to keep the queue inside the pod short. An agent may then
+	// use its share of Admits even while the pod's total load is higher, because other clients of the pod need not observe
+	// the limit and could keep the queue long.
 	Shared bool
 }
 
-// Size returns the pod's size.
+// Size returns the pod's current size, from g and from all the evidence so far.
 func (e *Estimator) Size(now time.Time, g Given) Size {
 	size := e.ceiling(now, g)
 	refusals, memory, queue := e.Refusals.Slots(Unlimited), e.memory.Slots(Unlimited), e.Queue.Slots(Unlimited)
@@ -113,7 +150,7 @@ func (e *Estimator) Size(now time.Time, g Given) Size {
 	return size
 }
 
-// ceiling returns the size without the limits from refusals, memory and a queue.
+// ceiling returns the pod's size before the limits from refusals, KV cache memory and the engine's queue are applied.
 func (e *Estimator) ceiling(now time.Time, g Given) Size {
 	if stated := g.stated(); stated > 0 {
 		return Size{Slots: stated, Weight: stated, Admits: stated, Basis: Stated}
@@ -138,23 +175,24 @@ func (e *Estimator) ceiling(now time.Time, g Given) Size {
 	case e.proof.Full:
 		size.Slots, size.Admits, size.Basis = e.proof.Running, e.proof.admits(now), Found
 	case g.Sibling > 0:
-		// With an open window, this pod would get the whole queue that the full ones have caused.
+		// Other pods of the model are full. If this pod's window applied, the pod would get their whole backlog.
 		size.Admits = max(size.Slots, g.Sibling)
 	}
 	size.Admits = cmp.Or(size.Admits, max(size.Slots, e.window.size))
 	return size
 }
 
-// withNextBatch returns the limit for a pod that runs so many requests at once, with as many again waiting.
+// withNextBatch returns the limit that allows one running batch and one waiting batch. running is the size of a batch. The
+// result is at least MinInferred.
 func withNextBatch(running int) int { return max(MinInferred, 2*running) }
 
-// Guess returns twice the most requests that the pod has been seen to run at once.
+// Guess returns a guess of the pod's size: twice the most requests that the pod has been seen to run at once, up to maxGuess.
 func (e *Estimator) Guess() int {
 	return max(e.Queue.Guess(), min(2*max(e.throughput.proven, e.proof.Running), maxGuess))
 }
 
-// Served records a request that the pod has completed. It returns the part of s.Took that was not spent in a queue that
-// only measurements reveal.
+// Served records a request that the pod has completed. It returns s.Took less the time that the request is estimated to have
+// waited inside the pod. For a pod with gauges or a stated maximum, whose throughput is not measured, it returns s.Took.
 func (e *Estimator) Served(now time.Time, g Given, s Sample) time.Duration {
 	e.completions.add(now)
 	if g.stated() > 0 || g.Gauged || s.Took <= 0 {

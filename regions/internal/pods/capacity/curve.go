@@ -5,7 +5,7 @@ import (
 	"math/bits"
 )
 
-// level holds moving averages over requests that met a similar concurrency.
+// level holds moving averages over the completed requests that had similar positions, and so met a similar concurrency.
 type level struct {
 	samples  int
 	position float64
@@ -13,10 +13,10 @@ type level struct {
 	scatter  float64 // mean relative deviation of one request from the level's throughput
 }
 
-// minRound is the fewest requests that an average should cover.
+// minRound is the fewest requests in a round, and so the fewest that an average should cover.
 const minRound = 8
 
-// add records a sample in averages over the given number of requests.
+// add records the completed request s. memory is the number of recent requests that the level's moving averages cover.
 func (l *level) add(s Sample, memory int) {
 	position, seconds := float64(s.Position), s.Took.Seconds()
 	if l.samples > 0 {
@@ -32,15 +32,16 @@ func (l *level) add(s Sample, memory int) {
 // throughput returns requests per second, by Little's law.
 func (l *level) throughput() float64 { return l.position / l.seconds }
 
-// curve is a pod's throughput by concurrency: 1, 2, up to 4, up to 8 and so on.
+// curve is a pod's throughput by concurrency. Its levels are for the positions 1, 2, 3 to 4, 5 to 8 and so on.
 type curve [14]level
 
 func levelOf(position int) int { return min(bits.Len(uint(position-1)), len(curve{})-1) }
 
-// knee returns the concurrency above which throughput stops rising, up to the level top, and whether it was seen to
-// rise until there. Rising means by a quarter for each doubling.
+// knee returns the concurrency above which throughput stops rising, considering the levels up to index top. rises reports
+// whether throughput was seen to rise up to that concurrency. Throughput counts as rising if it grows by about a quarter
+// for each doubling of the concurrency.
 //
-// It searches downward, because the nearest levels were measured last, most likely under the same workload.
+// The search goes downward from top, because the levels nearest to top were measured last, most likely under the same workload.
 func (c *curve) knee(top int) (concurrency int, rises bool) {
 	best, lowest := &c[top], &c[top]
 	for i := top - 1; i >= 0 && c[i].samples > 0; i-- {
@@ -61,8 +62,9 @@ func (c *curve) hasQueue(top, concurrency int) bool {
 	return c[top].seconds >= 2*c[levelOf(concurrency)].seconds
 }
 
-// leastRunning returns how many requests must run at once for the throughput at the level top, by Little's law. It takes their
-// duration from well below the knee, where none waits. A fuller pod runs them more slowly, so the result errs on the low side.
+// leastRunning returns how many requests must be running at once to give the throughput of the level top, by Little's law.
+// The result is at most knee. The duration of one request is taken from a level well below knee, where no request waits. A
+// fuller pod runs each request more slowly, so the result errs on the low side.
 func (c *curve) leastRunning(top, knee int) int {
 	unqueued := 0.0
 	for i, l := range c[:top] {

@@ -8,52 +8,59 @@ import (
 )
 
 const (
-	// frozenAfter is how long an engine's gauges are used if they do not change and no agent has a request on the pod. Some
-	// engines update them only while they serve requests. If the last values showed a full pod, it would get no more.
+	// frozenAfter is how long an engine's gauges are trusted while they do not change and no agent has a request on the
+	// pod. Some engines update their gauges only while they serve requests. If the last values showed a full pod, that pod
+	// would otherwise never get another request.
 	frozenAfter = 30 * time.Second
 
-	// gaugeTolerance is the divisor that gives how far the engine's count of running requests may lag behind the agents'.
+	// The engine's count of running requests may lag behind the agents' count. A pod therefore counts as being at its limit
+	// if its gauge is within 1/gaugeTolerance of the limit.
 	gaugeTolerance = 8
 
-	// reportGap is the least time between two reports that show a lasting queue. Closer ones may fall within one step.
+	// reportGap is the least time between two reports that together show a lasting queue. Reports that are closer may fall
+	// within one step of the engine.
 	reportGap = 750 * time.Millisecond
 
-	// lastingPlateau is how often a pod must be seen to stop at the same number of requests before that proves its size. Once can be
-	// chance, and while other pods have room, a pod that seems small never gets enough requests to show otherwise.
+	// lastingPlateau is how many reports must show the same plateau before the plateau proves the pod's size. A single
+	// plateau can be chance. Such a mistake would last, because while other pods have room, a pod that seems small never
+	// gets enough requests to show otherwise.
 	lastingPlateau = 3
 
 	// roomyKV is the utilization of the KV cache below which a pod without a queue is tried with more requests.
 	roomyKV regions.Permille = 850
 
-	// roomFor is how long that lasts without another such report.
+	// roomFor is how long a pod keeps the higher limit that it got for having room (see roomyKV), unless another report
+	// renews it.
 	roomFor = 2 * time.Second
 )
 
-// Report is what an engine's gauges show, with what the agents know.
+// Report is one reading of an engine's gauges, together with the agents' own count of requests.
 type Report struct {
-	// Load has the engine's counts, which are -1 if it has none.
+	// Load has the engine's counts of running and waiting requests. Each is -1 if the engine does not report it.
 	slots.Load
 	KV regions.Permille
 	// Known counts the agents' requests on the pod.
 	Known int
 }
 
-// gauges follows an engine's reports.
+// gauges is the state that the estimator keeps between an engine's reports.
 type gauges struct {
-	values  [3]int    // running, waiting and KV
-	moved   time.Time // when they last changed, or an agent last had requests on the pod
-	counted time.Time // when a report last went into the limit from the queue
+	values  [3]int    // the latest running requests, waiting requests and KV cache utilization
+	moved   time.Time // when values last changed, or an agent last had requests on the pod
+	counted time.Time // when a report was last applied to Estimator.Queue
 
 	plateau, plateaus int // the latest [slots.Limit.Plateau], and how many reports have had it
 
 	hasRoom bool // the latest report shows no queue, and free memory
-	// The limits from memory and from a queue assume that the next request is like the earlier ones. If the pod has room
-	// at such a limit, it is given more, in steps that double.
+	// The limits from memory and from a queue assume that the next request is like the earlier ones. If a pod still has
+	// room at such a limit, it is given more requests. room is the raised limit, step is the latest increase, which doubles
+	// each time, and roomSeen is the time of that increase.
 	room, step int
 	roomSeen   time.Time
 }
 
-// beyond returns the load that the pod is given despite those limits, or 0.
+// beyond returns the load that the pod is given despite the limits from memory and from a queue, because it has just shown
+// room at those limits. It returns 0 if the pod has not.
 func (g *gauges) beyond(now time.Time) int {
 	if !g.hasRoom || now.Sub(g.roomSeen) > roomFor {
 		return 0
@@ -61,10 +68,11 @@ func (g *gauges) beyond(now time.Time) int {
 	return g.room
 }
 
-// Reported records a report of a pod with the given size, and reports whether it shows the engine's queue.
+// Reported records the reading r of the gauges of a pod whose current size is size. It reports whether r gives a usable
+// length of the engine's queue.
 //
-// A queue is a sign of a full pod only if the engine also reports its running sequences. Triton's own scheduler does not,
-// and it has a queue in normal operation, where it collects the next batch.
+// A queue is a sign of a full pod only if the engine also reports its running sequences. Triton's own scheduler does not
+// report them, and has a queue in normal operation, in which it collects the next batch.
 func (e *Estimator) Reported(now time.Time, size Size, r Report) (gauged bool) {
 	g := &e.gauges
 	if values := [...]int{r.Running, r.Waiting, int(r.KV)}; values != g.values || r.Known > 0 || values == [3]int{} {
@@ -91,6 +99,8 @@ func (e *Estimator) Reported(now time.Time, size Size, r Report) (gauged bool) {
 	return true
 }
 
+// findRoom raises the load that a pod is given if the pod runs at a found limit while requests wait in the gateway, and r
+// shows neither a queue nor a shortage of memory.
 func (e *Estimator) findRoom(now time.Time, size Size, r Report) {
 	g := &e.gauges
 	if g.hasRoom = r.Waiting == 0 && r.KV < roomyKV; g.beyond(now) == 0 {
@@ -104,11 +114,13 @@ func (e *Estimator) findRoom(now time.Time, size Size, r Report) {
 	}
 }
 
+// countQueue applies r to the limit that is learned from the engine's queue. It marks the pod as full if the pod has a
+// queue at its maximum batch size or at a lasting plateau.
 func (e *Estimator) countQueue(now time.Time, r Report) {
 	load := r.Load
 	hasMemory := r.KV < regions.Whole/2
 	if hasMemory {
-		load.Service = 0 // a higher limit shows its effect at once
+		load.Service = 0 // with memory to spare, a higher limit shows its effect at once, so it may rise sooner
 	}
 	e.Queue = e.Queue.Queue(load, now)
 	isAtBatchSize := r.Waiting > 0 && load.Running == e.Queue.Batch()

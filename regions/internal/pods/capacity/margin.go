@@ -2,15 +2,17 @@ package capacity
 
 import "time"
 
-// refillTime bounds the time from the end of one request until its successor runs: a round trip, and a step of the
-// engine. A full pod is given the work of this time in advance. A longer wait inside it would delay spillover.
+// refillTime bounds the time from the end of one request until the next request runs in its slot: a round trip plus a step
+// of the engine. So that it does not idle, a full pod is sent in advance the requests that it completes in this time.
+// Sending more would make requests wait inside the pod, and so delay their spillover.
 const refillTime = 100 * time.Millisecond
 
 // margin returns how many requests beyond its limit a pod needs to stay busy.
 func (e *Estimator) margin(now time.Time, g Given) int {
 	refill := e.completions.inRefillTime(now)
 	if g.Batch > 0 {
-		// One batch is waiting already, and part of a batch would take as long as a whole one.
+		// The limit already includes one waiting batch. Only whole batches are added, since part of a batch takes as long
+		// as a whole one.
 		return max(0, refill/g.Batch-1) * g.Batch
 	}
 	return refill
@@ -19,9 +21,10 @@ func (e *Estimator) margin(now time.Time, g Given) int {
 // maxDipMargin bounds the queue that dipMargin keeps inside a pod.
 const maxDipMargin = 8
 
-// dipMargin returns how many more requests a pod gets while its gauges put its limit far below what it has run. The cause is
-// usually one large request, and the pod would be idle from the end of that until its next report. A pod with a stated
-// maximum gets none, so that its backlog can spill over if it has stalled instead.
+// dipMargin returns how many requests to add to limit while the gauges put limit far below what the pod has proven. The
+// usual cause of such a dip is one large request, and without the margin the pod would be idle from the end of that request
+// until its next report. A pod with a stated maximum gets no margin, so that its backlog can spill over if the real cause
+// is a stall.
 func (e *Estimator) dipMargin(g Given, limit int) int {
 	if !g.Gauged || g.stated() > 0 {
 		return 0

@@ -5,16 +5,17 @@ import (
 	"time"
 )
 
-// This file reads a pod's concurrency from the order in which its requests end.
+// This file infers how many requests a pod runs at once from the order in which its requests end.
 
-// witnesses is how many recent requests must have overtaken as many others. A semaphore that is not fair lets the odd
-// request pass a whole queue.
+// witnesses is how many recent requests must each have overtaken a given number of others before that number is believed.
+// One request is not enough, because an engine with an unfair semaphore occasionally lets a request pass its whole queue.
 const witnesses = 3
 
-// overtaking holds how many others each of the latest requests has overtaken.
+// overtaking holds, for each of the latest completed requests, the number of earlier requests that it overtook.
 type overtaking [minRound]int
 
-// add records a request, and returns the largest number that has enough witnesses.
+// add records the completed request s. It returns the largest n such that at least witnesses of the latest requests have
+// each overtaken n others or more.
 func (o *overtaking) add(s Sample) int {
 	copy(o[1:], o[:])
 	o[0] = s.Overtook
@@ -23,15 +24,17 @@ func (o *overtaking) add(s Sample) int {
 	return sorted[len(sorted)-witnesses]
 }
 
-// together counts requests that end at nearly the same time, as those of one batch do.
+// together counts groups of requests that end at nearly the same time, as the requests of one batch do.
 type together struct {
 	began time.Time
 	count int
-	// last is the count of the group before, and batch is that count if the two groups before had the same.
+	// last is the size of the previous group. batch is that size if the previous two groups were equally large and not
+	// tiny, which suggests the pod's batch size. Otherwise batch is 0.
 	last, batch int
 }
 
-// add returns the number of requests that have ended with this one, at more than eight times the pod's mean rate.
+// add records the completed request s, and returns the size of its group so far, including s. A group lasts while its
+// requests end at more than eight times the pod's mean rate.
 func (t *together) add(now time.Time, s Sample) int {
 	if now.Sub(t.began) > s.Took/time.Duration(8*s.Position)*time.Duration(t.count) {
 		if t.batch = 0; t.count == t.last && t.count >= minRound/2 {
@@ -46,7 +49,7 @@ func (t *together) add(now time.Time, s Sample) int {
 // recentMax is the largest value in the current and the previous round of samples.
 type recentMax struct{ current, previous, samples, round int }
 
-// add records a value. The current round lasts for at least the given number of samples.
+// add records value as a sample. The current round then lasts for at least round samples in all.
 func (r *recentMax) add(value, round int) {
 	if r.samples >= r.round {
 		*r = recentMax{previous: r.current}
@@ -57,16 +60,20 @@ func (r *recentMax) add(value, round int) {
 
 func (r *recentMax) value() int { return max(r.current, r.previous) }
 
-// wideSpread is the share from which the order of completion says more about the concurrency than latency does.
+// wideSpread is the value of spread.share from which requests differ enough in length that their order of completion says
+// more about the pod's concurrency than their latency does.
 const wideSpread = 0.5
 
-// spread is how much requests differ in length, as the largest share of a pod's requests that one has overtaken.
+// spread measures how much requests differ in length. share is the largest fraction of a pod's requests that a single
+// request has overtaken.
 type spread struct {
 	share float64
-	most  int // requests that the order shows to have run side by side
+	most  int // the most requests that the order of completion shows to have run side by side
 }
 
-// add records a request, and returns the highest concurrency at which no more would have been overtaken.
+// add records the completed request s, beside which the order shows sideBySide requests to have run, including s. It
+// returns an upper bound on the pod's concurrency: at a higher concurrency, requests would have overtaken more others than
+// they did. It returns Unlimited if the requests are too alike in length to give a bound.
 func (d *spread) add(s Sample, sideBySide int) int {
 	d.most = max(d.most, sideBySide)
 	if s.Position >= minRound && s.Overtook < sideBySide {

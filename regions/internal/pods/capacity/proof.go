@@ -6,26 +6,29 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Proof is what a pod has shown, or what is stated for it.
+// Proof is how many requests a pod is known to run at once, because the pod has shown it or because its size is stated.
 type Proof struct {
-	// Running is how many requests it runs at once. Unless Full is set, it may be able to run more.
+	// Running is the number of requests that the pod runs at once. Unless Full is set, the pod may be able to run more.
 	Running int
 	Full    bool
 }
 
-// proof lasts until evidence contradicts it.
+// proof is a [Proof] with the state needed to revise it. A proof does not expire; it lasts until evidence contradicts it.
 type proof struct {
 	Proof
-	fullAt              int       // Running when the pod was last full
-	confirmed           time.Time // when that was
-	backlogged          time.Time // when first tokens last showed it
-	backlogAt, backlogs int       // Running at the latest calls of Backlogged, and how many had that value
+	fullAt              int       // the value of Running when the pod was last found full
+	confirmed           time.Time // when the pod was last found full
+	backlogged          time.Time // when late first tokens last showed the pod to be full
+	backlogAt, backlogs int       // Running when the current series of Backlogged calls began, and the number of calls
 	doubted             int       // how many calls of Started in a row were ignored
 }
 
-// fullTolerance is the divisor that gives how many more requests than when it was full a pod may run by chance.
+// A full pod may by chance run a few more requests than when it was found full. It stops counting as full only if it runs
+// over 1/fullTolerance more.
 const fullTolerance = 8
 
+// ran records running, a number of requests that the pod was seen to run at once. If that is clearly more than when the pod
+// was found full, the pod no longer counts as full.
 func (p *proof) ran(running int) {
 	p.Running = max(p.Running, running)
 	if running > p.fullAt+p.fullAt/fullTolerance {
@@ -33,12 +36,13 @@ func (p *proof) ran(running int) {
 	}
 }
 
-// isByStreams reports whether first tokens have shown the pod full, which is more exact than its throughput.
+// isByStreams reports whether the late first tokens of streams have shown the pod to be full. That evidence is more exact
+// than a measurement of throughput.
 func (p *proof) isByStreams() bool { return p.Full && !p.backlogged.IsZero() }
 
-// filled records that the pod ran no more than so many requests although it held more. That may have a passing cause, so
-// each time takes at most a quarter from the proof. A pod that runs nothing is not full: its requests wait for something
-// else, such as the compilation of a grammar.
+// filled records that the pod held more requests than it ran. running is the number that it ran. The cause may be
+// temporary, so each call lowers the proof by at most a quarter, and the pod is marked full only once the proof equals
+// running. A pod that runs nothing is not full: its requests wait for something else, such as the compilation of a grammar.
 func (p *proof) filled(now time.Time, running int) {
 	if running <= 0 {
 		return
@@ -49,8 +53,9 @@ func (p *proof) filled(now time.Time, running int) {
 	}
 }
 
-// Started records that the pod was seen to run so many requests. A busy agent may see a stream begin before it sees its
-// predecessor end, so one request more refutes a size that the engine's gauges have shown only if it is seen repeatedly.
+// Started records that a stream has begun. running is the number of requests that the pod ran at that time, including that
+// stream. A busy agent may see a stream begin before it sees the previous stream end, and so count one too many. If the gauges
+// have shown the pod's size, a count of one more therefore raises the proof only when it is seen three times in a row.
 func (e *Estimator) Started(running int) {
 	const convincing = 3
 	p := &e.proof
@@ -62,14 +67,16 @@ func (e *Estimator) Started(running int) {
 	p.ran(running)
 }
 
-// Filled records that the pod started no more than so many requests, although it was sent more.
+// Filled records that late first tokens show the pod to be full. running is the number of requests that the pod has
+// started, although it was sent more.
 func (e *Estimator) Filled(now time.Time, running int) {
 	e.proof.filled(now, running)
 	e.proof.backlogged = now
 }
 
-// Backlogged records that many streams are overdue while the pod runs so many. They may only wait for their prompts to be
-// read, so the pod is full only if it stays at the most that it has run.
+// Backlogged records that the first tokens of many streams are overdue. running is the number of requests that the pod
+// runs. The overdue streams may only be waiting for the pod to read their prompts. The pod therefore counts as full only
+// if, for three calls in a row, it stays at about the most requests that it has ever run.
 func (e *Estimator) Backlogged(now time.Time, running int) {
 	const lasting = 3
 	p := &e.proof
@@ -81,10 +88,11 @@ func (e *Estimator) Backlogged(now time.Time, running int) {
 	}
 }
 
-// backloggedFor is how long a pod whose streams have shown it full gets just enough requests to show otherwise.
+// backloggedFor is how long a pod's limit stays tight after late first tokens have shown the pod to be full. In that time
+// the pod gets only enough extra requests to show whether it can run more.
 const backloggedFor = 30 * time.Second
 
-// admits returns the limit of a full pod.
+// admits returns the load at which a pod that is proven full gets no more requests.
 func (p *proof) admits(now time.Time) int {
 	if now.Sub(p.backlogged) < backloggedFor {
 		return p.Running + 2*p.Running/fullTolerance + 1
@@ -92,19 +100,19 @@ func (p *proof) admits(now time.Time) int {
 	return withNextBatch(p.Running)
 }
 
-// Shown returns the proof that rests on the pod's behavior alone.
+// Shown returns the proof that rests on the pod's observed behavior alone, ignoring any stated size.
 func (e *Estimator) Shown() Proof { return e.proof.Proof }
 
-// DropLimits forgets all but the proof.
+// DropLimits discards all learned limits and measurements, and keeps only the proof.
 func (e *Estimator) DropLimits() { *e = Estimator{proof: e.proof} }
 
-// Restore replaces the result of [Estimator.Shown] by an earlier one.
+// Restore replaces the pod's proof by p, which is typically an earlier result of [Estimator.Shown].
 func (e *Estimator) Restore(now time.Time, p Proof) {
 	e.proof = proof{Proof: p, fullAt: p.Running, confirmed: now}
 }
 
-// Proof returns what can be relied on for a pod of the given size. [Size.Slots] is more if it is a guess, or includes
-// a waiting batch or a limit under test.
+// Proof returns how many requests the pod can be relied on to run at once. size is the result of [Estimator.Size] for g.
+// The proof can be lower than size.Slots, which may be a guess, or include a waiting batch or a limit that is being tested.
 func (e *Estimator) Proof(g Given, size Size) Proof {
 	switch {
 	case g.stated() > 0:
@@ -118,15 +126,17 @@ func (e *Estimator) Proof(g Given, size Size) Proof {
 }
 
 const (
-	// retestAfter is how long requests of low priority rely on a full pod's size. They keep it from showing a larger one.
+	// retestAfter is how long requests of low priority are limited by the size at which a pod was last found full. They are
+	// then allowed to fill the pod again, because under that limit the pod could never show that it has become larger.
 	retestAfter = 15 * time.Minute
 
-	// provingShare of a guess is more than the pod has proven, since a guess is twice that.
+	// provingShare is the least share of a guessed size that requests of low priority may fill. A guess is twice the proof,
+	// so this share exceeds the proof and lets the pod prove more.
 	provingShare regions.Permille = 750
 )
 
-// Share returns the load that leaves a pod only so full, for requests of low priority. While its size is unknown, that is
-// the load that would reveal it.
+// Share returns the load at which the pod gets no more requests of low priority. If the pod's size is known, that load is the
+// fraction share of the size. While the size is unknown or due to be tested again, the load is high enough to reveal it.
 func (e *Estimator) Share(now time.Time, g Given, size Size, share regions.Permille) int {
 	part := func(whole int, share regions.Permille) int { return max(1, whole*int(share)/int(regions.Whole)) }
 	isStale := g.stated() == 0 && g.Batch == 0 && e.proof.Full && now.Sub(e.proof.confirmed) >= retestAfter

@@ -1,16 +1,18 @@
 package capacity
 
-// scheduler checks a Triton model's configuration against its queue. The configuration understates the useful
-// concurrency if requests spend time elsewhere: on the network, in other versions, or in a backend's own threads.
+// scheduler checks the batch size in a Triton model's configuration against the length of Triton's queue. The configuration
+// understates the useful concurrency if requests spend time outside the scheduler: on the network, in other versions of the
+// model, or in a backend's own threads.
 //
-// Each conclusion needs two reports in a row, because one may fall between two batches.
+// Each conclusion needs two reports in a row, because a single report may fall between two batches.
 type scheduler struct {
-	load, pending int  // in the previous report
-	running       int  // requests outside the queue, when the pod was last busy
+	load, pending int  // the pod's load and the length of its queue in the previous report
+	running       int  // the requests that were outside the queue when the pod was last busy
 	starved       bool // the queue was empty although the pod was at its limit
 }
 
-// Pending records that Triton's queue had pending requests, of the load that the agents have on the pod.
+// Pending records a report of Triton's queue. pending is the number of requests in that queue, load is the number that all
+// agents have on the pod, and batch is the batch size in the model's configuration.
 func (e *Estimator) Pending(batch, load, pending int) {
 	s := &e.scheduler
 	running := min(load-pending, s.load-s.pending)

@@ -2,29 +2,32 @@ package capacity
 
 import "time"
 
-// overload is the multiple of its knee that a pod must hold to be found full. It spans more than two levels of the
-// curve, so a workload that only slows down at a constant concurrency does not reach it.
+// overload is the multiple of its knee that a pod's load must reach for the pod to be found full. That factor spans more than
+// two levels of the curve, so a workload that merely slows down at a constant concurrency is not mistaken for a full pod.
 const overload = 3
 
-// throughput finds the concurrency beyond which a pod completes no more requests, from their latency and order.
+// throughput finds the concurrency beyond which a pod completes no more requests per second. It uses the latency of
+// requests and the order in which they end.
 //
-// The two complement each other. If requests are of similar length, latency is exact. If they are not, short ones
-// overtake the others on a pod that runs them side by side, but rarely in a queue.
+// The two kinds of evidence complement each other. If requests are of similar length, latency gives an exact result. If
+// their lengths differ, the order does: short requests overtake long ones on a pod that runs them side by side, but rarely
+// in a queue.
 type throughput struct {
 	curve      curve
-	parallel   recentMax // requests that may have run side by side
+	parallel   recentMax // the most requests that may recently have run side by side
 	together   together
 	overtaking overtaking
 	spread     spread
 	proven     int       // the highest concurrency that has raised the throughput
-	running    recentMax // requests that have certainly run side by side
+	running    recentMax // the most requests that have certainly run side by side recently
 
 	found   int  // the knee of a pod that was found full; otherwise 0
 	refuted bool // a trial has shown that the last limit, measured or configured, was too low
 	trial   trial
 }
 
-// knee returns the concurrency that fills the pod, or 0 if none is known. It is at least the configured batch.
+// knee returns the concurrency that fills the pod, or 0 if that is unknown or a trial has refuted it. Any other result is
+// at least batch, the batch size in the pod's configuration.
 func (t *throughput) knee(batch int) int {
 	if t.refuted {
 		return 0
@@ -32,7 +35,7 @@ func (t *throughput) knee(batch int) int {
 	return max(t.found, batch)
 }
 
-// admits returns the limit, which is doubled during a trial.
+// admits returns limit, or twice limit while a trial is running.
 func (t *throughput) admits(limit int) int {
 	if t.trial.running {
 		return 2 * limit
@@ -40,6 +43,7 @@ func (t *throughput) admits(limit int) int {
 	return limit
 }
 
+// add records the completed request s, and finds, raises or tests the pod's knee. batch is the configured batch size, or 0.
 func (t *throughput) add(now time.Time, s Sample, batch int) {
 	confirmed := t.overtaking.add(s)
 	sideBySide := max(confirmed+1, t.together.add(now, s))
@@ -48,7 +52,7 @@ func (t *throughput) add(now time.Time, s Sample, batch int) {
 		return
 	}
 	top := levelOf(s.Position)
-	t.curve[top].add(s, max(s.Position/2, minRound)) // a load that rises through the level renews it
+	t.curve[top].add(s, max(s.Position/2, minRound)) // the average is short, so that a load that rises through the level renews it
 	knee, known := max(t.measure(s, top, confirmed, sideBySide), batch), t.knee(batch)
 	isFull := t.curve[top].position >= float64(max(overload*knee, MinInferred+1))
 	isNews := known == 0 || knee < known
@@ -62,7 +66,7 @@ func (t *throughput) add(now time.Time, s Sample, batch int) {
 		t.trial.usual = t.curve[top].throughput() // the curve confirms the configuration, so no trial is urgent
 	default:
 		if size := t.together.batch; size > 0 {
-			s.Position = (s.Position + size - 1) / size * size // it has ended with the last of its batch
+			s.Position = (s.Position + size - 1) / size * size // s ended together with the last request of its batch
 		}
 		if t.trial.refutes(withNextBatch(known), s) {
 			t.raise(known, batch)
@@ -70,8 +74,9 @@ func (t *throughput) add(now time.Time, s Sample, batch int) {
 	}
 }
 
-// raise acts on a trial that has shown a knee to be too low. It takes two to discard the pod's configuration: of many pods,
-// one wins a trial by chance, and would then get the backlog of all.
+// raise acts on a trial that has shown knee to be too low. If knee is below twice the configured batch, raise only doubles
+// it; otherwise it discards the knee. Two trials are thus needed to discard a pod's configuration, because among many pods
+// one wins a trial by chance, and without a limit that pod would get the backlog of all the others.
 func (t *throughput) raise(knee, batch int) {
 	t.spread.share = 0
 	if t.refuted = knee >= 2*batch; !t.refuted {
@@ -79,7 +84,9 @@ func (t *throughput) raise(knee, batch int) {
 	}
 }
 
-// measure updates what the pod has proven, and returns the concurrency beyond which its throughput does not seem to rise.
+// measure updates what the pod has proven after the completed request s, and returns the concurrency beyond which the pod's
+// throughput does not seem to rise. top is the index of s's level in the curve. overtaken is the result of overtaking.add,
+// and sideBySide is the number of requests that the order of completion shows to have run at once.
 func (t *throughput) measure(s Sample, top, overtaken, sideBySide int) (knee int) {
 	running := max(overtaken+1, 1+min(s.Overtook, 2*overtaken), t.together.batch)
 	t.proven = max(t.proven, running, sideBySide)
@@ -89,7 +96,8 @@ func (t *throughput) measure(s Sample, top, overtaken, sideBySide int) (knee int
 		knee, rises = bound, false
 	}
 	if at := &t.curve[levelOf(max(1, knee))]; rises && t.knee(0) == 0 && at.samples >= minRound/2 {
-		// The more requests differ, the more of them would overtake others at that concurrency.
+		// The more the requests' lengths differ, the more overtaking a real concurrency of knee would have caused. The
+		// overtaking that was seen therefore caps what the curve can prove.
 		plausible := float64(t.parallel.value()) / max(at.scatter, 1.0/maxGuess)
 		t.proven = max(t.proven, min(knee, bound, int(plausible)))
 	}
@@ -103,11 +111,11 @@ func (t *throughput) measure(s Sample, top, overtaken, sideBySide int) (knee int
 	return max(knee, t.parallel.value())
 }
 
-// withoutQueue returns how long the request would have taken without waiting for others. Up to its position, the pod is
-// assumed to have run as many at a time as it is known to.
+// withoutQueue estimates how long the request s would have taken if it had not waited behind others inside the pod. It
+// assumes that the pod worked through the s.Position requests as many at a time as the pod is known to run.
 func (t *throughput) withoutQueue(s Sample, batch int) time.Duration {
 	running := max(1, t.parallel.value(), batch)
-	if t.found == 0 && t.together.batch < 2 { // the knee of a full pod's curve errs on the high side
+	if t.found == 0 && t.together.batch < 2 { // proven is not used for a full pod, whose curve overstates the knee
 		running = max(running, t.proven)
 	}
 	return s.Took * time.Duration(running) / time.Duration(max(running, s.Position))

@@ -3,32 +3,35 @@ package capacity
 import "math"
 
 const (
-	// roundsBetweenTrials is how many rounds of requests a pod serves at its limit until a higher one is tried. A trial
-	// keeps a longer queue in the pod for about eight.
+	// roundsBetweenTrials is how many rounds of requests a pod serves at its limit before a higher limit is tried. Trials
+	// are spaced out because each keeps a longer queue inside the pod for about eight rounds.
 	roundsBetweenTrials = 24
 
 	// minGain is the factor by which throughput must differ, beyond its noise, to count as changed.
 	minGain = 1.05
 
-	// A trial with a gain of promisingGain that may be noise is extended, up to maxRepeats times.
+	// If a trial raises throughput by a factor above promisingGain, but noise could explain that, the trial is repeated to
+	// collect more samples, up to maxRepeats times.
 	promisingGain = 1.3
 	maxRepeats    = 7
 
-	// noiseFactor converts a standard error to a margin. It is large because the requests in one queue wait for each
-	// other, so their latencies are far from independent.
+	// noiseFactor converts the standard error of a throughput into a margin of error. It is large because the requests in
+	// one queue wait for each other, so their latencies are far from independent.
 	noiseFactor = 12
 )
 
-// trial tests a limit by comparing a round of requests at it with a round at twice as many. That costs no throughput.
+// trial tests whether a limit is too low. It compares the pod's throughput in a round at the limit with its throughput in a
+// round at twice the limit. The test costs no throughput, because the extra requests at worst wait inside the pod.
 type trial struct {
 	running        bool
-	within, beyond level
-	rounds         int     // at the limit since the last trial
-	repeats        int     // of the current trial
-	usual          float64 // the throughput beyond the limit at that time; 0 if unknown
+	within, beyond level   // the requests measured at the limit, and at twice the limit
+	rounds         int     // the rounds at the limit since the last trial
+	repeats        int     // how often the current trial has been repeated
+	usual          float64 // the throughput beyond the limit when it was last measured; 0 if unknown
 }
 
-// refutes records a request, and reports whether the pod has turned out to complete more of them beyond the limit.
+// refutes records the completed request s. It reports whether s concludes a trial in which the pod's throughput was clearly
+// higher beyond limit than at limit.
 func (t *trial) refutes(limit int, s Sample) bool {
 	enough := (1 + t.repeats) * max(minRound, limit/2)
 	isAtLimit := 2*s.Position > limit && 2*s.Position <= 3*limit
@@ -44,7 +47,8 @@ func (t *trial) refutes(limit int, s Sample) bool {
 	return false
 }
 
-// endRound starts a trial if one is due, or if a fall in throughput suggests that the workload has changed.
+// endRound ends a round at the limit. It starts a trial if one is due, or if a fall in throughput suggests that the
+// workload has changed.
 func (t *trial) endRound() {
 	t.rounds++
 	isDue := t.usual == 0 || t.repeats > 0 || t.rounds >= roundsBetweenTrials
@@ -54,7 +58,8 @@ func (t *trial) endRound() {
 	}
 }
 
-// conclude ends a round beyond the limit, and reports whether throughput has clearly risen.
+// conclude ends a round at twice the limit, and reports whether throughput was clearly higher than at the limit. If the
+// gain is promising but unclear, it arranges for the trial to be repeated.
 func (t *trial) conclude() bool {
 	gain := t.beyond.throughput() / t.within.throughput()
 	isClear := gain > minGain+math.Hypot(t.within.noise(), t.beyond.noise())

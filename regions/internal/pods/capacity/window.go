@@ -6,33 +6,37 @@ import (
 )
 
 const (
-	// HoldEvery is the least useful interval between calls of [Estimator.Held]. A pod that can give no sign has its window
-	// doubled by each, so that one with 256 slots is full after a quarter of a second.
+	// HoldEvery is the shortest useful interval between calls of [Estimator.Held]. If a pod can give no sign that its
+	// requests have started, each call doubles its window, so a pod with 256 slots is full after a quarter of a second.
 	HoldEvery = 25 * time.Millisecond
 
-	// askEvery is how often the gauges of a pod are read while they may let requests start.
+	// askEvery is how often a pod's gauges are read while a new reading could let waiting requests start.
 	askEvery = 100 * time.Millisecond
 
-	// staleGaugesAfter is longer than a step that reads prompts. Gauges that show neither the new requests nor a queue by
-	// then are not updated with each step, and so are no sign.
+	// staleGaugesAfter is how long the window waits for a pod's gauges to show either the new requests or a queue. It is
+	// longer than an engine step that reads prompts. Gauges that show neither by then are not updated with each step, so
+	// the window opens without them.
 	staleGaugesAfter = 500 * time.Millisecond
 )
 
-// window is the limit of a pod whose size is a guess. It doubles whenever no sign has come in time. Signs that requests
-// have started raise the guess itself.
+// window is the limit on the load of a pod whose size is a guess. While requests wait for the pod, the window doubles each
+// time that the pod fails to show in time whether its latest requests have started. If the pod does show that they have
+// started, the guess itself rises instead.
 type window struct {
 	size  int
-	at    int       // the limit at which requests are being held
-	since time.Time // from when
-	last  time.Time // the latest call of Held
-	asked time.Time // when it last asked for the gauges
+	at    int       // the limit at which requests are being held back in the gateway
+	since time.Time // when the wait for a sign from the pod began
+	last  time.Time // when Held was last called
+	asked time.Time // when Held last asked for a reading of the gauges
 }
 
-// Signs holds how long a pod may take to show that its latest requests have started. Zero means that no such sign is expected.
+// Signs holds how long a pod may take to show that its latest requests have started, by a first token or by completing a
+// request. A zero duration means that no sign of that kind is expected.
 type Signs struct{ FirstToken, Completion time.Duration }
 
-// Held records that a request waits because the pod is at size.Admits. It reports whether the size has changed, and whether
-// the pod's gauges should be read now.
+// Held records that a request waits in the gateway because the pod's load has reached size.Admits. opened reports that the
+// window has doubled, so that the caller must compute the size again. wantsGauges reports that the pod's gauges should be
+// read now.
 func (e *Estimator) Held(now time.Time, g Given, size Size, signs Signs) (opened, wantsGauges bool) {
 	w := &e.window
 	hasGauges := g.Gauged && g.Batch == 0
@@ -54,7 +58,7 @@ func (e *Estimator) Held(now time.Time, g Given, size Size, signs Signs) (opened
 	return opened, wantsGauges
 }
 
-// mayGrow reports whether a report without a queue would raise the pod's limit.
+// mayGrow reports whether the pod's limit would rise if its gauges reported an empty queue.
 func (e *Estimator) mayGrow(g Given, size Size) bool {
 	if size.Basis == Guessed {
 		return true
