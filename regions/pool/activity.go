@@ -23,7 +23,7 @@ func (p *Pool) Activity(now time.Time, id regions.PodID) (requests int, silence 
 	return requests, silence
 }
 
-// InUse returns the models for which this agent has had requests on a pod since the last call.
+// InUse returns the models for which this agent has had requests on the pod id since the previous call for that pod.
 func (p *Pool) InUse(id regions.PodID) (names []regions.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,16 +9,17 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 )
 
-// A request can be slow for reasons that its size does not show, such as a grammar or an image to download, or fast
-// because the engine ignores part of it. The times of such a sender say nothing about the pods.
+// A request can be slow for reasons that its size does not show, such as a grammar to compile or an image to download. It
+// can also be fast because the engine ignores part of it. A sender of such requests is called atypical, and its times to
+// first token are left out of the model's statistics, because they say nothing about the pods.
 
-// relativeDelay returns a sample's time as a multiple of what a curve gives for its size.
+// relativeDelay returns the sample's time to first token as a multiple of the time that curve gives for a prompt of that size.
 func relativeDelay(sample regions.TTFTPoint, curve *regions.TTFTCurve) float64 {
 	alone := regions.TTFTCurve{sample}
 	if own, usual := alone.Versus(curve); usual > 0 {
 		return float64(own) / float64(usual)
 	}
-	// Prompts of other sizes give only an upper bound: time grows at most in proportion to size.
+	// The curve has only prompts of other sizes. They give an upper bound, since time grows at most in proportion to size.
 	delay := 1.0
 	for _, p := range curve {
 		if p.Bytes > 0 {
@@ -29,7 +30,8 @@ func relativeDelay(sample regions.TTFTPoint, curve *regions.TTFTCurve) float64 {
 	return delay
 }
 
-// atypicalSenders returns those of the slowest and the fastest few senders whose delays clearly differ from the rest's.
+// atypicalSenders returns the senders whose times to first token clearly differ from those of the others. Only the few
+// slowest and the few fastest senders are considered. delays holds each sender's results of relativeDelay.
 func atypicalSenders(delays map[sender.ID][]float64) []sender.ID {
 	ranked := slices.SortedFunc(maps.Keys(delays), func(a, b sender.ID) int {
 		return cmp.Or(cmp.Compare(mean(delays[a]), mean(delays[b])), cmp.Compare(a, b))
@@ -54,5 +56,5 @@ func mean(values []float64) float64 {
 	return sum / float64(len(values))
 }
 
-// typical reports whether the lease's time to first token counts for the model.
+// typical reports whether the lease's sender is not atypical, so that its time to first token counts in the model's statistics.
 func (l *Lease) typical() bool { return !slices.Contains(l.backend.model.speed.atypical, l.by) }

@@ -33,7 +33,7 @@ type baseline struct {
 	// alone.
 	streamed [sizeBuckets]balance.Mean[regions.Micros]
 	whole    [promptBuckets][sizeBuckets]balance.Mean[regions.Micros]
-	// running is the time of non-streamed responses by prompt size, without a wait behind others inside the pod.
+	// running is the duration of non-streamed responses by prompt size, less any wait behind other requests inside the pod.
 	running [promptBuckets]balance.Mean[regions.Micros]
 }
 
@@ -56,7 +56,8 @@ func (u *baseline) serviceTimeFor(out regions.Outcome) *balance.Mean[regions.Mic
 	return &u.whole[promptBucket(out.Prompt)][sizeBucket(out.Answer)]
 }
 
-// pace returns the ratio of took to the given baseline mean, then adds took to that mean.
+// pace returns the ratio of took to the given baseline mean, and then adds took to that mean. If the mean has no samples,
+// the ratio is 1.
 func (o *Options) pace(now time.Time, of *balance.Mean[regions.Micros], took regions.Micros) regions.Permille {
 	expected := of.Value()
 	of.Add(now, took, o.HalfLife)

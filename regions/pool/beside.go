@@ -6,8 +6,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Beside returns a lease on l's pod even if that is full or out of rotation, for a request that can neither wait nor go
-// elsewhere. l may have been released.
+// Beside returns another lease on l's pod, even if that pod is full or out of rotation. It is for a request that can
+// neither wait nor go to another pod. l may already have been released.
 func (l *Lease) Beside(now time.Time, req regions.Request) *Lease {
 	p := l.pool
 	p.mu.Lock()
@@ -16,8 +16,9 @@ func (l *Lease) Beside(now time.Time, req regions.Request) *Lease {
 	return p.occupyLocked(now, l.backend, &req, 0)
 }
 
-// Time measures one of the requests that share l through [Lease.More], so that each counts toward the pod's capacity
-// as it would with a lease of its own. Call it when the request is sent, and call served before its slot is released.
+// Time measures one of the requests that share l through [Lease.More], so that the request counts toward the estimate of
+// the pod's capacity as if it had a lease of its own. Call Time when the request is sent. Call the result, served, when the
+// request is complete, before its slot is released.
 func (l *Lease) Time(sent time.Time) (served func(now time.Time)) {
 	p := l.pool
 	b := l.backend

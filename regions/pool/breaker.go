@@ -8,18 +8,18 @@ import (
 )
 
 const (
-	// firstHold is the least time for which a failing model stays failing. It doubles, up to longestHold,
-	// each time that the model fails again within forgetTrips of its recovery.
+	// firstHold is the least time for which a model's breaker stays open. That time doubles, up to longestHold, each time
+	// that the model fails again within forgetTrips of its recovery.
 	firstHold   = 5 * time.Second
 	longestHold = 2 * time.Minute
 	forgetTrips = 5 * time.Minute
 
-	// passesToRecover is how many canaries in a row must not fail before recovery begins. After longestHold
-	// it begins regardless, in case the canary itself is at fault.
+	// passesToRecover is how many canaries in a row must not fail before the breaker closes and recovery begins. After
+	// longestHold, recovery begins regardless, in case the canary itself is at fault.
 	passesToRecover = 5
 
-	// recoveryTime is how long it takes until the pods get all requests again. Their share grows
-	// quadratically, so that the first seconds are a trickle of trials.
+	// recoveryTime is how long it takes after the breaker closes until the local pods get all requests again. Their share
+	// grows quadratically, so that in the first seconds only a few requests test them.
 	recoveryTime = 20 * time.Second
 )
 
@@ -27,7 +27,7 @@ const (
 // requests go to other regions if possible. The zero value is closed.
 type breaker struct {
 	open   bool
-	since  time.Time // when it last opened or closed
+	since  time.Time // when the breaker last opened or closed
 	trips  int
 	passes int // consecutive canaries that did not fail
 }
@@ -40,13 +40,14 @@ func (b *breaker) trip(now time.Time) {
 	*b = breaker{open: true, since: now, trips: b.trips + 1}
 }
 
-// mayClose reports whether an open breaker has held long enough.
+// mayClose reports whether an open breaker may close: enough canaries have passed and the hold time is over, or the breaker
+// has been open for longestHold.
 func (b *breaker) mayClose(now time.Time) bool {
 	held := now.Sub(b.since)
 	return held >= longestHold || b.passes >= passesToRecover && held >= firstHold<<min(b.trips-1, 10)
 }
 
-// close begins the recovery.
+// close closes the breaker, which begins the gradual recovery.
 func (b *breaker) close(now time.Time) { *b = breaker{since: now, trips: b.trips} }
 
 // withheld returns the share of new requests that should go to other regions.

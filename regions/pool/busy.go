@@ -7,8 +7,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// LastBusy returns now if a pod that the request may use is working on others, and so will have a slot for it. If none of
-// the model's pods works, it returns when one last did. Otherwise it returns the zero time.
+// LastBusy tells a queued request whether waiting is worthwhile. It returns now if a pod that req may use is working on
+// other requests, and so will have a slot later. If none of the model's pods is working, it returns when one last was. If
+// only pods that req cannot use are working, it returns the zero time.
 func (p *Pool) LastBusy(now time.Time, req regions.Request) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -37,8 +38,8 @@ func (m *model) isBusy(now time.Time) bool {
 	return slices.ContainsFunc(m.backends, func(b *backend) bool { return b.isBusy(now) })
 }
 
-// isBusy reports whether the pod is in rotation and has work, for any model, on which it does not seem to have stalled.
-// Responses that are not streamed show no progress until they end, so silence counts only once it is overdue.
+// isBusy reports whether the pod is in rotation and has work, for any model, on which it does not seem to have stalled. A
+// response that is not streamed shows no progress until it ends, so a silent pod counts as busy until its output is overdue.
 func (b *backend) isBusy(now time.Time) bool {
 	if b.mayRunLongCall(now) {
 		return true
@@ -59,8 +60,9 @@ func (b *backend) isBusy(now time.Time) bool {
 	return false
 }
 
-// mayRunLongCall reports whether the gateway holds the backlog of a silent pod by its own estimate, and no canary has shown
-// that pod to be stalled. A direct client would wait there, behind what may be one long call.
+// mayRunLongCall reports whether a silent pod may just be running one long request. That is assumed if no canary has shown
+// the pod to be stalled, and the gateway holds requests back only by its own choice: the pod is at an estimated limit, or
+// must load the model first. Those requests should go on waiting, as they would inside the pod if clients used it directly.
 func (b *backend) mayRunLongCall(now time.Time) bool {
 	isAtEstimate := b.source == regions.SlotsLearned && b.load(now) >= b.size.Admits
 	isHeldBack := isAtEstimate || b.mustLoad()
@@ -76,7 +78,8 @@ func (b *backend) mayRunLongCall(now time.Time) bool {
 	return false
 }
 
-// SlotInterval estimates the time from one freed slot to the next while a model is full. It is zero if unknown.
+// SlotInterval estimates the time from one freed slot to the next while all of the named model's slots are in use. It
+// returns zero if that is unknown.
 func (p *Pool) SlotInterval(name regions.ModelName) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -91,8 +94,8 @@ func (p *Pool) SlotInterval(name regions.ModelName) time.Duration {
 	return m.residence.Value().Duration() / time.Duration(max(1, slots))
 }
 
-// Occupancy returns how many requests a model's pods in rotation have from all agents, the number of those pods, and the
-// model's service time, which is 0 if it is unknown.
+// Occupancy returns the number of requests that all agents have on the named model's pods in rotation, the number of those
+// pods, and the model's mean service time, which is 0 if it is unknown.
 func (p *Pool) Occupancy(now time.Time, name regions.ModelName) (requests, pods int, service time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -14,20 +14,21 @@ import (
 
 // cache is what an agent knows about a pod's prefix cache.
 type cache struct {
-	reported  int64            // its size in tokens, as last reported
-	isOff     bool             // as last reported
-	owner     *backend         // of the meter: the first of the pod's models that use the cache
-	meter     *cachesize.Meter // nil until the engine reports on its cache
+	reported  int64            // the cache's size in tokens, as the engine last reported it
+	isOff     bool             // the engine last reported that it caches no prompts
+	owner     *backend         // the backend that holds the meter: the first of those that share the cache
+	meter     *cachesize.Meter // measures the real size; nil until the engine reports on its cache
 	retention kvcache.Retention
 	recent    kvcache.RecentText
-	lastSent  time.Time     // when this agent last sent it a prompt
+	lastSent  time.Time     // when this agent last sent the pod a prompt
 	emptied   time.Time     // when the engine last started or loaded another version
 	match     kvcache.Match // scratch space for Claim
 }
 
 func (b *backend) mayCache() bool { return !b.cache.isOff }
 
-// describeCache fills in what a candidate has cached of the request's prompt.
+// describeCache fills in the fields of c, the description of b as a candidate, that say how much of req's prompt b has
+// cached and what that is worth.
 func (p *Pool) describeCache(now time.Time, b *backend, req *regions.Request, c *balance.Candidate) {
 	if len(req.Prefix) == 0 {
 		return
@@ -39,8 +40,8 @@ func (p *Pool) describeCache(now time.Time, b *backend, req *regions.Request, c 
 	c.Parallel = b.parallel()
 }
 
-// describeSharingLocked fills in how much of the request's prompt other conversations share, and how much other text each
-// candidate has in use. It returns the longest match of any candidate.
+// describeSharingLocked fills in, for each candidate, how much of req's prompt other conversations share, and how much
+// other text has recently been used in the candidate's cache. It returns the longest match of the prompt on any candidate.
 func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *regions.Request) (longest kvcache.Match) {
 	if len(req.Prefix) == 0 {
 		return longest
@@ -64,7 +65,8 @@ func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *regi
 	return longest
 }
 
-// recordPrompt records that the lease's pod is sent the request's prompt.
+// recordPrompt records that req's prompt is being sent to the lease's pod, so that later requests can find it in that pod's
+// cache.
 func (l *Lease) recordPrompt(now time.Time, req *regions.Request) {
 	if len(req.Prefix) == 0 {
 		return
@@ -78,8 +80,8 @@ func (l *Lease) recordPrompt(now time.Time, req *regions.Request) {
 	b.cache.recent.Add(now, b.cache.match, prefix.Bytes(len(req.Prefix)))
 }
 
-// mayMiss reports whether a stream's time to first token depends mostly on whether the pod has evicted its
-// prompt. That time then says little about the pod's speed.
+// mayMiss reports whether a stream's time to first token depends mostly on whether the pod has evicted text that it was
+// sent before. That time then says little about the pod's speed.
 func (l *Lease) mayMiss() bool {
 	if l.forecast == nil {
 		return false
@@ -88,15 +90,16 @@ func (l *Lease) mayMiss() bool {
 	return l.uncached > 2*max(1, fresh)
 }
 
-// A pod is crowded if it has over crowdedFactor times the requests per slot of another candidate, plus crowdedSlack requests.
+// For doubtCrowdedCaches, a pod is crowded if it has more than crowdedFactor times the requests per slot of the least
+// loaded candidate, plus crowdedSlack requests.
 const (
 	crowdedFactor = 2
 	crowdedSlack  = 4
 )
 
-// doubtCrowdedCaches ignores the cache of a crowded pod of which nothing else is known. Without first tokens, gauges or
-// reported hits, the pod may have a long queue and no cache at all. The candidates from withRoom on are full, so such a pod
-// among them is removed.
+// doubtCrowdedCaches stops crediting a crowded pod (see crowdedFactor) with cached text if nothing else is known about the
+// pod. Without first tokens, gauges or reported cache hits, the pod may have a long queue and no cache at all. The
+// candidates from index withRoom on are full and were added only for their caches, so such a pod among them is removed.
 func (choice *podChoice) doubtCrowdedCaches(now time.Time, req *regions.Request, withRoom int) {
 	if len(req.Prefix) == 0 || req.Streams {
 		return
@@ -118,7 +121,8 @@ func (choice *podChoice) doubtCrowdedCaches(now time.Time, req *regions.Request,
 	}
 }
 
-// exclusiveBytes returns how much of what the chosen candidate has cached is not known to be on all the others too.
+// exclusiveBytes returns how many more bytes of the prompt the candidate at index chosen has cached than the candidate with
+// the fewest. If there is no other candidate, all its cached bytes count.
 func (choice *podChoice) exclusiveBytes(chosen int) int {
 	cached := choice.candidates[chosen].Cached
 	if cached == 0 || len(choice.candidates) == 1 {
@@ -131,8 +135,9 @@ func (choice *podChoice) exclusiveBytes(chosen int) int {
 	return cached - common
 }
 
-// paceDespiteMiss returns the part of a stream's relative time to first token that an eviction of its text cannot explain.
-// Ejecting a pod for its misses would move all its conversations, and overflow the next pod's cache.
+// paceDespiteMiss returns a stream's pace, less the slowness that a cache miss could explain if the pod has evicted the
+// stream's text. Misses must not make a pod look slow: ejecting it would move all its conversations, and overflow the next
+// pod's cache.
 func (l *Lease) paceDespiteMiss(pace regions.Permille) regions.Permille {
 	if pace <= regions.Whole || l.exclusive == 0 {
 		return pace
@@ -140,17 +145,19 @@ func (l *Lease) paceDespiteMiss(pace regions.Permille) regions.Permille {
 	return max(regions.Whole, regions.Permille(int64(pace)*int64(l.uncached)/int64(l.uncached+l.exclusive)))
 }
 
-// mayHaveOvertaken reports whether the pod may have read the prompt before the request that brought its text. A miss then
-// is no eviction, and would keep a pod that has just got a popular prefix from getting more of its requests.
+// mayHaveOvertaken reports whether the pod may have read this request's prompt before that of the earlier request which was
+// to put the same text in the cache. A cache miss is then no sign of an eviction. Counting it as one would keep a pod that
+// has just got a popular prefix from getting more requests with that prefix.
 func (l *Lease) mayHaveOvertaken() bool {
 	othersAreUnread := l.inFlight > 0
-	if l.work > 0 { // a stream knows
+	if l.work > 0 { // for a stream, the unread bytes that were ahead of it are known
 		othersAreUnread = l.work > l.uncached
 	}
 	return othersAreUnread && l.forecast.Whole.Bytes > 0 && l.forecast.Whole.Age <= time.Second
 }
 
-// learnRetention corrects the cache estimates from the token counts of a completed request.
+// learnRetention corrects the estimates of how long the pod's and the model's caches keep text. It compares the expected
+// cache hit with the cached tokens that the engine has reported for a completed request.
 func (l *Lease) learnRetention(now time.Time, out regions.Outcome) {
 	if l.forecast == nil {
 		return
@@ -179,8 +186,9 @@ func (m *model) readingRate() float64 {
 	return float64(m.serviceBytes()) / service.Seconds()
 }
 
-// Caches returns what the model's pods in rotation are expected to have cached of the request's prompt. The result is zero if
-// all their caches are off. Other regions, which probably run the same engine, then draw no request by their caches either.
+// Caches returns how much of req's prompt the model's pods in rotation are expected to have cached, for comparing this
+// region with others. The result is zero if the caches of all the pods are off. Other regions probably run the same engine,
+// so their caches then attract no requests either.
 func (p *Pool) Caches(now time.Time, req regions.Request) kvcache.Local {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -211,8 +219,9 @@ func (p *Pool) Caches(now time.Time, req regions.Request) kvcache.Local {
 	return out
 }
 
-// Backlog returns the time that the least busy of the model's pods needs for the prompts that it has yet to read, less
-// the time that so many cached bytes save. The result is 0 if unknown.
+// Backlog returns the time that the least busy of the named model's pods needs to read the prompts that it has not read
+// yet, less the time that its cache saves on a new prompt. cached is the number of bytes of that prompt that are in the
+// cache. The result is 0 if the time is unknown.
 func (p *Pool) Backlog(now time.Time, name regions.ModelName, cached int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -220,7 +229,8 @@ func (p *Pool) Backlog(now time.Time, name regions.ModelName, cached int) time.D
 	if m == nil || m.prefillRate() == 0 {
 		return 0
 	}
-	// The rate says little about prompts far above the usual size, so a few huge ones must not send others away.
+	// The reading rate says little about prompts far above the usual size. Each prompt therefore counts for at most twice
+	// the mean, so that a few huge prompts do not send other requests to another region.
 	longest := 2 * int(m.promptBytes.Value())
 	least := 0
 	for _, b := range m.backends {

@@ -11,10 +11,12 @@ import (
 
 // This file gives each model's ledger the sizes of its pods' caches, which package cachesize measures.
 
-// maxCacheSizes bounds a model's estimates. It has one for each kind of GPU or configuration.
+// maxCacheSizes is the most estimates of cache size that a model keeps. A model needs one for each kind of GPU or
+// configuration among its pods.
 const maxCacheSizes = 16
 
-// cacheSizeFor returns the estimate for the model's pods that report a size.
+// cacheSizeFor returns the estimate of the real cache size of those of the model's pods that report a size of reported
+// tokens. It creates the estimate if necessary.
 func (m *model) cacheSizeFor(reported int64) *cachesize.Estimate {
 	if i := slices.IndexFunc(m.cacheSizes, func(e *cachesize.Estimate) bool { return e.Covers(reported) }); i >= 0 {
 		return m.cacheSizes[i]
@@ -24,7 +26,8 @@ func (m *model) cacheSizeFor(reported int64) *cachesize.Estimate {
 	return made
 }
 
-// applyCacheFacts records a new report of the pod's cache.
+// applyCacheFacts records what f, a new report from the pod, says about the pod's cache, and passes the counts of hits to
+// the cache's meter.
 func (b *backend) applyCacheFacts(now time.Time, f *regions.Facts) {
 	c := &b.cache
 	c.reported = f.CacheTokens
@@ -46,12 +49,13 @@ func (b *backend) applyCacheFacts(now time.Time, f *regions.Facts) {
 	c.meter.Count(now, cachesize.Counters{Queries: f.CacheQueries, Hits: f.CacheHits})
 }
 
-// sharesCacheWith reports whether another model of the pod runs on the same engine. A backend shares its cache with itself.
+// sharesCacheWith reports whether other, a backend of the same pod, runs on the same engine as b and so uses the same
+// cache. It reports true if other is b.
 func (b *backend) sharesCacheWith(other *backend) bool {
 	return other == b || other.listed && b.facts.Engine != "" && other.facts.Engine == b.facts.Engine
 }
 
-// cacheMeter returns the meter of the backend's engine, or nil.
+// cacheMeter returns the meter that measures the size of the cache that the backend uses, or nil if there is none.
 func (b *backend) cacheMeter() *cachesize.Meter {
 	if b.cache.owner == nil {
 		return nil
@@ -59,7 +63,7 @@ func (b *backend) cacheMeter() *cachesize.Meter {
 	return b.cache.owner.cache.meter
 }
 
-// emptyCache records that the engine has started, or has loaded another version.
+// emptyCache records that the pod's cache is empty, because the engine has started or has loaded another version of the model.
 func (b *backend) emptyCache(now time.Time) {
 	b.cache.emptied = now
 	if b.cache.meter != nil {
@@ -67,7 +71,8 @@ func (b *backend) emptyCache(now time.Time) {
 	}
 }
 
-// ledgerPod describes the backend's cache. stated is the operator's size, or 0.
+// ledgerPod describes the backend's cache for the model's ledger. stated is the size in tokens that the operator has set,
+// or 0.
 func (b *backend) ledgerPod(stated int64) conversations.Pod {
 	pod := conversations.Pod{Name: b.pod.name(), Tokens: b.cache.reported, Meter: b.cacheMeter()}
 	switch {
@@ -90,8 +95,8 @@ func (b *backend) ledgerPod(stated int64) conversations.Pod {
 	return pod.Sharing(b.model.ledger.TokensPerPod(), others)
 }
 
-// ledgerPodsLocked returns the model's pods in rotation. A new pod is left out until it reports the size of its cache, or serves a
-// request without one.
+// ledgerPodsLocked describes the caches of m's pods in rotation, for m's ledger. A new pod is left out until it reports the
+// size of its cache, or has served a request without reporting a size.
 func (p *Pool) ledgerPodsLocked(m *model) (pods []conversations.Pod) {
 	var stated int64
 	if p.options.CacheTokens != nil {
@@ -99,7 +104,7 @@ func (p *Pool) ledgerPodsLocked(m *model) (pods []conversations.Pod) {
 	}
 	isMetered := func(b *backend) bool { return b.cacheMeter() != nil }
 	if stated == 0 && m.ledger.IsEmpty() && len(m.ledgerPods) == 0 && !slices.ContainsFunc(m.backends, isMetered) {
-		return nil // as for any model that is no LLM
+		return nil // no cache is known, as for any model that is not an LLM
 	}
 	for _, b := range m.backends {
 		if b.open() == 0 || b.fenced() {

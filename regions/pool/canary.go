@@ -14,24 +14,24 @@ const (
 	// CanariesEvery is the interval at which to call [Pool.Canaries].
 	CanariesEvery = 250 * time.Millisecond
 
-	// canaryPause is the least time between a canary that did not fail and the next, to the same pod or for
-	// the same suspicion. Clients can raise suspicions at will.
+	// canaryPause is the least time between a canary that did not fail and the next canary for the same pod or model. The
+	// pause is needed because clients can raise suspicions at will.
 	canaryPause = time.Second
 )
 
-// Canary is an order to have a pod generate one token, because the pod or its model is under suspicion.
+// Canary tells the caller to have a pod generate one token, as a test, because the pod or its model is under suspicion.
 type Canary struct {
 	Pod   regions.Pod
 	Model regions.ModelName
 
 	backend  *backend
 	began    time.Time
-	held     int    // requests on the pod at that time
-	ended    uint64 // and those that it had ended
-	forModel bool   // the canary checks the model, on any pod, and not this pod's silence
+	held     int    // this agent's requests on the pod when the canary began
+	ended    uint64 // the backend's count of ended requests at that time
+	forModel bool   // the canary tests the model, on any pod, and not this pod's silence
 }
 
-// AfterErrors reports whether errors have caused the canary, as opposed to a pod's silence.
+// AfterErrors reports whether the canary was caused by the model's errors, as opposed to a pod's silence.
 func (c Canary) AfterErrors() bool { return c.forModel }
 
 // Canaries returns the canaries that are due. The caller must send each and pass the result to
@@ -58,9 +58,11 @@ func (p *Pool) Canaries(now time.Time) []Canary {
 	return out
 }
 
-// mayShareStall reports whether a pod without requests of this agent is unchecked since others stalled. It would cost a
-// request to find out. Only an engine that reports its load is known not to charge for a canary. A full one may leave it
-// unanswered, and is checked only once the whole model is silent.
+// mayShareStall reports whether the pod should get a canary because other pods have stalled since it was last tested, and
+// this agent has no request on it that would reveal a stall. Without a canary, finding out would cost a client's request.
+//
+// Only an engine that reports its load gets such a canary, because any other server may charge for it. A full pod may leave
+// a canary unanswered, so it is tested only once the whole model is silent.
 func (b *backend) mayShareStall(now time.Time) bool {
 	h := &b.model.health
 	afterPod := b.stall.nextCanary.Before(h.stallSeen) && b.load(now) < b.open()
@@ -111,7 +113,7 @@ func (p *Pool) CanaryDone(now time.Time, c Canary, sight regions.Sight) {
 		b.stall.checking = false
 		b.stall.nextCanary = now.Add(canaryPause)
 		if sight == 0 && !b.stall.stalled {
-			b.stall.nextCanary = now.Add(suspectSilence) // as after a canary that ended the silence
+			b.stall.nextCanary = now.Add(suspectSilence) // wait as long as if the canary had ended the silence
 		}
 		return
 	}
@@ -131,7 +133,8 @@ func (p *Pool) judgePodLocked(now time.Time, b *backend, sight regions.Sight) {
 	case sight == regions.SawTimeout, b.inFlight > 0 && b.overdue() && !b.explainsSilence(now):
 		p.markStalled(now, b)
 	case sight != 0 && now.Sub(b.stall.timedOut) < evidenceFor:
-		// An error is no recovery. If only errors follow, though, the model may just reject canaries.
+		// An error does not show that the pod has recovered from a recent timeout. If only errors follow, though, the model
+		// may just reject canaries, so this case lasts only for evidenceFor.
 	case b.inFlight == 0:
 		// The canary cannot tell, so let requests try the pod again.
 		b.endSilence()
@@ -139,12 +142,13 @@ func (p *Pool) judgePodLocked(now time.Time, b *backend, sight regions.Sight) {
 	b.watchProgress(now, 0)
 }
 
-// judgeModelLocked adds a canary's result to the evidence about a model. A suspicion lasts, and further
-// canaries follow at once, until one does not fail or the breaker opens.
+// judgeModelLocked adds sight, the result of a canary, to the evidence about m. After a failed canary the model stays under
+// suspicion, and further canaries follow at once, until one does not fail, the breaker opens, or more than
+// [sender.PerSender] have failed in a row.
 func (p *Pool) judgeModelLocked(now time.Time, m *model, sight regions.Sight) {
 	h := &m.health
 	h.checking = false
-	failed := sight != 0 && sight != regions.SawReady && sight != regions.SawTimeout // the canary may have waited behind real work
+	failed := sight != 0 && sight != regions.SawReady && sight != regions.SawTimeout // a timeout may only mean a long queue
 	h.suspected = failed && !h.breaker.open && h.failedCanaries < sender.PerSender
 	if !h.suspected {
 		h.nextCanary = now.Add(canaryPause)

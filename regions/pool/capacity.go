@@ -11,9 +11,8 @@ import (
 )
 
 const (
-	// gaugesFor is how long the pool relies on an engine's report of its queue length. After this time,
-	// it infers the queue from late first tokens instead. 15 s spans three scrapes of an idle pod,
-	// which is scraped every 5 s.
+	// gaugesFor is how long the pool relies on an engine's report of its queue length. Without a newer report, the pool
+	// then infers the queue from late first tokens. 15 s spans three scrapes of an idle pod, which is scraped every 5 s.
 	gaugesFor = 15 * time.Second
 
 	// A stream is overdue if it has no first token after overdueFactor times the usual delay plus
@@ -27,14 +26,17 @@ const (
 	// to download or a grammar to compile.
 	minOverdue = 2
 
-	// silentAfter spans two scrapes of a busy pod, whose counter may be the only sign of its output.
+	// silentAfter is how long a pod must hold requests without any output before the estimate of its size treats it as
+	// silent. It spans two scrapes of a busy pod, because the engine's token counter may be the only sign of output.
 	silentAfter = 2 * time.Second
 
-	// foundFor is how long a limit that was found for one pod applies to the model's pods without one.
+	// foundFor is how long the size at which one pod was found full also applies to the model's pods that have no limit of
+	// their own.
 	foundFor = 5 * time.Second
 )
 
-// updateSlots recomputes the pod's size.
+// updateSlots recomputes the pod's size. If the pod has raised the model's shared guess, it recomputes the sizes of all the
+// model's pods.
 func (b *backend) updateSlots(now time.Time, o *Options) {
 	// All pods of a model share one guess of their maximum slots. With a guess per pod, a slow pod, on
 	// which requests pile up, would seem the largest and get even more requests.
@@ -66,8 +68,8 @@ func (b *backend) resize(now time.Time, o *Options) {
 	}
 }
 
-// refreshSlots updates the sizes of the model's pods as time passes. A limit that they share ends for all at once;
-// otherwise the first would get the whole queue.
+// refreshSlots updates the sizes of the model's pods as time passes. The limit that they have adopted from a full pod (see
+// foundFor) expires for all of them at once, because the first pod to lose it would otherwise get the whole queue.
 func (m *model) refreshSlots(now time.Time, o *Options) {
 	if now.Sub(m.foundAt) >= foundFor {
 		m.found = 0
@@ -79,13 +81,14 @@ func (m *model) refreshSlots(now time.Time, o *Options) {
 	}
 }
 
-// given returns what is known about the pod's size without watching it, and the source of the lowest maximum.
+// given returns the estimator's inputs for this backend: the configured and reported maximums, the default and the model's
+// guess. The second result is the source of the lowest maximum, or SlotsLearned if there is no maximum.
 func (b *backend) given(now time.Time, o *Options) (capacity.Given, regions.SlotsSource) {
 	f := &b.facts
 	w := b.workers
 	m := b.model
 	g := capacity.Given{Configured: max(0, b.configured), Default: w.scale(max(1, o.DefaultSlots)), OwnQueue: f.OwnQueue}
-	// Memory can fill a pod far below a stated maximum, so its gauges matter as much as without one.
+	// KV cache memory can fill a pod far below a stated maximum, so the gauges matter even if there is such a maximum.
 	hasGauges := now.Sub(b.gauged) < gaugesFor
 	g.Gauged = hasGauges && f.Batch == 0
 	g.Silent = b.stall.silent >= silentAfter
@@ -123,7 +126,8 @@ func (b *backend) given(now time.Time, o *Options) (capacity.Given, regions.Slot
 	return g, regions.SlotsLearned
 }
 
-// recordServed passes a completed request to the estimator, and returns the result of [capacity.Estimator.Served].
+// recordServed passes a completed request to the estimator. It returns the request's duration less the time that the
+// request is estimated to have waited inside the pod; see [capacity.Estimator.Served].
 func (b *backend) recordServed(now time.Time, sample capacity.Sample, o *Options) time.Duration {
 	if !o.Infer || b.mayAwaitLoad(now.Add(-sample.Took)) {
 		return sample.Took
@@ -159,9 +163,9 @@ func (b *backend) applyGauges(now time.Time, f regions.Facts, o *Options) {
 	}
 }
 
-// holdLocked records that a request must wait for the pods in choice.full.
+// holdLocked records that a request must wait in the gateway for the pods in choice.full, which may raise their limits.
 func (p *Pool) holdLocked(now time.Time, choice *podChoice, m *model) {
-	if now.Sub(m.held) < capacity.HoldEvery { // a queue tries again whenever a request ends
+	if now.Sub(m.held) < capacity.HoldEvery { // a queue retries whenever a request ends, which can be far more often
 		return
 	}
 	m.held = now
@@ -170,7 +174,8 @@ func (p *Pool) holdLocked(now time.Time, choice *podChoice, m *model) {
 	}
 }
 
-// hold records that a request waits for the pod, which may open its window.
+// hold tells the estimator that a request is waiting because the pod is at its limit. If that limit is only a guess, the
+// estimator may raise it, or ask for the pod's gauges to be read.
 func (b *backend) hold(now time.Time, o *Options) {
 	if b.load(now)+b.unreportedByPeers(now) < b.size.Admits {
 		return
@@ -206,7 +211,7 @@ func (b *backend) inferQueue(now time.Time, o *Options) {
 		b.estimator.Backlogged(now, b.running(now))
 		return
 	case load.Waiting > 0:
-		return // one slow request, or a backlog of prompts
+		return // the cause may be one slow request or a backlog of prompts, so change nothing
 	default:
 		// Count only the streams that have started, because the other requests may be queued.
 		load.Running = min(load.Running, b.running(now))
@@ -214,14 +219,15 @@ func (b *backend) inferQueue(now time.Time, o *Options) {
 	b.estimator.Queue = b.estimator.Queue.Queue(load, now)
 }
 
-// isBacklog reports whether too many streams are overdue for each to have a reason of its own.
+// isBacklog reports whether so many of the streams are overdue that a queue in the pod is a likelier cause than a separate
+// reason for each stream.
 func isBacklog(streams slots.Load) bool { return streams.Waiting >= max(minOverdue, streams.Running/8) }
 
 // streamLoad estimates the pod's running and waiting requests from the progress of its streams.
 // Streams whose first token is overdue are taken to be waiting inside the pod.
 func (b *backend) streamLoad(now time.Time) slots.Load { return b.streamLoadOf(now, (*Lease).typical) }
 
-// streamLoadOf is like streamLoad, with a choice of the streams that may count as waiting.
+// streamLoadOf is like streamLoad, but a stream can count as waiting only if counts returns true for its lease.
 func (b *backend) streamLoadOf(now time.Time, counts func(*Lease) bool) slots.Load {
 	m := b.model
 	load := slots.Load{Running: b.inFlight + b.reportedByPeers(now) - len(b.starting), Service: m.residence.Value().Duration()}
@@ -240,8 +246,8 @@ func (b *backend) streamLoadOf(now time.Time, counts func(*Lease) bool) slots.Lo
 	return load
 }
 
-// firstTokenDue returns the longest normal time to first token for that many uncached prompt bytes, or
-// 0 if it is not known yet.
+// firstTokenDue returns the longest normal time to first token for a prompt of which uncached bytes must be read. It
+// returns 0 if the model's usual time is not known yet.
 func (m *model) firstTokenDue(uncached int) time.Duration {
 	usual := m.promptTTFT.Value().Duration()
 	if usual == 0 {
@@ -253,8 +259,8 @@ func (m *model) firstTokenDue(uncached int) time.Duration {
 	return overdueFactor*usual + overdueSlack
 }
 
-// ownShare returns the part of a time to first token that the stream's own uncached prompt explains.
-// The rest was spent on the prompts of earlier streams.
+// ownShare returns the part of ttft, the stream's time to first token, that the pod spent on the stream's own uncached
+// prompt. The pod spent the rest on the prompts of earlier streams.
 func (l *Lease) ownShare(ttft regions.Micros) regions.Micros {
 	if l.uncached == 0 {
 		return ttft
@@ -262,7 +268,8 @@ func (l *Lease) ownShare(ttft regions.Micros) regions.Micros {
 	return max(1, regions.Micros(float64(ttft)*float64(l.uncached)/float64(l.work)))
 }
 
-// mayBeQueued reports whether the request met a queue in its pod, or more requests than the pod is known to run.
+// mayBeQueued reports whether the request may have waited inside its pod. That is so if, at claim time, the pod reported a
+// queue or already held as many requests as it is known to run at once.
 func (l *Lease) mayBeQueued() bool {
 	b := l.backend
 	isUntuned := l.pool.options.Infer && b.configured <= 0
@@ -271,7 +278,8 @@ func (l *Lease) mayBeQueued() bool {
 	return l.ahead > 0 || isBeyond
 }
 
-// awaitFirstToken counts a stream's uncached prompt bytes as work that the pod has yet to do.
+// awaitFirstToken records that the lease's stream is starting, and adds its uncached prompt bytes to what the pod has yet
+// to read.
 func (l *Lease) awaitFirstToken(now time.Time, uncached int) {
 	b := l.backend
 	b.prefill += uncached
@@ -295,8 +303,8 @@ func (l *Lease) endPrefill() bool {
 	return true
 }
 
-// recordFirstToken adds a stream's time to first token to the model's mean. It also records
-// that the pod can run its current number of streams.
+// recordFirstToken adds a stream's time to first token to the model's mean. It also tells the estimator that the pod can
+// run as many streams at once as it runs now.
 func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 	b := l.backend
 	m := l.backend.model

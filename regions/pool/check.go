@@ -8,9 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
 )
 
-// Check returns [NoPort] or [PinnedOut] if waiting for a pod of this pool is futile, and [Claimed]
-// otherwise. It does not reserve a slot. A model without pods is worth waiting for, because it may
-// be scaling up from zero.
+// Check returns [NoPort] or [PinnedOut] if it is futile for req to wait for a pod of this pool, and [Claimed] otherwise. It
+// does not reserve a slot. A model without pods is worth waiting for, because it may be scaling up from zero.
 func (p *Pool) Check(req regions.Request) Refusal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -41,7 +40,7 @@ func (p *Pool) Check(req regions.Request) Refusal {
 // Pinned reports whether a request needs state that only the pods in req.Pods hold.
 func Pinned(req regions.Request) bool { return req.Pods != nil && req.Adapter == "" }
 
-// AllServe reports whether every pod of a model has the frontend's port, and offers the same room to all senders.
+// AllServe reports whether every pod of the named model has a port for f, and no pod limits a particular sender.
 func (p *Pool) AllServe(name regions.ModelName, f regions.Frontend) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -52,13 +51,13 @@ func (p *Pool) AllServe(name regions.ModelName, f regions.Frontend) bool {
 // hasPort reports whether the pod has a port for f.
 func (b *backend) hasPort(f regions.Frontend) bool { return int(f) < len(b.ports) && b.ports[f] }
 
-// hasAPI reports whether the pod has the request's port, and is of the engine that the request needs.
+// hasAPI reports whether the pod has the port that req needs, and runs the engine that req needs, if any.
 func (b *backend) hasAPI(req *regions.Request) bool {
 	return b.hasPort(req.Frontend) && (req.Engine == "" || req.Engine == b.pod.engine)
 }
 
-// SetEngines records the name of each pod's engine; see [regions.Request.Engine]. A pod whose engine is not known at the
-// moment keeps the earlier one. Call it after [Pool.SetPods].
+// SetEngines records the name of each pod's engine; see [regions.Request.Engine]. A pod for which engines has no name keeps
+// the name that was recorded earlier. Call it after [Pool.SetPods].
 func (p *Pool) SetEngines(engines map[regions.PodID]string) {
 	p.mu.Lock()
 	for _, pod := range p.pods {

@@ -12,10 +12,10 @@ type podChoice struct {
 	candidates []balance.Candidate // the selector's view of each backend
 	backends   []*backend          // parallel to candidates
 	full       []*backend          // pods without a free slot
-	awaited    []*backend          // candidates that cannot be sent the request yet
+	awaited    []*backend          // candidates for which the request would have to wait in the gateway
 }
 
-// add makes b a candidate, which c describes.
+// add makes b a candidate. c is the description of b for the selector.
 func (choice *podChoice) add(b *backend, c *balance.Candidate) {
 	choice.candidates = append(choice.candidates, *c)
 	choice.backends = append(choice.backends, b)
@@ -33,7 +33,7 @@ func (choice *podChoice) truncate(n int) {
 	choice.backends = choice.backends[:n]
 }
 
-// prefer keeps only the candidates for which suits is true, if there are any.
+// prefer drops the candidates for which suits is false, unless that would leave none.
 func (choice *podChoice) prefer(suits func(*backend) bool) {
 	if !slices.ContainsFunc(choice.backends, suits) {
 		return

@@ -24,10 +24,10 @@ const (
 	Full                 // the suitable pods have no free slot; queue and try again
 	NoPort               // the model has pods, and none has the port for the request; see [Pool.Check]
 	PinnedOut            // no pod that holds the request's state takes requests; see [Pool.Check]
-	HeldForCache         // a slot is free, but the request should wait for its cache; only with [regions.Request.HeldSince]
+	HeldForCache         // a slot is free, but the request should wait for a pod with its prompt cached; needs HeldSince
 )
 
-// String is the refusal's name in logs and metrics.
+// String returns the refusal's name in logs and metrics.
 func (r Refusal) String() string {
 	names := [...]string{"claimed", "unknown-model", "no-pod", "all-tried", "full", "no-port", "pinned-pod-out", "held-for-cache"}
 	if int(r) < len(names) {
@@ -48,13 +48,11 @@ func (p *Pool) Arrive(name regions.ModelName) bool {
 	return m != nil
 }
 
-// Claim assigns a pod to a request and holds a slot until [Lease.Done]. The
-// lease is nil unless the result is [Claimed].
+// Claim assigns a pod to a request and holds a slot until [Lease.Done]. The lease is nil unless the result is [Claimed].
 //
-// A pod must have a free slot for the model,
-// counting the known requests of other agents. Requests with Aside set need no
-// slot. While any pod has room, a request may instead get a full pod that has its prompt cached.
-// For requests of low priority, see [Pool.SetLowShare].
+// The pod must have a free slot for the model, counting the known requests of other agents. There are two exceptions: a
+// request with Aside set needs no slot, and while some pod has room, a request may instead be given a full pod that has its
+// prompt cached. For requests of low priority, see [Pool.SetLowShare].
 func (p *Pool) Claim(now time.Time, req regions.Request) (*Lease, Refusal) {
 	lease, refusal := p.claim(now, &req)
 	p.metrics.claim(req.Model, refusal)
@@ -109,7 +107,8 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	return l, Claimed
 }
 
-// ClaimSilent claims a free slot on a pod that gets no requests only because it sends nothing, or returns nil.
+// ClaimSilent claims a free slot on a pod that is avoided only because it sends no output or does not answer its health
+// checks. Such a pod may just be busy. ClaimSilent returns nil if there is no such pod.
 func (p *Pool) ClaimSilent(now time.Time, req regions.Request) *Lease {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -129,11 +128,12 @@ func (p *Pool) ClaimSilent(now time.Time, req regions.Request) *Lease {
 		return nil
 	}
 	p.claims++
-	best.cache.match = kvcache.Match{} // the match was for an earlier request
+	best.cache.match = kvcache.Match{} // the stored match belongs to an earlier request
 	return p.occupyLocked(now, best, &req, 0)
 }
 
-// occupyChosenLocked takes a slot of b, which c describes, and of one of its ranks if it has any.
+// occupyChosenLocked takes a slot of b, the chosen backend, for req. c is b's description as a candidate. If b's pod is a
+// data-parallel server, it also chooses one of the pod's ranks.
 func (p *Pool) occupyChosenLocked(now time.Time, b *backend, req *regions.Request, c *balance.Candidate) *Lease {
 	if !b.pod.ranks.areNamed(now) {
 		return p.occupyLocked(now, b, req, c.Cached)
@@ -144,7 +144,8 @@ func (p *Pool) occupyChosenLocked(now time.Time, b *backend, req *regions.Reques
 	return l
 }
 
-// occupyLocked takes a slot of b for a request, of whose prompt b has cached so many bytes.
+// occupyLocked takes a slot of b for req and returns the lease. cached is the number of bytes of the prompt that b is
+// expected to have cached.
 func (p *Pool) occupyLocked(now time.Time, b *backend, req *regions.Request, cached int) *Lease {
 	p.wakeLocked(b)
 	inFlight := b.load(now)
@@ -176,8 +177,9 @@ func (p *Pool) occupyLocked(now time.Time, b *backend, req *regions.Request, cac
 	return l
 }
 
-// findCandidatesLocked fills choice.candidates, choice.backends and choice.full for a request. It returns the refusal that
-// applies if there is no candidate. A large pool is scanned only if samples find no trusted pod with room.
+// findCandidatesLocked fills choice with the pods that may get req, and with the pods that are full. It returns the refusal
+// that applies if there is no candidate. In a large pool it first tries random samples, and examines all pods only if the
+// samples contain no trusted pod with a free slot.
 func (p *Pool) findCandidatesLocked(now time.Time, choice *podChoice, m *model, req *regions.Request) Refusal {
 	p.readHintsLocked(now, m, req)
 	if m.loading.onDemand && !req.Aside {
@@ -192,8 +194,9 @@ func (p *Pool) findCandidatesLocked(now time.Time, choice *podChoice, m *model, 
 	return refusal
 }
 
-// examineLocked is findCandidatesLocked for the given backends. trusted reports that the candidates are not suspect,
-// and have a free slot. Only without such pods are those considered that are suspect, or busy but not known to be full.
+// examineLocked is like findCandidatesLocked, but considers only the backends in among. Trusted pods with a free slot are
+// preferred: if there are any, they are the only candidates, and the result trusted is true. Otherwise the candidates are
+// the pods that are suspect, or that have all their slots in use but are not known to be full.
 func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *regions.Request, among []*backend) (refusal Refusal, trusted bool) {
 	refusal = NoPod
 	choice.truncate(0)
@@ -237,8 +240,8 @@ func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *regions.Requ
 	return refusal, trusted
 }
 
-// holdsSlotFor reports whether a request is a later step of a sequence, which keeps its slot in Triton between steps.
-// The pod's other requests may be starts that wait for that sequence to end.
+// holdsSlotFor reports whether req is a later step of a Triton sequence, for which the pod keeps a slot between steps. Such a
+// step must pass even if the pod is full, because the pod's other requests may be new sequences that wait for this one to end.
 func (b *backend) holdsSlotFor(req *regions.Request) bool {
 	return b.facts.Sequences && req.State.Kind == regions.StateSequence && !req.State.Creates
 }
@@ -247,7 +250,7 @@ func (b *backend) holdsSlotFor(req *regions.Request) bool {
 // reused, so that a double release can be detected.
 const leaseBatch = 32
 
-// leaseLocked completes l and stores it in the current allocation batch.
+// leaseLocked fills in the fields of l that every lease has, and returns a copy of l in preallocated storage.
 func (p *Pool) leaseLocked(l Lease) *Lease {
 	l.pool = p
 	l.spec = l.backend.pod.spec
@@ -262,10 +265,9 @@ func (p *Pool) leaseLocked(l Lease) *Lease {
 	return made
 }
 
-// trialPod returns the index of an idle, newly readmitted pod to test with this request, or
-// -1. The request must be retryable on another pod, in case the test fails. The choice bypasses the
-// selector, which would use a readmitted pod only when all others are full and so greatly delay its
-// recovery.
+// trialPod returns the index of a candidate that is idle and newly readmitted after an ejection, so that req can test that pod.
+// It returns -1 if there is none, or if req could not be retried on another pod after a failed test. The choice bypasses the
+// selector, which would use a readmitted pod only when all others are full, and so greatly delay the pod's recovery.
 func (choice *podChoice) trialPod(req *regions.Request) int {
 	if !req.Replayable || len(req.Tried) > 0 || len(choice.backends) == 1 {
 		return -1

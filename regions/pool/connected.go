@@ -8,15 +8,16 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/balance"
 )
 
-// A request that cannot be repeated may only reuse a connection that was in use a moment ago. If equally loaded
-// pods took strict turns, each such request to a lightly loaded pool would open a connection.
+// A request that cannot be retried may reuse a connection only if the connection was in use a moment ago. If equally loaded
+// pods were used in strict rotation, each such request to a lightly loaded pool would have to open a new connection. Such a
+// request therefore prefers a pod with a recent connection.
 
 const (
-	// maxConnected bounds the recently ended requests that a model remembers.
+	// maxConnected is the most recently used connections that a model remembers.
 	maxConnected = 64
 
-	// maxDetours is how many times in a row a connected pod is preferred to the pod whose turn it is. All pods
-	// therefore still get requests, by which their health is judged.
+	// maxDetours is how many times in a row a pod with a recent connection may replace the pod that the selector chose. The
+	// limit ensures that all pods still get requests, by which their health is judged.
 	maxDetours = 15
 )
 
@@ -43,7 +44,8 @@ func (l *Lease) recordConnection(now time.Time) {
 	c.ends = append(c.ends, ending{l.backend, now})
 }
 
-// latest returns the pod with the newest connection, or nil if that has been idle for longer than maxIdle.
+// latest returns the backend with the most recently used connection, or nil if that connection has been idle for longer
+// than maxIdle.
 func (c *connected) latest(now time.Time, maxIdle time.Duration) *backend {
 	if n := len(c.ends); n > 0 && now.Sub(c.ends[n-1].at) <= maxIdle {
 		return c.ends[n-1].on
@@ -51,7 +53,8 @@ func (c *connected) latest(now time.Time, maxIdle time.Duration) *backend {
 	return nil
 }
 
-// take removes the newest connection to b, and reports whether there was one idle for at most maxIdle.
+// take removes the most recently used connection to b from the list. It reports whether there was one that had been idle
+// for at most maxIdle.
 func (c *connected) take(now time.Time, b *backend, maxIdle time.Duration) bool {
 	for i := len(c.ends) - 1; i >= 0 && now.Sub(c.ends[i].at) <= maxIdle; i-- {
 		if c.ends[i].on == b {
@@ -62,7 +65,7 @@ func (c *connected) take(now time.Time, b *backend, maxIdle time.Duration) bool 
 	return false
 }
 
-// prefersConnected reports whether a recent connection breaks ties between pods for the request.
+// prefersConnected reports whether req should go to a pod with a recent connection when several pods are equally loaded.
 func (p *Pool) prefersConnected(m *model, req *regions.Request) bool {
 	if p.options.ReuseWithin <= 0 || req.Replayable || req.Frontend != regions.HTTP || len(req.Prefix) > 0 {
 		return false
@@ -75,8 +78,9 @@ func (p *Pool) prefersConnected(m *model, req *regions.Request) bool {
 	}
 }
 
-// preferConnectedLocked returns the index of the candidate to use in place of the selector's choice: an equally
-// good one that has a recent connection, or else the choice itself.
+// preferConnectedLocked returns the index of the candidate to use, given that the selector has picked the index chosen. If
+// that pod has no recent connection and an equally loaded pod has one, it returns the other pod's index. Otherwise it
+// returns chosen.
 func (p *Pool) preferConnectedLocked(now time.Time, choice *podChoice, m *model, chosen int) int {
 	c := &m.connected
 	maxIdle := p.options.ReuseWithin

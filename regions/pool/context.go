@@ -8,10 +8,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 )
 
-// The size of a prompt in tokens is an estimate, which can be wrong several times over in either direction. It therefore
-// only ranks the pods that have room. An engine's refusal is what rules pods out.
+// The pods of a model may have different context sizes, which limit the tokens of a request. The size of a prompt in tokens
+// is only an estimate, which can be wrong several times over in either direction. The estimate is therefore used only to
+// rank the pods that have a free slot. A pod is ruled out only after an engine has refused the request as too long.
 
-// SetContexts replaces the context sizes that pods list, in tokens. Call it after [Pool.SetPods].
+// SetContexts replaces the context size, in tokens, that each pod reports for each model. Call it after [Pool.SetPods].
 func (p *Pool) SetContexts(listed map[regions.Seat]int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -23,9 +24,10 @@ func (p *Pool) SetContexts(listed map[regions.Seat]int64) {
 	}
 }
 
-// preferLargeContexts keeps only the candidates that are likeliest to hold the request, if any seems too small.
+// preferLargeContexts acts if the context size of any candidate seems too small for req. It then keeps only the candidates
+// that are likeliest to hold the request; see backend.contextRank.
 func (choice *podChoice) preferLargeContexts(m *model, req *regions.Request) {
-	if !m.contextsDiffer || len(req.Blocks)+len(req.Turns) == 0 { // the size of a batch or a file says little about the context it needs
+	if !m.contextsDiffer || len(req.Blocks)+len(req.Turns) == 0 { // the size of a batch or a file says little about its context
 		return
 	}
 	tokens := meter.Estimate(req.PromptBytes) + req.MaxTokens
@@ -49,13 +51,14 @@ func (choice *podChoice) preferLargeContexts(m *model, req *regions.Request) {
 	choice.truncate(kept)
 }
 
-// The highest results of contextRank.
+// The two highest results of contextRank: for a pod that reports no context size, and for a pod whose context is large enough.
 const (
 	rankUnlisted = math.MaxInt64 - 1
 	rankFits     = math.MaxInt64
 )
 
-// contextRank is the higher, the likelier the pod is to hold so many tokens.
+// contextRank ranks the pod by how likely its context is to hold a request of the given number of tokens; higher is likelier. A
+// pod whose context is large enough ranks highest, then a pod that reports no size, then the others by their size.
 func (b *backend) contextRank(tokens int64) int64 {
 	switch {
 	case b.context == 0:
@@ -67,9 +70,9 @@ func (b *backend) contextRank(tokens int64) int64 {
 	}
 }
 
-// NoLarger returns the pods that cannot hold a request which was too long for the lease's pod: those that list at most the
-// same context or, if that pod lists none, those that list none either. It returns nil unless some other pod could
-// serve the request, whether or not that has a free slot.
+// NoLarger returns the pods to exclude after the lease's pod has refused req as too long. These are the pods that report
+// the same context size or a smaller one; if the lease's pod reports no size, they are the pods that report none either.
+// NoLarger returns nil unless some other pod could serve req, whether or not that pod has a free slot.
 func (l *Lease) NoLarger(req *regions.Request) []regions.PodID {
 	p := l.pool
 	m := l.backend.model

@@ -12,7 +12,7 @@ import (
 
 // This file connects each model's [conversations.Ledger] to its pods and requests.
 
-// ledgerLocked returns a model's ledger, which it updates if that is due.
+// ledgerLocked returns m's ledger, after updating the ledger if that is due.
 func (p *Pool) ledgerLocked(now time.Time, m *model) *conversations.Ledger {
 	if now.Sub(m.ledgerUpdated) < conversations.UpdateEvery {
 		return &m.ledger
@@ -22,7 +22,8 @@ func (p *Pool) ledgerLocked(now time.Time, m *model) *conversations.Ledger {
 	if p.options.CacheOverflow != nil {
 		overflow = p.options.CacheOverflow(m.name)
 	}
-	// While no pod is in rotation, the last ones stay. A short outage would otherwise admit all held requests at once.
+	// While no pod is in rotation, the ledger keeps its previous pods. A short outage would otherwise release all the
+	// requests that wait for room in a cache at once.
 	m.countsContexts = overflow != conversations.Ignore && slices.ContainsFunc(m.backends, (*backend).mayCache)
 	if !m.countsContexts && len(m.backends) > 0 {
 		m.ledgerPods = nil
@@ -36,10 +37,10 @@ func (p *Pool) ledgerLocked(now time.Time, m *model) *conversations.Ledger {
 	return &m.ledger
 }
 
-// name returns the pod's name in ledgers, which is its key in Pool.holders.
+// name returns the hash by which ledgers know the pod. It is also the pod's key in Pool.holders.
 func (p *pod) name() conversations.Name { return conversations.Name(p.holder) }
 
-// newTurnLocked adds a request to its model's ledger, or returns nil if the request does not count.
+// newTurnLocked adds req to m's ledger and returns its turn. It returns nil if the ledger does not track the request.
 func (p *Pool) newTurnLocked(now time.Time, m *model, req *regions.Request) *conversations.Turn {
 	if !conversations.Counts(req) {
 		return nil
@@ -48,11 +49,12 @@ func (p *Pool) newTurnLocked(now time.Time, m *model, req *regions.Request) *con
 		return nil
 	}
 	p.turns++
-	const spread = 0x9e3779b97f4a7c15 // keeps agents with similar seeds apart
+	const spread = 0x9e3779b97f4a7c15 // keeps the turn IDs of agents with similar seeds apart
 	return m.ledger.Arrive(now, p.options.Seed*spread+p.turns, uint32(sender.Of(req)), req)
 }
 
-// waitingTurnLocked returns the turn that [Pool.Announce] has made for a request, or nil once that has started or ended.
+// waitingTurnLocked returns the ledger of req's model, and the turn that [Pool.Announce] has made for req. The turn is nil
+// once it has started or ended.
 func (p *Pool) waitingTurnLocked(now time.Time, req *regions.Request) (*conversations.Ledger, *conversations.Turn) {
 	m := p.models[req.Model]
 	if m == nil {
@@ -64,15 +66,18 @@ func (p *Pool) waitingTurnLocked(now time.Time, req *regions.Request) (*conversa
 	return &m.ledger, p.ledgerLocked(now, m).Waiting(req.Announced)
 }
 
-// Announce counts the context of a request that has yet to find a destination, and holds the request back if it has no room. The result is
-// for [regions.Request.Announced]. Unless it is 0, call [Pool.Conclude] when the search ends. A request that has From set cannot wait, so it
-// is not held back if its conversation has moved here.
+// Announce adds a request that is still looking for a destination to its model's ledger, and holds the request back if the
+// caches have no room for its conversation. Store the result in [regions.Request.Announced]. Unless the result is 0, call
+// [Pool.Conclude] when the search ends.
+//
+// A request that has From set, because another region has sent it, cannot wait. It is therefore not held back if its
+// conversation has already moved to this region.
 func (p *Pool) Announce(now time.Time, req regions.Request) uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
 	if m == nil || !p.ledgerLocked(now, m).KnowsSize() {
-		return 0 // the request is counted when it starts
+		return 0 // the ledger will get the request when it starts
 	}
 	t := p.newTurnLocked(now, m, &req)
 	if t == nil {
@@ -100,7 +105,8 @@ func (p *Pool) usableLocked(name conversations.Name, req *regions.Request) *back
 	return b
 }
 
-// Advise returns where an announced request should run, given the regions that it may spill over to.
+// Advise returns in which region req should run, judging by room in the caches. req must have been announced with
+// [Pool.Announce], and targets lists the regions that it may spill over to.
 func (p *Pool) Advise(now time.Time, req *regions.Request, targets []conversations.Target) conversations.Advice {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -111,12 +117,13 @@ func (p *Pool) Advise(now time.Time, req *regions.Request, targets []conversatio
 	return ledger.Advise(now, t, targets)
 }
 
-// Conclude ends the announcement of a request. movedTo is the region to which it has been sent, or empty.
+// Conclude records that the search for the destination of an announced request has ended. movedTo is the region to which
+// the request has been sent, or empty if it was not sent to another region.
 func (p *Pool) Conclude(now time.Time, req *regions.Request, movedTo regions.ID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch ledger, t := p.waitingTurnLocked(now, req); {
-	case t == nil: // it has a lease
+	case t == nil: // the request has started on a local pod, and its lease will end the turn
 		return
 	case movedTo != "":
 		ledger.Move(now, t, movedTo)
@@ -126,8 +133,9 @@ func (p *Pool) Conclude(now time.Time, req *regions.Request, movedTo regions.ID)
 	p.notifyLoaded()
 }
 
-// keepToRoomLocked removes the candidates that lack room for a request which has room reserved. If none would be left, the
-// request waits for its reserved pod, as in addWarmPodsLocked.
+// keepToRoomLocked applies if req has reserved cache memory on a pod. It drops the other candidates whose caches cannot
+// spare room for req. If no candidate would be left, the pod with the reservation becomes the candidate although it is
+// full, and the request waits for it as in addWarmPodsLocked.
 func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req *regions.Request) {
 	t := m.ledger.Waiting(req.Announced)
 	if t == nil {
@@ -164,7 +172,8 @@ func (choice *podChoice) preferRoomyCaches(m *model, req *regions.Request) {
 	choice.prefer(func(b *backend) bool { return !m.ledger.Overfills(t, b.pod.name(), meanFill) })
 }
 
-// startTurn records that the request's context is on the lease's pod.
+// startTurn records in the model's ledger that req has started on the lease's pod. A prompt that the ledger does not track
+// is reported only to the meter of the pod's cache.
 func (l *Lease) startTurn(now time.Time, req *regions.Request) {
 	m := l.backend.model
 	l.turn = m.ledger.Waiting(req.Announced)
@@ -180,8 +189,9 @@ func (l *Lease) startTurn(now time.Time, req *regions.Request) {
 	l.backend.cacheMeter().SendShort(int64(req.PromptBytes/bytesPerToken), int64(max(0, fresh)/bytesPerToken))
 }
 
-// ContextPods returns this agent's part of the pods whose caches a model's active conversations would fill, and how much
-// of that part has low priority. It is as of the last call of [Pool.Models].
+// ContextPods returns, for autoscalers, the number of pods whose caches the named model's active conversations would fill.
+// pods is only this agent's part of that number, and low is the part of pods that is due to conversations of low priority.
+// The result is as of the last call of [Pool.Models].
 func (p *Pool) ContextPods(name regions.ModelName) (pods, low float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -191,7 +201,8 @@ func (p *Pool) ContextPods(name regions.ModelName) (pods, low float64) {
 	return 0, 0
 }
 
-// ReportContexts returns the changes of this agent's conversations since the last call, for [Pool.MergeContexts] in the region's other agents.
+// ReportContexts encodes the changes in this agent's conversations since the last call. The region's other agents pass the
+// report to [Pool.MergeContexts].
 func (p *Pool) ReportContexts(now time.Time) (report []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

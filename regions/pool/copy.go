@@ -14,7 +14,8 @@ func init() {
 	cachecopy.PoolOf = func(pool any) cachecopy.Pool { return copiedPool{pool.(*Pool)} }
 }
 
-// copiedPool implements [cachecopy.Pool], for rhumb restart.
+// copiedPool implements [cachecopy.Pool], through which "rhumb restart" copies a pool's knowledge of the pods' caches to
+// the process that replaces it.
 type copiedPool struct{ *Pool }
 
 func (p copiedPool) PodCaches() (caches []cachecopy.PodCache) {
@@ -56,13 +57,14 @@ func (p copiedPool) AllContexts(now time.Time) (report []byte) {
 	return report
 }
 
-// cacheID returns the hash by which both processes know the backend's cache. A pod that has another address is another server.
+// cacheID returns the hash by which the old and the new process both identify the backend's cache. It includes the pod's
+// address, because a pod at another address is another server.
 func (b *backend) cacheID() uint64 {
 	return xxhash.Sum64String(fmt.Sprintf("%q %q %v", b.pod.id, b.model.name, b.pod.spec.Addr()))
 }
 
-// hasLostCache reports whether this process has seen the pod restart, or run a model other than the one that filled the cache.
-// The previous process may not have noticed that yet.
+// hasLostCache reports whether this process has seen the pod restart, or run a model other than filledBy, the model that
+// filled the cache. The previous process may not have noticed that yet.
 func (b *backend) hasLostCache(filledBy regions.Fingerprint) bool {
 	var unknown regions.Fingerprint
 	current := b.facts.Fingerprint

@@ -20,10 +20,10 @@ const (
 	saturatedAfter = 30 * time.Second
 )
 
-// step applies an event to the backend's outlier state.
+// step applies an event of the given kind to the backend's outlier state.
 //
-// A response that is not streamed is silent until its end, which can take minutes. It holds up the
-// slow start only of a pod that has failed before.
+// Slow start pauses while a stream awaits its first token. A response that is not streamed is silent until its end, which
+// can take minutes, so it pauses slow start only on a pod that is on trial after an ejection.
 func (b *backend) step(now time.Time, kind outlier.Kind, o *Options) {
 	isOnTrial := b.outlier.Trial() && b.record.Waited() > 0
 	waited := len(b.starting) > 0 || isOnTrial
@@ -106,7 +106,7 @@ func (p *Pool) checkSaturationLocked(now time.Time, m *model) bool {
 
 // hasFreeSlot reports whether a backend in rotation could start a request at once.
 func (b *backend) hasFreeSlot(now time.Time, open int) bool {
-	if b.pod.isCrowded() { // a sum over the pod for each of its models would take quadratic time
+	if b.pod.isCrowded() { // candidate sums over all the pod's models, which for each model would take quadratic time
 		return b.load(now) < min(open, b.admits(open))
 	}
 	c, room := b.candidate(now, open)
@@ -171,8 +171,9 @@ func (p *Pool) maybeEjectLocked(now time.Time, b *backend) {
 	p.ejectLocked(now, b, reason, why)
 }
 
-// showsSpeed reports whether the request's latency is the pod's own. A request that has waited behind others, or has run in
-// one batch with them, shows only how long those are.
+// showsSpeed reports whether the request's latency reflects the speed of its pod. It does not if the request waited behind
+// other requests or ran in one batch with them, since the latency then shows only how long those requests were. Nor does it
+// if the pod had to load the model.
 func (l *Lease) showsSpeed() bool {
 	runsBesideOthers := l.streaming || l.backend.facts.Generated > 0
 	endedMeanwhile := l.backend.ended - l.ended
@@ -184,8 +185,9 @@ func (l *Lease) showsSpeed() bool {
 	return startedAtOnce && !l.loads
 }
 
-// plausiblePace returns the highest median pace that a request which shows its pod's speed bears out. First tokens need no
-// such check, because their pace leaves out the wait for other prompts.
+// plausiblePace returns the highest median pace of the pod that this request confirms, where pace is the request's own pace
+// and the request is one that shows the pod's speed. A pod is ejected as slow only if its median is no higher than the
+// result. A stream confirms any median, because its pace already leaves out the wait for other prompts.
 func (l *Lease) plausiblePace(pace regions.Permille) regions.Permille {
 	switch {
 	case l.streaming:
@@ -197,7 +199,8 @@ func (l *Lease) plausiblePace(pace regions.Permille) regions.Permille {
 	}
 }
 
-// ejectLocked ejects a backend, and reports false if more than half of the pool would then be ejected.
+// ejectLocked ejects b and reports whether it did. It does not if more than half of the model's pods would then be ejected.
+// reason is the label for the metric, and why is the explanation for operators.
 func (p *Pool) ejectLocked(now time.Time, b *backend, reason, why string) bool {
 	if !outlier.MayEject(b.model.countEjected()) {
 		return false
@@ -213,12 +216,14 @@ func (p *Pool) ejectLocked(now time.Time, b *backend, reason, why string) bool {
 	return true
 }
 
-// contrastsPerRunning is how many errors outweigh a running request, which a slow but healthy pod may yet serve.
+// contrastsPerRunning is how many contrasts (see [Lease.EjectBroken]) are needed for each other request that is still
+// running on a pod before the pod is ejected as broken. A slow but healthy pod may yet serve those requests.
 const contrastsPerRunning = 4
 
-// EjectBroken ejects the lease's pod for failing requests of a kind that its peers serve, and reports whether it did.
-// So many senders have had so many errors, of which contrasts had a peer's success before them. A few senders cannot
-// eject a pod that others use. Call it before [Lease.Done].
+// EjectBroken ejects the lease's pod for failing requests of a kind that other pods serve, and reports whether it did.
+// senders is the number of senders that got errors from the pod, and errors is the total number of those errors. contrasts
+// counts the errors that followed a success on another pod. The errors of a few senders cannot eject a pod that other
+// senders use. Call it before [Lease.Done].
 func (l *Lease) EjectBroken(now time.Time, senders, errors, contrasts int) bool {
 	p := l.pool
 	b := l.backend

@@ -19,7 +19,7 @@ func (p *Pool) Eligible(req regions.Request) []regions.PodID {
 	return pods
 }
 
-// HasOther reports whether [Pool.Eligible] would return any pod but the given one.
+// HasOther reports whether [Pool.Eligible] would return any pod for req other than the given pod.
 func (p *Pool) HasOther(req regions.Request, than regions.PodID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -36,7 +36,7 @@ func (p *Pool) hasOtherLocked(m *model, req *regions.Request, than regions.PodID
 	return false
 }
 
-// HasAlternative is like [Pool.HasOther], but reports false while the model's pods are silent as a whole.
+// HasAlternative is like [Pool.HasOther], but reports false while the model as a whole seems stalled.
 func (p *Pool) HasAlternative(req regions.Request, to regions.PodID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -8,18 +8,19 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Several models of a Triton pod may run on one engine, as an ensemble and a BLS model do on TensorRT-LLM. Each has
-// the engine's slots, and the requests of all of them fill those slots.
+// Several models of a Triton pod may run on one engine, as an ensemble and a Business Logic Scripting (BLS) model do on
+// TensorRT-LLM. Each such model has all of the engine's slots, and the requests of all the models together fill those slots.
 
-// engineGroup holds the backends of a pod that use the same slots. Most backends are alone in theirs.
+// engineGroup holds the backends of a pod that share the slots of one engine. Most backends are the only member of their group.
 type engineGroup struct {
 	members []*backend         // sorted by model
-	awake   []*backend         // the members that do not rest
+	awake   []*backend         // the members that are not resting; see rest.go
 	isAwake bool               // the group is in pod.awake
-	room    regions.MilliSlots // what the group has added to pod.restingRoom
+	room    regions.MilliSlots // the capacity that the group has added to pod.restingRoom
 }
 
-// sharedEngine returns the engine whose slots the backend may share, or "". Slots that the operator gives a model are its own.
+// sharedEngine returns the name of the engine whose slots the backend may share with other models, or "" if there is none.
+// A model for which the operator has configured slots shares none.
 func (b *backend) sharedEngine() regions.ModelName {
 	if b.configured > 0 {
 		return ""
@@ -27,7 +28,7 @@ func (b *backend) sharedEngine() regions.ModelName {
 	return b.facts.Engine
 }
 
-// linkEngines rebuilds the pod's engine groups, and ends the rest of all its backends.
+// linkEngines rebuilds the pod's engine groups, and wakes all of the pod's backends.
 func (p *pod) linkEngines() {
 	p.engines = map[regions.ModelName]*engineGroup{}
 	for _, b := range p.backends {
@@ -50,7 +51,7 @@ func (b *backend) join() {
 	b.group.members = slices.Insert(b.group.members, i, b)
 }
 
-// relinkLocked moves a backend out of the group of its previous engine, and into that of its present one.
+// relinkLocked moves b out of the group of the engine named previous, and into the group of its current engine.
 func (p *Pool) relinkLocked(now time.Time, b *backend, previous regions.ModelName) {
 	p.wakeLocked(b)
 	left := b.group
@@ -62,11 +63,11 @@ func (p *Pool) relinkLocked(now time.Time, b *backend, previous regions.ModelNam
 	}
 	b.pod.restIdleGroups(now)
 	b.join()
-	b.resting = true // so that it is counted as awake in the new group
+	b.resting = true // so that wakeLocked adds b to the new group's awake members
 	p.wakeLocked(b)
 }
 
-// sharedLoad returns the requests that all agents have on the backend's engine for other models.
+// sharedLoad returns the number of requests that all agents have for other models on the backend's engine.
 func (b *backend) sharedLoad(now time.Time) (load int) {
 	for _, other := range b.group.awake {
 		if other != b {
@@ -76,7 +77,7 @@ func (b *backend) sharedLoad(now time.Time) (load int) {
 	return load
 }
 
-// ownLoad returns the requests that this agent has on the backend's engine.
+// ownLoad returns the number of requests that this agent has on the backend's engine, for all models that share the engine.
 func (b *backend) ownLoad() (load int) {
 	for _, member := range b.group.awake {
 		load += member.inFlight
@@ -84,8 +85,8 @@ func (b *backend) ownLoad() (load int) {
 	return load
 }
 
-// leader returns the backend that counts for the group in a sum over the pod's models. The leader is the first by name,
-// preferring those in rotation.
+// leader returns the member that stands for the whole group in a sum over the pod's models, so that shared slots and load
+// count once. It is the first member by name that is in rotation, or else the first member.
 func (g *engineGroup) leader() *backend {
 	if len(g.members) == 1 {
 		return g.members[0]

@@ -9,19 +9,19 @@ import (
 )
 
 const (
-	// evidenceFor is how long a result counts.
+	// evidenceFor is how long the result of a request counts as evidence about a model or a pod.
 	evidenceFor = 30 * time.Second
 
-	// A model is failing if at least minFailures results, and at least one in failingOneIn, are failures. For
-	// the share, an error that reached its client counts twice.
+	// A model is failing if at least minFailures of its recent results are failures, and they are at least one in
+	// failingOneIn of those results. In that share, an error that reached its client counts twice.
 	minFailures  = 3
 	failingOneIn = 4
 )
 
-// tally counts one sender's results.
+// tally counts one sender's results: all of them, the failures among them, and the failures that reached the client as errors.
 type tally struct{ failures, unretried, results int }
 
-// tallyOf counts results, apart from those of the ignored kinds.
+// tallyOf returns the tally of results, leaving out those of the ignored kinds.
 func tallyOf(results []Evidence, ignored ...Evidence) (n tally) {
 	for _, result := range results {
 		if slices.Contains(ignored, result) {
@@ -48,11 +48,14 @@ func sendersWith(bySender map[sender.ID][]Evidence, kind Evidence) (n int) {
 	return n
 }
 
-// showsFailing reports whether recent results show that the pods fail valid requests.
+// showsFailing reports whether the recent results in bySender show that a model's pods fail valid requests. trustCanary means
+// that canaries are known or assumed to be valid requests, and canaryPending that a canary is about to test the model.
 //
-// The few senders with the most failures are left out, so that they cannot make a model fail for others. Only one
-// is if canaries fail too. A sole sender counts if canaries have nothing to add. If trustCanary is set, a canary's
-// failure also confirms the errors that clients got. Only a second sender confirms unfinished streams.
+//   - The few senders with the most failures are left out, so that they cannot make the model count as failing for others.
+//     If trusted canaries fail too, only one sender is left out.
+//   - If there is only one sender, its failures count only while no canary has a result or is pending.
+//   - Errors that clients got (Erred) count only if a trusted canary has failed too.
+//   - Unfinished streams count only if at least two senders have had them.
 func showsFailing(bySender map[sender.ID][]Evidence, trustCanary, canaryPending bool) bool {
 	canary := tallyOf(bySender[sender.Agent], Erred)
 	confirmed := trustCanary && canary.failures > 0
@@ -77,13 +80,13 @@ func showsFailing(bySender map[sender.ID][]Evidence, trustCanary, canaryPending 
 	switch {
 	case confirmed:
 		doubted = 1
-	case canary.failures > 0: // the model may just reject canaries
+	case canary.failures > 0: // the model may just reject canaries, so leave out one more sender for them
 		doubted++
 	case canary.results > 0, canaryPending:
 		doubted = max(1, doubted)
 	}
 	for doubted > 1 && tallies[doubted-1].failures == 1 {
-		doubted-- // a single failure decides nothing, and leaving it out would hide a fault that is spread over many senders
+		doubted-- // a single failure decides nothing, and leaving it out would hide a fault spread over many senders
 	}
 	var rest tally
 	for _, n := range tallies[min(doubted, len(tallies)):] {

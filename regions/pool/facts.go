@@ -6,10 +6,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// A load report has full weight for freshFor. That spans four of a peer agent's periodic reports;
-// at 10% packet loss, all four are lost about once in two hours. The weight of a peer's report then
-// falls linearly to zero at goneAfter, when the peer and its requests are presumed dead. The
-// decline is gradual because a hard cutoff would release all of the peer's slots at once.
+// A load report, from a pod or from a peer, has full weight for freshFor. That spans four of a peer's periodic reports; at
+// 10% packet loss, all four are lost about once in two hours. The weight of a peer's report then falls linearly to zero at
+// goneAfter, when the peer and its requests are presumed dead. The decline is gradual because a hard cutoff would release
+// all of the peer's slots at once.
 const (
 	freshFor  = 2 * time.Second
 	goneAfter = 3 * time.Second
@@ -27,21 +27,20 @@ func reportWeight(age time.Duration) regions.Permille {
 	}
 }
 
-// report is a pod's self-reported load, with this agent's counters at that
-// time.
+// report is the load that a pod has reported about itself, with the agents' own counts at the time of that report.
 type report struct {
 	at      time.Time
-	load    int // waiting and active
+	load    int // the waiting and running requests together
 	waiting int
-	own     int // requests of this agent
-	peers   int // requests of the other agents
+	own     int // this agent's requests on the pod at that time
+	peers   int // the peers' requests on the pod at that time
 }
 
-// Learn replaces the facts for a model on a pod. Unknown pods and models are
-// ignored.
+// Learn replaces what the pool knows about the named model on the pod id by f, the pod's latest configuration and gauges.
+// Unknown pods and models are ignored.
 //
-// Configured and reported slots are both maximums. The pod's queue and KV cache utilization can
-// lower its slots further; see [capacity.Estimator].
+// Configured and reported slots are both maximums. The pod's queue and KV cache utilization can lower its slots further;
+// see [capacity.Estimator].
 func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f regions.Facts) {
 	p.mu.Lock()
 	b := p.backendLocked(id, name)
@@ -66,7 +65,7 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 	given, source := b.given(now, &p.options)
 	fresh := f.At.After(b.facts.At)
 	if fresh && f.Generated > b.facts.Generated && b.facts.Generated > 0 && !b.resting {
-		b.stall.progress.Mark() // responses that are not streamed show no tokens
+		b.stall.progress.Mark() // for responses that are not streamed, the counter is the only sign of output
 	}
 	engine := b.sharedEngine()
 	b.facts = f

@@ -7,31 +7,35 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
-// This file decides when late first tokens overrule an engine's gauges.
+// An engine's gauges may report no queue although late first tokens show one. This file decides when the first tokens
+// overrule the gauges, which are then said to be in doubt.
 
 const (
-	// hiddenFor is how long the gauges must hide a queue. It spans several scrapes, so that lag does not explain it.
+	// hiddenFor is how long the gauges must hide a queue before they are ignored. It spans several scrapes, so that a lag
+	// in the gauges cannot be the explanation.
 	hiddenFor = 3 * time.Second
-	// doubtFor is how long they are then ignored. Each time that they are believed again, the pod may be overfilled.
+	// doubtFor is how long gauges that have hidden a queue are ignored. It is long because the pod may be overfilled each
+	// time that its gauges are trusted again.
 	doubtFor = 5 * time.Minute
-	// The gauges hide a queue if more than hiddenFactor times as many streams are overdue as they count as waiting.
+	// The gauges hide a queue if the number of overdue streams is more than hiddenFactor times the queue length that they
+	// report.
 	hiddenFactor = 4
 )
 
-// queueEvidence is how an engine's count of waiting requests compares with its first tokens.
+// queueEvidence is the result of comparing an engine's reported queue length with the queue that late first tokens show.
 type queueEvidence uint8
 
 const (
-	noQueueSeen queueEvidence = iota // the first tokens prove none
-	queueReported
-	queueHidden
+	noQueueSeen   queueEvidence = iota // the first tokens do not prove a queue
+	queueReported                      // the first tokens show a queue, and the gauges report it
+	queueHidden                        // the first tokens show a queue that the gauges do not report
 )
 
-// compareQueue compares the reported length of the pod's queue with the result of [backend.streamLoad].
+// compareQueue compares reported, the queue length in the pod's gauges, with streams, the result of [backend.streamLoad].
 func (b *backend) compareQueue(now time.Time, streams slots.Load, reported int, o *Options) queueEvidence {
 	isGenerating := b.streaming > 0 && b.stall.silent < silentAfter && !b.mayAwaitLoad(now)
 	showsQueue := streams.Stalled || isBacklog(streams)
-	isRouter := b.workers != nil // one worker's queue does not fill the pool
+	isRouter := b.workers != nil // a queue at one worker does not mean that all workers are full
 	switch {
 	case !o.Infer, !showsQueue, !isGenerating, isRouter, reported < 0:
 		return noQueueSeen
@@ -44,8 +48,9 @@ func (b *backend) compareQueue(now time.Time, streams slots.Load, reported int, 
 	}
 }
 
-// recordTimelyStart notes if a stream whose first token came in time was sent behind overdue ones that still wait. A queue
-// would not let it pass them, so the overdue streams are late for reasons of their own.
+// recordTimelyStart is called for a stream whose first token came in time. It records the time if streams that were already
+// overdue when this one was sent are still waiting. A queue would not have let this stream pass them, so those streams are
+// late for reasons of their own.
 func (l *Lease) recordTimelyStart(now time.Time) {
 	b := l.backend
 	if len(b.starting) < minOverdue {
@@ -57,8 +62,8 @@ func (l *Lease) recordTimelyStart(now time.Time) {
 	}
 }
 
-// judgeGauges records that evidence. When doubt begins, the pod is full at what it runs, whatever size the gauges
-// had seemed to prove.
+// judgeGauges updates the doubt in the pod's gauges with evidence, a result of compareQueue. When the doubt begins, the pod
+// is marked as full at the number of requests that it runs, whatever size the gauges had seemed to prove.
 func (b *backend) judgeGauges(now time.Time, evidence queueEvidence) {
 	wereBelieved := !b.doubt.holds(now)
 	b.doubt = b.doubt.after(now, evidence)
@@ -70,7 +75,8 @@ func (b *backend) judgeGauges(now time.Time, evidence queueEvidence) {
 	}
 }
 
-// gaugeDoubt follows that evidence. The zero value believes the gauges.
+// gaugeDoubt records since when a pod's gauges have hidden a queue, and until when they are ignored. In the zero value, the
+// gauges are trusted.
 type gaugeDoubt struct{ hiddenSince, until time.Time }
 
 func (d gaugeDoubt) after(now time.Time, evidence queueEvidence) gaugeDoubt {
@@ -87,5 +93,5 @@ func (d gaugeDoubt) after(now time.Time, evidence queueEvidence) gaugeDoubt {
 	return d
 }
 
-// holds reports whether the engine's counts of requests are ignored.
+// holds reports whether the doubt is in effect, so that the engine's counts of requests are ignored.
 func (d gaugeDoubt) holds(now time.Time) bool { return now.Before(d.until) }

@@ -18,15 +18,15 @@ const (
 	FailedHere                      // pods failed a request that another region then served
 	FailedOnPod                     // a pod failed a request that another local pod then served
 	Interrupted                     // a pod broke off a response, and no other could finish it
-	Unfinished                      // like Interrupted, but the engine ended it in good order, as it does for some prompts
+	Unfinished                      // like Interrupted, but the engine ended the response cleanly, as some prompts cause
 )
 
 const (
-	// patternWithin is the longest interval between two failures of a pod that makes them a pattern.
+	// patternWithin is the longest interval between two failures of a pod for which they still count as a pattern.
 	patternWithin = time.Minute
 
-	// servesNobody is how long no response must begin before a canary that has never succeeded counts. Until
-	// then, the model may just reject canaries.
+	// servesNobody is how long a model must begin no response before failed canaries count as evidence, if no canary for it
+	// has ever succeeded. Until then, the model may be healthy and just reject canaries.
 	servesNobody = 5 * time.Second
 )
 
@@ -34,19 +34,19 @@ const (
 type health struct {
 	evidence    sender.Log[Evidence]
 	breaker     breaker
-	canaryValid bool             // a canary has succeeded, so one that fails is not an invalid request
-	diverted    regions.Permille // carries the fraction of a request between calls of Diverts
+	canaryValid bool             // a canary has succeeded before, so canaries are valid requests for this model
+	diverted    regions.Permille // the fraction of a request that Diverts carries over to its next call
 
-	failedCanaries int       // consecutive
-	suspected      bool      // a canary is wanted
-	checking       bool      // the model's canary is running
-	nextCanary     time.Time // when the next may start
-	canaries       int       // number started, to rotate over the pods
+	failedCanaries int       // the number of consecutive canaries that failed
+	suspected      bool      // the model is under suspicion, so a canary should test it
+	checking       bool      // a canary for the model is running
+	nextCanary     time.Time // the earliest time for the next canary
+	canaries       int       // a counter that rotates the canaries over the pods
 
 	stalledPods int // pods in rotation that are stalled, as of the last tick
 	takingPods  int
-	silent      bool // stalled, as of the last tick
-	// newStalls counts the pods that were found stalled since lastStart, when any pod last began a response.
+	silent      bool // the result of health.stalled at the last tick
+	// newStalls counts the pods that were found stalled since lastStart, which is when any pod last began a response.
 	newStalls int
 	lastStart time.Time
 
@@ -54,14 +54,14 @@ type health struct {
 	silenceSeen time.Time // when any agent of the region last found the model silent
 }
 
-// failures records when a pod failed requests.
+// failures records the times of the first and the last of a pod's recent failures, and the incarnation in which they happened.
 type failures struct {
 	first, last time.Time
 	of          *incarnation
 }
 
-// repeats records that the pod failed a request that began at the given time, and reports whether it had failed
-// an earlier one by then. A crash fails many requests at once, but is no pattern.
+// repeats records that the pod failed a request that began at the time began. It reports whether the pod had already failed
+// another request before this one began. That tells a pattern of failures from a crash, which fails many requests at once.
 func (b *backend) repeats(now, began time.Time) bool {
 	if !b.responsive() {
 		return false
@@ -94,7 +94,7 @@ func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
 		m.health.evidence.Add(now, by, result)
 		return
 	}
-	// A one-token canary can confirm an error, but says nothing about long responses.
+	// A canary generates one token, so it can confirm an error but says nothing about responses that break off later.
 	wasCut := result == Interrupted || result == Unfinished
 	m.health.suspected = m.health.suspected || !wasCut
 	if l.backend.repeats(now, l.claimedAt) {
@@ -133,7 +133,8 @@ func (p *Pool) tripLocked(now time.Time, m *model, reason string) {
 	p.notify()
 }
 
-// tickHealthLocked looks for stalls, and opens or closes the model's breaker.
+// tickHealthLocked looks for stalls among the model's pods, and opens or closes the model's breaker. passed is the time
+// since the previous tick.
 func (p *Pool) tickHealthLocked(now time.Time, m *model, passed time.Duration) {
 	h := &m.health
 	h.stalledPods = 0
@@ -170,13 +171,15 @@ func (p *Pool) tickHealthLocked(now time.Time, m *model, passed time.Duration) {
 	}
 }
 
-// stalled reports whether the model as a whole seems stalled: all its pods, or two in a row while none began
-// a response. The second rule spares a quiet region from losing one request to each pod.
+// stalled reports whether the model as a whole seems stalled. That is so if all its pods in rotation are stalled, or if two
+// pods have stalled with no pod beginning a response since. The second rule spares a region with little traffic from losing
+// one request to each pod before the stall is noticed.
 func (h *health) stalled() bool {
 	return h.stalledPods > 0 && h.stalledPods >= h.takingPods || min(h.stalledPods, h.newStalls) >= 2
 }
 
-// withheld returns the value of [regions.ModelStatus.Failing].
+// withheld returns the share of new requests that should go to other regions because the model is failing, silent or
+// recovering here. It is the value of [regions.ModelStatus.Failing].
 func (h *health) withheld(now time.Time) regions.Permille {
 	if h.silent && !h.breaker.open {
 		return evict.SilentShare
@@ -184,8 +187,8 @@ func (h *health) withheld(now time.Time) regions.Permille {
 	return h.breaker.withheld(now)
 }
 
-// Suspect has a canary check a model, because another agent of the region finds it failing. An agent with few
-// requests would otherwise lose some of them to find out.
+// Suspect makes a canary test the named model, because another agent of the region finds the model failing. An agent with
+// few requests would otherwise have to lose some of them to find that out.
 func (p *Pool) Suspect(name regions.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -194,7 +197,8 @@ func (p *Pool) Suspect(name regions.ModelName) {
 	}
 }
 
-// SuspectStall is like [Pool.Suspect] for a model that an agent finds silent. Canaries check its idle pods.
+// SuspectStall is like [Pool.Suspect], for a model that an agent of the region finds silent. Canaries then test the model's
+// pods on which this agent has no requests.
 func (p *Pool) SuspectStall(now time.Time, name regions.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
 
-// Lease is one request's reservation on a pod.
+// Lease is one request's reservation of a slot on a pod. It lasts from [Pool.Claim] until [Lease.Done].
 type Lease struct {
 	pool        *Pool
 	backend     *backend
@@ -24,32 +24,32 @@ type Lease struct {
 	// released before the fingerprint is known. It is guarded by the pool's lock.
 	incarnation *incarnation
 	slotless    bool
-	reuses      bool   // a later request may prefer this pod for the connection
+	reuses      bool   // the request leaves a connection for which later requests prefer this pod
 	slots       int    // the model's slots on the pod at claim time
 	inFlight    int    // the model's other requests on the pod at claim time
 	ahead       int    // the pod's reported queue length at claim time
-	served      uint64 // the pod's completed requests at claim time
-	ended       uint64 // and its ended ones
+	served      uint64 // the backend's count of served requests at claim time
+	ended       uint64 // the backend's count of ended requests at claim time
 	by          sender.ID
 	ticket      capacity.Ticket
-	low         *reserve // counts its slots; nil unless the request has low priority
+	low         *reserve // the reserve that counts the lease's slots; nil unless the request has low priority
 
-	order     uint64 // position among the backend's claims
-	onlyOwn   bool   // the pod held no request of another agent or model
-	loads     bool   // the pod had to load the model
+	order     uint64 // the lease's position among the backend's claims
+	onlyOwn   bool   // at claim time, the pod held no request of another agent or model
+	loads     bool   // the pod had to load the model for this request
 	claimedAt time.Time
 	size      requestSize
-	unseen    int                 // prompt bytes that the pod has probably not cached, whatever the balancer; 0 if in doubt
-	forecast  *kvcache.Forecast   // nil unless the request has prompt hashes
+	unseen    int                 // prompt bytes that the pod probably has not cached, with any selector; 0 if unsure
+	forecast  *kvcache.Forecast   // the expected cache hit; nil unless the request has prompt hashes
 	turn      *conversations.Turn // nil unless the model's ledger counts the request
-	rank      *rank               // nil unless the request names one of ranks
+	rank      *rank               // the chosen rank of a data-parallel server, or nil
 	ranks     *ranks
 
 	// These are set only for streams.
 	uncached  int  // prompt bytes that the pod must read
 	work      int  // uncached plus the uncached bytes of earlier streams awaiting a first token
-	exclusive int  // cached bytes that other pods lack
-	sampled   bool // the stream's wait for the first token is in the model's speed; guarded by the pool's lock
+	exclusive int  // prompt bytes that this pod has cached, but some other candidate has not
+	sampled   bool // the wait for the first token was added to the model's speed; guarded by the pool's lock
 	streaming bool // counted in backend.streaming; guarded by the pool's lock
 
 	more    int  // extra slots taken by More; guarded by the pool's lock
@@ -60,7 +60,7 @@ type Lease struct {
 	full    bool // guarded by the pool's lock
 }
 
-// Pod returns the pod as of the claim. Its Models must not be modified.
+// Pod returns the pod's description as it was at claim time. The caller must not modify its Models.
 func (l *Lease) Pod() regions.Pod { return *l.spec }
 
 // Fingerprint returns the fingerprint of the model serving the request, or zero if unknown. A
@@ -97,12 +97,11 @@ func (l *Lease) Began(now time.Time, ttft time.Duration, prompt int) {
 	}
 }
 
-// begin records a stream's time to first byte. The model's mean TTFT excludes
-// requests that queued inside the pod.
+// begin records a stream's time to first byte. The model's mean TTFT excludes requests that queued inside the pod.
 //
-// For comparing pods, it uses only the part of that time spent on the request's own uncached prompt
-// bytes, relative to prompts of that size. Otherwise a pod would look slow because of a cache miss,
-// or because it read other prompts first.
+// To compare pods, begin uses only the part of that time that was spent on the request's own uncached prompt bytes,
+// relative to the usual time for prompts of that size. Otherwise a pod would look slow because of a cache miss, or because
+// it read other prompts first.
 func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
 	m := l.backend.model
 	o := &l.pool.options
@@ -118,8 +117,8 @@ func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
 	l.recordFirstByte(now, ttft, l.paceDespiteMiss(pace))
 }
 
-// recordFirstByte records the absolute and relative latency of a response's
-// first byte.
+// recordFirstByte records the latency of a response's first byte. took is that latency, and pace is the latency relative to
+// that of similar requests.
 func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions.Permille) {
 	l.began = true
 	p := l.pool
@@ -135,7 +134,7 @@ func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions
 	if l.showsSpeed() {
 		b.plausiblePace = l.plausiblePace(pace)
 	} else if b.plausiblePace == slowestPace {
-		b.plausiblePace = 0 // the stream does not vouch for requests that have waited
+		b.plausiblePace = 0 // an earlier stream's confirmation does not extend to requests that have waited
 	}
 	b.step(now, outlier.Answered, &p.options)
 	if b.outlier.Trial() {
@@ -143,8 +142,8 @@ func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions
 	}
 }
 
-// More reserves another slot for a request that runs several generations at
-// once. It reports whether one was free.
+// More reserves another slot on the lease's pod, for a request that runs several generations at once. It reports whether a
+// slot was free.
 func (l *Lease) More(now time.Time) bool {
 	p := l.pool
 	b := l.backend
@@ -186,8 +185,8 @@ func (l *Lease) Less() {
 	}
 }
 
-// notifyFree calls OnFree for every model on the pod, since they share its
-// capacity. The lease's own model comes last, so that models on one engine take turns.
+// notifyFree calls OnFree for every model on the lease's pod, since those models share the pod's capacity. The lease's own
+// model comes last, so that the models on one engine get freed slots in rotation.
 func (l *Lease) notifyFree() {
 	models := l.spec.Models
 	if len(models) > fewModels {
@@ -225,8 +224,9 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 	}
 }
 
-// Full records that the pod refused the request because it is full. Call it before [Lease.Done], which then lowers
-// the pod's slots to the requests that it holds, for this sender or for all, and counts nothing against its health.
+// Full records that the pod refused the request because it is full. Call it before [Lease.Done]. Done then lowers the pod's
+// limit to the number of requests that the pod holds, either for this request's sender or for all senders. The refusal does
+// not count against the pod's health.
 func (l *Lease) Full() {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
@@ -258,8 +258,8 @@ func (l *Lease) setSuspectLocked(suspect bool) {
 	l.suspect = suspect
 }
 
-// Blame records a [regions.EndFailed] as the pod's failure, after another pod
-// has served the same request.
+// Blame counts the lease's request, which ended with [regions.EndFailed], as a failure of the pod. Call it once another pod
+// has served the same request, which shows that the request was valid.
 func (l *Lease) Blame(now time.Time) {
 	p := l.pool
 	b := l.backend
@@ -346,7 +346,7 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 		}
 		b.failed++
 		if b.probed.Finding == verdict.Unanswered && !b.delivering {
-			break // the request left a paused pod, which must not be ejected for it when it goes on
+			break // the pod is only paused, and must not be ejected for this request when it resumes
 		}
 		b.record.Failed(now, l.inFlight, !l.began)
 		if l.began || out.SawBytes {

@@ -10,7 +10,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
 )
 
-// examineLoadedLocked is findCandidatesLocked for a model that is loaded on demand.
+// examineLoadedLocked is like findCandidatesLocked, for a model that pods load on demand. The candidates are the pods that
+// already have the model in memory (warm pods), unless the wait for those exceeds the cost of loading the model on another
+// pod. That pod is then the only candidate.
 func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, req *regions.Request) Refusal {
 	all := p.allowedLocked(m, req.Pods)
 	l := &m.loading
@@ -50,8 +52,9 @@ func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, r
 	return Full
 }
 
-// rereadDelayLocked returns the time that a conversation loses because another has displaced its history, on a pod that runs
-// one request at a time and so caches one prompt. The result is at most one load, which never justifies displacing another model.
+// rereadDelayLocked returns the time that req loses because the pods in warm must read its conversation's history again.
+// That happens on a pod that runs one request at a time, and so caches only one prompt, if another conversation has used
+// the pod since. The result is at most the time of one load, so that it alone never justifies displacing another model.
 func (p *Pool) rereadDelayLocked(now time.Time, warm []*backend, req *regions.Request) time.Duration {
 	var sent, kept int
 	for _, b := range warm {
@@ -72,7 +75,8 @@ func (p *Pool) rereadDelayLocked(now time.Time, warm []*backend, req *regions.Re
 	return min(time.Duration(services*float64(m.residence.Value().Duration())), m.loading.loadTime())
 }
 
-// cheapestLoadLocked returns the best pod on which to load a model that so many others have, or nil if none may.
+// cheapestLoadLocked returns the backend in among on which loading the model costs least, and that cost. warm is the number
+// of pods that already have the model. best is nil if no pod may load the model now.
 func (p *Pool) cheapestLoadLocked(now time.Time, among []*backend, warm int) (best *backend, least time.Duration) {
 	least = never
 	for _, b := range among {
@@ -87,12 +91,13 @@ func (p *Pool) cheapestLoadLocked(now time.Time, among []*backend, warm int) (be
 
 func (m *model) isHeld(now time.Time) bool { return now.Sub(m.held) < 2*TickEvery }
 
-// isUsable reports whether the pod can serve the request, and is under no suspicion.
+// isUsable reports whether the pod can serve req, has not failed it already, and is neither suspect nor stalled.
 func (b *backend) isUsable(req *regions.Request) bool {
 	return b.open() > 0 && b.fits(req) && b.trusted() && !b.stall.stalled && !slices.Contains(req.Tried, b.pod.id)
 }
 
-// expectedDelay returns how much longer than on an idle pod a request would take.
+// expectedDelay estimates how much longer a new request would take on this pod than on an idle pod, because of the requests
+// that the pod holds for any of its models.
 func (b *backend) expectedDelay(now time.Time, o *Options) (delay time.Duration) {
 	for other := range b.pod.eachAwake {
 		if load := other.load(now); load > 0 {
@@ -103,14 +108,15 @@ func (b *backend) expectedDelay(now time.Time, o *Options) (delay time.Duration)
 	return delay
 }
 
-// never is the cost of a load that must not happen now.
+// never is an infinite cost or wait. As a cost, it marks a load of a model that must not happen now.
 const never = time.Duration(math.MaxInt64)
 
-// loadCostLocked returns the wait that justifies loading a model on b, if so many pods have it.
+// loadCostLocked returns the cost of loading b's model on b's pod, as the wait for the other pods that would justify the
+// load. warm is the number of pods that already have the model. The result is never if the load must not happen now.
 func (p *Pool) loadCostLocked(now time.Time, b *backend, warm int) time.Duration {
 	l := &b.model.loading
 	delay := b.expectedDelay(now, &p.options)
-	cost := l.loadTime() - l.forgone // a load that displaces nothing serves all later requests too
+	cost := l.loadTime() - l.forgone // a load that displaces nothing also helps later requests, so past waits count
 	for _, other := range b.pod.backends {
 		m := other.model
 		isWorthTrying := m.loading.fate == unknownFate && b.pod.memory.lists && delay == 0
@@ -130,7 +136,9 @@ func (p *Pool) loadCostLocked(now time.Time, b *backend, warm int) time.Duration
 	return cost + delay
 }
 
-// awaitsTurn reports whether b must leave its pod to another model for now, or else the pod would do little but load them.
+// awaitsTurn reports whether b must leave its pod to the model of other for now. That is so if the other model was loaded
+// only recently and still has requests waiting, or if it is next in line to be loaded. Without this rule, the pod would do
+// little but swap the two models.
 func (b *backend) awaitsTurn(now time.Time, other *backend) bool {
 	m := other.model
 	if other.loaded {
@@ -142,7 +150,8 @@ func (b *backend) awaitsTurn(now time.Time, other *backend) bool {
 	return isNext || other.load(now) > 0
 }
 
-// canSpareCopy reports whether the model should give up a pod for one that has so many.
+// canSpareCopy reports whether m is loaded on enough pods to give up one of them to another model. others is the number of
+// pods that have that other model loaded.
 func (m *model) canSpareCopy(now time.Time, others int) bool {
 	if m.isHeld(now) {
 		return m.loadedCopies() > others+1

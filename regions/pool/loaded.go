@@ -9,32 +9,36 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/balance"
 )
 
-// Some servers load a model when it is requested, and may unload another for it. Requests go to the pods that have their
-// model, until waiting for those costs more than loading it on one more.
+// Some servers load a model into memory when it is requested, and may unload another model to make room. Requests go to the
+// pods that already have their model, until waiting for those pods costs more than loading the model on another pod. This
+// file tracks which models each pod has loaded; loadcost.go makes the decision.
 
 const (
-	// assumedLoad is the time to load a model until it has been measured: a few gigabytes from a fast disk.
+	// assumedLoad is the time that loading a model is assumed to take until it has been measured. It allows for reading a
+	// few gigabytes from a fast disk.
 	assumedLoad = 3 * time.Second
 
-	// inUseFor is how long after its last request a model would be missed.
+	// inUseFor is how long a model counts as in use after its last request. Displacing a model from memory has a cost only
+	// in that time.
 	inUseFor = time.Minute
 
-	// displaceLoads is the cost, in loads, of displacing a model that is in use, which may have to come back.
+	// displaceLoads is the cost of displacing a model that is in use, as a multiple of the time of one load. The displaced
+	// model may have to be loaded again.
 	displaceLoads = 2
 )
 
-// podMemory is what is known about the models in a pod's memory. A backend's field loaded is set if a request that is
-// sent now would find its model there.
+// podMemory is what the pool knows about the models in a pod's memory. In addition, each backend's field loaded is set if a
+// request that is sent now would find its model in memory.
 type podMemory struct {
 	onDemand bool
 	lists    bool                // the pod reports its loaded models
-	listed   []regions.ModelName // in its latest report
-	loading  *backend            // the latest model that the pod was made to load, until the pod lists it
-	before   []*backend          // the models that the pod had before that load
-	changed  time.Time           // when that load was caused, and then when it was reported
+	listed   []regions.ModelName // the loaded models in the pod's latest report
+	loading  *backend            // the model that the pod was last made to load; nil once the pod reports it
+	before   []*backend          // the models that the pod had in memory before that load
+	changed  time.Time           // when that load was caused or, once it is reported, when it was reported
 }
 
-// fate is what became of a model when another was last loaded beside it.
+// fate records whether a model stayed in memory or was displaced the last time that its pod loaded another model.
 type fate uint8
 
 const (
@@ -43,14 +47,14 @@ const (
 	displaced
 )
 
-// loading is a model's part in this.
+// loading is what the pool knows about one model on pods that load models on demand.
 type loading struct {
-	onDemand      bool // for any of its pods
-	listed        bool // a pod has had it in memory. A server may also pass a model's requests on to a hosted service
+	onDemand      bool // at least one of the model's pods loads models on demand
+	listed        bool // a pod has reported the model in memory; if none has, pods may relay it to a hosted service
 	load, service balance.Mean[regions.Micros]
 	fate          fate
 	used          time.Time
-	forgone       time.Duration // what the model's requests have waited because no further pod has it
+	forgone       time.Duration // how long the model's requests have waited because no further pod has loaded it
 	waitingSince  time.Time     // zero unless requests wait in the gateway for the pods that have the model
 }
 
@@ -60,14 +64,14 @@ func (b *backend) mustLoad() bool { return b.pod.memory.onDemand && !b.loaded }
 
 func (b *backend) takesMemory() bool { return b.model.loading.listed || !b.pod.memory.lists }
 
-// mayAwaitLoad reports whether a request that was sent at the given time may have waited for a change of models.
+// mayAwaitLoad reports whether a request that was sent at the time sent may have had to wait while the pod loaded a model.
 func (b *backend) mayAwaitLoad(sent time.Time) bool {
 	memory := &b.pod.memory
 	isLoading := memory.loading != nil && memory.lists
 	return isLoading || !sent.After(memory.changed)
 }
 
-// SetLoaded records which models a pod that loads them on demand had in memory at the given time.
+// SetLoaded records that the pod id, which loads models on demand, had exactly the given models in memory at the given time.
 func (p *Pool) SetLoaded(at time.Time, id regions.PodID, models []regions.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -79,7 +83,7 @@ func (p *Pool) SetLoaded(at time.Time, id regions.PodID, models []regions.ModelN
 	isAbsent := func(b *backend) bool { return !slices.Contains(models, b.model.name) }
 	for _, b := range current.backends {
 		if isAbsent(b) && b.load(at) > 0 && slices.Contains(memory.listed, b.model.name) {
-			b.model.loading.fate = displaced // a model with requests does not expire
+			b.model.loading.fate = displaced // a pod does not unload a model with requests for being idle
 			b.loaded = b == memory.loading
 		}
 		b.model.loading.listed = b.model.loading.listed || !isAbsent(b)
@@ -87,7 +91,7 @@ func (p *Pool) SetLoaded(at time.Time, id regions.PodID, models []regions.ModelN
 	memory.listed = models
 	awaitsLoad := func(b *backend) bool { return b.model.loading.listed && isAbsent(b) && b.load(at) > 0 }
 	if slices.ContainsFunc(current.backends, awaitsLoad) {
-		return // the list is about to change
+		return // the pod is still loading a model, so its list is about to change
 	}
 	if b := memory.loading; b != nil && !isAbsent(b) {
 		memory.changed = at
@@ -105,7 +109,8 @@ func (p *Pool) SetLoaded(at time.Time, id regions.PodID, models []regions.ModelN
 	}
 }
 
-// expectLoad records that b is sent a request, and reports whether it must load the model first.
+// expectLoad records that b is being sent a request, and reports whether the pod must first load b's model. If so, it
+// assumes that the load displaces the pod's other models, except those that are known to stay.
 func (b *backend) expectLoad(now time.Time) bool {
 	b.model.loading.used = now
 	if !b.mustLoad() {
@@ -127,7 +132,8 @@ func (b *backend) expectLoad(now time.Time) bool {
 	return true
 }
 
-// expectPeerLoad is expectLoad for another agent's request, which may have crossed this agent's report of a change.
+// expectPeerLoad is like expectLoad, for a request that a peer has sent to b. It ignores a request for a model that the pod
+// had just before the latest load, because the peer may have sent it before learning of that load.
 func (b *backend) expectPeerLoad(now time.Time) {
 	memory := &b.pod.memory
 	if crossed := now.Sub(memory.changed) < extrapolateFor && slices.Contains(memory.before, b); !crossed {
@@ -135,7 +141,8 @@ func (b *backend) expectPeerLoad(now time.Time) {
 	}
 }
 
-// measureLoad records the duration of a completed request, of which running was not spent behind others.
+// measureLoad updates the mean service time and load time of a model that is loaded on demand, from a completed request.
+// running is the part of the request's duration that it did not spend waiting behind other requests.
 func (l *Lease) measureLoad(now time.Time, out regions.Outcome, running regions.Micros) {
 	m := &l.backend.model.loading
 	first := regions.MicrosOf(out.TTFT)

@@ -37,7 +37,7 @@ func (p *Pool) RemoveModel(name regions.ModelName) {
 	p.notifyFree(name)
 }
 
-// Subset returns a model's status as if it had only the given pods.
+// Subset returns the status that the named model would have if it had only the given pods.
 func (p *Pool) Subset(name regions.ModelName, pods []regions.PodID) regions.ModelStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -13,7 +13,8 @@ func (l *Lease) Alone(now time.Time) bool {
 	return l.backend.load(now) <= 1
 }
 
-// LastAnswered returns when the latest health check began that the lease's pod answered, if its checks now time out.
+// LastAnswered returns when the latest health check that the lease's pod passed began, and whether the pod's checks time
+// out now. began is meaningful only if timesOut is true.
 func (l *Lease) LastAnswered() (began time.Time, timesOut bool) {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()

@@ -17,22 +17,22 @@ type Options struct {
 	// Models are registered up front, so that requests for them get [NoPod]
 	// rather than [UnknownModel] before any pod is discovered.
 	Models []regions.ModelName
-	// DefaultSlots is the slot count of a pod with no reported, configured or
-	// learned value. It is a limit unless Infer is set.
+	// DefaultSlots is the slot count of a pod with no reported, configured or learned value. It is a fixed limit unless
+	// Infer is set.
 	DefaultSlots int
-	// Infer makes DefaultSlots a first guess, which grows while the pod starts what it is sent. The pool
-	// then finds a full pod by Triton's configuration, late first tokens or its throughput.
+	// Infer makes DefaultSlots only a first guess, which grows for as long as the pod starts the requests that it is sent. The
+	// pool then detects that a pod is full from Triton's configuration, from late first tokens or from the pod's throughput.
 	Infer bool
 	// Prefixes, if not nil, records which prompts each pod was sent. Cache-aware balancing needs it.
 	Prefixes *prefix.Index
 	// CacheOverflow returns a model's current setting for conversations that outgrow the caches. It runs under the pool's lock,
 	// and may be nil.
 	CacheOverflow func(regions.ModelName) conversations.Overflow
-	// CacheTokens returns the operator's figure for the tokens that the cache of one of a model's pods keeps, or 0. It runs under
-	// the pool's lock, and may be nil.
+	// CacheTokens returns the number of tokens that the operator says one pod's prefix cache holds for a model, or 0 if the
+	// operator has set none. It runs under the pool's lock, and may be nil.
 	CacheTokens func(regions.ModelName) int64
-	// ReuseWithin, if positive, is how long a connection may be idle and still carry a KServe HTTP request that
-	// cannot be repeated. Among equally loaded pods, such requests mostly go to one that has a connection.
+	// ReuseWithin, if positive, is how long a connection may have been idle and still be reused for a KServe HTTP request
+	// that cannot be retried. Among equally loaded pods, such requests mostly go to a pod that has such a connection.
 	ReuseWithin time.Duration
 	// Outlier configures slow start and ejection.
 	Outlier outlier.Policy
@@ -44,12 +44,11 @@ type Options struct {
 	// Seed randomizes tie-breaking between pods. It should differ between the
 	// agents of a region.
 	Seed uint64
-	// OnFree is called, without the pool's lock, when a model may have gained a
-	// free slot. It must be fast and tolerate spurious calls. A slot that one of
-	// several peers has freed is announced by the next [Pool.Tick].
+	// OnFree is called, without the pool's lock, when a model may have gained a free slot. It must be fast and tolerate spurious
+	// calls. If this agent has several peers, the call for a slot that a peer has freed comes only with the next [Pool.Tick].
 	OnFree func(regions.ModelName)
-	// WantGauges is called when a new report from a pod could let waiting requests start. It runs under the pool's lock,
-	// and must not block.
+	// WantGauges asks the caller to read a pod's gauges now, because a new reading could let waiting requests start. It
+	// runs under the pool's lock, and must not block.
 	WantGauges func(regions.PodID)
 	// OnDone is called, without the pool's lock, when a request that held a slot
 	// ends.

@@ -22,8 +22,8 @@ type peerLoad struct {
 	inFlight int
 	starting int // streams that await their first token
 	prefill  int // their uncached prompt bytes
-	own      int
-	earlier  int // inFlight in the report before
+	own      int // this agent's requests on the backend when the report arrived
+	earlier  int // inFlight in the peer's previous report
 }
 
 // SetPeers replaces a peer agent's in-flight counts with a report received at
@@ -50,8 +50,8 @@ func (p *Pool) SetPeers(now time.Time, agent string, loads []regions.PodLoad) {
 			}
 		}
 	}
-	// Several receivers of this report would all take the same freed slot. They find it one after
-	// the other instead, as each polls its queue.
+	// With several peers, all receivers of this report would take the same freed slot if they woke their queues now.
+	// Instead they find the slot one after the other, as each polls its queue.
 	onlyReceiver := len(p.peers) == 1
 	p.mu.Unlock()
 	if onlyReceiver {
@@ -126,7 +126,9 @@ func (b *backend) reportedByPeers(now time.Time) int {
 	return sum
 }
 
-// mayPassPlace reports whether a full pod with so many requests takes one that is [regions.Request.Owed].
+// mayPassPlace reports whether a full pod, which holds inFlight requests, may take one more that is owed a slot; see
+// [regions.Request.Owed]. The pod must be healthy and have requests from peers, and no earlier such request may still be
+// waiting inside it.
 func (b *backend) mayPassPlace(now time.Time, inFlight, open int) bool {
 	isSound := b.trusted() && open == b.slots && !now.Before(b.fullUntil)
 	isPending := b.passing.isPending(b.load(now))
@@ -137,20 +139,21 @@ func (b *backend) mayPassPlace(now time.Time, inFlight, open int) bool {
 	return isSound && b.reportedByPeers(now) > 0 && !isPending && inFlight < b.estimator.Refusals.Slots(limit)
 }
 
-// passingPlace is the latest place that was to pass from the peers to this agent.
+// passingPlace records the latest request that exceeded a full pod's limit in order to take over a slot from a peer.
 type passingPlace struct {
 	to   *Lease
-	load int // of the pod, with that request
+	load int // the pod's load including that request
 }
 
-// isPending reports whether the request may still wait inside a pod that now has the given load.
+// isPending reports whether the recorded request may still be waiting inside its pod, whose load is now load.
 func (p passingPlace) isPending(load int) bool {
 	return p.to != nil && !p.to.began && !p.to.done && load >= p.load
 }
 
-// running returns the requests of all agents that first tokens show to be past the pod's queue. Engines start requests in
-// order, so those are all that were sent up to the newest stream with a token. The peers' requests are assumed to fare
-// like this agent's, unless gauges make that unnecessary.
+// running estimates how many requests of all agents the pod is running, as opposed to queueing, from the first tokens of
+// streams. Engines start requests in order, so every request that was sent up to the newest stream with a token has
+// started. The peers' requests are assumed to fare like this agent's. If the pod has gauges, no estimate is needed, and
+// running counts only this agent's streams that have had a token.
 func (b *backend) running(now time.Time) int {
 	if now.Sub(b.gauged) < gaugesFor {
 		return b.streaming
@@ -175,7 +178,7 @@ func (b *backend) backlog(now time.Time) int {
 	return sum
 }
 
-// weigh returns a figure of the peer's report, weighted by the report's age and rounded up.
+// weigh returns n, a count from the peer's report, weighted by the report's age and rounded up.
 func (f *peerLoad) weigh(now time.Time, n int) int {
 	const whole = int64(regions.Whole)
 	return int((int64(n)*int64(reportWeight(now.Sub(f.peer.at))) + whole - 1) / whole)

@@ -27,15 +27,15 @@ type pod struct {
 	holder       kvcache.Holder // of id
 	lastSlotless uint64
 	spec         *regions.Pod // replaced, never modified
-	engine       string       // empty until it is known
-	small        bool         // see engine.Engine.Small
+	engine       string       // the kind of server; empty until it is known
+	small        bool         // the engine runs few requests at once; see engine.Engine.Small
 	memory       podMemory
-	ranks        *ranks // nil unless it is a data-parallel server
+	ranks        *ranks // nil unless the pod is a data-parallel server
 
 	engines          map[regions.ModelName]*engineGroup
-	awake            []*engineGroup     // the groups that are not in restingRoom
-	restingRoom      regions.MilliSlots // the sum of the groups that rest
-	restingDelivered time.Time          // when any of them last had output
+	awake            []*engineGroup     // the groups that are not resting; see rest.go
+	restingRoom      regions.MilliSlots // the total capacity of the resting groups
+	restingDelivered time.Time          // when a resting backend last had output
 }
 
 // backend is the state of one model on one pod. Claim scans every backend of a
@@ -47,16 +47,16 @@ type backend struct {
 	listed      bool
 	terminating bool           // as reported by discovery
 	suspect     bool           // set by SetSuspect
-	resting     bool           // see rest.go
-	delivering  bool           // the pod's output outweighs failed checks, as of the last tick
-	probed      verdict.Checks // set by SetChecks
+	resting     bool           // the backend is idle, and most ticks skip it; see rest.go
+	delivering  bool           // as of the last tick, the pod has output although its checks fail
+	probed      verdict.Checks // the latest health checks, set by SetChecks
 	slots       int            // effective slot count
 	size        capacity.Size
 	group       *engineGroup
-	ports       [regions.OpenAI + 1]bool // the frontends that it serves
+	ports       [regions.OpenAI + 1]bool // by frontend, whether the pod has a port for it
 	workers     *workers                 // nil unless the pod is a router
-	refused     []refused                // nil until it refuses a request as full
-	pace        regions.Permille         // latency weight for balancing; zero until known
+	refused     []refused                // by sender, the latest requests that the pod refused as full
+	pace        regions.Permille         // how much slower than the other pods it serves, for balancing; zero until known
 	inFlight    int
 	prefill     int // uncached prompt bytes of the starting streams
 	peerLoads   []peerLoad
@@ -67,49 +67,49 @@ type backend struct {
 	model          *model
 	pendingRetries int              // failed requests being retried on another pod
 	why            string           // reason for the last ejection
-	plausiblePace  regions.Permille // by the latest request that waited for no other
-	loaded         bool             // see loaded.go
+	plausiblePace  regions.Permille // the highest pace that recent evidence confirms; see Lease.plausiblePace
+	loaded         bool             // a request sent now would find the model in memory; see loaded.go
 	slow           bool             // the last ejection was for latency
 	configured     int              // slots from discovery; 0 if unset
 	source         regions.SlotsSource
 	facts          regions.Facts
 	incarnation    *incarnation
-	versions       []int64 // of a Triton model; nil if unknown
-	context        int64   // tokens that a request may have; 0 if the pod lists none
+	versions       []int64 // the loaded versions of a Triton model; nil if unknown
+	context        int64   // the most tokens that a request may have; 0 if the pod does not say
 
-	wanted time.Time // when a request last found it full
+	wanted time.Time // when a request last found the backend full
 
-	rampsByWeight  bool // a slow start lowers only its weight
+	rampsByWeight  bool // slow start lowers only the backend's weight, not its limit
 	estimator      capacity.Estimator
-	provenFor      regions.Fingerprint // the latest that was known
+	provenFor      regions.Fingerprint // the version of the model to which the proof applies
 	arrivals       capacity.Arrivals
-	refusesIdle    bool      // the pod's latest refusal came while it held no request, and it has served none since
-	fullUntil      time.Time // until when it has no room, having refused a request as full
+	refusesIdle    bool      // the pod last refused a request while it held none, and has served none since
+	fullUntil      time.Time // the pod gets no requests until then, because it refused one as full
 	doubt          gaugeDoubt
 	fewestStreams  fewestStreams
 	senderBacklog  senderBacklog
-	overduePassed  time.Time // see [Lease.recordTimelyStart]
+	overduePassed  time.Time // when a timely stream last passed overdue ones; see Lease.recordTimelyStart
 	gauged         time.Time // when the engine last reported its queue
 	starting       []*Lease  // streams that await their first token
 	lastStarted    uint64    // Lease.order of the newest stream that has had its first token
-	endedUnstarted int       // later requests that have ended since
+	endedUnstarted int       // requests claimed after that stream that have ended since its first token
 	streaming      int       // running streams that have had their first token
 
 	wentDown time.Time // when the checks last found the server down
-	outages  uint32    // times that probes took the pod out of rotation
+	outages  uint32    // how often health checks have taken the pod out of rotation
 	cache    cache
 	stall    stall
 	failures failures
 	blamed   time.Time // when the pod last failed a request that another pod then served
 
-	slotless int // requests that take no slot
+	slotless int // requests in flight that take no slot
 	claimed  uint64
 	ended    uint64
 	served   uint64
 	failed   uint64
 	record   balance.Record
 
-	claimedWhenAsked uint64 // see Pool.InUse
+	claimedWhenAsked uint64 // the value of claimed when Pool.InUse last returned this model
 }
 
 // incarnation is a period in which a backend stays in rotation with the same
@@ -117,33 +117,33 @@ type backend struct {
 // fingerprint even if it was fetched after the lease was claimed.
 type incarnation struct{ fingerprint regions.Fingerprint }
 
-// model is one model's pool.
+// model is the pool's state for one model: its backends, and the statistics that they share.
 type model struct {
 	name        regions.ModelName
 	selector    balance.Selector
 	backends    []*backend     // sorted by pod ID
 	versions    map[int64]bool // the versions that any backend has
 	awake       bool           // the model is in Pool.awake
-	hasRouters  bool           // a backend has had workers
+	hasRouters  bool           // one of the backends is or was a router with workers
 	connected   connected
 	senders     sender.Recent
 	parallel    int       // the most requests that a pod has been seen to run at once
 	lastBusy    time.Time // when a tick last found a pod at work; see Pool.LastBusy
 	arrivals    uint64
 	completions uint64
-	largest     requestSize // among the completed requests
+	largest     requestSize // the largest prompt and output limit of any completed request
 	residence   balance.Mean[regions.Micros]
 	service     steadyService
 	ttft        balance.Mean[regions.Micros] // streamed responses only
 	first       balance.Mean[regions.Micros] // time to first byte of all responses
 	promptTTFT  balance.Mean[regions.Micros] // time to first token without queueing in the pod
-	promptBytes balance.Mean[int64]          // uncached bytes of the streams in promptTTFT
+	promptBytes balance.Mean[int64]          // mean uncached prompt bytes of the streams in promptTTFT
 	generating  balance.Mean[regions.Micros] // time from the first token of a stream to its end
-	answerBytes balance.Mean[int64]          // of the responses that are not streamed
+	answerBytes balance.Mean[int64]          // mean size of the responses that are not streamed
 	baseline    baseline
-	retention   kvcache.Retention // of all pods together
+	retention   kvcache.Retention // how long the pods' caches keep prompts, over all pods
 	speed       speed
-	seen        seenBlocks // zero until a prompt is recorded
+	seen        seenBlocks // where prompts were sent; zero until a prompt is recorded
 	health      health
 	guess       int // guessed maximum slots for pods or workers with no configured or reported value
 	found       int // the slots of the pod or worker that was last found full; 0 if none recently
@@ -155,17 +155,17 @@ type model struct {
 	loading     loading
 	fullSince   time.Time // when the pool became full; zero while a slot is free
 
-	hash           conversations.Name // of name
+	hash           conversations.Name // the hash of name, by which peers know the model
 	ledger         conversations.Ledger
-	ledgerPods     []conversations.Pod // as the ledger was last given them
+	ledgerPods     []conversations.Pod // the pods that were last passed to the ledger
 	ledgerUpdated  time.Time
-	countsContexts bool // as of that update
+	countsContexts bool // at the ledger's last update, the setting and the pods called for tracking conversations
 	cacheSizes     []*cachesize.Estimate
 
-	contextsDiffer bool // between the backends
+	contextsDiffer bool // the backends do not all have the same context size
 
 	podSlots, podConfigured regions.MilliSlots // last result of Pool.PodSize
-	shownSize               regions.MilliSlots // of a pod, when one last showed that it was full
+	shownSize               regions.MilliSlots // the mean size of the pods that were last seen to be full
 }
 
 // open returns the number of usable slots, occupied or not. It is zero exactly
@@ -177,8 +177,9 @@ func (b *backend) open() int {
 	return b.outlier.Open(b.slots)
 }
 
-// admits returns the load at which the backend gets no more requests, given its open slots. Slow start lowers a
-// limit, but sets none of its own except for a pod that has been failing.
+// admits returns the load at which the backend gets no more requests. open is the result of backend.open. During slow
+// start, a pod with a known limit is held to its open slots. A pod without such a limit is not, unless it is on trial after
+// an ejection.
 func (b *backend) admits(open int) int {
 	hasLimit := !b.rampsByWeight && b.size.Admits < capacity.Unlimited
 	isLimited := hasLimit || b.outlier.Trial()
@@ -188,7 +189,7 @@ func (b *backend) admits(open int) int {
 	return b.size.Admits
 }
 
-// weight returns the backend's weight for balancing, given its open slots.
+// weight returns the backend's weight for balancing, which slow start lowers in proportion to open, its number of open slots.
 func (b *backend) weight(open int) regions.MilliSlots {
 	whole := regions.Slots(b.size.Weight)
 	if open == b.slots {
@@ -197,10 +198,12 @@ func (b *backend) weight(open int) regions.MilliSlots {
 	return max(1, whole*regions.MilliSlots(open)/regions.MilliSlots(b.slots))
 }
 
-// idleBatcherWeight favors a small idle Triton pod over a large one, which would first have to end its batch.
+// idleBatcherWeight multiplies the weight of an idle Triton pod. A small idle pod then wins over a large busy pod, which
+// would first have to finish its current batch.
 const idleBatcherWeight = 4
 
-// candidate describes the backend for a selector and reports whether it may be given a request.
+// candidate describes the backend for a selector, and reports whether the backend has room for another request. open is the
+// result of backend.open.
 func (b *backend) candidate(now time.Time, open int) (c balance.Candidate, room bool) {
 	c = balance.Candidate{
 		Pod: b.pod.id, LastClaim: b.pod.lastClaim, Draw: b.pod.draw,
@@ -233,7 +236,7 @@ func (b *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 	return c, room && !now.Before(b.fullUntil)
 }
 
-// load returns the requests of all agents and models.
+// load returns the number of requests that all agents have on the pod, for all its models.
 func (p *pod) load(now time.Time) (sum int) {
 	for _, g := range p.awake {
 		sum += g.leader().load(now)
@@ -241,8 +244,8 @@ func (p *pod) load(now time.Time) (sum int) {
 	return sum
 }
 
-// trusted reports whether the pod is not suspect. Suspect pods get requests
-// only when no other pod has a free slot.
+// trusted reports whether the pod is free of suspicion: it is not marked as suspect, no request that it failed is being
+// retried, and it passes its health checks. Other pods get requests only when no trusted pod has a free slot.
 func (b *backend) trusted() bool { return !b.suspect && b.pendingRetries == 0 && b.probed.Pass() }
 
 // claim counts a request that takes a slot.

@@ -8,21 +8,24 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
 )
 
-// steadyUse is just below the documented target of autoscalers, 0.7, so that they keep their pods.
+// steadyUse is the utilization that pods of unproven size are reported to have; see [Pool.PodSize]. It is just below the
+// documented target for autoscalers, 0.7, so that an autoscaler neither adds nor removes pods.
 const steadyUse regions.Permille = 690
 
-// proof returns what can be relied on of the pod's size.
+// proof returns how many requests the pod can be relied on to run at once, and whether it is known to be full at that number.
 func (b *backend) proof(now time.Time, o *Options) capacity.Proof {
 	given, _ := b.given(now, o)
 	return b.estimator.Proof(given, b.size)
 }
 
-// PodSize returns two means over a model's pods in rotation. fitting is how many requests an autoscaler should count
-// for one pod, ignoring slow start. configured is the configured maximum, or 0 unless every pod has one. If no pod is in
-// rotation, PodSize returns its previous result, so that an autoscaler can size a region that has no pods.
+// PodSize returns the size of one of the named model's pods for autoscalers, as two means over the pods in rotation.
+// fitting is how many requests an autoscaler should count for one pod, ignoring slow start. configured is the configured
+// maximum, or 0 unless every pod has one. If no pod is in rotation, PodSize returns its previous result, so that an
+// autoscaler can size a region that has no pods.
 //
-// Until a pod has been full, fitting is what the pods have proven. If that would add pods without a sign that they are
-// filling, it is instead the size at which the present ones are just right for their load.
+// Until a pod has been full, fitting is the number of requests that the pods have proven. If that number would make an
+// autoscaler add pods although nothing shows that the pods are filling, fitting is instead the size at which the present
+// pods are just right for their load.
 func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.MilliSlots) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -38,7 +41,8 @@ func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.Mill
 			continue
 		}
 		load.add(b, b.inFlight+b.reportedByPeers(p.ticked))
-		// A pod that has had the time to prove its load is filling if it holds more than twice its proof.
+		// A pod that has had time to prove its load, and still holds more than twice its proof, is filling. Its slots,
+		// which are about twice the proof, therefore cap the result.
 		if hasHadTime := b.served > uint64(b.inFlight); hasHadTime || b.size.Basis != capacity.Guessed || b.pod.small {
 			limits.add(b, b.slots)
 		}
@@ -78,16 +82,17 @@ func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.Mill
 		m.podSlots = max(steady, proven.mean(), regions.Slots(1))
 	}
 	if hasMaximum := stated || m.plateau >= mostProven; !hasMaximum {
-		// A pod that reads a few long prompts seems full for some seconds, which would make the demand jump.
+		// A pod that reads a few long prompts seems full for some seconds, which would make the demand for pods jump. So
+		// count at least as many requests per pod as there are conversations that fit in its cache.
 		m.podSlots = max(m.podSlots, regions.Slots(m.ledger.TurnsPerPod(int(load.sum/regions.Slots(1)))))
 	}
 	return m.podSlots, m.podConfigured
 }
 
-// meanPerPod averages a count over pods, or over a router's workers.
+// meanPerPod averages a count over pods. A router counts as its share of its workers.
 type meanPerPod struct {
 	sum  regions.MilliSlots
-	pods int // in thousandths
+	pods int // the number of pods, in thousandths
 }
 
 func (m *meanPerPod) add(b *backend, count int) {

@@ -1,10 +1,73 @@
-// Package pool assigns requests to a region's pods and ejects outliers. It
-// combines the pod set from discovery, health from probes and its own in-flight
-// counts. One lock covers all models, because models on the same pod share a
-// GPU.
+// Package pool assigns requests to a region's pods, and judges the health and capacity of those pods. It combines the set
+// of pods from discovery, the results of health checks, the pods' own metrics and its own counts of requests. [Pool.Claim]
+// chooses a pod for a request and returns a [Lease], which holds a slot on that pod until [Lease.Done].
 //
-// The package has no clock, goroutines or I/O. Callers pass the time, so the
-// simulator can run the same code.
+// One lock covers all models, because models on the same pod share a GPU. Methods whose names end in Locked need that lock.
+// The package has no clock, goroutines or I/O. Callers pass the time, so the simulator can run the same code. Changes that
+// depend on time happen in a tick, about every 100 ms.
+//
+// # Terms
+//
+//   - A backend is one model on one pod. A comment on a backend often calls it "the pod". The engine is the pod's server
+//     software.
+//   - A pod is in rotation while it takes requests. Outlier detection ejects a failing or slow pod from rotation for a
+//     time. After a pod returns, slow start gradually raises its open slots, which are those that may be used.
+//   - A peer is another agent of the region, which uses the same pods. A pod's load is the requests that it has from all agents.
+//   - A candidate is a pod that may get a request. The model's selector (see package balance) picks one of the candidates.
+//   - A sender is the party that controls a request, usually an API key. What only one or two senders experience is not
+//     evidence about a pod, because their own requests may be the cause.
+//   - Gauges are an engine's own metrics of its running requests, its queue and its KV cache.
+//   - A proof is the number of requests that a pod is known to run at once (see package capacity).
+//   - A stream is a request whose response is sent token by token. It is starting until its first token arrives, and
+//     overdue if that takes much longer than the usual time to first token (TTFT).
+//   - A pace is a latency as a multiple of the usual latency for requests of that size, so a higher pace is slower.
+//   - A pod is silent while it holds requests but sends no output, and stalled once no normal work explains the silence. A
+//     canary is a request for one token, with which the agent tests a pod or a model.
+//   - A model's ledger tracks the cache memory that conversations need. Each request of a conversation is a turn (see
+//     package conversations).
+//
+// # Reading order
+//
+//  1. pool.go, options.go, models.go, pod.go and timing.go: the pool, and its state for each pod, backend and model.
+//  2. claim.go and choice.go: how a request gets a pod. shortlist.go samples large pools. check.go, eligible.go and
+//     versions.go say which pods can serve a request.
+//  3. lease.go: what the start and end of a response record. beside.go, observed.go and lease_facts.go have further methods
+//     of a lease.
+//  4. facts.go and peers.go: a pod's load, from its own reports and from peers.
+//  5. capacity.go: how many requests a pod gets.
+//  6. verdict.go and ejection.go: whether a pod is in rotation, and the tick.
+//  7. status.go, busy.go, activity.go, servicetime.go and metrics.go: what the pool reports.
+//
+// # Where each rule is
+//
+// The choice of a pod:
+//
+//   - warm.go: a request waits for a full pod that has its prompt cached. cache.go estimates what each pod has cached.
+//   - contexts.go: a conversation without room in the caches moves or waits. cachesize.go supplies the sizes of the caches.
+//   - context.go: a long prompt goes to a pod with a larger context size.
+//   - loadcost.go: a model is loaded on another server. loaded.go tracks which models each server has in memory.
+//   - ranks.go: a rank of a data-parallel server is chosen.
+//   - reserve.go: requests of low priority leave slots free for others.
+//   - connected.go: a pod with an open connection wins a tie.
+//
+// Capacity:
+//
+//   - refusal.go: a pod that refuses a request as full gets fewer requests.
+//   - gaugedoubt.go: late first tokens overrule an engine's gauges; senderbacklog.go does the same for a single sender.
+//     undercount.go ignores gauges that count too few running requests.
+//   - workers.go: the workers behind a router are counted. engines.go lets models on one engine share its slots.
+//   - podsize.go: the size of a pod is computed for autoscalers.
+//   - saved.go and copy.go: proofs and knowledge of the caches survive a restart of the agent.
+//   - rest.go: the idle models of a pod with many models rest, so that most ticks skip them.
+//
+// Health:
+//
+//   - evidence.go: a model is found to be failing in this region. health.go collects the evidence, and breaker.go times the
+//     recovery.
+//   - stall.go: a pod is found to be silent or stalled. canary.go tests the suspicion, and usual.go estimates a normal wait.
+//   - speed.go: the region's TTFT is measured, by which directors find the region slow. atypical.go and seen.go leave out
+//     misleading samples.
+//   - baseline.go: a pod's latency is compared only with that of similar requests.
 package pool
 
 import (
@@ -31,38 +94,38 @@ type Pool struct {
 	changed chan struct{} // capacity 1
 	loaded  chan struct{} // capacity 1
 
-	lowShare atomic.Int64 // see SetLowShare
+	lowShare atomic.Int64 // in permille; see SetLowShare
 
 	mu             sync.Mutex // guards the fields below, including all pods and models
 	pods           map[regions.PodID]*pod
-	holders        map[kvcache.Holder]*pod // pods by the ID that prefix hints use
-	crowded        []*pod                  // the pods with more than fewModels
+	holders        map[kvcache.Holder]*pod // the pods, by the hash of their ID that prefix hints and ledgers use
+	crowded        []*pod                  // the pods that have more than fewModels models
 	leaving        []*pod                  // removed pods with requests in flight
 	models         map[regions.ModelName]*model
-	sorted         []*model                     // the models by name; nil after a change. It is never modified
+	sorted         []*model                     // the models in order of name; set to nil on a change, never modified
 	awake          []*model                     // the models that the next tick visits
-	removed        map[regions.ModelName]*model // no longer known, but may have requests in flight
+	removed        map[regions.ModelName]*model // unregistered models that may still have requests in flight
 	reserves       map[regions.ModelName]*reserve
-	saved          savedProofs // the proofs of pods and models that have yet to be discovered
+	saved          savedProofs // restored proofs for pods and models that are not discovered yet
 	peers          []*peer
 	claims         uint64
-	turns          uint64  // that the ledgers have been given
-	leases         []Lease // preallocated and unused
+	turns          uint64  // the number of turns that this agent has added to the ledgers
+	leases         []Lease // preallocated leases that have not been handed out yet
 	ticked         time.Time
 	compared       time.Time
 	tickedAll      time.Time // when a tick last visited the resting models
 	rng            *rand.Rand
 	sharedTexts    sharedtext.Table
 	seen           seenTables
-	shortlist      []*backend          // scratch space: the pods to examine for a request
-	hints          kvcache.Hints       // scratch space: where to look for its prompt
+	shortlist      []*backend          // scratch space: the backends to examine for a request
+	hints          kvcache.Hints       // scratch space: the pods that may have a request's prompt cached
 	choice         podChoice           // scratch space for Claim
 	rankCandidates []balance.Candidate // scratch space for Claim
 	paces          []regions.Permille  // scratch space for compareLocked
 	residences     []regions.Permille  // scratch space for compareLocked
 }
 
-// New makes a pool without pods.
+// New returns a pool without pods.
 func New(o Options) *Pool {
 	if o.Selector == nil {
 		o.Selector = func(regions.ModelName) balance.Selector { return balance.CacheAware{} }
@@ -156,7 +219,7 @@ func (p *Pool) sweepLocked() {
 	p.leaving = slices.DeleteFunc(p.leaving, func(left *pod) bool { return !left.sweep() })
 }
 
-// modelLocked returns a model's pool, creating it if needed.
+// modelLocked returns the state of the named model, and registers the model if it is not known.
 func (p *Pool) modelLocked(name regions.ModelName) *model {
 	m := p.models[name]
 	if m == nil {
@@ -216,7 +279,7 @@ func (p *Pool) notifyAllFree() {
 	}
 }
 
-// notifyAwakeFree calls OnFree for the models that may have requests waiting.
+// notifyAwakeFree calls OnFree for the awake models, which are the only ones that may have requests waiting (see rest.go).
 func (p *Pool) notifyAwakeFree() {
 	p.mu.Lock()
 	names := make([]regions.ModelName, len(p.awake))

@@ -10,10 +10,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
 
-// A data-parallel server has several ranks behind one address, each with its own batch and cache. The pool first chooses the
-// server as it does any pod, and then one of its ranks in the same way. Health, slots and counts of pods concern only the server.
+// A data-parallel server has several ranks behind one address, each with its own batch and cache. The pool first chooses
+// the server like any other pod, and then chooses one of the server's ranks in the same way. The request names that rank.
+// Health, slots and counts of pods apply only to the server as a whole.
 
-// rankRefusalLasts is how long a server that has refused a rank chooses its ranks itself.
+// rankRefusalLasts is how long requests name no rank after a server has refused a request that named one. In that time the
+// server chooses the ranks itself.
 const rankRefusalLasts = 5 * time.Minute
 
 // ranks holds the ranks of one server.
@@ -26,17 +28,17 @@ type ranks struct {
 
 type rank struct {
 	number    int
-	holder    string // its name in the prefix index
+	holder    string // the rank's name in the prefix index
 	inFlight  int
 	prefill   int // uncached prompt bytes of the starting streams
-	others    int // requests of other senders, as of the server's last report
+	others    int // requests of other agents and clients, as of the server's last report
 	lastClaim uint64
 	recent    kvcache.RecentText
 	match     kvcache.Match // scratch space for Claim
 }
 
-// SetRanks records the requests that each data-parallel rank of a pod reports, or -1 for a rank that reports none. With fewer than two
-// ranks, requests name none.
+// SetRanks records the load of each data-parallel rank of the pod id. requests has the number of requests that each rank
+// reports, or -1 for a rank that reports no number. If the pod has fewer than two ranks, requests to it name no rank.
 func (p *Pool) SetRanks(now time.Time, id regions.PodID, requests []int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -52,7 +54,8 @@ func (p *Pool) SetRanks(now time.Time, id regions.PodID, requests []int) {
 		server.ranks = newRanks(id, len(requests))
 	}
 	server.ranks.reportedAt = now
-	// A report lags. Counting this agent's ended requests as another sender's would make ranks seem busy at random.
+	// A report lags, so it may include requests of this agent that have ended since. Counting those as another client's
+	// would make ranks seem busy at random. If this agent's requests roughly explain the total, no others are assumed.
 	var own int
 	for _, r := range server.ranks.all {
 		own += r.inFlight
@@ -81,13 +84,14 @@ func newRanks(id regions.PodID, count int) *ranks {
 	return made
 }
 
-// areNamed reports whether requests name a rank. A nil rs has none.
+// areNamed reports whether requests to the server should name a rank. It reports false if rs is nil, or if the server has
+// recently refused a rank.
 func (rs *ranks) areNamed(now time.Time) bool {
 	return rs != nil && now.Sub(rs.refusedAt) >= rankRefusalLasts
 }
 
-// chooseRankLocked returns the rank for a request that b was chosen for, and how many bytes of the prompt that rank has cached.
-// server describes b.
+// chooseRankLocked chooses a rank of b's pod for req, and returns the rank and how many bytes of the prompt it is expected
+// to have cached. server is b's description as a candidate.
 func (p *Pool) chooseRankLocked(now time.Time, b *backend, req *regions.Request, server *balance.Candidate) (chosen *rank, cached int) {
 	rs := b.pod.ranks
 	candidates := p.rankCandidates[:0]
@@ -119,7 +123,7 @@ func (p *Pool) chooseRankLocked(now time.Time, b *backend, req *regions.Request,
 	return rs.all[i], candidates[i].Cached
 }
 
-// candidate describes a rank's load, as an equal part of its server.
+// candidate describes the rank r for a selector. The rank has its own load, and an equal share of the slots of server.
 func (rs *ranks) candidate(now time.Time, r *rank, server *balance.Candidate) balance.Candidate {
 	load := r.inFlight
 	if now.Sub(rs.reportedAt) <= freshFor {
@@ -148,7 +152,8 @@ func (l *Lease) occupyRank(now time.Time, r *rank, req *regions.Request) {
 	}
 }
 
-// Rank returns the data-parallel rank that the request should name, or false if its pod chooses.
+// Rank returns the number of the data-parallel rank that the request should name. isChosen is false if the request should
+// name none, and leave the choice to the pod.
 func (l *Lease) Rank() (number int, isChosen bool) {
 	if l.rank == nil {
 		return 0, false
@@ -156,7 +161,7 @@ func (l *Lease) Rank() (number int, isChosen bool) {
 	return l.rank.number, true
 }
 
-// RanksWork reports whether the lease's pod has served any request that named a rank.
+// RanksWork reports whether the lease has a rank, and its pod is known to accept requests that name a rank.
 func (l *Lease) RanksWork() bool {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()

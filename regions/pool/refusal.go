@@ -8,30 +8,32 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
-// An engine may refuse some requests as if it were full, whatever its load. A refusal therefore limits only its
-// sender. The pod's slots fall once more than a few senders are refused, or all of them.
+// This file handles requests that a pod refuses because it is full. An engine may refuse certain requests in that way
+// whatever its load, so a refusal at first limits only the request's sender. The pod's slots fall for everyone once the pod
+// has refused more than a few senders, or all recent senders.
 
-// refusalPause is how long a pod that has refused a request as full gets no other, unless it completes one. The
-// lowered slots alone would leave room on a pod that refuses its only request.
+// refusalPause is how long a pod gets no requests after it has refused one as full, unless it completes a request sooner.
+// Lowering the slots is not enough, because a pod that refuses its only request would still seem to have room.
 const refusalPause = 250 * time.Millisecond
 
 // refused describes a sender's latest request that a pod has refused as full.
 type refused struct {
 	by    sender.ID
 	at    time.Time
-	held  int         // the pod's other requests at that time
-	alone bool        // the sender is limited further than the others
-	limit slots.Limit // the pod's requests at which the sender gets no slot
+	held  int         // the number of other requests that the pod held at that time
+	alone bool        // this sender has a lower limit than the pod's other senders
+	limit slots.Limit // the pod's load at which this sender gets no slot
 }
 
-// recordRefusal lowers the slots of a pod that has refused a request as full to the requests that it held. If it held
-// none, the refusal has another cause than their number, and only a pause follows.
+// recordRefusal records that the pod refused a request as full. by is the request's sender, and held is the number of other
+// requests that the pod held. The pod's limit falls to held, for that sender alone or, if enough senders were refused, for
+// all. If held is 0, the number of requests cannot be the cause, so no limit falls and only a pause follows.
 func (b *backend) recordRefusal(now time.Time, by sender.ID, held int, o *Options) {
 	others := slices.DeleteFunc(b.refused, func(r refused) bool { return r.by == by || now.Sub(r.at) >= evidenceFor })
 	others = others[max(0, len(others)-sender.Few):]
 	own := refused{by: by, at: now, held: held, alone: true}
 	if len(others) >= sender.Doubted(b.model.senders.Since(now.Add(-evidenceFor))) {
-		agreed := own.held // the load at which all these senders were refused
+		agreed := own.held // the highest load at which any of these senders was refused
 		for _, r := range others {
 			agreed = max(agreed, r.held)
 		}
@@ -50,16 +52,17 @@ func (b *backend) recordRefusal(now time.Time, by sender.ID, held int, o *Option
 	b.refused = slices.Concat(others, []refused{own})
 }
 
-// limits reports whether the pod may have less room for the sender of r than for the others.
+// limits reports whether the pod may have less room for the sender of the refusal r than for other senders.
 func (b *backend) limits(r refused) bool {
 	mayBePaused := r.alone && b.refusesIdle
 	return mayBePaused || r.limit.Slots(b.size.Admits) < b.size.Admits
 }
 
-// limitsSender reports whether the pod limits any sender.
+// limitsSender reports whether any sender may have less room on the pod than the others, because of a refusal.
 func (b *backend) limitsSender() bool { return slices.ContainsFunc(b.refused, b.limits) }
 
-// refuses reports whether the pod has no room for one sender in particular.
+// refuses reports whether the pod has no room for one sender, given as by, because of a limit or pause that applies only to
+// that sender.
 func (b *backend) refuses(now time.Time, by sender.ID) bool {
 	for _, r := range b.refused {
 		if r.by == by && b.limits(r) {
@@ -70,7 +73,7 @@ func (b *backend) refuses(now time.Time, by sender.ID) bool {
 	return false
 }
 
-// recoverFromRefusal gradually undoes recordRefusal.
+// recoverFromRefusal gradually raises the limits that recordRefusal has lowered.
 func (b *backend) recoverFromRefusal(now time.Time) {
 	if len(b.refused) == 0 {
 		return

@@ -10,21 +10,23 @@ import (
 const (
 	defaultLowShare regions.Permille = 750
 
-	// reserveFor is how long after a request of higher priority a model keeps slots from low requests.
+	// reserveFor is how long a model keeps some slots from requests of low priority after its last request of a higher priority.
 	reserveFor = 15 * time.Minute
 
-	// peerReserveFor is how long another agent's word on that holds. It is repeated with every status.
+	// peerReserveFor is how long this agent keeps a reserve after another agent has reported keeping one. Agents repeat
+	// that report with every status.
 	peerReserveFor = 10 * regions.StatusEvery
 )
 
-// reserve is the state with which a model keeps slots free for requests above low priority.
+// reserve is a model's state for keeping some slots free for requests of normal and high priority.
 type reserve struct {
-	until, peerUntil time.Time // by this agent's requests, and by those of the region's other agents
+	until, peerUntil time.Time // when the reserve ends, by this agent's requests and by the peers' reports
 	lowInFlight      int
 }
 
-// SetLowShare sets how full a pod may be for a request of low priority to start on it, while its model has other
-// requests too. Zero selects three quarters. With [regions.Whole], low requests are counted like all others.
+// SetLowShare sets the share of a pod's capacity up to which requests of low priority may start on the pod, while the model
+// also gets requests of a higher priority. Zero selects three quarters. With [regions.Whole], there is no reserve, and
+// requests of low priority are counted like all others.
 func (p *Pool) SetLowShare(share regions.Permille) {
 	p.lowShare.Store(int64(share))
 }
@@ -33,13 +35,14 @@ func (p *Pool) currentLowShare() regions.Permille {
 	return cmp.Or(regions.Permille(p.lowShare.Load()), defaultLowShare)
 }
 
-// Yields reports whether requests of a class take only spare capacity, and so are left out of the plan.
+// Yields reports whether requests of the given class take only spare capacity, and so are left out of the load by which
+// directors plan.
 func (p *Pool) Yields(class regions.Class) bool {
 	return class < regions.ClassNormal && p.currentLowShare() < regions.Whole
 }
 
-// ShareReserves keeps a reserve for each model for which an agent of the region reports one, since a job and the users
-// may reach different agents. Call it with every status. region may be nil.
+// ShareReserves makes this agent keep a reserve for each model for which any agent in region reports one. That is needed
+// because a batch job and interactive users may reach different agents. Call it with every status. region may be nil.
 func (p *Pool) ShareReserves(now time.Time, region *regions.Region) {
 	if region == nil {
 		return
@@ -54,8 +57,8 @@ func (p *Pool) ShareReserves(now time.Time, region *regions.Region) {
 	}
 }
 
-// AddLowQueued completes the result of [Pool.Models] with how many of the queued requests have low priority. They do
-// not count toward the wait, because all others overtake them.
+// AddLowQueued updates models, a result of [Pool.Models], with the number of queued requests of low priority, which low
+// gives by model. Those requests do not count toward the expected wait, because all other requests overtake them.
 func (p *Pool) AddLowQueued(models []regions.ModelStatus, low map[regions.ModelName]int) {
 	if !p.Yields(regions.ClassLow) {
 		return
@@ -67,15 +70,16 @@ func (p *Pool) AddLowQueued(models []regions.ModelStatus, low map[regions.ModelN
 	}
 }
 
-// renewReserveLocked notes a request that wants a slot.
+// renewReserveLocked extends the reserve of req's model if req needs a slot and has more than low priority.
 func (p *Pool) renewReserveLocked(now time.Time, req *regions.Request) {
 	if req.Class >= regions.ClassNormal && !req.Aside {
 		p.reserves[req.Model].until = now.Add(reserveFor)
 	}
 }
 
-// restrainsLocked reports whether a request must leave the reserve alone. A continuation, or a request whose state is
-// on a pod, belongs to work that has already been admitted.
+// restrainsLocked reports whether req must stay out of the reserved slots, because it has low priority and its model keeps
+// a reserve now. A request that resumes a stream, or whose state is on a pod, is exempt, because it belongs to work that
+// has already been admitted.
 func (p *Pool) restrainsLocked(now time.Time, req *regions.Request) bool {
 	if !p.Yields(req.Class) || req.UsesReserve || req.Same != (regions.Fingerprint{}) || Pinned(*req) {
 		return false
@@ -84,8 +88,8 @@ func (p *Pool) restrainsLocked(now time.Time, req *regions.Request) bool {
 	return now.Before(r.until) || now.Before(r.peerUntil)
 }
 
-// isReservedLocked reports whether the free slots of b are kept from a request. An agent's only low request may take
-// any slot, so that a job never starves.
+// isReservedLocked reports whether b's remaining free slots are reserved for higher priorities, so that req may not take one. If
+// this agent has no request of low priority running for the model, req may take any slot, so that a batch job never starves.
 func (p *Pool) isReservedLocked(now time.Time, b *backend, req *regions.Request) bool {
 	if !p.restrainsLocked(now, req) {
 		return false
@@ -94,13 +98,13 @@ func (p *Pool) isReservedLocked(now time.Time, b *backend, req *regions.Request)
 	return r.lowInFlight > 0 && b.load(now)+b.unreportedByPeers(now) >= p.lowLimitLocked(now, b)
 }
 
-// lowLimitLocked returns the load at which b gets no more low requests.
+// lowLimitLocked returns the load at which b gets no more requests of low priority.
 func (p *Pool) lowLimitLocked(now time.Time, b *backend) int {
 	given, _ := b.given(now, &p.options)
 	return max(1, b.estimator.Share(now, given, b.size, p.currentLowShare())*b.open()/b.slots)
 }
 
-// countLow adjusts the number of slots that low requests hold, if the lease is for one.
+// countLow adds by to the number of slots that the model's requests of low priority hold, if the lease is for such a request.
 func (l *Lease) countLow(by int) {
 	if l.low != nil {
 		l.low.lowInFlight += by

@@ -7,22 +7,25 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// The models of a pod share its capacity, so a request for one depends on all. A pod may have thousands, though, most of
-// them idle. Those rest: they count as one sum, and few ticks visit them. Requests and the other ticks then cost as much
-// as the models in use.
+// The models of a pod share its capacity, so the choice of a pod for one model depends on the load of all the others. A pod
+// may have thousands of models, however, most of them idle. The backends of those idle models rest: their capacity counts
+// as one precomputed sum, and only an occasional tick visits them. The cost of a request or of an ordinary tick then
+// depends only on the number of models in use. A backend, group or model that does not rest is awake.
 
 const (
-	// fewModels is how many models a pod may have without any of them resting.
+	// fewModels is the most models that a pod can have for all of them to stay awake. On a pod with more, idle models rest.
 	fewModels = 16
 
-	// restingEvery is how often a tick visits the resting models too.
+	// restingEvery is how often a tick also visits the resting models, which other ticks skip.
 	restingEvery = 2 * time.Second
 
-	// wantedFor is how long a backend stays awake after a request has found it full, so that freed slots are announced.
+	// wantedFor is how long a backend stays awake after a request has found it full, so that OnFree is called for its model
+	// when a slot of the pod becomes free.
 	wantedFor = 2 * time.Second
 )
 
-// room returns what the backend adds to its pod's capacity if it leads its group.
+// room returns the capacity that the backend contributes to its pod's total if it is the leader of its engine group. It is
+// 0 while the backend is out of rotation.
 func (b *backend) room() regions.MilliSlots {
 	open := b.open()
 	if open == 0 {
@@ -33,7 +36,7 @@ func (b *backend) room() regions.MilliSlots {
 
 func (p *pod) isCrowded() bool { return len(p.backends) > fewModels }
 
-// eachAwake yields the pod's backends that do not rest.
+// eachAwake yields the pod's backends that are not resting.
 func (p *pod) eachAwake(yield func(*backend) bool) {
 	for _, g := range p.awake {
 		for _, b := range g.awake {
@@ -44,7 +47,7 @@ func (p *pod) eachAwake(yield func(*backend) bool) {
 	}
 }
 
-// isQuiet reports whether the backend has no work, and no state that needs frequent ticks.
+// isQuiet reports whether the backend may rest, because it has no work and no state that needs frequent ticks.
 func (b *backend) isQuiet(now time.Time) bool {
 	st := &b.stall
 	h := &b.model.health
@@ -54,7 +57,7 @@ func (b *backend) isQuiet(now time.Time) bool {
 	return b.listed && !hasWork && !hasOutput && !isWatched
 }
 
-// settle lets the pod's quiet backends rest.
+// settle puts the pod's idle backends to rest; see backend.isQuiet.
 func (p *pod) settle(now time.Time) {
 	for _, g := range p.awake {
 		g.awake = slices.DeleteFunc(g.awake, func(b *backend) bool {
@@ -68,7 +71,8 @@ func (p *pod) settle(now time.Time) {
 	p.restIdleGroups(now)
 }
 
-// restIdleGroups moves the groups whose members all rest into the pod's sum, unless the pod reports requests for them.
+// restIdleGroups puts to rest each engine group whose members are all resting, and adds the group's capacity to
+// p.restingRoom. A group stays awake while the pod reports requests for it.
 func (p *pod) restIdleGroups(now time.Time) {
 	p.awake = slices.DeleteFunc(p.awake, func(g *engineGroup) bool {
 		if len(g.members) == 0 {
@@ -84,7 +88,7 @@ func (p *pod) restIdleGroups(now time.Time) {
 	})
 }
 
-// wakeLocked ends the rest of a backend. Call it before giving the backend work, or changing its state.
+// wakeLocked wakes b and its model if b is resting. Call it before giving the backend work or changing its state.
 func (p *Pool) wakeLocked(b *backend) {
 	if b.resting {
 		b.wake()
@@ -105,7 +109,7 @@ func (b *backend) wake() {
 	g.awake = append(g.awake, b)
 }
 
-// wakeModelLocked has the next tick visit a model.
+// wakeModelLocked marks m as awake, so that the next tick visits it.
 func (p *Pool) wakeModelLocked(m *model) {
 	if !m.awake && p.models[m.name] == m {
 		m.awake = true
@@ -113,14 +117,14 @@ func (p *Pool) wakeModelLocked(m *model) {
 	}
 }
 
-// wakeModelsLocked has the next tick visit the models of a pod's awake backends.
+// wakeModelsLocked marks the model of each awake backend on the given pod as awake, so that the next tick visits it.
 func (p *Pool) wakeModelsLocked(of *pod) {
 	for b := range of.eachAwake {
 		p.wakeModelLocked(b.model)
 	}
 }
 
-// wakeAll ends the rest of the pod's backends, but not that of their models.
+// wakeAll wakes all of the pod's backends. It does not mark their models as awake.
 func (p *pod) wakeAll() {
 	p.awake = p.awake[:0]
 	p.restingRoom = 0
@@ -134,7 +138,8 @@ func (p *pod) wakeAll() {
 	}
 }
 
-// settleLocked lets quiet backends rest. If all is set, it also brings the sums of those that do up to date.
+// settleLocked puts idle backends to rest on every pod with more than fewModels models. If all is set, it first wakes all
+// their backends, so that the capacity of the resting ones is summed afresh.
 func (p *Pool) settleLocked(now time.Time, all bool) {
 	for _, current := range p.crowded {
 		if all {
@@ -146,7 +151,7 @@ func (p *Pool) settleLocked(now time.Time, all bool) {
 	}
 }
 
-// dueLocked returns the models that a tick visits.
+// dueLocked returns the models that a tick visits: every model if all is set, and otherwise the awake models.
 func (p *Pool) dueLocked(all bool) []*model {
 	if all {
 		return p.sortedModelsLocked()
@@ -154,9 +159,10 @@ func (p *Pool) dueLocked(all bool) []*model {
 	return p.awake
 }
 
-// listAwakeLocked keeps those of the models that a tick has visited awake that the next must visit too.
+// listAwakeLocked rebuilds p.awake from visited, the models that a tick has just visited. A model stays awake if it has an
+// awake backend, or has no backend at all.
 func (p *Pool) listAwakeLocked(visited []*model) {
-	p.awake = p.awake[:0] // the loop may read this same slice, which is never written ahead of where it is read
+	p.awake = p.awake[:0] // visited may be this same slice, which is safe because writes never get ahead of reads
 	for _, m := range visited {
 		hasAwakeBackend := slices.ContainsFunc(m.backends, func(b *backend) bool { return !b.resting })
 		m.awake = hasAwakeBackend || len(m.backends) == 0
@@ -166,8 +172,8 @@ func (p *Pool) listAwakeLocked(visited []*model) {
 	}
 }
 
-// waitingNames appends the names of the pod's other models that may be waiting for a slot, and then that of b. They begin
-// after b, so that models on one engine take turns.
+// waitingNames appends to names the other models on b's pod that may have requests waiting for a slot, and then b's own
+// model. The list begins with the model after b, so that the models on one engine get freed slots in rotation.
 func (b *backend) waitingNames(names []regions.ModelName) []regions.ModelName {
 	first := len(names)
 	before := 0

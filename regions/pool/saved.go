@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
 )
 
-// savedVersion is the format of [Pool.Proofs].
+// savedVersion is the version of the format that [Pool.Proofs] writes.
 const savedVersion = 1
 
 type savedProofs struct {
@@ -20,16 +20,17 @@ type savedProofs struct {
 	Caches  []savedCache `json:"caches,omitempty"`
 }
 
-// savedCache is what the pods of a model that report one size have shown of their caches.
+// savedCache is the measured cache size of those pods of a model that report the same nominal size.
 type savedCache struct {
 	Model regions.ModelName `json:"model"`
 	cachesize.Shown
 }
 
-// maxCacheTokens is far above the size of any pod's cache.
+// maxCacheTokens bounds the cache sizes that [Pool.RestoreProofs] accepts. It is far above the size of any pod's cache.
 const maxCacheTokens = 1 << 40
 
-// savedProof is what a pod has shown. Without a pod, it is the size of the model's full pods, which outlives them.
+// savedProof is the saved proof of one model on one pod. An entry with an empty Pod instead holds the size at which the
+// model's pods were last full, which stays useful after those pods are gone.
 type savedProof struct {
 	Model   regions.ModelName `json:"model"`
 	Pod     regions.PodID     `json:"pod,omitempty"`
@@ -39,7 +40,8 @@ type savedProof struct {
 	Full    bool              `json:"full,omitempty"`
 }
 
-// Proofs encodes what the pods have shown of their capacity, for [Pool.RestoreProofs]. It returns nil if they have shown nothing.
+// Proofs encodes what the pods have shown of their slots and cache sizes, so that [Pool.RestoreProofs] can load it after a
+// restart. It returns nil if the pods have shown nothing.
 func (p *Pool) Proofs() []byte {
 	saved := savedProofs{savedVersion, p.listProofs(), p.listCaches()}
 	if len(saved.Proofs) == 0 && len(saved.Caches) == 0 {
@@ -78,7 +80,7 @@ func (p *Pool) listCaches() (all []savedCache) {
 	return all
 }
 
-// RestoreProofs applies an earlier result of [Pool.Proofs] to the pods as they are discovered.
+// RestoreProofs loads an earlier result of [Pool.Proofs]. Each proof is applied when its pod is discovered.
 func (p *Pool) RestoreProofs(data []byte) error {
 	var saved savedProofs
 	if err := json.Unmarshal(data, &saved); err != nil {
@@ -87,7 +89,7 @@ func (p *Pool) RestoreProofs(data []byte) error {
 	if saved.Version != savedVersion {
 		return fmt.Errorf("unknown format version %d", saved.Version)
 	}
-	// Release 0.6.0 could find a pod full while it ran nothing.
+	// Data from release 0.6.0 may say that a pod was full while it ran nothing. Drop such entries instead of rejecting the data.
 	saved.Proofs = slices.DeleteFunc(saved.Proofs, func(proof savedProof) bool { return proof.Full && proof.Running == 0 })
 	for _, proof := range saved.Proofs {
 		if proof.Running < 1 || proof.Running > maxPeerLoad {
@@ -129,7 +131,8 @@ func (p *Pool) applySavedLocked(now time.Time) {
 	})
 }
 
-// checkProof drops what the pod has shown if it now has another version or configuration of the model.
+// checkProof discards what the pod has proven if current, the fingerprint of the model that the pod has now, differs from
+// the version or configuration for which it was proven.
 func (b *backend) checkProof(current regions.Fingerprint) {
 	var unknown regions.Fingerprint
 	if current == unknown {

@@ -6,19 +6,19 @@ import (
 )
 
 const (
-	// seenSize is the number of prompt blocks that a table remembers, in 256 KiB.
+	// seenSize is the number of prompt blocks that one table remembers. A table takes 256 KiB.
 	seenSize = 1 << 16
-	// maxSeenTables is the number of models that get a table of their own. Further ones share those.
+	// maxSeenTables is the number of models that get a table of their own. Further models share those tables.
 	maxSeenTables = 16
 )
 
-// seenTables holds the tables of a pool's models.
+// seenTables holds the hash tables in which a pool's models record their prompt blocks; see seenBlocks.
 type seenTables struct {
 	tables [maxSeenTables]*[seenSize]uint32
 	users  uint64
 }
 
-// next returns the record of another model.
+// next returns an empty seenBlocks for one more model, and allocates its table if necessary.
 func (t *seenTables) next() seenBlocks {
 	table := &t.tables[t.users%maxSeenTables]
 	if *table == nil {
@@ -29,15 +29,16 @@ func (t *seenTables) next() seenBlocks {
 	return seenBlocks{*table, salt}
 }
 
-// seenBlocks records which prompt blocks this agent has sent to which pods, for models without cache-aware
-// balancing. A region with cold caches would otherwise look slow, lose its clients and never warm up. A new entry
-// overwrites an old one.
+// seenBlocks records which prompt blocks this agent has sent to which pods, for a model without cache-aware balancing. The
+// measurement of speed needs this to tell a cache miss from a slow pod. Otherwise a region with cold caches would look
+// slow, lose its clients and never warm up. If two entries collide in the table, the newer overwrites the older.
 type seenBlocks struct {
 	table *[seenSize]uint32
-	salt  uint64 // tells apart the models of one table
+	salt  uint64 // distinguishes the models that share a table
 }
 
-// record notes that a holder was sent a prompt, and returns how many of its leading bytes it had been sent before.
+// record notes that holder, which identifies a pod, was sent a prompt with the given block hashes. It returns how many
+// leading bytes of the prompt that holder had been sent before.
 func (t *seenBlocks) record(holder uint64, blocks []uint64) int {
 	for n := len(blocks); n > 0; n-- {
 		key := blocks[n-1] ^ holder*0x9e3779b97f4a7c15 ^ t.salt
@@ -51,11 +52,12 @@ func (t *seenBlocks) record(holder uint64, blocks []uint64) int {
 	return 0
 }
 
-// anyPod is the holder that stands for all pods.
+// anyPod is the holder under which every prompt is also recorded, whichever pod it was sent to.
 const anyPod = 1 << 63
 
-// unseenBytes records the request's prompt, and returns how much of it the pod has not cached. It returns 0 if that
-// is in doubt: the prompt began like one that went to another pod, and another agent may have sent it here too.
+// unseenBytes records that b's pod is sent req's prompt, and returns how many bytes of the prompt the pod has probably not
+// cached. It returns 0 if that is in doubt: the prompt begins like one that went to another pod, so another agent may have
+// sent the same text to this pod too.
 func (b *backend) unseenBytes(req *regions.Request, tables *seenTables) int {
 	if len(req.Blocks) == 0 {
 		return max(1, req.PromptBytes)
@@ -64,7 +66,7 @@ func (b *backend) unseenBytes(req *regions.Request, tables *seenTables) int {
 	if m.seen.table == nil {
 		m.seen = tables.next()
 	}
-	// A pod that has left rotation has probably lost its cache.
+	// The holder includes the count of outages, because a pod that has left rotation has probably lost its cache.
 	here := max(1, req.PromptBytes-m.seen.record(uint64(b.outages)<<32|uint64(b.pod.draw), req.Blocks))
 	anywhere := max(1, req.PromptBytes-m.seen.record(anyPod, req.Blocks))
 	if 2*here > 3*anywhere {

@@ -7,26 +7,29 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 )
 
-// A sender that alone fills a queue which the gauges hide seems slow by nature, so its late first tokens do not overrule
-// them. Only another sender's request can tell the two apart. Until then the queue counts as a refusal of that sender,
-// which limits no other, and keeps the queue short for whoever comes next.
+// An engine's gauges may hide a queue (see gaugedoubt.go). If one sender alone fills such a queue, that sender seems to be
+// atypical, so its late first tokens do not overrule the gauges. Only a request from another sender can show whether the
+// pod has a queue or the sender's requests are just slow. Until then, the pool treats the queue as if the pod had refused
+// that sender. That limits no other sender, and keeps the queue short for the next sender to arrive.
 
-// senderBacklog follows the overdue streams on one pod, including those of atypical senders.
+// senderBacklog tracks the overdue streams on one pod, including those of atypical senders.
 type senderBacklog struct {
-	since   time.Time   // from when the gauges have counted them as running, or zero
+	since   time.Time   // since when the gauges have counted overdue streams as running, or zero
 	running int         // the most requests that the pod has run since then
-	senders []sender.ID // the latest to be atypical; in a shorter queue they seem typical at times
-	limited time.Time   // when a sender was last limited for them
+	senders []sender.ID // the latest atypical senders, kept because they may seem typical once the queue is short
+	limited time.Time   // when a sender was last limited because of overdue streams
 }
 
-// limitBackloggedSenders applies a report of the pod's engine.
+// limitBackloggedSenders compares f, a new report from the pod's engine, with the pod's overdue streams. If the report has
+// hidden a queue for hiddenFor, it limits the atypical senders whose streams are overdue. If the model has only one sender,
+// it instead lets the queue count against the gauges.
 func (b *backend) limitBackloggedSenders(now time.Time, f *regions.Facts, o *Options) {
 	backlog := &b.senderBacklog
 	streams := b.streamLoadOf(now, func(*Lease) bool { return true })
 	// Requests that an engine is still preparing, as while it downloads an image, are in none of its gauges.
 	countAsRunning := f.Active > streams.Running+streams.Waiting/2
 	if !countAsRunning || b.compareQueue(now, streams, f.Waiting, o) != queueHidden {
-		if now.Sub(backlog.limited) > hiddenFor { // the short queue of a limited sender is not overdue at every report
+		if now.Sub(backlog.limited) > hiddenFor { // a limited sender's short queue is not overdue at every report
 			*backlog = senderBacklog{}
 		}
 		return
@@ -39,7 +42,7 @@ func (b *backend) limitBackloggedSenders(now time.Time, f *regions.Facts, o *Opt
 		return
 	}
 	if isAlone := b.model.senders.Since(now.Add(-evidenceFor)) <= 1; isAlone {
-		b.doubt.hiddenSince = backlog.since // what the sender has met now counts for the pod
+		b.doubt.hiddenSince = backlog.since // with no other sender to compare, the hidden queue counts for the whole pod
 		return
 	}
 	keepsQueueVisible := backlog.running + max(minOverdue, backlog.running/2)

@@ -9,30 +9,33 @@ import (
 )
 
 const (
-	// steadyHalfLife spans about a thousand requests of a small region.
+	// steadyHalfLife is the half-life of the long-term mean of the service time. It spans about a thousand requests of a
+	// small region.
 	steadyHalfLife = 3 * time.Minute
 
-	// chanceDeviations times the mean deviation, over the root of the sample count, is how far chance moves a mean. The
-	// lengths of responses have a long tail, for which this is about three standard errors.
+	// chanceDeviations sets how far the recent mean can move by chance: chanceDeviations times the mean deviation, divided
+	// by the square root of the number of samples. The lengths of responses have a long tail, for which this is about three
+	// standard errors.
 	chanceDeviations = 6
 
-	// Directors ignore a difference of about one in harmlessPart. A recent mean that is as exact is published as it
-	// is, because shedding needs it in a surge.
+	// Directors ignore differences in service time of about 1/harmlessPart. If chance moves the recent mean by less than
+	// that, the recent mean is published unchanged, because load shedding needs a current value in a surge.
 	harmlessPart = 3
 
-	// A change by less than one in ignoredPart is not published if it may be chance.
+	// A change of less than 1/ignoredPart of the service time is not published if chance could explain it.
 	ignoredPart = 5
 )
 
-// steadyService is the service time that a region publishes. Directors compare the regions' speeds by it. In a small
-// region the recent mean varies by half with the lengths of a few responses, which would move clients back and forth.
+// steadyService smooths the service time that a region publishes, by which directors compare the regions' speeds. In a
+// small region, the lengths of a few responses can change the recent mean by half, which would move clients back and forth.
 type steadyService struct {
 	mean, deviation balance.Mean[regions.Micros]
 	value           regions.Micros
 }
 
-// add records a sample that the recent mean already includes. The value is the long-term mean, or the nearest to it
-// that chance can explain, so it follows a real change promptly.
+// add records sample, one request's service time, and updates s.value. recent is the recent mean, which already includes
+// sample, and recentSamples is the number of samples in that mean. The value is the long-term mean, but is kept as near to
+// recent as chance can explain, so that it follows a real change promptly.
 func (s *steadyService) add(now time.Time, sample, recent regions.Micros, recentSamples int) {
 	s.mean.Add(now, sample, steadyHalfLife)
 	usual := s.mean.Value()

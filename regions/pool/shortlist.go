@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// scanLimit is the most pods that are all compared for every request.
+	// scanLimit is the largest number of pods for which every request examines them all. A larger pool is sampled.
 	scanLimit = 128
 
-	// sampleSize is how many random pods are compared in a larger pool. The best of 8 is in the less loaded half
-	// 255 times in 256. After maxSamples samples without a free slot, all pods are examined.
+	// sampleSize is the number of random pods in one sample of a large pool. The best of 8 pods is in the less loaded half
+	// of the pool 255 times in 256. After maxSamples samples without a free slot, all pods are examined.
 	sampleSize, maxSamples = 8, 8
 )
 
@@ -34,7 +34,8 @@ func (p *Pool) eachAllowedLocked(m *model, pods []regions.PodID) iter.Seq[*backe
 	}
 }
 
-// allowedLocked returns those backends, sorted by pod ID. The result is valid until p.shortlist is filled again.
+// allowedLocked returns the model's backends on the given pods, or on all pods if pods is nil, sorted by pod ID. The result
+// is valid only until p.shortlist is filled again.
 func (p *Pool) allowedLocked(m *model, pods []regions.PodID) []*backend {
 	if pods == nil {
 		return m.backends
@@ -44,8 +45,8 @@ func (p *Pool) allowedLocked(m *model, pods []regions.PodID) []*backend {
 	return slices.Compact(p.shortlist)
 }
 
-// maySample reports whether a request has so many pods to choose from that a sample should be tried first.
-// Hashing and taking turns need all pods.
+// maySample reports whether req has enough pods to choose from that a random sample of them should be tried first.
+// Selectors that hash or go round-robin need all pods, and never get a sample.
 func (m *model) maySample(req *regions.Request) bool {
 	if len(m.backends) <= scanLimit || req.Pods != nil && len(req.Pods) <= 2*sampleSize {
 		return false
@@ -58,8 +59,8 @@ func (m *model) maySample(req *regions.Request) bool {
 	}
 }
 
-// hintedLocked returns the backends that the hints name and the request is allowed to use. The result is valid
-// like that of allowedLocked.
+// hintedLocked returns the backends that may have req's prompt cached according to p.hints, and that req is allowed to use.
+// The result is valid only until p.shortlist is filled again.
 func (p *Pool) hintedLocked(m *model, req *regions.Request) []*backend {
 	p.shortlist = p.shortlist[:0]
 	for _, holder := range p.hints.Holders {
@@ -70,13 +71,14 @@ func (p *Pool) hintedLocked(m *model, req *regions.Request) []*backend {
 	return p.shortlist
 }
 
-// allowed reports whether b is not nil, and among the request's pods.
+// allowed reports whether b is not nil and req may use b's pod according to req.Pods.
 func (b *backend) allowed(req *regions.Request) bool {
 	return b != nil && (req.Pods == nil || slices.Contains(req.Pods, b.pod.id))
 }
 
-// sampleLocked returns random backends that the request is allowed to use, plus those that have its prompt
-// cached or a connection for it. The result is valid like that of allowedLocked.
+// sampleLocked returns a random sample of the backends that req is allowed to use. It adds the backends that may have req's
+// prompt cached, and one that has a connection which req could reuse. The result is valid only until p.shortlist is filled
+// again.
 func (p *Pool) sampleLocked(now time.Time, m *model, req *regions.Request) []*backend {
 	p.shortlist = p.hintedLocked(m, req)
 	add := func(b *backend) {
@@ -97,7 +99,8 @@ func (p *Pool) sampleLocked(now time.Time, m *model, req *regions.Request) []*ba
 	return p.shortlist
 }
 
-// readHintsLocked prepares sampleLocked and matchLocked for a request.
+// readHintsLocked fills p.hints with the pods that may have req's prompt cached, for sampleLocked and matchLocked. Only a
+// pool with more than scanLimit pods uses hints.
 func (p *Pool) readHintsLocked(now time.Time, m *model, req *regions.Request) {
 	if len(m.backends) <= scanLimit || len(req.Prefix) == 0 {
 		p.hints.Holders = p.hints.Holders[:0]
@@ -108,8 +111,8 @@ func (p *Pool) readHintsLocked(now time.Time, m *model, req *regions.Request) {
 
 func (p *Pool) isHolderLocked(h kvcache.Holder) bool { return p.holders[h] != nil }
 
-// matchLocked returns what a pod was sent of the request's prompt since its cache was last empty. A pod whose cache is off
-// has nothing.
+// matchLocked returns the leading part of req's prompt that b's pod has been sent since its cache was last emptied. The
+// match is empty if the pod's cache is off.
 func (p *Pool) matchLocked(now time.Time, b *backend, req *regions.Request) kvcache.Match {
 	if !b.mayCache() {
 		return kvcache.Match{}
@@ -121,8 +124,8 @@ func (p *Pool) matchLocked(now time.Time, b *backend, req *regions.Request) kvca
 	return kvcache.Within(maxAge, p.options.Prefixes.FindHinted(now, string(b.pod.id), req, &p.hints))
 }
 
-// recordHintsLocked records where a prompt went. It begins well before the pool needs the hints, so that
-// conversations keep their pods while it grows.
+// recordHintsLocked records in the prefix hints that req's prompt went to b's pod. Recording begins at half of scanLimit,
+// well before the hints are needed, so that conversations keep their pods when the pool grows past that limit.
 func (p *Pool) recordHintsLocked(now time.Time, b *backend, req *regions.Request) {
 	if len(b.model.backends) > scanLimit/2 {
 		p.options.Prefixes.AddHints(now, b.pod.holder, req)

@@ -11,71 +11,74 @@ import (
 )
 
 const (
-	// The curve is fitted to at most maxSpeedSamples, taken since the pods' speed last changed. They are at least
-	// speedSampleEvery apart, so that a burst cannot replace them all.
+	// A model's speed curve is fitted to between minSpeedSamples and maxSpeedSamples samples, all taken since the pods' speed
+	// last changed. Samples are at least speedSampleEvery apart, so that one burst of requests cannot replace them all.
 	maxSpeedSamples  = 128
 	speedSampleEvery = 200 * time.Millisecond
 	minSpeedSamples  = 5
 
-	// A run of samples that are all slower than the curve, or all faster, is a change of speed if its probability
-	// is below chanceOfRun. Steady workloads need a run of five, and those where cache hits scatter the samples
-	// need about fifteen.
+	// A run of consecutive samples that are all slower than the curve, or all faster, counts as a change of speed if the
+	// probability of such a run by chance is below chanceOfRun. A steady workload needs a run of five samples, and a
+	// workload whose samples are scattered by cache hits needs about fifteen.
 	chanceOfRun = 1e-5
 
-	// samplesToRecover is how many samples at the usual speed end a slowdown. A slow region gets few requests.
+	// samplesToRecover is how many consecutive samples at the usual speed end a slowdown. It is small because a slow region
+	// gets few requests.
 	samplesToRecover = 2
 
-	// lateToken is how long a stream waits for its first token before the wait counts as a sample. Otherwise a
-	// severe slowdown would be the last to be noticed.
+	// lateToken is the least time that a stream waits for its first token before the wait so far is taken as a sample. If
+	// only finished waits counted, the most severe slowdowns would be the last to be noticed.
 	lateToken = 2 * time.Second
 
-	// othersMargin is how many times their usual time the prompts of other streams may take on a healthy pod.
+	// othersMargin is how many times longer than usual a healthy pod may take to read the prompts that are ahead of a
+	// stream. Any further delay counts against the pod's speed.
 	othersMargin = 2
 
 	// speedChange is the ratio by which the pods' speed must change before a new curve is published. Directors
 	// plan with the published curve, so this is the hysteresis that keeps clients from oscillating.
 	speedChange regions.Permille = 1300
 
-	// slowerThanUsual is the ratio to the usual curve beyond which a curve is a slowdown. One that lasts for
-	// becomesUsual is the new normal.
+	// A curve is a slowdown if it is slower than the usual curve by more than the ratio slowerThanUsual. A slowdown that
+	// lasts for becomesUsual becomes the usual curve.
 	slowerThanUsual regions.Permille = 1500
 	becomesUsual                     = time.Hour
 
-	// settledAfter is how long a curve must last to become the usual one. A slowdown arrives in several steps,
-	// none of which need be large.
+	// settledAfter is how long a published curve must last before it becomes the usual curve. Without this delay, a
+	// slowdown that arrives in several small steps would be accepted as usual step by step.
 	settledAfter = time.Minute
 
-	// A curve expires after longestCurveLife without a sample, so that a region that has lost all its clients
-	// is tried again. A slowdown expires after four times as long as it was observed, and no sooner than
+	// A curve expires after longestCurveLife without a sample, so that a region that has lost all its clients is tried
+	// again. The curve of a slowdown expires after four times as long as the slowdown was observed, but no sooner than
 	// shortestCurveLife.
 	shortestCurveLife = 2 * time.Minute
 	longestCurveLife  = 10 * time.Minute
 )
 
-// speed measures a model's time to first token by prompt size.
+// speed measures a model's time to first token by prompt size. The result is a curve, which the region publishes so that
+// directors can compare the regions' speeds.
 type speed struct {
 	samples   []regions.TTFTPoint // oldest first
-	sampled   time.Time           // when the last was taken
-	fresh     bool                // update has not seen that sample
+	sampled   time.Time           // when the latest sample was taken
+	fresh     bool                // update has not processed the latest sample yet
 	published regions.TTFTCurve
-	changed   time.Time         // when it was published
-	usual     regions.TTFTCurve // the last settled curve that was no slowdown
+	changed   time.Time         // when the published curve last changed
+	usual     regions.TTFTCurve // the latest settled curve that was not a slowdown
 	slowSince time.Time         // when the current slowdown began, or zero
 
-	delays   sender.Log[float64] // of recent streams, relative to usual
-	atypical []sender.ID         // senders whose streams are not sampled
+	delays   sender.Log[float64] // the TTFT of recent streams, as multiples of the usual curve
+	atypical []sender.ID         // senders whose streams are not sampled; see atypical.go
 }
 
-// sampleSpeed records, once for each stream, how long it has waited for its first token. Streams that are queued
-// in their pod are left out.
+// sampleSpeed adds the time that the lease's stream has waited for its first token to the model's speed samples, at most
+// once for each stream. It skips streams that may be queued inside their pod.
 func (l *Lease) sampleSpeed(now time.Time, waited regions.Micros) {
 	s := &l.backend.model.speed
 	if l.sampled || l.unseen == 0 || l.mayBeQueued() {
 		return
 	}
 	sample := regions.TTFTPoint{Bytes: uint32(min(l.unseen, math.MaxInt32)), TTFT: waited}
-	// The time that the pod spent on other prompts says nothing about its speed. A delay that those prompts
-	// cannot explain does.
+	// The time that the pod spent on other streams' prompts says nothing about its speed, and is left out. Any delay beyond
+	// what those prompts can explain does count.
 	sample.TTFT = max(l.ownShare(waited), waited-l.mostForOthers(sample))
 	s.delays.Add(now, l.by, relativeDelay(sample, &s.usual))
 	if !l.typical() || now.Sub(s.sampled) < speedSampleEvery {
@@ -90,7 +93,8 @@ func (l *Lease) sampleSpeed(now time.Time, waited regions.Micros) {
 	}
 }
 
-// mostForOthers returns how much of a sample's time the prompts of earlier streams can explain at the usual speed.
+// mostForOthers returns the longest time that a healthy pod could have spent on the prompts that were ahead of the lease's
+// stream (see othersMargin). If the usual speed is unknown, it returns the sample's whole time.
 func (l *Lease) mostForOthers(sample regions.TTFTPoint) regions.Micros {
 	alone := regions.TTFTCurve{sample}
 	_, usual := alone.Versus(&l.backend.model.speed.usual)
@@ -100,7 +104,7 @@ func (l *Lease) mostForOthers(sample regions.TTFTPoint) regions.Micros {
 	return regions.Micros(othersMargin * float64(usual) * float64(l.work-l.uncached) / float64(l.uncached))
 }
 
-// sampleLateStreams takes the wait of streams whose first token is late as a sample.
+// sampleLateStreams takes a speed sample from each stream that is still waiting for a late first token; see lateToken.
 func (m *model) sampleLateStreams(now time.Time) {
 	for _, b := range m.backends {
 		for _, l := range b.starting {
@@ -117,7 +121,8 @@ func (s *speed) forget() {
 	s.published = regions.TTFTCurve{}
 }
 
-// update publishes a new curve if the samples clearly differ from the current one.
+// update publishes a new curve if the samples clearly differ from the published curve. It also expires an old curve, and
+// finds the atypical senders.
 func (s *speed) update(now time.Time) {
 	s.atypical = atypicalSenders(s.delays.BySender(now.Add(-evidenceFor)))
 	if now.Sub(s.sampled) > s.life() {
@@ -164,7 +169,8 @@ func (s *speed) recovered() bool {
 	})
 }
 
-// changeOfSpeed returns the number of latest samples that show a new speed, or 0 if they may be chance.
+// changeOfSpeed returns the length of the run of latest samples that are all slower or all faster than the published curve.
+// It returns 0 if chance could explain that run.
 func (s *speed) changeOfSpeed() int {
 	last := len(s.samples) - 1
 	direction := deviation(s.samples[last], &s.published)
@@ -188,7 +194,8 @@ func (s *speed) changeOfSpeed() int {
 	return run
 }
 
-// supports reports whether there are enough samples to believe a curve. The more they scatter, the more it takes.
+// supports reports whether there are enough samples to trust curve. The more the samples scatter around the curve, the more
+// of them are needed.
 func (s *speed) supports(curve *regions.TTFTCurve) bool {
 	scattered := 0
 	for _, sample := range s.samples {
@@ -200,7 +207,8 @@ func (s *speed) supports(curve *regions.TTFTCurve) bool {
 	return float64(len(s.samples)) >= share*share*maxSpeedSamples
 }
 
-// trackUsual notes whether the published curve is a slowdown, and otherwise lets it become the usual one.
+// trackUsual records whether the published curve is a slowdown. It makes the published curve the usual one once the curve
+// has settled, unless it is a slowdown that has lasted for less than becomesUsual.
 func (s *speed) trackUsual(now time.Time) {
 	if !exceeds(&s.published, &s.usual, slowerThanUsual) {
 		s.slowSince = time.Time{}
@@ -222,7 +230,8 @@ func (s *speed) life() time.Duration {
 	return min(max(4*s.sampled.Sub(s.slowSince), shortestCurveLife), longestCurveLife)
 }
 
-// usualTTFT returns what the published curve's prompts took before the current slowdown, or 0 without one.
+// usualTTFT returns the time to first token that prompts of the published curve's sizes had before the current slowdown. It
+// returns 0 if there is no slowdown.
 func (s *speed) usualTTFT() regions.Micros {
 	if s.slowSince.IsZero() {
 		return 0
@@ -231,8 +240,8 @@ func (s *speed) usualTTFT() regions.Micros {
 	return usual
 }
 
-// fitCurve divides the samples by prompt size into as many groups as have enough of them, and returns a point
-// for each group.
+// fitCurve sorts the samples by prompt size, divides them into groups of at least minSpeedSamples, and returns a curve with
+// one point for each group.
 func fitCurve(samples []regions.TTFTPoint) (curve regions.TTFTCurve) {
 	sorted := slices.SortedStableFunc(slices.Values(samples), func(a, b regions.TTFTPoint) int { return cmp.Compare(a.Bytes, b.Bytes) })
 	groups := min(len(sorted)/minSpeedSamples, len(curve))
@@ -251,8 +260,8 @@ func fitCurve(samples []regions.TTFTPoint) (curve regions.TTFTCurve) {
 	return curve
 }
 
-// middleMean returns the mean of the middle half of the values, which it sorts. Like the median it ignores outliers,
-// but it does not jump between cache hits and misses.
+// middleMean sorts values in place and returns the mean of their middle half. Like the median, that mean ignores outliers.
+// Unlike the median, it does not jump between the times of cache hits and those of misses.
 func middleMean(values []int64) int64 {
 	slices.Sort(values)
 	middle := values[len(values)/4 : len(values)-len(values)/4]
@@ -263,7 +272,7 @@ func middleMean(values []int64) int64 {
 	return sum / int64(len(middle))
 }
 
-// differ reports whether a new curve is clearly slower or faster than the old one, or is for other prompt sizes.
+// differ reports whether curve is clearly slower or faster than old, or covers prompt sizes that old does not.
 func differ(curve, old *regions.TTFTCurve) bool {
 	for _, p := range curve {
 		near := func(o regions.TTFTPoint) bool { return o.Bytes > 0 && p.Bytes/2 <= o.Bytes && o.Bytes/2 <= p.Bytes }

@@ -16,24 +16,24 @@ const (
 	// suspectSilence is how long a pod may hold requests without any output before it is sent a canary.
 	suspectSilence = 3 * time.Second
 
-	// assumedPrefill is the prompt bytes per second that a pod is assumed to read until streams have shown its
-	// speed. It is about 2,000 tokens, which the slowest GPUs in use achieve.
+	// assumedPrefill is the speed, in prompt bytes per second, at which a pod is assumed to read until streams have shown
+	// its real speed. It is about 2,000 tokens a second, which the slowest GPUs in use achieve.
 	assumedPrefill = 8000
 
-	// fewRequests is the number of responses that are not streamed below which their silence is weak evidence,
-	// because any one may be many times longer than usual. They are overdue only after longSilence, or longFactor
-	// times the usual service time.
+	// If a pod holds fewer than fewRequests requests, and they are not streamed, its silence is weak evidence of a stall,
+	// because any one response may take many times longer than usual. Such a pod is overdue only after longSilence, or
+	// after longFactor times the usual service time if that is longer.
 	fewRequests = 3
 	longSilence = time.Minute
 	longFactor  = 10
 
-	// hopelessAfter is how long a pod must be stalled to count as failing without proof. It is the default timeout for
-	// a response.
+	// hopelessAfter is how long a pod must be stalled to count as failing even without proof of the stall. It equals the
+	// default timeout for a response.
 	hopelessAfter = 10 * time.Minute
-	// hungAfter is how long a pod must be stalled to be reported as hung.
+	// hungAfter is the least time for which a pod must be stalled before it is reported as hung.
 	hungAfter = 20 * time.Second
-	// counterLasts is how long a reading of the engine's progress counter is current. It spans two scrapes of the
-	// engines that must be scraped most rarely.
+	// counterLasts is how long a reading of the engine's counter of generated tokens stays current. It spans two scrapes of
+	// the engines that must be scraped most rarely.
 	counterLasts = 2 * suspectSilence
 )
 
@@ -41,34 +41,36 @@ const (
 type stall struct {
 	progress   Progress
 	delivered  time.Time     // when progress was last found marked
-	fresh      bool          // watchProgress has not seen that output yet
-	silent     time.Duration // time with requests but without output
+	fresh      bool          // there is output that watchProgress has not processed yet
+	silent     time.Duration // how long the pod has held requests without any output
 	lastOutput time.Time
-	halted     bool // streams were flowing when the silence began
+	halted     bool // streams were producing tokens when the silence began
 	// stalled means that no usual work explains the silence. A stall is only a suspicion, which steers new requests.
 	stalled   bool
 	stalledAt time.Time
-	// frozen means that the stall is proven, and failing that it is proven or has lasted hopelessAfter.
+	// frozen means that the engine's token counter proves the stall. failing means that the stall has been proven, or has
+	// lasted for hopelessAfter.
 	frozen, failing bool
 	// hung means that nothing known explains the stall. The pod is reported as failing, but keeps its requests.
 	hung bool
-	// largestPrompt is the most bytes that it was given to read at once since it last had no prompt to read.
+	// largestPrompt is the most prompt bytes that the pod was given to read at once, since it last had no prompt to read.
 	largestPrompt int
-	checking      bool      // a canary is running
-	nextCanary    time.Time // when the next may start
-	timedOut      time.Time // when one last got no response
+	checking      bool      // a canary for this pod is running
+	nextCanary    time.Time // the earliest time for the next canary
+	timedOut      time.Time // when a canary last got no response
 	// readingUntil is when the pod should have read the prompts that it got before it fell under suspicion.
 	readingUntil time.Time
-	// readUpTo is when the newest stream was sent that has had output.
+	// readUpTo is the time at which the newest stream that has had output was sent. The pod has read all earlier prompts.
 	readUpTo time.Time
-	// wasFull means that those requests took all slots, so that a canary must wait for one of them to end.
+	// wasFull means that the requests which the pod got before it fell under suspicion took all its slots, so that a canary
+	// must wait for one of them to end.
 	wasFull bool
-	slots   int         // when the silence began
-	limit   slots.Limit // likewise
+	slots   int         // the backend's slots when the silence began
+	limit   slots.Limit // the estimator's Queue at that time; endSilence restores it, and proof too
 	proof   capacity.Proof
 }
 
-// Progress is a pod's flag for output since the pool last looked.
+// Progress is a flag that says whether a pod has sent output since the pool last checked.
 type Progress struct{ marked atomic.Bool }
 
 // Progress returns the flag to mark whenever the pod sends output for the request. A nil lease has a nil flag.
@@ -79,7 +81,7 @@ func (l *Lease) Progress() *Progress {
 	return &l.backend.stall.progress
 }
 
-// Mark records output. It takes no lock, so it may be called for every token. It does nothing if p is nil.
+// Mark records that the pod has sent output. It takes no lock, so it may be called for every token. It does nothing if p is nil.
 func (p *Progress) Mark() {
 	if p != nil && !p.marked.Load() {
 		p.marked.Store(true)
@@ -93,7 +95,8 @@ func (b *backend) recordStart(now time.Time) {
 	b.model.health.lastStart = now
 }
 
-// expectPrompt extends the silence that is normal for the pod by the time that it needs for more prompt bytes.
+// expectPrompt records that the pod was given this many bytes of prompts to read, so that it may be silent for as long as
+// reading them takes. It does nothing once the pod's silence is already suspect.
 func (b *backend) expectPrompt(now time.Time, bytes int) {
 	if b.stall.silent >= suspectSilence {
 		return
@@ -118,7 +121,8 @@ func (b *backend) sampleOutput(now time.Time) {
 	b.delivering = !b.probed.Pass() && b.probed.Delivering(st.delivered, now)
 }
 
-// watchProgress updates the pod's silence after some time has passed.
+// watchProgress updates how long the pod has been silent, and what that implies about a stall. passed is the time since the
+// previous update.
 func (b *backend) watchProgress(now time.Time, passed time.Duration) {
 	b.sampleOutput(now)
 	st := &b.stall
@@ -133,7 +137,7 @@ func (b *backend) watchProgress(now time.Time, passed time.Duration) {
 	case b.inFlight > 0:
 		st.silent += passed
 	}
-	if st.silent <= passed { // a stall itself lowers the estimate of the slots
+	if st.silent <= passed { // save the size as the silence begins, because a stall lowers the estimate
 		st.slots = b.slots
 		if !st.stalled {
 			st.limit = b.estimator.Queue
@@ -149,7 +153,8 @@ func (b *backend) watchProgress(now time.Time, passed time.Duration) {
 	}
 }
 
-// endSilence clears the suspicion of a stall. The queue that a stall has caused says nothing about the pod's size.
+// endSilence clears the suspicion of a stall. If the pod was stalled, it restores the earlier estimate of the pod's size,
+// because the queue that a stall causes says nothing about that size.
 func (b *backend) endSilence() {
 	if b.stall.stalled {
 		b.estimator.Queue = b.stall.limit
@@ -159,18 +164,19 @@ func (b *backend) endSilence() {
 	b.stall.stalled = false
 }
 
-// counterStandsStill reports whether the engine's progress counter has long stood still, although it has no prompt to
-// read: all that it is known to hold are streams that have had output.
+// counterStandsStill reports whether the engine's counter of generated tokens has not moved for a long time, although the
+// engine has no prompt to read: all the requests that it is known to hold are streams that have had output.
 func (b *backend) counterStandsStill(now time.Time) bool {
 	return b.countsTokens(now) && b.stall.silent >= evict.LongSilence && b.streaming > 0 && b.streaming >= max(b.load(now), b.facts.Open)
 }
 
-// countsTokens reports whether the engine has a progress counter, and the reading of it is current.
+// countsTokens reports whether the engine has a counter of generated tokens, and the latest reading of that counter is current.
 func (b *backend) countsTokens(now time.Time) bool {
 	return b.facts.Generated > 0 && now.Sub(b.facts.At) < counterLasts
 }
 
-// seemsHung reports whether a pod that has just missed a canary has no work that could explain its long stall.
+// seemsHung reports whether the pod, on which the canary c has just timed out, has been stalled for a long time and has no
+// work that could explain the stall.
 func (b *backend) seemsHung(now time.Time, c Canary) bool {
 	stalledFor := now.Sub(b.stall.stalledAt)
 	switch {
@@ -183,7 +189,7 @@ func (b *backend) seemsHung(now time.Time, c Canary) bool {
 	}
 }
 
-// isSilent reports whether the pod has held requests for seconds without any output.
+// isSilent reports whether the pod is stalled, or has held requests for at least suspectSilence without any output.
 func (st *stall) isSilent() bool { return st.stalled || st.silent >= suspectSilence }
 
 // SilentPods returns the model's pods that have held requests for seconds without any output.
@@ -196,7 +202,7 @@ func (p *Pool) SilentPods(name regions.ModelName) []regions.PodID {
 	}
 	var silent []regions.PodID
 	for _, b := range m.backends {
-		// The response that frees a slot is output too, although no tick has seen it yet.
+		// A response that has just freed a slot counts as output, even if no tick has processed it yet.
 		if st := &b.stall; st.isSilent() && !st.fresh && !st.progress.marked.Load() {
 			silent = append(silent, b.pod.id)
 		}
@@ -204,13 +210,15 @@ func (p *Pool) SilentPods(name regions.ModelName) []regions.PodID {
 	return silent
 }
 
-// mayBeBusy reports whether the pod gets no requests only because it sends nothing.
+// mayBeBusy reports whether the pod is avoided only because it sends no output or does not answer its health checks, so
+// that it may just be busy.
 func (b *backend) mayBeBusy() bool {
 	isSilent := b.stall.stalled && !b.stall.failing || b.probed.Finding == verdict.Unanswered
 	return isSilent && b.listed && !b.terminating && b.outlier.Pod().Takes()
 }
 
-// Condition describes the lease's pod, for deciding whether the request should stay.
+// Condition describes the health of the lease's pod, from which package evict decides whether the running request stays on
+// the pod.
 func (l *Lease) Condition(now time.Time) evict.Destination {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
@@ -235,15 +243,16 @@ func (l *Lease) Condition(now time.Time) evict.Destination {
 	return at
 }
 
-// mayBeRead reports whether the pod may be reading the lease's prompt. Engines start requests in order, so that must have
-// been sent after those that have had output, and not long after the silence began.
+// mayBeRead reports whether the pod may be silent because it is reading this lease's prompt. Engines start requests in
+// order, so the request must have been sent after all those that have had output, and not long after the silence began.
 func (l *Lease) mayBeRead(now time.Time) bool {
 	st := &l.backend.stall
 	mayBeCause := !l.claimedAt.Before(st.readUpTo) && l.claimedAt.Before(st.lastOutput.Add(suspectSilence/3))
 	return mayBeCause && (st.silent < evict.LongSilence || now.Before(st.readingUntil))
 }
 
-// pausedWith reports whether another pod has stopped answering at about the same time, and no prompt explains that.
+// pausedWith reports whether other, a different pod, stopped answering its health checks at about the same time as b, and
+// has no prompt to read that would explain it.
 func (b *backend) pausedWith(other *backend) bool {
 	together := other.probed.Finding == verdict.Unanswered && other.probed.Since.Sub(b.probed.Since).Abs() < suspectSilence
 	return other != b && together && other.inFlight == other.streaming
@@ -255,19 +264,22 @@ func (m *model) hasTwoInRotation() bool {
 	return slices.ContainsFunc(m.backends[first+1:], inRotation)
 }
 
-// mayBeFull reports whether the pod's requests may take all its real slots. Its own are only an estimate, no pod has been
-// seen to run more, and no token counter would show that it works.
+// mayBeFull reports whether the pod's requests may take all its real slots although b.slots says otherwise. That is
+// possible if b.slots is only an estimate, no pod of the model has been seen to run more requests at once, and the engine
+// has no token counter that would show it working.
 func (b *backend) mayBeFull() bool {
 	return b.source == regions.SlotsLearned && b.facts.Generated <= 0 && b.inFlight >= b.model.parallel
 }
 
-// recordOvertaking records that the pod has responded to a request that was sent when it held some others, and had ended
-// a given number. Engines start requests in order, so it ran beside those that are left.
+// recordOvertaking updates the most requests that a pod of the model has been seen to run at once, after this pod has
+// responded to a request. held is the number of other requests that the pod had when that request was sent, and ended is
+// the value of b.ended at that time. Engines start requests in order, so the request ran beside all of those others that
+// have not ended since.
 func (b *backend) recordOvertaking(held int, ended uint64) {
 	b.model.parallel = max(b.model.parallel, 1+held-int(b.ended-ended))
 }
 
-// overdue reports whether the pod's silence has outlasted even a response that is not streamed.
+// overdue reports whether the pod has been silent for longer than even a response that is not streamed should take.
 func (b *backend) overdue() bool {
 	usual := b.model.residence.Value().Duration()
 	if usual == 0 || b.inFlight < fewRequests && !b.awaitsTokens() {
@@ -277,7 +289,8 @@ func (b *backend) overdue() bool {
 	return b.stall.silent >= max(suspectSilence+CanaryTimeout, usual+(overdueFactor-1)*usual/time.Duration(max(1, b.inFlight)))
 }
 
-// awaitsTokens reports whether the pod's silence concerns streams, which a healthy pod does not leave silent.
+// awaitsTokens reports whether the pod should be sending tokens: some stream has had output, or all its requests are
+// streams that await their first token. A healthy pod does not leave streams silent for long.
 func (b *backend) awaitsTokens() bool { return b.streaming > 0 || len(b.starting) == b.inFlight }
 
 // explainsSilence reports whether the pod's work could keep a healthy pod from answering a canary: long
@@ -300,7 +313,8 @@ func (p *Pool) markStalled(now time.Time, b *backend) {
 	p.notify()
 }
 
-// Stall is a pod that passes its health checks, but seems to have stopped generating for a model. It may be busy.
+// Stall describes a pod that passes its health checks, but seems to have stopped generating for a model. The pod may just
+// be busy.
 type Stall struct {
 	regions.Seat
 	// Others reports whether the model has a pod in rotation that is not stalled.
@@ -325,8 +339,8 @@ func (p *Pool) Stalls() []Stall {
 	return out
 }
 
-// Working reports whether a pod has begun a response for the model just now. If none has, a request that
-// stalled on one pod is likely to stall on the next.
+// Working reports whether any pod has begun a response for the named model in the last few seconds. If none has, a request
+// that stalled on one pod is likely to stall on the next.
 func (p *Pool) Working(now time.Time, name regions.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

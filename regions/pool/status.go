@@ -62,7 +62,7 @@ func (m *model) status(now time.Time, queued int, o *Options) regions.ModelStatu
 		}
 		out.InFlight += uint32(b.inFlight)
 		if b.sharedLoad(now) > 0 {
-			out.SlotsSource = regions.SlotsLearned // the slots move with the load of the engine's other models
+			out.SlotsSource = regions.SlotsLearned // the slots vary with the load of the engine's other models
 		}
 		if b.listed {
 			out.SlotsSource = max(out.SlotsSource, b.source)
@@ -102,7 +102,7 @@ func (m *model) fingerprint() regions.Fingerprint {
 	return all
 }
 
-// count adds a pod. A router in rotation counts as its part of the workers.
+// count adds a pod in state st to c. A pod in rotation counts as workers pods, which for a router is its share of its workers.
 func count(c *regions.PodCounts, st regions.PodState, workers uint16) {
 	switch st {
 	case regions.PodReady:
@@ -128,7 +128,7 @@ func (m *model) id() uint64 {
 			_, _ = h.Write(binary.BigEndian.AppendUint32(nil, uint32(len(id)))) // never fails
 			_, _ = h.Write([]byte(id))
 		}
-		if b.listed && b.workers != nil && len(b.workers.IDs) > 0 { // a router's models may have workers of their own
+		if b.listed && b.workers != nil && len(b.workers.IDs) > 0 { // each model of a router may have different workers
 			_, _ = h.Write([]byte(b.workers.IDs[0]))
 		}
 	}
@@ -141,18 +141,19 @@ type PodInfo struct {
 	Model    regions.ModelName
 	State    regions.PodState
 	Verdict  verdict.Kind
-	Why      string    // reason for the verdict; empty if nothing is amiss
-	Until    time.Time // end of an outlier's ejection
+	Why      string    // the reason for the verdict; empty if nothing is amiss
+	Until    time.Time // when the pod's ejection ends, if it is ejected
 	InFlight int       // this agent's requests for the model
 	Slots    int       // full capacity for the model, ignoring slow start
 	Source   regions.SlotsSource
-	// Proven is how many requests the pod is stated or has shown to run at once. Unproven means that it may run more.
+	// Proven is how many requests the pod is known to run at once, because it has shown that or its size is stated.
+	// Unproven means that the pod may be able to run more.
 	Proven   int
 	Unproven bool
 	Served   uint64 // completed requests
 	Failed   uint64 // failures attributed to the pod
 	Workers  int    // ready workers behind a router; 0 for other pods
-	Ranks    int    // data-parallel ranks among which the agent chooses; 0 if the pod has none, or chooses itself
+	Ranks    int    // data-parallel ranks among which the agent chooses; 0 if the pod has none or picks its own
 }
 
 // Lists reports whether the pool knows a model, regardless of pod health.
@@ -217,7 +218,7 @@ func (b *backend) info(now time.Time, o *Options) PodInfo {
 		info.Until = b.outlier.Until()
 	}
 	if v.Kind == verdict.Failing && v.State.Takes() {
-		info.State = regions.PodEjected // a stalled pod is only a last resort
+		info.State = regions.PodEjected // shown as ejected, since a stalled pod is used only if no other can be
 	}
 	return info
 }

@@ -6,8 +6,8 @@ const (
 	// TickEvery is the minimum interval between time-based updates. Slow start needs no finer resolution.
 	TickEvery = 100 * time.Millisecond
 
-	// maxTick is the most time that one update counts against silent pods. After a longer gap this process was
-	// paused, and could not have read their output.
+	// maxTick is the most time that one tick adds to a pod's silence. A longer gap between ticks means that this process
+	// was paused, and so could not have read the pod's output.
 	maxTick = 500 * time.Millisecond
 
 	// ShareEvery is the interval at which an agent sends changing [Pool.Loads] to the other agents of its region.

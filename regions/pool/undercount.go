@@ -6,26 +6,30 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// A server's gauge of running requests may cover only some of its GPUs. A limit that was learned from it would leave the others idle.
+// A server's gauge of running requests may cover only some of its GPUs. A limit that was learned from such a gauge would
+// leave the other GPUs idle, so this file detects such gauges and ignores them.
 
 const (
-	// A gauge may lag by undercountPeriod, so it is compared with the fewest streams that had tokens in the last one or two such periods.
+	// undercountPeriod is how far a gauge may lag. The gauge is therefore compared with the lowest number of streams that
+	// were producing tokens in the current and the previous period of this length.
 	undercountPeriod = time.Second
 
-	// A gauge undercounts if it lacks over 1/undercountTolerance of those streams. An engine may have preempted some, or have finished
-	// a stream that its client is slow to read.
+	// A gauge undercounts if it misses more than 1/undercountTolerance of the streams that were producing tokens. A smaller
+	// gap is normal: the engine may have preempted some streams, or have finished a stream that its client is slow to read.
 	undercountTolerance = 4
 )
 
-// fewestStreams follows the lowest number of a backend's streams that were producing tokens.
+// fewestStreams tracks the lowest number of a backend's streams that were producing tokens at once, in the current and the
+// previous undercountPeriod.
 type fewestStreams struct {
 	current, previous int
-	began             time.Time // of the current period
+	began             time.Time // when the current period began
 }
 
 func (f *fewestStreams) note(streaming int) { f.current = min(f.current, streaming) }
 
-// recent returns the lowest number, and begins a new period if that is due.
+// recent returns the lowest number of streams in the current and the previous period. If a new period is due, recent begins
+// it with streaming, the present number.
 func (f *fewestStreams) recent(now time.Time, streaming int) int {
 	if now.Sub(f.began) >= undercountPeriod {
 		*f = fewestStreams{current: streaming, previous: f.current, began: now}
@@ -33,7 +37,8 @@ func (f *fewestStreams) recent(now time.Time, streaming int) int {
 	return min(f.current, f.previous)
 }
 
-// withoutUndercount removes a report's counts of requests if the engine runs more than it says.
+// withoutUndercount returns the pod's report f, with its counts of requests marked as unknown if the engine evidently runs
+// more requests than f says.
 func (b *backend) withoutUndercount(now time.Time, f regions.Facts) regions.Facts {
 	if f.Active < 0 || f.Batch > 0 || b.workers != nil {
 		return f

@@ -11,17 +11,17 @@ import (
 )
 
 const (
-	// slowPrefill is the prompt bytes per second that count as usual without a measurement. With
-	// [evict.OverdueFactor], it allows for an engine on CPUs.
+	// slowPrefill is the speed, in prompt bytes per second, at which a pod is assumed to read if no speed has been
+	// measured. Together with [evict.OverdueFactor], it allows enough time for an engine that runs on CPUs.
 	slowPrefill = 1000
 	// smallPrompt is the size in bytes below which a prompt hardly affects a request's duration.
 	smallPrompt = 1024
-	// usualIfUnprecedented is the least usual wait of a request that is much larger than any served. Smaller ones say little
-	// about it, so it is overdue only after two minutes.
+	// usualIfUnprecedented is the least result of [Lease.Usual] for a request that is much larger than any that the model
+	// has served. Smaller requests say little about such a request, so it becomes overdue only after two minutes.
 	usualIfUnprecedented = 2 * time.Minute / evict.OverdueFactor
 )
 
-// requestSize holds the bytes of a prompt, and the most tokens that the response may have.
+// requestSize holds the size of a request's prompt in bytes, and the most tokens that its response may have.
 type requestSize struct{ prompt, output int64 }
 
 func sizeOf(req *regions.Request) requestSize {
@@ -33,8 +33,8 @@ func (s *requestSize) include(other requestSize) {
 	s.output = max(s.output, other.output)
 }
 
-// Usual returns how long the model's requests with a prompt of so many bytes wait for output, or 0 if that is unknown.
-// firstToken means that a token would end the wait, and not only the whole response.
+// Usual returns how long the model's requests usually wait for output if their prompt has prompt bytes, or 0 if that is
+// unknown. firstToken means that the first token ends the wait; otherwise only the whole response does.
 func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
@@ -43,7 +43,7 @@ func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration 
 	showsTokens := firstToken || l.backend.countsTokens(now)
 	readsMore := l.size.prompt/2 > max(smallPrompt, largest.prompt)
 	writesMore := !showsTokens && l.size.output/2 > largest.output
-	// Such a pod gets no canary, so nothing tells a hang from a model that reasons at length.
+	// A pod that loads models on demand gets no canary, so nothing distinguishes a hang from a model that reasons at length.
 	mayReason := !showsTokens && l.size.output == math.MaxInt64 && l.backend.pod.memory.onDemand
 	if isUnprecedented := readsMore || writesMore || mayReason; isUnprecedented && usual > 0 {
 		return max(usual, usualIfUnprecedented)
@@ -51,7 +51,8 @@ func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration 
 	return usual
 }
 
-// measuredWait estimates the wait for output from the requests that the model has served.
+// measuredWait estimates the usual wait for output from the requests that the model has served. Its parameters and result
+// are those of [Lease.Usual].
 func (l *Lease) measuredWait(now time.Time, prompt int, firstToken bool) time.Duration {
 	b := l.backend
 	m := l.backend.model
@@ -59,7 +60,7 @@ func (l *Lease) measuredWait(now time.Time, prompt int, firstToken bool) time.Du
 	reading := m.baseline.usualTTFT(prompt)
 	whole := cmp.Or(m.baseline.usualWhole(prompt), m.residence.Value().Duration()+slowReading(prompt))
 	switch {
-	case b.countsTokens(now): // only a prompt stops the counter, however long the response is
+	case b.countsTokens(now): // the counter shows output, and stops only while a prompt is read
 		return cmp.Or(reading, min(whole, slowReading(prompt)))
 	case m.completions == 0, m.completions < fewRequests && !missedCanary:
 		return 0
@@ -74,22 +75,25 @@ func slowReading(prompt int) time.Duration {
 	return time.Duration(max(1, prompt)) * (time.Second / slowPrefill)
 }
 
-// longestReading returns the time after which a prompt no longer explains a pod's silence.
+// longestReading returns the longest time that a healthy pod may take to read a prompt of prompt bytes. After that time,
+// the prompt no longer explains the pod's silence.
 func (m *model) longestReading(prompt int) time.Duration {
 	measured := cmp.Or(m.baseline.usualTTFT(prompt), m.baseline.usualWhole(prompt))
 	return evict.OverdueFactor * max(measured, slowReading(prompt))
 }
 
-// usualTTFT returns the time to first token for a prompt size, or 0 if no stream was measured.
+// usualTTFT returns the mean time to first token for a prompt of prompt bytes, or 0 if no stream has been measured.
 func (u *baseline) usualTTFT(prompt int) time.Duration { return fromNearestBucket(prompt, u.ttft[:]) }
 
-// usualWhole returns the time for a response that is not streamed, or 0 if none was measured.
+// usualWhole returns the mean time of a response that is not streamed, for a prompt of prompt bytes. It returns 0 if no
+// such response has been measured.
 func (u *baseline) usualWhole(prompt int) time.Duration {
 	return fromNearestBucket(prompt, u.running[:])
 }
 
-// fromNearestBucket returns the mean of the nearest bucket of prompt sizes that has one. The mean of smaller prompts is
-// scaled up.
+// fromNearestBucket returns the mean time for a prompt of prompt bytes from means, which has one bucket for each range of
+// prompt sizes. It uses the nearest bucket that has samples. If that bucket is for smaller prompts, its mean is scaled up
+// in proportion to the size.
 func fromNearestBucket(prompt int, means []balance.Mean[regions.Micros]) time.Duration {
 	buckets := len(means)
 	width := sizeBuckets / buckets

@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/outlier"
 )
 
-// evidence gathers what is known about the backend, except for its load.
+// evidence returns the facts from which package verdict judges the backend's health. It leaves out the backend's load.
 func (b *backend) evidence() verdict.Evidence {
 	return verdict.Evidence{
 		Removed: !b.listed, Terminating: b.terminating,
@@ -20,14 +20,15 @@ func (b *backend) evidence() verdict.Evidence {
 	}
 }
 
-// judge returns the backend's verdict. noRoom only tells full from serving.
+// judge returns the backend's verdict. noRoom says that the backend has no free slot, which only decides between the
+// verdicts full and serving.
 func (b *backend) judge(noRoom bool) verdict.Verdict {
 	e := b.evidence()
 	e.NoRoom = noRoom
 	return verdict.Of(&e)
 }
 
-// responsive reports whether the pod passes its health checks or is only too busy for them.
+// responsive reports whether the pod passes its health checks, or misses them only because it is busy.
 func (b *backend) responsive() bool {
 	if b.probed.Pass() {
 		return true
@@ -59,8 +60,8 @@ func (l *Lease) Verdict(now time.Time) verdict.Verdict {
 	return l.backend.verdict(now)
 }
 
-// Lost reports whether health checks have found the pod's server or engine down since the claim. The request's
-// failure is then the pod's doing, whatever error it got. It may be called after [Lease.Done].
+// Lost reports whether health checks have found the pod's server or engine down since the lease was claimed. If so, the pod
+// caused the request's failure, whatever error the request got. It may be called after [Lease.Done].
 func (l *Lease) Lost() bool {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
@@ -89,8 +90,9 @@ func (p *Pool) SetState(now time.Time, id regions.PodID, name regions.ModelName,
 	return old
 }
 
-// SetChecks is like [Pool.SetState], but takes the checks' full result, from which a busy or paused pod can be told
-// from a dead one. It reports whether the pod may have restarted, so that what is known about it is void.
+// SetChecks is like [Pool.SetState], but takes the full result of the health checks, which distinguishes a busy or paused
+// pod from a dead one. It reports whether the pod may have restarted, in which case what the caller knows about the pod is
+// out of date.
 func (p *Pool) SetChecks(now time.Time, id regions.PodID, name regions.ModelName, c verdict.Checks) (restarted bool) {
 	_, restarted = p.setChecks(now, id, name, c)
 	return restarted
@@ -113,10 +115,10 @@ func (p *Pool) setChecks(now time.Time, id regions.PodID, name regions.ModelName
 	return before.State, restarted
 }
 
-// applyChecks records a new result of the health checks, and reports whether the pod may have restarted.
+// applyChecks records c, a new result of the health checks, and reports whether the pod may have restarted.
 //
-// Timeouts discard nothing, since the pod may only be busy. If it has delivered output by the time that it answers
-// again, it is the same process and carries on without a slow start.
+// Checks that time out discard no state, since the pod may only be busy. If the pod has delivered output by the time that
+// it answers checks again, it is still the same process, and carries on without a slow start.
 func (b *backend) applyChecks(now time.Time, c verdict.Checks, o *Options) (restarted bool) {
 	b.sampleOutput(now)
 	wasUp := b.outlier.Pod() != regions.PodGone

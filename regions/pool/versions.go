@@ -6,8 +6,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// SetVersions replaces the Triton model versions that pods have loaded. A pod without an entry may have any. Call
-// it after [Pool.SetPods].
+// SetVersions replaces the record of which versions of each Triton model each pod has loaded. A pod without an entry in
+// loaded is assumed to have every version. Call it after [Pool.SetPods].
 func (p *Pool) SetVersions(loaded map[regions.Seat][]int64) {
 	p.mu.Lock()
 	for _, m := range p.models {
@@ -23,8 +23,8 @@ func (p *Pool) SetVersions(loaded map[regions.Seat][]int64) {
 	p.notifyAllFree()
 }
 
-// lacksVersion reports whether the request names a version that other pods have and this one does not. If no pod is
-// known to have it, any may be tried: one may just have loaded it, and otherwise its error tells the client.
+// lacksVersion reports whether req names a model version that this pod lacks and another pod has. If no pod is known to
+// have the version, any pod may be tried: it may just have loaded the version, and otherwise its error informs the client.
 func (b *backend) lacksVersion(req *regions.Request) bool {
 	return req.Version != 0 && b.versions != nil && !Pinned(*req) && b.model.versions[req.Version] && !slices.Contains(b.versions, req.Version)
 }

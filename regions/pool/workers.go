@@ -9,16 +9,17 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
 )
 
-// A pod may be the frontend of a router. Its slots are then those of its workers, divided among the frontends in
-// rotation that have the same workers.
+// A pod may be the frontend of a router, which passes requests on to workers. The pod's slots are then those of its
+// workers. Frontends in rotation that have the same workers divide those slots among them.
 
-// workers describes the workers behind a frontend, and its part of them.
+// workers describes the workers behind a router's frontend. frontends is the number of frontends that share these workers,
+// and index is this frontend's position among them. A nil *workers stands for an ordinary pod.
 type workers struct {
 	engine.Workers
 	frontends, index int
 }
 
-// share returns the frontend's part of a total. The parts of all frontends add up to it. A nil w has the whole.
+// share returns this frontend's part of total. The parts of all the frontends add up to total. If w is nil, share returns total.
 func (w *workers) share(total int) int {
 	if w == nil {
 		return total
@@ -26,7 +27,8 @@ func (w *workers) share(total int) int {
 	return (total + w.frontends - 1 - w.index) / w.frontends
 }
 
-// scale converts an amount for one worker to the frontend's amount, which is at least 1.
+// scale converts each, an amount per worker, to this frontend's share of that amount over all workers. The share is at
+// least 1. If w is nil, scale returns each.
 func (w *workers) scale(each int) int {
 	if w == nil {
 		return each
@@ -34,7 +36,7 @@ func (w *workers) scale(each int) int {
 	return max(1, w.share(each*w.Count))
 }
 
-// each is the inverse of scale.
+// each converts this frontend's amount to an amount per worker. It is the inverse of scale.
 func (w *workers) each(amount int) int {
 	if w == nil {
 		return amount
@@ -42,7 +44,8 @@ func (w *workers) each(amount int) int {
 	return amount * w.frontends / max(1, w.Count)
 }
 
-// SetWorkers records the workers behind a pod, for each of its models. A model that is left out is served by the pod alone.
+// SetWorkers records the workers behind the pod id, for each of its models. A model that is missing from byModel has no
+// workers, and is served by the pod itself.
 func (p *Pool) SetWorkers(id regions.PodID, byModel map[regions.ModelName]engine.Workers) {
 	if p.setWorkers(id, byModel) {
 		p.notifyAllFree()
@@ -85,7 +88,7 @@ func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine
 	return changed
 }
 
-// forgetLimits drops the limits that were found for the pod. What it has proven holds until it shows otherwise.
+// forgetLimits discards the limits that were learned for the pod. The pod's proof is kept until the pod contradicts it.
 func (b *backend) forgetLimits() {
 	b.estimator.DropLimits()
 	b.refused = nil
@@ -94,13 +97,14 @@ func (b *backend) forgetLimits() {
 	b.stall.proof = b.estimator.Shown()
 }
 
-// forgetSize drops all that was learned about the pod's size.
+// forgetSize discards all that was learned about the pod's size, including its proof.
 func (b *backend) forgetSize() {
 	b.estimator = capacity.Estimator{}
 	b.forgetLimits()
 }
 
-// divideWorkers gives each frontend in rotation its part of its workers, and reports whether any part changed.
+// divideWorkers divides each set of workers among the model's frontends that are in rotation and share that set. It reports
+// whether any frontend's share has changed.
 func (m *model) divideWorkers(now time.Time, o *Options) (changed bool) {
 	if !m.hasRouters {
 		return false
@@ -144,7 +148,8 @@ func (m *model) frontendsByPool() (groups [][]*backend) {
 	return groups
 }
 
-// ownLoad reduces gauges that count the requests of all frontends to this one's part.
+// ownLoad returns f with its counts of requests reduced to this frontend's share, if the gauges count the requests of all
+// frontends together. Otherwise it returns f unchanged.
 func (w *workers) ownLoad(f regions.Facts) regions.Facts {
 	if w != nil && w.LoadIsShared && f.Active >= 0 && f.Waiting >= 0 {
 		f.Active = w.share(f.Active)
