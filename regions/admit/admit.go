@@ -1,12 +1,39 @@
-// Package admit queues requests while no slot is free. Each model has one queue, bounded in
-// length, memory and waiting time. Higher priority classes are served first. Within a class, a free slot goes to
-// the team that holds the fewest, within that team to the API key that does, and within that key to the user (see
-// [Lines.Count]). A key without a team counts as a team. Each user's requests are served in order of arrival (see
-// [Options.NewestFirst]).
-// A rejected request gets a retry delay based on how fast the queue drains.
+// Package admit queues requests while no slot is free. Each model has one queue, bounded in length, memory and waiting
+// time. Higher priority classes are served first. Within a class, a free slot goes to the team that holds the fewest slots,
+// within that team to the API key that holds the fewest, and within that key to the user that holds the fewest (see
+// [Lines.Count]). A key without a team counts as a team. Each user's requests are served in order of arrival, unless
+// [Options.NewestFirst] applies. A rejected request gets a retry delay that is based on how fast the queue drains.
 //
-// The caller supplies a function that tries to claim a slot, and signals when one may be free.
+// The caller supplies a [Try], a function that tries to claim a slot for one request, and signals when a slot may be free.
 // [Lines] makes all decisions; [Admission] adds the clock, the lock and blocking.
+//
+// # Terms
+//
+//   - A ticket is a queued request. A class is a priority: high, normal or low.
+//   - A share is the account of a class, team, key or user for one model. Shares form a tree, and a share's children are
+//     its members. A party is a member of a class: a team, or a key without a team.
+//   - A place is a slot that one of a share's requests holds. A share's debt is the time for which it has held more than an
+//     even part of the places; a negative debt is credit.
+//   - A lane holds one user's tickets in one class, in the order in which they are served.
+//   - A scan is one walk through a queue, which calls the Try of one ticket after another.
+//   - A request's needs are its constraints on the pod or region. Requests with equal needs are of one kind.
+//   - A request's last resort is a hosted provider, which can take the request while no slot is free.
+//   - A queue overflows when it is so long or slow that its requests should spill over to another region.
+//   - A peer is another gateway of the same region. A holder is a team or key as the peers know it, and a holding is the
+//     number of places that a holder has at one gateway.
+//
+// # Reading order
+//
+//  1. options.go, queues.go and admit.go: the API, and when a request is queued or rejected.
+//  2. queue.go, ticket.go and scan.go: one model's queue, and the search for the next request to try.
+//  3. share.go: how teams, keys and users share a model. classes.go builds the tree of shares and picks the ticket to evict
+//     from a full queue. count.go counts each share's requests, and work.go discounts the time that they wait inside a pod.
+//  4. peers.go: how teams and keys share a model across the gateways of a region.
+//  5. lane.go and order.go: the order of one user's requests.
+//  6. timeouts.go: a queued request lets others pass because its client is about to leave.
+//  7. hold.go: a request passes up a free slot to wait for a full pod that has its prompt cached.
+//  8. backlog.go and drainrate.go: the expected wait, and when a queue overflows.
+//  9. rejections.go, low.go and metrics.go: counts for the region's status, and metrics.
 package admit
 
 import (
@@ -50,8 +77,8 @@ func (a *Admission) forget(ended metricseries.Ended) {
 	}
 }
 
-// SetLimits replaces Bound, Memory, MaxWait, LongestWait, StalledWait and Waits by those of o, and returns the options
-// that then apply. Queued requests keep their deadlines.
+// SetLimits replaces the options Bound, Memory, MaxWait, LongestWait, StalledWait and Waits with their values in o, and
+// returns all the options that then apply. Requests that are already queued keep their deadlines.
 func (a *Admission) SetLimits(o Options) Options {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -61,13 +88,13 @@ func (a *Admission) SetLimits(o Options) Options {
 	return *to
 }
 
-// Enter claims a slot for a request that arrived at since, waiting if necessary. It returns a
-// [*RefusedError] or the cause of ctx if the request is not admitted.
+// Enter claims a slot for req by calling try, and waits in the model's queue if necessary. since is when the request
+// arrived at the gateway. If the request is not admitted, Enter returns a [*RefusedError] or the cause of ctx.
 func (a *Admission) Enter(ctx context.Context, req regions.Request, since time.Time, try Try) error {
 	now := a.opts.Now()
 	t, done, err := a.offer(now, &req, since, try)
 	if t == nil {
-		if isDeclined := isSpilledIn(&req) && err != nil; !isDeclined { // its own region still serves it
+		if isDeclined := isSpilledIn(&req) && err != nil; !isDeclined { // no refusal: the sending region serves it
 			a.metrics.countResult(req.Model, err)
 		}
 		return err
@@ -78,7 +105,8 @@ func (a *Admission) Enter(ctx context.Context, req regions.Request, since time.T
 	return err
 }
 
-// await blocks until a ticket's wait has ended, and returns the result.
+// await blocks until the ticket t is admitted, evicted, timed out or canceled, and returns the result. done is the channel
+// that offer returned for t.
 func (a *Admission) await(ctx context.Context, t *Ticket, done <-chan error) error {
 	for left := a.timeLeft(t); left > 0; left = a.timeLeft(t) {
 		select {
@@ -98,7 +126,7 @@ func (a *Admission) await(ctx context.Context, t *Ticket, done <-chan error) err
 	return a.withdraw(t)
 }
 
-// timeLeft returns the time until a ticket's deadline, after extending that if possible.
+// timeLeft extends t's deadline if the request allows that, and returns the time until the deadline.
 func (a *Admission) timeLeft(t *Ticket) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -107,7 +135,8 @@ func (a *Admission) timeLeft(t *Ticket) time.Duration {
 	return t.Due().Sub(now)
 }
 
-// offer returns a request's ticket, if it must wait, and the channel that then receives the result.
+// offer calls [Lines.Offer] under the lock. If the request must wait, offer returns its ticket and the channel that will
+// receive the result of the wait. Otherwise the ticket is nil, and the error is the result.
 func (a *Admission) offer(now time.Time, req *regions.Request, since time.Time, try Try) (*Ticket, <-chan error, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -115,7 +144,8 @@ func (a *Admission) offer(now time.Time, req *regions.Request, since time.Time, 
 	if t == nil {
 		return nil, nil, err
 	}
-	// Most requests never wait, so the channel is made only now. Offer does not end the ticket that it returns.
+	// Most requests never wait, so the channel is made only now. That is safe, because Lines.offer never ends the wait of
+	// the ticket that it returns.
 	done := make(chan error, 1)
 	t.end = func(_ time.Time, err error) { done <- err }
 	if t.Polls() {
@@ -124,8 +154,8 @@ func (a *Admission) offer(now time.Time, req *regions.Request, since time.Time, 
 	return t, done, nil
 }
 
-// withdraw removes a request from its queue. If the wait has already ended, it returns that
-// result.
+// withdraw removes t from its queue as timed out, and returns the resulting error. If t's wait has already ended, withdraw
+// returns the result of that wait.
 func (a *Admission) withdraw(t *Ticket) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -175,5 +205,5 @@ func (a *Admission) Refused() map[regions.ModelName]int {
 	return a.lines.Refused(a.opts.Now())
 }
 
-// isSpilledIn reports whether another region has sent the request here, as overflow or by forwarding.
+// isSpilledIn reports whether another region has sent req here, either as overflow or because that region cannot serve it.
 func isSpilledIn(req *regions.Request) bool { return req.From != "" }

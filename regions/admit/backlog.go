@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// overflowLength is the length above which a backlog overflows however quickly it drains.
+// overflowLength is the number of tickets above which a backlog overflows, however quickly it drains.
 const overflowLength = 512
 
-// backlog estimates the wait behind a set of tickets.
+// backlog is a set of queued tickets, with the state needed to estimate how long a request waits behind them.
 type backlog struct {
 	entries  list.List // *Ticket, in order of entry
 	drained  drainRate
-	overflow bool // long enough to spill over, with hysteresis
+	overflow bool // the backlog is long enough that requests should spill over; see updateOverflow
 }
 
 func (b *backlog) add(now time.Time, t *Ticket) *list.Element {
@@ -25,8 +25,8 @@ func (b *backlog) remove(now time.Time, entry *list.Element) {
 	b.entries.Remove(entry)
 }
 
-// expectedWait estimates the delay of a request behind n others. Without a drain rate, it takes the age of the oldest
-// ticket as the wait behind all.
+// expectedWait estimates how long a request waits if n tickets are ahead of it. If the drain rate is unknown, it assumes
+// that the wait behind all tickets equals the age of the oldest ticket, and scales that wait to n tickets.
 func (b *backlog) expectedWait(now time.Time, n int) time.Duration {
 	if n == 0 {
 		return 0

@@ -7,19 +7,19 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// class is the share of all requests with one priority.
+// class is the root of the tree of shares for one priority.
 type class struct {
 	share
 	priority regions.Class
 }
 
-// classes holds the shares of one model.
+// classes holds the shares of one model, as one tree for each priority.
 type classes struct {
 	all   []*class // highest priority first
 	byKey bool     // see [Options.ShareByKey]
 }
 
-// userOf returns the share to which a request belongs.
+// userOf returns the share of req's user. It creates that share, and those of the user's key, team and class, if necessary.
 func (cs *classes) userOf(req *regions.Request) *share {
 	i, found := slices.BinarySearchFunc(cs.all, req.Class, func(c *class, p regions.Class) int { return cmp.Compare(p, c.priority) })
 	if !found {
@@ -29,7 +29,7 @@ func (cs *classes) userOf(req *regions.Request) *share {
 	if req.Team != "" && !cs.byKey {
 		parent = parent.member(label{name: req.Team, isTeam: true})
 		if parent.holder == 0 {
-			parent.holder = holderOf(req.Class, "team "+req.Team) // no key's ID has a space
+			parent.holder = holderOf(req.Class, "team "+req.Team) // cannot equal a key's ID, which has no spaces
 		}
 	}
 	key := parent.member(label{name: req.Key})
@@ -66,7 +66,8 @@ func (cs *classes) isIdle() bool {
 	return !slices.ContainsFunc(cs.all, func(c *class) bool { return !c.isIdle() })
 }
 
-// position returns how many queued requests will be served before a user's new one of the given rank.
+// position estimates how many queued requests will be served before a new request that has the given priority, belongs to
+// user, and has the rank r in that user's lane.
 func (cs *classes) position(priority regions.Class, user *share, r rank) int {
 	ahead := user.lane.position(r)
 	for s := user; s.parent != nil; s = s.parent {
@@ -80,14 +81,16 @@ func (cs *classes) position(priority regions.Class, user *share, r rank) int {
 	return ahead
 }
 
-// partOfLimit returns how much a share has of the queue's length or memory.
+// partOfLimit returns how much of one of the queue's limits a share uses: its number of queued requests, or their memory.
 type partOfLimit func(*share) int64
 
-// victim returns the ticket to evict from a full queue for t, or nil if t must be rejected. t needs size of the limit that
-// was reached.
+// victim returns the ticket to evict from a full queue to make room for t, or nil if t must be rejected. part measures the
+// limit that was reached, and size is how much of that limit t needs. The victim comes from the first of these that exists:
 //
-// The victim belongs to the lowest class, or else to a team that has more queued than t's team would, or else to such a key
-// of t's team, or user of t's key. Otherwise t can displace only a ticket of its own user that would be served after it.
+//  1. The lowest class below t's class that has queued requests.
+//  2. A team that has more queued than t's team would have with t.
+//  3. Likewise, a larger key of t's team, or else a larger user of t's key.
+//  4. The tickets of t's own user that would be served after t.
 func (cs *classes) victim(t *Ticket, size int64, part partOfLimit) *Ticket {
 	for _, c := range slices.Backward(cs.all) {
 		if c.priority < t.class && c.queued > 0 {
@@ -106,7 +109,7 @@ func (cs *classes) victim(t *Ticket, size int64, part partOfLimit) *Ticket {
 	return nil
 }
 
-// largest returns the waiting member that has the most of a limit, or nil if no member waits.
+// largest returns the waiting member of s that uses the most of the limit that part measures, or nil if no member waits.
 func (s *share) largest(part partOfLimit) (largest *share) {
 	for _, m := range s.rotation {
 		if largest == nil || part(m) >= part(largest) {
@@ -116,7 +119,8 @@ func (s *share) largest(part partOfLimit) (largest *share) {
 	return largest
 }
 
-// lastOfLargest descends from a waiting share through the largest members, and returns that user's last ticket.
+// lastOfLargest descends from s, which must have queued requests, through the largest member at each level to a user. It
+// returns the ticket of that user that would be served last.
 func (s *share) lastOfLargest(part partOfLimit) *Ticket {
 	for len(s.rotation) > 0 {
 		s = s.largest(part)

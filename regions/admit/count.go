@@ -6,11 +6,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// maxIdleModels bounds the models without requests whose shares are kept, because clients can invent names.
+// maxIdleModels is the number of models above which the shares of a model are freed as soon as it has no requests. A bound
+// is needed because clients can invent model names.
 const maxIdleModels = 1024
 
-// Count adds to the number of requests that wait or run for the key and user of req. Add 1 before each [Lines.Offer], and
-// -1 when the request is refused or just before it frees its slot. Keys whose requests are not counted only take turns.
+// Count adds by to the number of waiting and running requests of req's user, key and team. Fair sharing rests on those
+// numbers. Add 1 before each [Lines.Offer], and -1 when the request is refused or just before it frees its slot. Keys whose
+// requests are not counted are simply served in rotation.
 func (ls *Lines) Count(now time.Time, req *regions.Request, by int) {
 	if req.Aside {
 		return
@@ -44,8 +46,8 @@ func (ls *Lines) forgetShares(model regions.ModelName) {
 	}
 }
 
-// EachKey calls visit for each key that has requests for a model, once for each priority and in no particular order.
-// running includes requests that were sent to another region. visit must be quick, and must not call the Admission.
+// EachKey calls visit for each API key that has requests for a model, once for each model and priority, in no particular
+// order. running includes requests that were sent to another region. visit must be quick, and must not call the Admission.
 func (a *Admission) EachKey(visit func(model regions.ModelName, key string, running, waiting int)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

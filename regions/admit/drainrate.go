@@ -9,7 +9,7 @@ const (
 	// seconds.
 	bucketWidth = time.Second
 	bucketCount = 10
-	// minSamples is the number of served requests below which the rate is noise.
+	// minSamples is the fewest served requests from which a drain rate is computed. A rate from fewer requests would be noise.
 	minSamples = 4
 	// resetAfter is how long the queue must be empty before its rate is discarded. It equals the
 	// default StalledWait, which is long enough for pods to fail and recover. A stale rate would
@@ -26,7 +26,7 @@ type drainRate struct {
 	idle   time.Duration // how long the queue has been empty
 }
 
-// step accounts for the time since the last call. waited is whether the queue held requests.
+// step accounts for the time since the last call. waited says whether the queue held requests during that time.
 func (d *drainRate) step(now time.Time, waited bool) {
 	passed := now.Sub(d.at)
 	d.at = now

@@ -6,20 +6,22 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// A request may pass up a free slot to wait for a better one. The rules here keep that choice from getting it rejected,
-// and from keeping the free slot from the requests behind it.
+// A request may pass up a free slot to wait for a pod that has its prompt cached; its Try then returns [Hold]. The rules in this
+// file ensure that holding does not get the request rejected, and does not keep the free slot from the requests behind it.
 
 const (
-	// maxHeld bounds the requests that return [Hold] in one scan. The next one takes the free slot.
+	// maxHeld is the most requests that may return [Hold] in one scan. The next request must take the free slot.
 	maxHeld = 32
 
-	// minHoldTime is the least spare time with which a request may hold. It spans many polls.
+	// minHoldTime is the least waiting time that a request must have to spare in order to hold. It spans many polls of the
+	// queue.
 	minHoldTime = time.Second
 )
 
-// mayEnterToHold returns [Line.MayHold] for a new request behind so many others. l may be nil.
+// mayEnterToHold returns [Line.MayHold] for the new request req. ahead is the number of queued requests before it. The request
+// may hold if the queue is at most half full, and the request has time to spare. l is nil if the model has no queue yet.
 func (l *queue) mayEnterToHold(now time.Time, req *regions.Request, ahead int, o *Options) bool {
-	if isSpilledIn(req) || len(req.Prefix) == 0 { // only a cache is worth holding for
+	if isSpilledIn(req) || len(req.Prefix) == 0 { // only a cached prompt is worth holding for
 		return false
 	}
 	length := 1
@@ -34,11 +36,11 @@ func (l *queue) mayEnterToHold(now time.Time, req *regions.Request, ahead int, o
 	return hasMemory && length <= o.Bound/2 && o.waitLimit(req)/2-wait >= minHoldTime
 }
 
-// mayHold returns [Line.MayHold] for a queued request.
+// mayHold returns [Line.MayHold] for the queued request t. It may hold only in the first half of its waiting time.
 func (s *scan) mayHold(now time.Time, t *Ticket) bool {
-	left := t.due.Sub(t.enqueued)/2 - now.Sub(t.enqueued) // the free slot may be taken, so half the wait is kept for another
+	left := t.due.Sub(t.enqueued)/2 - now.Sub(t.enqueued) // the free slot may go, so keep half the wait to find another
 	if t.timeout > 0 {
-		left = min(left, t.timeout/2-now.Sub(t.enqueued)) // the client must also wait for the response
+		left = min(left, t.timeout/2-now.Sub(t.enqueued)) // the client's timeout must also cover the response
 	}
 	return s.held < maxHeld && left >= minHoldTime
 }

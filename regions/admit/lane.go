@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// lane holds the queued requests of one user of an API key in one class, in order of rank.
+// lane holds the queued requests of one user of an API key in one class, sorted by rank, which is the order of service.
 type lane struct {
 	tickets []*Ticket
 	kinds   kindCounts
 	formed  time.Time
 
-	// These are valid only in the scan numbered scan.
-	skipped    int // leading tickets that fit no free slot
-	triedAlone int // how many of them were tried and stand only for themselves; see needs.tried
+	// These fields are valid only during the scan whose number is in the field scan.
+	skipped    int // the number of leading tickets that the scan has passed over
+	triedAlone int // how many of those were tried individually, as they exclude some pods; see needs.tried
 	scan       uint64
 }
 
@@ -23,7 +23,7 @@ func (n *lane) position(r rank) int {
 	return sort.Search(len(n.tickets), func(i int) bool { return n.tickets[i].rank.compare(r) > 0 })
 }
 
-// insert adds a ticket. A retried request keeps the place that its arrival time gives it.
+// insert adds t to the lane in order of rank. A retried request keeps the position that its original arrival time gives it.
 func (n *lane) insert(t *Ticket) {
 	if len(n.tickets) == 0 {
 		n.kinds = kindCounts{}
@@ -33,7 +33,7 @@ func (n *lane) insert(t *Ticket) {
 	n.kinds[t.needs]++
 }
 
-// remove removes a queued ticket. For the first, that takes constant time.
+// remove removes the queued ticket t from the lane. Removing the first ticket takes constant time.
 func (n *lane) remove(t *Ticket) {
 	if n.tickets[0] == t {
 		n.tickets[0] = nil

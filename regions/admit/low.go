@@ -15,7 +15,8 @@ func (ls *Lines) WaitingLow() map[regions.ModelName]int {
 	return out
 }
 
-// Queued returns, per model and as of one moment, the number of queued requests and how many have low priority.
+// Queued returns, for each model, the number of queued requests and how many of those have low priority. Both maps are
+// taken at the same moment.
 func (a *Admission) Queued() (all, low map[regions.ModelName]int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -12,26 +12,29 @@ import (
 type Options struct {
 	// Bound is the maximum queue length per model. Zero disables queueing.
 	Bound int
-	// Memory is the most bytes that one model's queued requests may hold, with their bodies. Zero sets no limit.
+	// Memory is the most bytes that one model's queued requests may hold together, including their bodies. Zero sets no limit.
 	Memory int64
-	// MaxWait is the default queue timeout, and LongestWait the most that a request may ask for.
+	// MaxWait is the default queue timeout, and LongestWait is the longest queue timeout that a request may ask for.
 	MaxWait, LongestWait time.Duration
-	// StalledWait applies to a request without any timeout. That waits for up to LongestWait while its pods are
-	// working, and for StalledWait while they are not.
+	// StalledWait applies to a request for which neither the client nor the operator has set a queue timeout. Such a
+	// request waits for up to LongestWait while its pods are working, but only for StalledWait while they are not.
 	StalledWait time.Duration
 	// Waits overrides MaxWait per model.
 	Waits map[regions.ModelName]time.Duration
-	// CurrentWaits, if not nil, replaces Waits with a map that can change between calls.
+	// CurrentWaits, if not nil, is used instead of Waits. It is called on each use, so the timeouts that it returns may change.
 	CurrentWaits func() map[regions.ModelName]time.Duration
-	// NewestFirst reports whether a model serves a key's newest request first, once that key has had requests queued for
-	// a second. It never applies to low priority, and may be nil.
+	// NewestFirst reports whether a model serves each user's newest request first, once that user has had requests queued
+	// for a second without a break. A key that names no users counts as one user. NewestFirst never applies to low
+	// priority, and may be nil.
 	NewestFirst func(regions.ModelName) bool
-	// ShareByKey gives each key of a team a share of its own, in place of a part of the team's.
+	// ShareByKey makes each key of a team compete for slots on its own, instead of within the team's share.
 	ShareByKey bool
-	// A queue starts to overflow (its requests should spill over) when its expected wait exceeds
-	// OverflowAbove, and stops when the wait drops below OverflowBelow. It also overflows while more
-	// than half full, or longer than 512. Requests of low priority count only for their own class.
-	// A request always sees an overflow if its timeout is below OverflowAbove, or its wait so far is above.
+	// A queue starts to overflow, which means that its requests should spill over, when its expected wait exceeds
+	// OverflowAbove. It stops when the wait drops below OverflowBelow. It also overflows while it is more than half full,
+	// or longer than 512 requests. Queued requests of low priority count only toward the overflow of their own class.
+	//
+	// A request is always told that the queue overflows if its queue timeout is below OverflowAbove, or if it has already
+	// waited for longer than OverflowAbove.
 	OverflowAbove, OverflowBelow time.Duration
 	// Poll is the interval at which a queue is retried without a call to Free.
 	Poll time.Duration
@@ -45,14 +48,12 @@ type Options struct {
 
 // DefaultOptions returns these defaults:
 //
-//   - Bound: 10,000 queued requests per model, and Memory: 1 GiB, which holds as many with bodies of 50 KiB.
-//   - MaxWait: none. LongestWait: 10 min, the timeout of common SDKs. StalledWait: 30 s, which interactive users
-//     tolerate.
-//   - OverflowAbove: 500 ms, over twice the longest RTT on Earth, so that spilling over is quicker
-//     than waiting. OverflowBelow: 100 ms, a wait that users do not notice. The gap between the two
-//     prevents flapping. A Try may spill over sooner to a region that it knows to be near.
-//   - Poll: 50 ms. Polling is needed because a pod's slow start and a new spillover plan add
-//     capacity without a call to Free.
+//   - Bound: 10,000 queued requests per model. Memory: 1 GiB, which holds that many requests with bodies of 50 KiB.
+//   - MaxWait: none. LongestWait: 10 min, the timeout of common SDKs. StalledWait: 30 s, which interactive users tolerate.
+//   - OverflowAbove: 500 ms, over twice the longest RTT on Earth, so that spilling over is quicker than waiting.
+//     OverflowBelow: 100 ms, a wait that users do not notice. The gap between the two prevents flapping. A Try may spill
+//     over sooner to a region that it knows to be near.
+//   - Poll: 50 ms. Polling is needed because a pod's slow start and a new spillover plan add capacity without a call to Free.
 func DefaultOptions() Options {
 	return Options{
 		Bound:         10_000,
@@ -65,7 +66,8 @@ func DefaultOptions() Options {
 	}
 }
 
-// WaitLimit returns how long a request may wait, whatever its pods do.
+// WaitLimit returns how long req may wait in the queue whether or not its pods are working: its queue timeout if one is
+// set, and otherwise StalledWait.
 func (o *Options) WaitLimit(req regions.Request) time.Duration { return o.waitLimit(&req) }
 
 func (o *Options) waitLimit(req *regions.Request) time.Duration {
@@ -75,7 +77,8 @@ func (o *Options) waitLimit(req *regions.Request) time.Duration {
 	return o.StalledWait
 }
 
-// BusyWaitLimit returns how long a request may wait while its pods are working, or zero if it has a timeout.
+// BusyWaitLimit returns how long req may wait in the queue while its pods are working. It returns zero if req has a queue
+// timeout, which then applies whatever the pods do.
 func (o *Options) BusyWaitLimit(req regions.Request) time.Duration {
 	if _, isSet := o.timeout(&req); isSet {
 		return 0
@@ -83,7 +86,8 @@ func (o *Options) BusyWaitLimit(req regions.Request) time.Duration {
 	return o.LongestWait
 }
 
-// timeout returns the queue timeout that the client or the operator has set.
+// timeout returns the queue timeout that the client or the operator has set for req. isSet is false if there is none, so
+// that StalledWait and LongestWait apply.
 func (o *Options) timeout(req *regions.Request) (limit time.Duration, isSet bool) {
 	own, has := o.Waits[req.Model]
 	if o.CurrentWaits != nil {

@@ -7,23 +7,24 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// standsAfter is how long a lane must have held requests for its queue to be more than a burst.
+// standsAfter is how long a lane must have held requests without a break to count as a standing queue, as opposed to a
+// burst. Only a standing queue serves its newest request first.
 const standsAfter = time.Second
 
-// tier divides a lane. Only models that serve their newest requests first use more than inOrder.
+// tier is a section of a lane. All requests are in the tier inOrder, unless their model uses [Options.NewestFirst].
 type tier uint8
 
 // The tiers, in the order in which they are served.
 const (
-	returning  tier = iota // has had its turn before: a retry, a continuation or a copy
-	overtaking             // arrived while the queue stood; the newest is served first
+	returning  tier = iota // the request has been admitted before: it is a retry, a continuation or a copy
+	overtaking             // the request arrived in a standing queue; the newest is served first
 	inOrder
 )
 
-// rank is a request's place in its lane.
+// rank determines a request's position in its lane.
 type rank struct {
 	tier  tier
-	since time.Time // arrival at the proxy
+	since time.Time // when the request arrived at the proxy
 }
 
 // compare returns a negative number if r is served before other.
@@ -38,7 +39,7 @@ func (r rank) compare(other rank) int {
 	}
 }
 
-// rankOf returns the rank of a request that arrived at since.
+// rankOf returns the rank in this lane of req, which arrived at the time since.
 func (n *lane) rankOf(now time.Time, req *regions.Request, since time.Time, o *Options) rank {
 	if req.Class == regions.ClassLow || o.NewestFirst == nil || !o.NewestFirst(req.Model) {
 		return rank{inOrder, since}

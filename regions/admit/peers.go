@@ -11,38 +11,39 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// The gateways of a region use the same pods, and each gives the places that its requests free to its own queue. So that
-// teams and keys share the region rather than a gateway, the gateways tell each other how many places those hold.
+// The gateways of a region use the same pods, and each gateway gives the slots that its requests free to its own queue.
+// Teams and keys should get fair shares of the whole region, not of each gateway, so the gateways report to each other how
+// many places each team and key holds.
 
 const (
-	// maxReported bounds the holdings in a report, which then fits in a packet beside the pods' loads.
+	// maxReported is the most holdings in one report, so that the report fits in a packet together with the pods' loads.
 	maxReported = 64
-	// reportLife is how long a peer's report counts, as for the pods' loads.
+	// reportLife is how long a peer's report stays valid. The peers' reports of the pods' loads expire after the same time.
 	reportLife = 3 * time.Second
 )
 
-// A holding is sent as one number. These are its fields, from the highest bits to the lowest.
+// A holding is sent as one 64-bit number. These are the widths of its fields, from the highest bits to the lowest.
 const (
-	modelBits  = 22 // of the name's hash
-	classBits  = 2  // counted from the lowest class
-	keyBits    = 26 // of the ID's hash
+	modelBits  = 22 // part of the hash of the model's name
+	classBits  = 2  // the priority class, counted from the lowest
+	keyBits    = 26 // part of the hash of the key's ID or the team's name
 	placesBits = 14
 )
 
 func lowBits(n uint64, bits int) uint64 { return n & (1<<bits - 1) }
 
-// holder identifies a team or a key within a class of one model.
+// holder identifies a team or a key within one class of a model. It consists of a holding's class and key fields.
 type holder uint64
 
 func holderOf(class regions.Class, key string) holder {
 	return holder(lowBits(uint64(class-regions.ClassLow), classBits)<<keyBits | lowBits(xxhash.Sum64String(key), keyBits))
 }
 
-// inTeam stands in the place of the class for a key in a team, whose other bits then hash the team and the key. Earlier
-// releases take it for a class above all others, and so ignore it.
+// inTeam is the value of a holder's class field for a key that belongs to a team. The holder's other bits are then hashes
+// of the team and of the key. Earlier releases read this value as a class above all others, and so ignore the holding.
 const inTeam = 1<<classBits - 1
 
-// keyInTeam returns the holder for a key of the team h.
+// keyInTeam returns the holder for the given key of the team h.
 func (h holder) keyInTeam(key string) holder {
 	const half = keyBits / 2
 	team := lowBits(uint64(h)+uint64(h>>keyBits), half)
@@ -55,7 +56,7 @@ func (h holder) isTeammateOf(key holder) bool { return h>>(keyBits/2) == key>>(k
 
 func (h holder) class() regions.Class { return regions.ClassLow + regions.Class(h>>keyBits) }
 
-// holding is the number of places that a holder has of a model.
+// holding packs a model, a holder and the number of places that the holder has for that model at one gateway.
 type holding uint64
 
 func modelHash(m regions.ModelName) uint64 { return lowBits(xxhash.Sum64String(string(m)), modelBits) }
@@ -69,8 +70,8 @@ func (h holding) model() uint64  { return uint64(h) >> (classBits + keyBits + pl
 func (h holding) holder() holder { return holder(lowBits(uint64(h)>>placesBits, classBits+keyBits)) }
 func (h holding) places() int    { return int(lowBits(uint64(h), placesBits)) }
 
-// Holdings returns the largest holdings of teams and keys, for [Lines.SetPeer] in the region's other gateways. It leaves out
-// models that have never had a queue.
+// Holdings returns how many places the teams and keys with the most places hold at this gateway, encoded for
+// [Lines.SetPeer] in the region's other gateways. It leaves out models that have never had a queue.
 func (ls *Lines) Holdings() []uint64 {
 	var all []uint64
 	for model, l := range ls.byModel {
@@ -92,7 +93,8 @@ type peerReport struct {
 	received time.Time
 }
 
-// SetPeer replaces the holdings of another gateway of the region. They expire after three seconds.
+// SetPeer replaces the holdings of another gateway of the region with that gateway's latest result of [Lines.Holdings]. The
+// holdings expire after three seconds.
 func (ls *Lines) SetPeer(now time.Time, gateway string, holdings []uint64) {
 	ls.peers[gateway] = peerReport{holdings, now}
 	ls.peerChanges++
@@ -107,14 +109,15 @@ func (ls *Lines) expirePeers(now time.Time) {
 	}
 }
 
-// elsewhere is what the teams and keys hold of one model at the region's other gateways.
+// elsewhere holds the number of places that each team and key has for one model at the region's other gateways.
 type elsewhere struct {
 	places      map[holder]int
 	gateways    int
-	peerChanges uint64 // as of which it was summed
+	peerChanges uint64 // the value of Lines.peerChanges when places was summed
 }
 
-// sumPeers brings a model's figures up to date.
+// sumPeers recomputes l.elsewhere and each share's places at other gateways, if the peers' reports have changed since the
+// last call. l is the queue of model.
 func (ls *Lines) sumPeers(now time.Time, model regions.ModelName, l *queue) {
 	e := &l.elsewhere
 	ls.expirePeers(now)
@@ -138,8 +141,9 @@ func (ls *Lines) sumPeers(now time.Time, model regions.ModelName, l *queue) {
 	}
 }
 
-// isOwed returns [Line.Owed] for a queued request: whether this gateway has less than half its part of the places that
-// should pass to the request.
+// isOwed returns [Line.Owed] for the queued request t. It considers the places of all holders that should yield a place to
+// t (see yieldsTo). It reports true if this gateway has fewer than half as many of those places as the average peer, so
+// that few of them will be freed here.
 func (l *queue) isOwed(t *Ticket) bool {
 	e := &l.elsewhere
 	if len(e.places) == 0 {
@@ -163,7 +167,8 @@ func (l *queue) isOwed(t *Ticket) bool {
 	return 2*here*e.gateways < there
 }
 
-// yieldsTo reports whether a holder with so many places should pass one to a queued request.
+// yieldsTo reports whether fairness requires the holder h, which has the given number of places, to give up a place for the
+// queued request t.
 func (l *queue) yieldsTo(t *Ticket, h holder, places int) bool {
 	key := t.user.parent
 	own := key.party()
@@ -172,7 +177,7 @@ func (l *queue) yieldsTo(t *Ticket, h holder, places int) bool {
 		return t.namesUser && t.user.held() == 0
 	case h.isInTeam() && h.isTeammateOf(key.holder):
 		own = key
-	case h.isInTeam(), h == own.holder: // a team counts either as a whole or by its keys
+	case h.isInTeam(), h == own.holder: // a team counts either as a whole or by its keys, never both
 		return false
 	case h.class() != t.class:
 		return h.class() < t.class

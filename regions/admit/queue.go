@@ -10,22 +10,22 @@ import (
 type queue struct {
 	classes   *classes
 	length    int    // number of tickets in all lanes
-	resorts   int    // how many of them have a last resort, and so may leave while no slot is free
-	scans     uint64 // number of calls to serve
-	memory    int64  // of all tickets
+	resorts   int    // number of tickets that have a last resort, and so may leave while no slot is free
+	scans     uint64 // number of scans so far
+	memory    int64  // bytes that all tickets hold
 	all       backlog
-	urgent    backlog // omits low priority, which delays no other class
+	urgent    backlog // like all, but without tickets of low priority, which delay no other class
 	kinds     kindCounts
 	polled    bool // a poll is scheduled
-	passing   bool // Try returned Pass for the queued requests, so new ones may overtake them
+	passing   bool // no queued request can use the free slots, so new requests may overtake them
 	rejected  rejections
 	timeouts  timeouts
-	generated ratio // tokens
+	generated ratio // the tokens that recent requests generated, and the time that they took
 
 	elsewhere elsewhere
 }
 
-// backlogFor returns the tickets that can delay a request of a class.
+// backlogFor returns the backlog of the tickets that can delay a request of the given class.
 func (l *queue) backlogFor(class regions.Class) *backlog {
 	if class == regions.ClassLow {
 		return &l.all
@@ -73,7 +73,7 @@ func (l *queue) remove(now time.Time, t *Ticket) bool {
 	return true
 }
 
-// admit removes a ticket that has been served.
+// admit removes t, whose Try has returned Done, from the queue, and ends its wait.
 func (l *queue) admit(now time.Time, t *Ticket) {
 	t.user.moveToBack()
 	l.remove(now, t)
@@ -84,7 +84,8 @@ func (l *queue) admit(now time.Time, t *Ticket) {
 	t.finish(now, nil)
 }
 
-// roomFor reports whether t fits. If not, it returns the ticket to evict, or nil if t must be rejected.
+// roomFor reports whether t fits within the queue's limits on length and memory. If t does not fit, victim is the ticket to
+// evict for it, or nil if t must be rejected.
 func (l *queue) roomFor(t *Ticket, o *Options) (victim *Ticket, fits bool) {
 	switch {
 	case l.length >= o.Bound:
@@ -117,8 +118,9 @@ func (l *queue) serve(now time.Time, o *Options) {
 	}
 }
 
-// walk tries the requests in order. If defers is set, it leaves out those that are about to expire, and all of a lower
-// class than theirs. It reports whether a slot may be free for those.
+// walk scans the queue once, trying its requests in order. If defers is set, it skips the requests whose clients are about
+// to leave (see timeouts.go), and then also all requests of lower classes than those. It reports whether it skipped any
+// such request while a slot may still be free.
 func (l *queue) walk(now time.Time, o *Options, defers bool) (deferred bool) {
 	l.scans++
 	s := scan{number: l.scans, now: now}
@@ -134,7 +136,7 @@ func (l *queue) walk(now time.Time, o *Options, defers bool) (deferred bool) {
 		t.Extend(now)
 		line := l.view(now, t.class, t.due.Sub(t.enqueued), o)
 		if now.Sub(t.enqueued) > o.OverflowAbove {
-			line.Overflow = true // the expected wait lags when a queue that drained quickly stops
+			line.Overflow = true // the expected wait lags behind when a fast queue suddenly stops
 		}
 		line.MayHold = s.mayHold(now, t)
 		line.Owed = l.isOwed(t)

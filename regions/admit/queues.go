@@ -15,17 +15,17 @@ type Verdict uint8
 const (
 	Done Verdict = iota + 1 // the request got a slot or no longer needs one
 	Wait                    // no slot is free
-	Pass                    // no free slot fits this request, but one may fit another
+	Pass                    // no free slot fits this request, but a free slot may fit another request
 	Hold                    // a free slot fits, but the request waits for the pod that has its prompt cached; see Line.MayHold
 )
 
 // Line is the state of a model's queue, as passed to a [Try].
 type Line struct {
-	Waiting  int  // queue length; low priority counts only for its own class
-	Ahead    int  // queued requests that a new one would overtake
+	Waiting  int  // the queue's length; requests of low priority count only if this one is low too
+	Ahead    int  // the queued requests that this new request would overtake by taking a slot
 	Overflow bool // the request should spill over; see Options
-	MayHold  bool // Try may return Hold
-	Owed     bool // the places that are due to the request are held at other gateways; see [regions.Request.Owed]
+	MayHold  bool // the Try is allowed to return Hold
+	Owed     bool // the request is due a slot that another gateway holds; see [regions.Request.Owed]
 }
 
 // Try attempts to claim a slot for one request. It is not called again after returning [Done]
@@ -40,7 +40,7 @@ type Reason uint8
 const (
 	Full    Reason = iota + 1 // the queue is full
 	Late                      // the wait exceeded its limit, or was expected to
-	Crowded                   // evicted by a request of a higher class, of a key with fewer queued, or ahead of it in its own key
+	Crowded                   // evicted from a full queue for a request of a higher class, a smaller share or an earlier rank
 )
 
 // String returns the name used in logs and metrics.
@@ -74,10 +74,10 @@ func (e *RefusedError) Error() string {
 type Lines struct {
 	opts    Options
 	byModel map[regions.ModelName]*queue
-	shares  map[regions.ModelName]*classes // also of models that have never had a queue
+	shares  map[regions.ModelName]*classes // by model, including models that have never had a queue
 
 	peers       map[string]peerReport
-	peerChanges uint64 // counts the changes of peers
+	peerChanges uint64 // incremented whenever the map peers changes
 }
 
 // NewLines returns empty queues. It ignores Options.Now and Options.Registry.
@@ -88,18 +88,20 @@ func NewLines(o Options) *Lines {
 	return &Lines{opts: o, byModel: map[regions.ModelName]*queue{}, shares: map[regions.ModelName]*classes{}, peers: map[string]peerReport{}}
 }
 
-// Offer tries to claim a slot for a request that arrived at since, unless others are queued for the
-// same slots, and otherwise queues it. The ticket is nil if try returned [Done] or the request is
-// rejected with a [*RefusedError]. Requests that spilled over from another region never queue.
+// Offer calls try to claim a slot for req, unless other requests are queued ahead of req for the same slots. If req gets no
+// slot, Offer queues it and returns its ticket. since is when the request arrived at the gateway. The ticket is nil if try
+// returned [Done], or if the request is rejected with a [*RefusedError]. Requests that spilled over from another region
+// never queue.
 //
-// end is called at most once: with nil when try returns Done, or with a [*RefusedError] on
-// eviction. It must not call back into the Lines. The caller handles timeouts and cancellation
+// For a queued request, end is called at most once: with nil when try returns Done, or with a [*RefusedError] if the
+// request is evicted from the queue. end must not call back into the Lines. The caller handles timeouts and cancellation
 // with [Lines.Withdraw].
 func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
 	return ls.offer(now, &req, since, try, end)
 }
 
-// offer is Offer without a copy of the request. It is on the deepest path of a request, which sets the size of each stream's stack.
+// offer is like Offer, but takes the request by pointer. It is on the deepest call path of a request, so a copy of the
+// request here would enlarge the stack of every stream's goroutine.
 func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
 	l, due := ls.byModel[req.Model], now.Add(ls.opts.waitLimit(req))
 	n, line, passing := 0, Line{Overflow: due.Sub(now) < ls.opts.OverflowAbove}, false
@@ -153,7 +155,7 @@ func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try
 	return t, nil
 }
 
-// makeRoom evicts tickets until t fits in its queue, and reports whether it does.
+// makeRoom evicts other tickets from t's queue until t fits in it, and reports whether t fits.
 func (ls *Lines) makeRoom(now time.Time, t *Ticket) bool {
 	l := t.queue
 	for {
@@ -178,8 +180,8 @@ func (ls *Lines) refuse(why Reason, wait time.Duration) error {
 	return &RefusedError{why, wait + ls.opts.Rand(wait/5+1)}
 }
 
-// Withdraw removes an expired or canceled request and returns its error. If the wait has
-// already ended, it returns that result.
+// Withdraw removes t, whose request has expired or was canceled, from its queue, and returns a [*RefusedError] with the
+// reason why. If t's wait has already ended, Withdraw returns the result of that wait.
 func (ls *Lines) Withdraw(now time.Time, t *Ticket, why Reason) error {
 	if !t.queue.remove(now, t) {
 		return t.err
@@ -203,8 +205,8 @@ func (ls *Lines) serve(now time.Time, m regions.ModelName, l *queue) {
 	l.serve(now, &ls.opts)
 }
 
-// Poll is like [Lines.Free], for slots that become free without a signal. It reports whether to
-// call it again after Options.Poll. If Offer returns a ticket for which [Ticket.Polls] is true,
+// Poll is like [Lines.Free], for slots that become free without a call to Free. It reports whether the caller must call
+// Poll again after the interval Options.Poll. If Offer returns a ticket for which [Ticket.Polls] is true, the caller must
 // make the first call one such interval later.
 func (ls *Lines) Poll(now time.Time, m regions.ModelName) bool {
 	l := ls.byModel[m]

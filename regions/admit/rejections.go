@@ -13,7 +13,8 @@ type rejections struct {
 	newest int64                         // Unix time of the newest bucket
 }
 
-// step clears expired buckets and returns the current one. A backward clock step clears all.
+// step clears the buckets that have expired, and returns the bucket for the current second. If the clock has gone backward,
+// it clears all buckets.
 func (x *rejections) step(now time.Time) *int {
 	second, size := now.Unix(), int64(len(x.n))
 	if passed := second - x.newest; passed < 0 || passed >= size {

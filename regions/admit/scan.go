@@ -5,11 +5,12 @@ import (
 	"time"
 )
 
-// maxSkipped bounds how many requests that fit no free slot are tried in one scan, which keeps
-// releasing a slot cheap. Once a request does not fit, others with equal needs are skipped.
+// maxSkipped bounds how many requests that fit no free slot are tried in one scan, which keeps releasing a slot cheap. Once
+// a request does not fit, other requests with equal needs are skipped without being tried.
 const maxSkipped = 16
 
-// maxCompared bounds the members whose debts are compared, once one is found that holds nothing.
+// maxCompared bounds the cost of choosing among many members of a share. After this many members, the search stops as soon
+// as the best member so far holds no place.
 const maxCompared = 32
 
 // kindCounts holds the number of tickets by their needs.
@@ -27,16 +28,16 @@ type scan struct {
 	number     uint64
 	now        time.Time
 	class      int               // index of the class that is being served
-	timeouts   *timeouts         // if not nil, requests that are about to expire are left out
-	deferred   bool              // one has been left out
-	passed     [maxSkipped]needs // those that no free slot meets
-	kinds      int               // used part of passed
-	triedAlone int               // see lane.triedAlone
-	held       int               // requests that have returned Hold
+	timeouts   *timeouts         // if not nil, requests whose clients are about to leave are skipped
+	deferred   bool              // a request has been skipped for that reason
+	passed     [maxSkipped]needs // the needs that no free slot has met in this scan
+	kinds      int               // the number of entries of passed that are in use
+	triedAlone int               // the sum of lane.triedAlone over all lanes
+	held       int               // the number of requests whose Try has returned Hold
 	full       bool              // no slot is free
 }
 
-// skips reports whether requests with the given needs are no longer tried.
+// skips reports whether the rest of this scan skips requests with the needs n.
 func (s *scan) skips(n needs) bool {
 	switch {
 	case s.full && !n.resorts, s.kinds == maxSkipped:
@@ -60,7 +61,8 @@ func (s *scan) next(cs []*class) *Ticket {
 	return nil
 }
 
-// nextIn returns the next ticket to try of a settled share, or nil.
+// nextIn returns the next ticket to try among those of parent and its members, or nil. It prefers the member that is due
+// the next place. The caller must have called parent.settle.
 func (s *scan) nextIn(parent *share) (next *Ticket) {
 	if len(parent.rotation) == 0 {
 		return s.nextInLane(&parent.lane)
@@ -104,8 +106,9 @@ func (s *scan) nextInLane(n *lane) *Ticket {
 	return nil
 }
 
-// mayFindIn reports whether some tickets, of which triedAlone have been tried, may include another to try. It saves the
-// walk through many tickets of few kinds.
+// mayFindIn reports whether a set of tickets may still contain one that this scan should try. kinds counts those tickets by
+// their needs, and triedAlone is how many of them were tried individually (see lane.triedAlone). The check saves a walk
+// through many tickets that are all of a few kinds.
 func (s *scan) mayFindIn(kinds kindCounts, triedAlone int) bool {
 	if len(kinds) > maxSkipped {
 		return true
@@ -122,7 +125,7 @@ func (s *scan) mayFindIn(kinds kindCounts, triedAlone int) bool {
 	return alone > triedAlone
 }
 
-// pass records that the ticket which next has returned fits no free slot.
+// pass records that t, the ticket of lane n that next has just returned, fits no free slot.
 func (s *scan) pass(n *lane, t *Ticket) {
 	n.skipped++
 	if t.needs.tried {

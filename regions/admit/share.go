@@ -7,20 +7,22 @@ import (
 	"time"
 )
 
-// maxIdleMembers is how many members without requests a share keeps, beyond one for each active member.
+// maxIdleMembers bounds the members without requests that a share remembers: at most this many more than it has members
+// with requests.
 const maxIdleMembers = 64
 
-// label names a member of a share. A team and a key may have the same name.
+// label names a member of a share. isTeam is part of the label because a team and a key may have the same name.
 type label struct {
 	name   string
 	isTeam bool
 }
 
-// share is one party's use of a model. Shares form a tree: the members of a priority class are teams and the API keys without
-// a team, those of a team are its keys, and those of a key are its users. A key that names no users has one, without a name.
+// share is the account of one class, team, key or user for a model. Shares form a tree. The members of a priority class are
+// teams and the API keys without a team, the members of a team are its keys, and the members of a key are its users. A key
+// that names no users has a single user with an empty name.
 //
-// The next free place goes to the member that holds the fewest. Places cannot be divided, so members that hold equally
-// many are ordered by their debt, and then take turns.
+// The next free place goes to the member that holds the fewest places. Places cannot be divided, so among members that hold
+// equally many, the one with the lowest debt goes first. Members with equal debts are served in rotation.
 type share struct {
 	parent   *share // nil for a class
 	members  map[label]*share
@@ -31,27 +33,28 @@ type share struct {
 
 	open   int   // requests that wait or run; see [Lines.Count]
 	queued int   // requests that wait
-	memory int64 // of the queued requests
+	memory int64 // bytes that the queued requests hold
 
-	running     ratio // the time for which its requests ran
-	work        int   // see currentWork
+	running     ratio // the time that recent requests really ran, out of the time that they held places
+	work        int   // the share's places, in units of 1/wholePlace; see currentWork
 	away        int   // the places that a team or key holds at other gateways
 	membersWork int
 
-	// debt is for how long the share has held a place beyond an even part of its parent's places, since its latest
-	// turn. It falls while the share holds less than that part, and is negative only while requests wait.
+	// debt is the time for which the share has held a place beyond an even part of its parent's places, since it last got a
+	// place from the queue. The debt falls while the share holds less than an even part. It can be negative only while the
+	// share has requests waiting.
 	debt time.Duration
-	// even is the running total of the time that each active member would have held places for, if all held equally many.
-	// Only its differences are used, so it may overflow.
+	// even is a running total of the time for which each active member would have held places if all members held equally
+	// many. Only differences between its values are used, so it may overflow.
 	even       time.Duration
-	parentEven time.Duration // parent.even as of settled
+	parentEven time.Duration // the value of parent.even when settle last ran
 	settled    time.Time
 }
 
 // isParty reports whether s is a member of a class: a team, or a key without one.
 func (s *share) isParty() bool { return s.parent.parent == nil }
 
-// party returns the member of a class that s is or belongs to.
+// party returns the team, or key without a team, that s is or belongs to.
 func (s *share) party() *share {
 	for !s.isParty() {
 		s = s.parent
@@ -63,10 +66,12 @@ func (s *share) held() int { return max(0, s.open-s.queued) }
 
 func (s *share) isIdle() bool { return s.open == 0 && s.queued == 0 }
 
-// creditForPlace is the credit with which a share may hold one place more than the others, to catch up with them.
+// creditForPlace is the credit (negative debt) above which a share may hold one place more than the other members, so that
+// it catches up with them.
 const creditForPlace = 2 * time.Second
 
-// standing returns the places that count against the share.
+// standing returns the number of places by which the share is compared with other members: the places that it holds, less
+// one if its credit exceeds creditForPlace.
 func (s *share) standing() int {
 	if s.debt < -creditForPlace {
 		return s.places() - 1
@@ -74,12 +79,14 @@ func (s *share) standing() int {
 	return s.places()
 }
 
-// precedes reports whether s gets a place before other, whichever has the earlier turn.
+// precedes reports whether s is due a place before other, because s has a lower standing, or an equal standing and a lower
+// debt. It ignores their order in the rotation.
 func (s *share) precedes(other *share) bool {
 	return cmp.Or(cmp.Compare(s.standing(), other.standing()), cmp.Compare(s.debt, other.debt)) < 0
 }
 
-// member returns the member with a name, which it creates if necessary. Creating a member may remove idle ones.
+// member returns the member of s with the given name, and creates that member if necessary. Creating a member may remove
+// idle members.
 func (s *share) member(name label) *share {
 	if m := s.members[name]; m != nil {
 		return m
@@ -95,7 +102,7 @@ func (s *share) member(name label) *share {
 	return m
 }
 
-// settle accounts for the time since the last call. The parent must have been settled first.
+// settle updates s.debt and s.even for the time since the last call. The caller must have settled the parent of s first.
 func (s *share) settle(now time.Time) {
 	passed := max(0, now.Sub(s.settled))
 	if passed > 0 {
@@ -110,7 +117,7 @@ func (s *share) settle(now time.Time) {
 	}
 }
 
-// creditLimit returns how far the debt may fall below zero. A share that asks for nothing more saves no credit.
+// creditLimit returns how far the share's debt may fall below zero. A share without queued requests gets no credit.
 func (s *share) creditLimit() time.Duration {
 	if s.queued == 0 {
 		return 0
@@ -118,13 +125,13 @@ func (s *share) creditLimit() time.Duration {
 	return time.Minute
 }
 
-// change is a difference in the requests of a share.
+// change is an amount to add to each of a share's counts of requests and memory.
 type change struct {
 	open, queued int
 	memory       int64
 }
 
-// apply changes the counts of s and its ancestors.
+// apply adds c to the counts of s and of all its ancestors, and updates their parents' lists of waiting members.
 func (s *share) apply(now time.Time, c change) {
 	parent := s.parent
 	if parent != nil {
@@ -143,7 +150,7 @@ func (s *share) apply(now time.Time, c change) {
 	s.work = s.currentWork()
 	parent.membersWork += s.work
 	if c.open > 0 && len(parent.rotation) == 0 {
-		s.debt = 0 // its places have kept nobody waiting
+		s.debt = 0 // no member was waiting, so the share's places have delayed nobody
 	}
 	switch {
 	case wasIdle && !s.isIdle():
@@ -159,7 +166,8 @@ func (s *share) apply(now time.Time, c change) {
 	}
 }
 
-// moveToBack moves s and its ancestors behind the other waiting members of their parents.
+// moveToBack records that s has got a place. It moves s and each of its ancestors to the end of their parents' rotations,
+// and clears their debts but not their credit.
 func (s *share) moveToBack() {
 	for ; s.parent != nil; s = s.parent {
 		s.debt = min(0, s.debt)
@@ -172,12 +180,12 @@ func without(rotation []*share, s *share) []*share {
 	return slices.Delete(rotation, i, i+1)
 }
 
-// aheadInParent estimates how many queued requests of the parent are served before a new request of s, given so many of
-// its own before the new one.
+// aheadInParent estimates how many of the queued requests under the parent of s are served before a new request of s. own
+// is the number of requests of s itself that are ahead of the new request.
 func (s *share) aheadInParent(own int) int {
 	willHold := max(0, s.places()-1) + own // the new request has been counted as open
 	ahead := own
-	tie := 1 // the members before s win a tie
+	tie := 1 // members that come before s in the rotation win a tie
 	for _, m := range s.parent.rotation {
 		if m == s {
 			tie = 0

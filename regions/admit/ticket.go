@@ -7,7 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// requestMemory is about what a waiting request holds apart from its body: its connection, stack and state.
+// requestMemory estimates the bytes that a waiting request holds apart from its body: its connection, stack and state.
 const requestMemory = 48 << 10
 
 // Ticket represents a queued request.
@@ -20,16 +20,16 @@ type Ticket struct {
 	rank      rank
 	memory    int64 // bytes that the request holds
 	patience  regions.Patience
-	timeout   time.Duration // as the client states it
+	timeout   time.Duration // how long the client says that it waits for output, or 0
 	streams   bool
-	enqueued  time.Time // entry into the queue
+	enqueued  time.Time // when the request entered the queue
 	due       time.Time // deadline
 	try       Try
 	end       func(now time.Time, err error)
 	err       error // result of the wait
 	polls     bool
 
-	// inAll and inUrgent are the entries in the queue's backlogs. inAll is nil once the ticket has left.
+	// inAll and inUrgent are the ticket's entries in the queue's two backlogs. inAll is nil once the ticket has left the queue.
 	inAll, inUrgent *list.Element
 }
 
@@ -47,10 +47,11 @@ func (t *Ticket) Extend(now time.Time) bool {
 	return t.due.After(now)
 }
 
-// Polls reports whether the holder must start calling [Lines.Poll] for the model.
+// Polls reports whether the caller that got this ticket must start calling [Lines.Poll] for the model, because no poll was
+// scheduled yet.
 func (t *Ticket) Polls() bool { return t.polls }
 
-// finish ends the wait and notifies the ticket's holder.
+// finish ends the ticket's wait with the result err, and calls the ticket's end function.
 func (t *Ticket) finish(now time.Time, err error) {
 	t.err = err
 	t.end(now, err)
@@ -63,8 +64,8 @@ type needs struct {
 	// same is the model fingerprint (version and configuration) that the pod must have, if any.
 	same  regions.Fingerprint
 	tried bool // the request excludes some pods, such as those that it has already tried
-	// residency and boundKey restrict spillover. boundKey is the ID of a key that is bound to regions, or has
-	// a last resort.
+	// residency and boundKey restrict spillover. boundKey is the ID of the request's API key if that key is bound to
+	// certain regions or the request has a last resort. Otherwise it is empty.
 	residency regions.Residency
 	boundKey  string
 	resorts   bool // the request has a last resort

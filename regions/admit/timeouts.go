@@ -8,23 +8,27 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
 )
 
-// In order of arrival, an overloaded model would start each request just before its client leaves, and complete none. A
-// request whose client is about to leave therefore lets the others of its class pass. It is not refused, and it has its
-// place again if the client stays.
+// If an overloaded model served requests strictly in order of arrival, it would start each request just before the client
+// gives up, and complete none. A request whose client is about to leave therefore lets the other requests of its class
+// pass. The request is not rejected, and it regains its position in the queue if the client stays after all.
 
 const (
-	// timeoutSlack covers the difference between a client's clock and the gateway's.
+	// timeoutSlack is the tolerance on a client's timeout. It covers the difference between the wait that the client
+	// measures and the wait that the gateway measures.
 	timeoutSlack = time.Second
 
-	// A timeout is inferred once minLeavers clients have left after the same wait, and holds for leaversFor.
+	// The gateway infers a timeout for a model's clients once minLeavers requests were abandoned after about the same wait.
+	// The inferred timeout then applies for leaversFor.
 	minLeavers = 3
 	leaversFor = 10 * time.Minute
 
-	// A request should have the time that all but slowRuns of the latest recentRuns needed.
+	// A request is assumed to need as long for its first output as the slowest of the latest recentRuns requests, not
+	// counting the slowRuns very slowest.
 	recentRuns, slowRuns = 32, 3
 )
 
-// timeouts holds what a model's requests have shown of their clients' timeouts, and of the time that they need.
+// timeouts holds what a model's past requests have shown about their clients' timeouts, and about the time that a pod needs
+// to produce output.
 type timeouts struct {
 	leavers         sender.Log[time.Duration]
 	inferred        time.Duration
@@ -32,7 +36,8 @@ type timeouts struct {
 	streamed, whole runTimes
 }
 
-// runTimes holds how long pods took until their first output.
+// runTimes holds how long pods took to produce the first output of recent requests. long is a high percentile of those
+// times; see slowRuns.
 type runTimes struct {
 	recent [recentRuns]time.Duration
 	count  int
@@ -54,6 +59,8 @@ func (o *timeouts) runs(streams bool) *runTimes {
 	return &o.whole
 }
 
+// addLeaver records that a client of the sender by left after the time waited, and infers a timeout if enough clients have
+// left after a similar wait.
 func (o *timeouts) addLeaver(now time.Time, by sender.ID, waited time.Duration) {
 	o.leavers.Add(now, by, waited)
 	count := func(timeout time.Duration) (alike int) {
@@ -69,19 +76,20 @@ func (o *timeouts) addLeaver(now time.Time, by sender.ID, waited time.Duration) 
 	}
 }
 
-// expires reports whether a request's client would probably leave before its output, if it started now.
+// expires reports whether t's client would probably leave before the first output if the request started now. It uses both
+// the timeout that the client states and the inferred timeout.
 func (o *timeouts) expires(now time.Time, t *Ticket) bool {
 	age, needs := now.Sub(t.rank.since), o.runs(t.streams).long+timeoutSlack
 	isNear := func(timeout time.Duration) bool {
-		// A request that has hardly waited keeps its turn, because other clients' requests may be far longer.
+		// A request that has hardly waited keeps its position, because needs may come from other clients' far longer requests.
 		return timeout > 0 && age > max(timeout-needs, timeout/4) && age < timeout+timeoutSlack
 	}
 	isNearInferred := isNear(o.inferred) && now.Before(o.inferredUntil)
 	return isNearInferred || isNear(t.timeout)
 }
 
-// Ended records that a client's wait for output has ended after the time waited, of which a pod had the request for the time
-// ran. left means that the client did not stay for the output.
+// Ended records that a client's wait for the first output of req has ended. waited is the length of the whole wait, and ran
+// is the part of it during which a pod had the request. left means that the client gave up before the output came.
 func (ls *Lines) Ended(now time.Time, req *regions.Request, waited, ran time.Duration, left bool) {
 	l := ls.byModel[req.Model]
 	if l == nil {
@@ -94,7 +102,7 @@ func (ls *Lines) Ended(now time.Time, req *regions.Request, waited, ran time.Dur
 	switch {
 	case ran == 0:
 	case left:
-		runs.add(max(runs.long, ran+ran/2)) // it would have taken longer
+		runs.add(max(runs.long, ran+ran/2)) // the request would have run for longer if the client had stayed
 	default:
 		runs.add(ran)
 	}

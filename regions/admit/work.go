@@ -6,27 +6,29 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// A pod gets a few requests more than it runs, so a request may spend part of its place's time waiting inside the pod.
-// For a short request among long ones, that is most of the time. A share's places therefore count only for the part of their
-// time that its tokens account for.
+// A pod is sent a few more requests than it runs, so a request may hold a place while it only waits inside the pod. For a
+// short request among long ones, that wait is most of its time. A share's places are therefore discounted: they count only
+// for the part of their time that the tokens of the share's requests account for. The discounted amount is called work.
 
 const (
-	// wholePlace is the work of a place that is in use throughout.
+	// wholePlace is the work that one place counts for if its request runs all the time. Work is thus in units of
+	// 1/wholePlace of a place.
 	wholePlace = 1024
-	// leastPlace bounds the discount, for work that tokens do not show.
+	// leastPlace is the least work that a place counts for, because a request can cause work that its tokens do not show.
 	leastPlace = wholePlace / 32
 
-	// promptPerOutput is how many prompt tokens count as one generated token. GPUs read more in that time.
+	// promptPerOutput is how many prompt tokens count as much as one generated token. In the time of one generated token,
+	// GPUs really read more prompt tokens than this.
 	promptPerOutput = 100
 
-	// maxTokens is above any true count.
+	// maxTokens bounds the token counts that are believed. It is above the true count of any request.
 	maxTokens = 1 << 22
 
-	// recentTime is about how much of the latest requests' time a ratio covers.
+	// recentTime is about how much request time a ratio covers. Once its total time exceeds that, older requests count half.
 	recentTime = time.Minute
 )
 
-// ratio holds a quantity of the latest requests, and the time that they took.
+// ratio holds two decaying sums over recent requests: a quantity, such as their tokens, and the time that the requests took.
 type ratio struct {
 	amount int64
 	took   time.Duration
@@ -41,7 +43,8 @@ func (r *ratio) add(amount int64, took, span time.Duration) {
 	r.took += took
 }
 
-// Served records the end of an attempt, for which a pod has generated so many tokens. With 0 tokens, all its time counts.
+// Served records the end of an attempt of req on a pod, which generated the given number of tokens. From the tokens, it
+// estimates how much of the attempt's time was work and not a wait inside the pod. If tokens is 0, all the time counts as work.
 func (ls *Lines) Served(now time.Time, req *regions.Request, out *regions.Outcome, tokens int64) {
 	l := ls.byModel[req.Model]
 	if l == nil || out.Took <= 0 {
@@ -56,7 +59,7 @@ func (ls *Lines) Served(now time.Time, req *regions.Request, out *regions.Outcom
 		ran = min(ran, perToken*time.Duration(tokens+prompt/promptPerOutput))
 	}
 	if out.Parts {
-		ran = max(ran, out.Took-out.TTFT) // a slow reader holds its place too
+		ran = max(ran, out.Took-out.TTFT) // streaming always counts, since a slow reader holds its place too
 	}
 	for s := user; s.parent != nil; s = s.parent {
 		s.running.add(int64(ran), out.Took, recentTime)
@@ -71,7 +74,7 @@ func (a *Admission) Served(now time.Time, req *regions.Request, out *regions.Out
 	a.lines.Served(now, req, out, tokens)
 }
 
-// workPerPlace returns what each of the share's places counts for, up to wholePlace.
+// workPerPlace returns the work that each of the share's places counts for, from leastPlace to wholePlace.
 func (s *share) workPerPlace() int {
 	if s.running.took == 0 {
 		return wholePlace
@@ -79,7 +82,8 @@ func (s *share) workPerPlace() int {
 	return max(leastPlace, int(wholePlace*s.running.amount/int64(s.running.took)))
 }
 
-// currentWork returns the work that an active share holds in the region.
+// currentWork returns the share's work in the whole region: its discounted places at this gateway, plus its places at other
+// gateways. It is 0 if the share has no requests at this gateway.
 func (s *share) currentWork() int {
 	if s.isIdle() {
 		return 0
@@ -89,5 +93,5 @@ func (s *share) currentWork() int {
 
 func (s *share) placesHere() int { return max(0, s.places()-s.away) }
 
-// places returns the share's work in whole places.
+// places returns the share's work, rounded to whole places.
 func (s *share) places() int { return (s.work + wholePlace/2) / wholePlace }
