@@ -13,8 +13,9 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// usesOf returns everything that a drill's clients use, with the regions in service that can serve it. The drill's own regions
-// count for a model that it loads, so that an operator can try another copy by editing the file.
+// usesOf returns everything that d's clients use, each with the regions in service that can serve it. For a model that has
+// load in the drill, the regions come from the drill itself and not from the recording, so that an operator can try the
+// model in another region by editing the file.
 func usesOf(d *simulations.Drill) (all []requirements.Use) {
 	if d.Recorded != nil {
 		for _, u := range d.Recorded.Uses {
@@ -41,7 +42,8 @@ func usesOf(d *simulations.Drill) (all []requirements.Use) {
 	return all
 }
 
-// CheckAccepted returns an error if a drill accepts a name that its clients do not use.
+// CheckAccepted returns an error if d.Accept, the list of single copies whose loss the operator accepts, has a name that
+// the drill's clients do not use. It skips the names of API keys, which only a game day uses.
 func CheckAccepted(d *simulations.Drill) error {
 	var acceptable []string
 	all := usesOf(d)
@@ -63,7 +65,9 @@ func isLoaded(d *simulations.Drill, model string) bool {
 	return slices.ContainsFunc(d.Load, func(l simulations.Load) bool { return string(l.Model) == model })
 }
 
-// addCopies completes an answer with the single copies, whichever region was lost, and with the traffic that the drill lacks.
+// addCopies completes the given answer with every single copy in d, whichever region the drill loses, and with the recorded
+// traffic that the drill does not simulate. Unless the operator has accepted them, a single copy makes the verdict fail,
+// and missing traffic makes it unproven.
 func addCopies(to *drillverdict.Answer, d *simulations.Drill) {
 	var open []string
 	for _, u := range usesOf(d) {
@@ -102,7 +106,8 @@ func addCopies(to *drillverdict.Answer, d *simulations.Drill) {
 	}
 }
 
-// worsen gives a model, which it adds if necessary, another reason for a verdict.
+// worsen lowers the verdicts of the named model and of the whole answer to verdict, unless they are already as bad, and
+// records reason. It adds the model to the answer if necessary.
 func worsen(to *drillverdict.Answer, model string, verdict drillverdict.Verdict, reason string) {
 	at := slices.IndexFunc(to.Models, func(m drillverdict.Model) bool { return m.Name == model })
 	if at < 0 {

@@ -29,7 +29,7 @@ func newAnswer(d *simulations.Drill, event string, now time.Time) *drillverdict.
 	return a
 }
 
-// Judge returns the answer that the runs of a drill's own timeline give.
+// Judge returns the verdict on d as it is written, with its own pods and timeline. runs holds the results of simulating d.
 func (s *Sizer) Judge(ctx context.Context, d *simulations.Drill, runs []report.Run, now time.Time) (*drillverdict.Answer, error) {
 	all, err := modelsOf(d)
 	if err != nil {
@@ -53,7 +53,7 @@ func (s *Sizer) Judge(ctx context.Context, d *simulations.Drill, runs []report.R
 		out.Advice = append(out.Advice, drillverdict.Advice{Text: "Run this drill with --size to find the pods that each region needs."})
 	}
 	out.Differences = append(out.Differences, fmt.Sprintf("This run loses only %s. What if and --size try every region.", mark.Name(d.World.Regions[lost].Name)))
-	if len(d.Recorded.Uses)+len(d.Recorded.LeftOut)+len(d.Accept) > 0 { // an export of release 0.6.0 is about its one loss
+	if len(d.Recorded.Uses)+len(d.Recorded.LeftOut)+len(d.Accept) > 0 { // an export by release 0.6.0 covers only its one loss
 		failedBefore := out.Verdict == drillverdict.Fails
 		addCopies(out, d)
 		if out.Verdict == drillverdict.Fails && !failedBefore {
@@ -63,8 +63,9 @@ func (s *Sizer) Judge(ctx context.Context, d *simulations.Drill, runs []report.R
 	return out, nil
 }
 
-// findIn returns what a drill's runs show about a model. Those do not divide the load by its uses, so it repeats them if the
-// model has several.
+// findIn returns what runs, the simulations of the whole drill, show about the model m. lost is the region that the drill
+// loses for good, or noRegion. Those runs do not divide the load by its uses, so if the model has several uses, findIn
+// simulates the loss again with a divided load.
 func (s *Sizer) findIn(ctx context.Context, m *model, runs []report.Run, lost int) (f finding, err error) {
 	f.lost = lost
 	if slices.Equal(m.serving, []int{lost}) {
@@ -90,7 +91,8 @@ func (m *model) heldInAny(runs []report.Run) bool {
 	})
 }
 
-// lastingLoss returns the region that a drill loses for good, if nothing else changes its pods, and otherwise noRegion.
+// lastingLoss returns the index of the region that d loses for good, if that loss is the drill's only fault and no region
+// has an autoscaler. Otherwise it returns noRegion.
 func lastingLoss(d *simulations.Drill) int {
 	scales := slices.ContainsFunc(d.World.Regions, func(r simulations.Region) bool { return r.Autoscale != nil })
 	if scales || len(d.Timeline) != 1 || !isLoss(d.Timeline[0]) || d.Timeline[0].For > 0 {
@@ -99,7 +101,8 @@ func lastingLoss(d *simulations.Drill) int {
 	return slices.IndexFunc(d.World.Regions, func(r simulations.Region) bool { return r.Name == d.Timeline[0].Region })
 }
 
-// conclude adds a model to the answer.
+// conclude turns the finding f into a verdict on the model m, and adds that verdict, with its reasons and advice, to the
+// given answer.
 func (s *Sizer) conclude(ctx context.Context, to *drillverdict.Answer, m *model, f finding) (err error) {
 	out := drillverdict.Model{
 		Name: string(m.name), Rate: m.rate, PeakRate: m.peak.Rate, PeakDate: m.peak.Date, Bound: drillverdict.BoundOf(&m.drill, string(m.name)),
@@ -112,7 +115,7 @@ func (s *Sizer) conclude(ctx context.Context, to *drillverdict.Answer, m *model,
 		to.Assumptions = append(to.Assumptions, fmt.Sprintf("the simulator's error for %s is unknown, because the drill has no peak to replay", mark.Name(m.name)))
 	}
 	c := m.caseOf(m.present, f.lost)
-	if f.lost == noRegion { // the pods may change, so only the simulation counts
+	if f.lost == noRegion { // the pods may change during the drill, so skip the capacity check and use only the simulation
 		c.Rate = 0
 		c.Contexts = 0
 	}
@@ -145,8 +148,9 @@ func (s *Sizer) conclude(ctx context.Context, to *drillverdict.Answer, m *model,
 	return nil
 }
 
-// addEvidence adds what the simulations show, and why the real fleet may differ. It takes the medians of the recorded and the
-// simulated peak.
+// addEvidence adds to c what the simulations in f show, and any reason why the real fleet may behave differently. recorded
+// and simulated are the median latencies, in seconds, of the real peak and of its simulation. If they are far apart in a
+// way that could reverse the result, the result counts as unproven.
 func (m *model) addEvidence(c *regionloss.Case, f finding, recorded, simulated float64) {
 	add := func(outcome regionloss.Outcome, reason string) {
 		c.Evidence = append(c.Evidence, regionloss.Finding{Outcome: outcome, Reason: reason})
@@ -177,7 +181,8 @@ func (m *model) addEvidence(c *regionloss.Case, f finding, recorded, simulated f
 	}
 }
 
-// differences says why What if can have another verdict for the model.
+// differences returns sentences for the user that explain why the dashboard's What if page may give the model another
+// verdict than this drill does.
 func (m *model) differences(f finding, verdict *regionloss.Verdict) (out []string) {
 	if m.drill.Recorded == nil {
 		return nil
@@ -195,8 +200,9 @@ func (m *model) differences(f finding, verdict *regionloss.Verdict) (out []strin
 	return out
 }
 
-// replayPeak simulates the recorded peak with the pods of that time and no fault. Clients are next to the regions that
-// served them. It returns zero if the drill lacks the peak or one of its regions.
+// replayPeak simulates the recorded peak with the pods of that time and no fault, and returns the simulated latency.
+// Comparing it with the recorded latency shows the simulator's error. Clients are placed next to the regions that served
+// them. The result is zero if the drill lacks the peak or one of the peak's regions.
 func (s *Sizer) replayPeak(ctx context.Context, m *model) (drillverdict.Latency, error) {
 	if m.peak.Rate == 0 || len(m.peak.Regions) == 0 {
 		return drillverdict.Latency{}, nil

@@ -9,16 +9,17 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// noRegion stands for a drill that loses no region for good.
+// noRegion is used in place of a region's index if a drill does not lose exactly one region for good.
 const noRegion = -1
 
-// caseOf describes the model with some pods, after the loss of a region.
+// caseOf returns the input for the capacity check of the model, with the given pods in each region, after the loss of the
+// region lost.
 func (m *model) caseOf(pods []int, lost int) *regionloss.Case {
 	c := &regionloss.Case{Model: string(m.name), Contexts: m.peak.ContextTokens, Uses: m.uses, Accepted: m.drill.Accept, Guesses: m.peak.Guesses}
-	if len(m.drill.World.Providers) == 0 { // a provider takes any excess
+	if len(m.drill.World.Providers) == 0 { // a hosted provider takes any excess, so the rate is checked only without one
 		c.Rate = m.rate
 	}
-	if m.rate > 0 && m.peak.Rate > 0 { // the operator may plan for growth
+	if m.rate > 0 && m.peak.Rate > 0 { // scale to the drill's rate, which the operator may have raised to plan for growth
 		c.Contexts *= m.rate / m.peak.Rate
 	}
 	for _, r := range m.serving {
@@ -39,7 +40,8 @@ func (m *model) caseOf(pods []int, lost int) *regionloss.Case {
 	return c
 }
 
-// cacheTokens returns the size of a pod's cache in a region, or 0 if it is unknown, and the tokens that it is known to hold.
+// cacheTokens returns the size in tokens of one pod's cache in the named region, or 0 if the size is unknown. proven is the
+// number of tokens that the cache is known to hold.
 func (m *model) cacheTokens(region string) (size, proven float64) {
 	for _, c := range m.peak.Caches {
 		switch {
@@ -53,8 +55,9 @@ func (m *model) cacheTokens(region string) (size, proven float64) {
 	return 0, 0
 }
 
-// shortage says what the other regions lack after a loss, or returns "". A drill of a few minutes can miss a queue that grows
-// slowly, and its pods have no caches.
+// shortage describes the capacity that the remaining regions lack with the given pods after the loss of the region lost. It
+// returns "" if they lack nothing. This check complements the simulation, because a drill of a few minutes can miss a queue
+// that grows slowly, and simulated pods have no caches.
 func (m *model) shortage(pods []int, lost int) string {
 	if v := regionloss.Judge(m.caseOf(pods, lost)); v.IsShort {
 		return v.Load.Reason
@@ -62,7 +65,8 @@ func (m *model) shortage(pods []int, lost int) string {
 	return ""
 }
 
-// isShortAt reports whether the other regions lack anything after a loss, at a multiple of the rate.
+// isShortAt reports whether the remaining regions lack any capacity with the given pods after the loss of the region lost,
+// if the model's request rate is multiplied by growth.
 func (m *model) isShortAt(growth float64, pods []int, lost int) bool {
 	c := m.caseOf(pods, lost)
 	c.Rate *= growth
@@ -71,7 +75,7 @@ func (m *model) isShortAt(growth float64, pods []int, lost int) bool {
 
 func isLoss(f simulations.Fault) bool { return f.Do == simulations.LoseRegion }
 
-// losing returns the drill in which the given region is the one that is lost.
+// losing returns a copy of the model's drill that has the given pods, and whose timeline loses the region lost.
 func (m *model) losing(pods []int, lost int) *simulations.Drill {
 	d := m.withPods(pods)
 	which := "needed"
@@ -86,7 +90,9 @@ func (m *model) losing(pods []int, lost int) *simulations.Drill {
 	return d
 }
 
-// divideLoad removes the load that is lost with its region, and binds each other part to its regions by a geography.
+// divideLoad splits d's load into parts by the regions that can serve them after the loss in c. It drops the load that only
+// the lost region could serve, and restricts each other part to its regions with a made-up geography. It leaves d unchanged
+// if a load already has a geography or has no rate, or if no load would remain.
 func divideLoad(d *simulations.Drill, c *regionloss.Case) {
 	parts := c.Parts()
 	whole := d.Load
@@ -123,8 +129,9 @@ func addGeography(d *simulations.Drill, label string, names []string) {
 	}
 }
 
-// weighPods sets each pod's share of what its region must provide. Regions that can all serve the whole load get equal
-// strength, which needs the fewest spare pods.
+// weighPods sets m.weight: for each region, the share of that region's needed capacity that one pod provides. spread
+// divides pods by these weights. Regions that can all serve the whole load thereby get equal strength, which needs the
+// fewest spare pods.
 func (m *model) weighPods() {
 	const least = 0.01
 	c := m.caseOf(slices.Repeat([]int{1}, len(m.present)), noRegion)
@@ -139,7 +146,8 @@ func (m *model) weighPods() {
 	}
 }
 
-// spread divides pods so that the regions are as near to their needs as limits allow.
+// spread divides total pods among the serving regions, and returns the number for each region. Each pod goes to the region
+// that has the smallest share of its needed capacity so far, among those that have fewer pods than limits allows.
 func (m *model) spread(total int, limits []int) []int {
 	pods := make([]int, len(m.present))
 	for range total {

@@ -10,20 +10,21 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
-// model is one model of a drill. Simulated models share nothing, so each is judged alone. Slices are indexed like the
-// drill's regions.
+// model is one model of a drill. Simulated models share no resources, so each model is judged alone. The slices present,
+// pace and weight are indexed like the drill's regions.
 type model struct {
 	name    regions.ModelName
-	drill   simulations.Drill // without other models and autoscalers, and with a load that does not depend on the pods
+	drill   simulations.Drill // a copy without other models and autoscalers, and with each fill turned into a rate
 	peak    simulations.RecordedPeak
 	present []int
-	serving []int     // the regions that have pods and are not drained
-	rate    float64   // of the loads that are not traces
-	pace    []float64 // requests per second of a full pod
+	serving []int     // the indexes of the regions that have pods and are not drained
+	rate    float64   // requests per second of all loads, except traces and those of low priority
+	pace    []float64 // the requests per second that one full pod completes
 	weight  []float64 // see weighPods
 	uses    []requirements.Use
 }
 
+// modelsOf returns a model for each model name that the drill's loads use.
 func modelsOf(d *simulations.Drill) (all []*model, err error) {
 	for _, l := range d.Load {
 		if slices.ContainsFunc(all, func(m *model) bool { return m.name == l.Model }) {
@@ -41,6 +42,8 @@ func modelsOf(d *simulations.Drill) (all []*model, err error) {
 	return all, nil
 }
 
+// isolate reduces m.drill to this model alone, and sets m.present and m.serving. It also removes the autoscalers, and the
+// expectations that name a region.
 func (m *model) isolate() {
 	d := &m.drill
 	isOther := func(name regions.ModelName) bool { return name != "" && name != m.name }
@@ -64,9 +67,10 @@ func (m *model) isolate() {
 	}
 }
 
-// fixLoad replaces each fill by its rate, and finds the pods' pace for the mix of loads.
+// fixLoad replaces the fill of each load by the rate that it gives with the present pods, so that the load stays the same
+// when other sizes are tried. It also sets m.rate, and m.pace for the drill's mix of loads.
 func (m *model) fixLoad() (err error) {
-	busy := make([]float64, len(m.present)) // pods of each region that the whole load would fill
+	busy := make([]float64, len(m.present)) // for each region, how many of its pods the whole load would fill
 	for i := range m.drill.Load {
 		l := &m.drill.Load[i]
 		if l.Shape == "trace" {
@@ -89,7 +93,7 @@ func (m *model) fixLoad() (err error) {
 		}
 	}
 	for r, region := range m.drill.World.Regions {
-		m.pace = append(m.pace, float64(region.Models[0].Slots)) // for a trace, only proportions matter
+		m.pace = append(m.pace, float64(region.Models[0].Slots)) // with only traces, just the ratio between regions matters
 		if m.rate > 0 {
 			m.pace[r] = m.rate / busy[r]
 		}
@@ -99,7 +103,7 @@ func (m *model) fixLoad() (err error) {
 
 func (m *model) regionName(i int) string { return string(m.drill.World.Regions[i].Name) }
 
-// withPods returns the model's drill with other numbers of pods.
+// withPods returns a copy of the model's drill in which region i has pods[i] pods.
 func (m *model) withPods(pods []int) *simulations.Drill {
 	d := m.drill
 	d.World.Regions = slices.Clone(d.World.Regions)

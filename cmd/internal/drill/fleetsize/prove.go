@@ -13,7 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// howToProve returns the steps that settle an unproven verdict.
+// howToProve returns the steps that the operator can take to turn the model's unproven verdict into a definite one.
+// lacksCacheProof means that the pods' caches have not been shown to be large enough.
 func (m *model) howToProve(f finding, lacksCacheProof bool) (steps []drillverdict.Advice) {
 	add := func(format string) {
 		steps = append(steps, drillverdict.Advice{Text: fmt.Sprintf(format, mark.Name(m.name))})
@@ -34,7 +35,8 @@ func (m *model) howToProve(f finding, lacksCacheProof bool) (steps []drillverdic
 	return steps
 }
 
-// howToMeasure returns a way to load the unproven pods that leaves the users' contexts in their caches.
+// howToMeasure returns advice on how to fill the model's unproven pods, so that they show their capacity, without evicting
+// users' conversations from the caches. That is a load test if one is safe, and otherwise a game day.
 func (m *model) howToMeasure() drillverdict.Advice {
 	prompt := meanOf(m.drill.Load[0].Prompt)
 	output := meanOf(m.drill.Load[0].Answer)
@@ -42,7 +44,8 @@ func (m *model) howToMeasure() drillverdict.Advice {
 	command := []string{"rhumb", "drill", "load", string(m.name), "--prompt-tokens", fmt.Sprint(prompt), "--output-tokens", fmt.Sprint(max(1, output))}
 	switch isLong := prompt >= loadtest.LongPrompt; {
 	case isLong && cached > prompt/2 && prompt-cached < loadtest.LongPrompt:
-		// Such pods slow down long before they are full, so each test may only double what they have proven.
+		// With such long prompts, pods slow down long before they are full, so each test may at most double what they have
+		// proven.
 		command = append(command, "--cached-tokens", fmt.Sprint(cached), "--max-requests", fmt.Sprint(max(1, 2*m.mostUnprovenSlots())))
 	case isLong && m.peak.ContextTokens > 0:
 		return drillverdict.Advice{Text: fmt.Sprintf("Run this drill as a game day, with --target, while the fleet is busy, and export again. "+
@@ -63,7 +66,7 @@ func (m *model) howToMeasure() drillverdict.Advice {
 
 func meanOf(l simulations.Lengths) int { return int(l.Median * math.Exp(l.Sigma*l.Sigma/2)) }
 
-// mostUnprovenSlots returns the slots of the largest region whose pods may have more.
+// mostUnprovenSlots returns the total slots of the largest region among those whose pods are unproven.
 func (m *model) mostUnprovenSlots() (most int) {
 	for i, region := range m.drill.World.Regions {
 		if slices.Contains(m.peak.Unproven, m.regionName(i)) {

@@ -1,4 +1,32 @@
-// Package fleetsize answers by simulation whether a fleet survives the loss of a region, and with how many pods.
+// Package fleetsize answers by simulation whether a fleet survives the loss of a region, and how many pods it needs for
+// that. [Sizer.Judge] gives the verdict on a drill as it is written. [Sizer.Size], which implements the flag --size,
+// searches for the fewest pods that survive the loss of any one region. Both combine simulations with the capacity check of
+// package regionloss, which is also behind the dashboard's What if page.
+//
+// # Terms
+//
+//   - A drill describes a fleet, its load, a timeline of faults and expectations such as a bound on latency. An exported
+//     drill also has the recorded peak of a real fleet's traffic.
+//   - A run is one simulation of a drill with one random seed. A run holds if it meets all the expectations.
+//   - A size is a number of pods for each region. The present pods are those in the drill, and the needed pods are the
+//     smallest size that holds. A trial tests one size against the loss of each region.
+//   - A result is close if the same loss holds with one seed and fails with another.
+//   - A pod's pace is the number of requests that it completes per second when full. A region's strength is its pods' capacity.
+//   - A load's fill gives its rate as a share of the pods' slots. A trace is a load that replays recorded requests.
+//   - A use is something that clients need, such as a model, an adapter or a geography. A single copy is a use that only
+//     one region can serve. The operator may accept its loss.
+//   - Pods are unproven if they were never seen to be full, so that they may carry more. A verdict is unproven if the
+//     evidence shows neither survival nor failure.
+//
+// Regions are identified by their index in the drill, and slices of pods are indexed in the same way.
+//
+// # Reading order
+//
+//  1. model.go: how a drill is split into one drill for each model.
+//  2. loss.go: the drill and the capacity check for one loss, and how pods are divided among regions.
+//  3. size.go: the search for the needed pods.
+//  4. judge.go: how runs become a verdict.
+//  5. copies.go and prove.go: single copies, and advice for an unproven verdict.
 package fleetsize
 
 import (
@@ -19,18 +47,18 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/report"
 )
 
-// maxPods is the most that a drill allows in a region.
+// maxPods is the most pods that a drill allows in one region.
 const maxPods = 1000
 
-// Sizer runs the simulations.
+// Sizer judges and sizes drills by running simulations of them.
 type Sizer struct {
-	// Options applies to every run. Its drills and policies are ignored.
+	// Options applies to every simulation. Its fields Drills and Policies are ignored.
 	Options campaign.Options
-	// Tried receives a line for each size that was tried.
+	// Tried is called with a line of text for each size that was tried, which says whether that size held.
 	Tried func(string)
 }
 
-// Can returns an error if a drill cannot be sized.
+// Can returns an error if [Sizer.Size] cannot size the drill d. The error says how to change the drill.
 func Can(d *simulations.Drill) error {
 	all, err := modelsOf(d)
 	for _, m := range all {
@@ -48,8 +76,9 @@ func Can(d *simulations.Drill) error {
 	return err
 }
 
-// Size finds the pods with which each model meets the drill's expectations after the loss of any one region. It also
-// returns the worst run with the present pods, and with the needed ones. The drill must pass [Can].
+// Size finds, for each model of d, the fewest pods with which the model meets the drill's expectations after the loss of
+// any one region. Beside the answer, it returns each model's worst run with the present pods, and its worst run with the
+// needed pods if those differ. [Can] must have accepted the drill.
 func (s *Sizer) Size(ctx context.Context, d *simulations.Drill, now time.Time) (*drillverdict.Answer, []report.Run, error) {
 	all, err := modelsOf(d)
 	if err != nil {
@@ -76,17 +105,19 @@ func (s *Sizer) Size(ctx context.Context, d *simulations.Drill, now time.Time) (
 	return out, runs, nil
 }
 
-// finding is what simulations show about a model's present pods.
+// finding is what simulations show about one model: whether its present pods hold, and how many pods it needs.
 type finding struct {
-	missed  string // the expectation that a run has missed, if any
+	missed  string // describes the expectation that a run has missed; empty if all runs held
 	lost    int    // the region whose loss is the worst, or noRegion
-	isClose bool   // the same loss held with another seed
-	// needed is nil if it is unknown. hopeless then says why, if a search was made.
+	isClose bool   // the loss that failed in one run held with another seed
+	// needed is the number of pods that each region needs, or nil if that is unknown. If a search gave up, hopeless says why.
 	needed   []int
 	hopeless string
 	runs     []report.Run
 }
 
+// sizeModel tries the model's present pods, and then searches for the needed pods. If the present pods hold, the search
+// only removes pods. A model with fewer than two serving regions is not simulated.
 func (s *Sizer) sizeModel(ctx context.Context, m *model) (finding, error) {
 	switch len(m.serving) {
 	case 0:
@@ -116,10 +147,11 @@ func (s *Sizer) sizeModel(ctx context.Context, m *model) (finding, error) {
 	return f, err
 }
 
-// search returns the trial of the fewest pods that hold, or the last one if it gives up. It begins with the fewest whose
-// throughput suffices, takes growing steps until a size holds, and then bisects.
+// search returns the trial of the smallest size that holds, or the last trial if it gives up. limits is the most pods for
+// each region, and present is the trial of the present pods. The search begins with the fewest pods that pass the capacity
+// check, adds pods in growing steps until a size holds, and then bisects.
 func (s *Sizer) search(ctx context.Context, m *model, limits []int, present trial) (trial, error) {
-	const hopeless = 8 // times the pods that are present, or whose throughput suffices
+	const hopeless = 8 // give up at this multiple of the present pods, or of the starting size if that is larger
 	most := 0
 	for _, r := range m.serving {
 		most += limits[r]
@@ -157,8 +189,9 @@ func (s *Sizer) search(ctx context.Context, m *model, limits []int, present tria
 	}
 }
 
-// growthToCarry returns the multiple of the load for which the needed pods must have the throughput. If the present pods are too
-// close to call, every loss must leave clearly more. Otherwise a size that is just as close could hold by chance.
+// growthToCarry returns the multiple of the load for which the needed pods must have enough throughput after any loss. It
+// is 1 unless the trial of the present pods was close. In that case, the needed pods must have clearly more throughput than
+// the present pods, because a size that is just as close could hold by chance.
 func (m *model) growthToCarry(present *trial) float64 {
 	const clearlyMore, mostPercent = 1.05, 10_000
 	if !present.isClose {
@@ -171,17 +204,18 @@ func (m *model) growthToCarry(present *trial) float64 {
 	return clearlyMore * float64(percent) / 100
 }
 
-// trial is the result of losing each region with some pods.
+// trial is the result of testing one size, pods, against the loss of each region in turn.
 type trial struct {
 	pods    []int
-	failure string // empty if every run held
-	missed  string // the expectation that a run has missed
-	lost    int    // the region of the failure, or else the strongest
-	isClose bool   // that loss held with another seed
+	failure string // why the size fails; empty if it holds
+	missed  string // describes the expectation that a run has missed, if any
+	lost    int    // the region whose loss failed or, if none did, the first that was tried
+	isClose bool   // the loss that failed in one run held with another seed
 	worst   report.Run
 }
 
-// lossesOf returns the regions in the order in which their losses are to be tried: the worst verdict first, then the strongest.
+// lossesOf returns the model's serving regions in the order in which their losses should be tried with the given pods. The
+// loss with the worst result in the capacity check comes first, and among equal results that of the strongest region.
 func (m *model) lossesOf(pods []int) []int {
 	outcomes := make([]regionloss.Outcome, len(pods))
 	for _, r := range m.serving {
@@ -193,14 +227,14 @@ func (m *model) lossesOf(pods []int) []int {
 	})
 }
 
-// try loses each region until a run fails.
+// try tests the size pods. It simulates the loss of each serving region in turn, and stops at the first loss that fails.
 func (s *Sizer) try(ctx context.Context, m *model, pods []int) (trial, error) {
 	t := trial{pods: pods}
 	losses := m.lossesOf(pods)
 	for _, t.lost = range losses {
 		seeds := s.Options.Seeds
 		if t.failure = m.shortage(pods, t.lost); t.failure != "" {
-			seeds = 1 // only for the report's charts
+			seeds = 1 // the size has already failed, so the run is only for the report's charts
 		}
 		runs, err := s.run(ctx, m.losing(pods, t.lost), seeds)
 		if err != nil {
@@ -222,6 +256,7 @@ func (s *Sizer) try(ctx context.Context, m *model, pods []int) (trial, error) {
 	return t, nil
 }
 
+// note adds the runs of one loss to the trial. It records the first missed expectation, and keeps the worst run.
 func (t *trial) note(m *model, runs []report.Run) {
 	for _, r := range runs {
 		if missed := drillverdict.Missed(r.Result, string(m.name)); missed != "" {
