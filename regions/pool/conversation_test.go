@@ -147,6 +147,10 @@ func TestOnlyReusableTextGetsCredit(t *testing.T) {
 			p.SetState(later, "a", "llama", regions.PodGone)
 			p.SetState(later, "a", "llama", regions.PodReady)
 		}, false},
+		"a restart with a slow start": {func(p *pool.Pool, _ *regions.Request) {
+			p.SetState(later, "a", "llama", regions.PodGone)
+			p.SetState(later, "a", "llama", regions.PodWarming)
+		}, false},
 		"a new pod of that name": {func(p *pool.Pool, _ *regions.Request) {
 			p.SetPods(later, pods("b=llama:8"))
 			p.SetPods(later, pods("a=llama:8 b=llama:8"))

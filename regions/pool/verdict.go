@@ -157,7 +157,7 @@ func (b *backend) admit(now time.Time, recovered bool, o *Options) {
 		// A recovered pod is a new process, so earlier failures do not count against it.
 		b.record.Forget()
 		b.pace = 0
-		b.cache = cache{}
+		b.cache = cache{emptied: b.cache.emptied}
 		b.forgetLimits()
 		b.updateSlots(now, o)
 	}
