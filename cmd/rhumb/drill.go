@@ -109,9 +109,9 @@ func newDrillFuzz() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "fuzz", Short: "Run randomly generated drills and check invariants", Args: cobra.NoArgs,
 		Long: `Generate random fleets and fault timelines, run them in virtual time and check
-the invariants in docs/fuzzing.md. Failing drills are minimized and
-written to --keep; rerun them with --again. Exits with 1 if an invariant is
-violated.`,
+the invariants that simulations/README.md lists in the source tree. Failing
+drills are minimized and written to --keep; rerun them with --again. Exits with
+1 if an invariant is violated.`,
 		Example: "  rhumb drill fuzz --for 1h --keep found",
 	}
 	f := cmd.Flags()

@@ -16,6 +16,7 @@ import (
 const MaxPods = 4096
 
 // maxPodModels is the maximum number of models in a PODS record, which earlier releases enforce too.
+// An agent reports the models with the most requests.
 const maxPodModels = 256
 
 // PodLoad is an agent's in-flight request count on a pod identified by [PodHash].

@@ -13,6 +13,7 @@ import (
 
 // Untracked requests whose end the pod does not mark are taken to have finished once it has been silent after a
 // response: for quietUnmarked or, if it has marked the end of others, for quietMarked.
+// Each end that the pod does mark releases the smallest reservation.
 const quietUnmarked, quietMarked = time.Second, 20 * time.Second
 
 // streamGrants holds the grants of the unfinished requests on a gRPC stream. It is safe for concurrent use.

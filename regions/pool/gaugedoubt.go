@@ -16,6 +16,7 @@ const (
 	hiddenFor = 3 * time.Second
 	// doubtFor is how long gauges that have hidden a queue are ignored. It is long because the pod may be overfilled each
 	// time that its gauges are trusted again.
+	// The doubt ends sooner once the gauges and the first tokens agree on a queue.
 	doubtFor = 5 * time.Minute
 	// The gauges hide a queue if the number of overdue streams is more than hiddenFactor times the queue length that they
 	// report.

@@ -18,6 +18,7 @@ const (
 	guessFactor = 1.5
 
 	// No engine is known to keep less than a tenth of what it reports. Misses at a lower depth have another cause.
+	// That tenth of the reported size therefore counts as proven from the start.
 	mostOverstated = 10
 
 	// A chat template may change earlier turns, which misses at any depth. So the misses must have begun as the depths grew, unless

@@ -13,6 +13,7 @@ import (
 )
 
 // mainKeys is the number of keys that a minute lists by name.
+// Their load is estimated from the latest request records of each region.
 const mainKeys = 4
 
 // KeyLoad is one key's part of a minute, as estimated from the latest records.

@@ -11,7 +11,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// maxShares bounds a [Mix].
+// maxShares bounds a [Mix], which keeps the busiest combinations of adapter, version, context size and geography. A smaller
+// combination is still found if it is a single copy, but its load counts as if any region could serve it.
 const maxShares = 32
 
 // History holds the needs of a fleet's clients. The zero value is empty.

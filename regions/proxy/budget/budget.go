@@ -9,6 +9,7 @@ import "time"
 
 const (
 	// Span is the length of the budgets' sliding window.
+	// After the retry of an error has failed too, the budget for errors is enforced for this long.
 	Span = 10 * time.Second
 	// deathNum/deathDen is the budget for retries after lost pods, and deathLeast its minimum.
 	// These retries may reach 30% of the running and queued requests per window, which covers the

@@ -19,6 +19,7 @@ import (
 const tritonHTTPPort = 8000
 
 // maxVerifyGap is the longest time between two attempts to verify a port.
+// Two servers with the same models look alike until one has served a request, so the attempts are repeated.
 const maxVerifyGap = time.Minute
 
 // defaultPort is a port that is tried on a KServe pod with [regions.Pod.FindPorts].

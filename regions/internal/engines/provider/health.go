@@ -21,6 +21,7 @@ const (
 	// failuresToPause is the number of consecutive failures after which a key pauses.
 	failuresToPause = 3
 	// The pause doubles from firstPause to longestPause while failures continue.
+	// After a pause, one trial request a second is sent until one succeeds.
 	firstPause, longestPause = time.Second, 30 * time.Second
 	// longestRetryAfter bounds the pause that a provider can ask for. A trial then shows whether it still applies.
 	longestRetryAfter = time.Minute

@@ -26,8 +26,8 @@ type Request struct {
 type Pool interface {
 	// HasOther reports whether any pod but the given ones could have taken the request.
 	HasOther(than []regions.PodID) bool
-	// Eject asks for the ejection of the request's pod, and reports whether that took place. So many senders have had so
-	// many errors, of which contrasts had a peer's success before them.
+	// Eject asks for the ejection of the request's pod, and reports whether that took place. senders is the number of clients
+	// that got errors from the pod, and errors is the total. contrasts counts the errors that followed a success on another pod.
 	Eject(now time.Time, senders, errors, contrasts int) bool
 }
 

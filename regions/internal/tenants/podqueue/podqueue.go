@@ -13,6 +13,7 @@ import (
 
 const (
 	// slack is how far the times that the agent sees may differ from the pod's.
+	// A request that began to run within this time of its end, and within the last 5% of its wait, is not billed.
 	slack = 100 * time.Millisecond
 	// reportLasts spans one scrape of the engines that are scraped most rarely.
 	reportLasts = 4 * time.Second

@@ -1,5 +1,5 @@
 """The rows of the benchmark. To add one, combine pods from pods.py with a load from loads.py, and describe it in
-docs/benchmarks.md."""
+simulations/MEASUREMENTS.md."""
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
