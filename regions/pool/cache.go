@@ -216,6 +216,9 @@ func (p *Pool) Caches(now time.Time, req regions.Request) kvcache.Local {
 			out.Longest = match
 		}
 	}
+	if sharedBytes, uses := p.sharedTexts.Find(now, &req, out.Longest.Whole.Bytes); sharedBytes == out.Longest.Whole.Bytes {
+		out.SharedUses = uses
+	}
 	return out
 }
 

@@ -176,3 +176,17 @@ func TestOtherAlgorithmsIgnoreConversations(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyADocumentHasSharedUses(t *testing.T) {
+	p := following(new(prefix.Index), "a=llama:8")
+	for n := 1; n <= 4; n++ {
+		complete(t, p, epoch, turn(1, n), 0)
+		complete(t, p, epoch, turn(2, 1), 0) // short questions on a document all have the same blocks
+	}
+	if uses := p.Caches(epoch, turn(1, 5)).SharedUses; uses != 0 {
+		t.Errorf("a conversation's history has %v uses", uses)
+	}
+	if uses := p.Caches(epoch, turn(2, 1)).SharedUses; uses < 2 {
+		t.Errorf("a document with four questions has %v uses", uses)
+	}
+}

@@ -13,6 +13,9 @@ type Request struct {
 	Tokens float64
 	// BytesPerSecond is the rate at which a pod reads prompts, or 0 if caches do not count.
 	BytesPerSecond float64
+	// SharedUses is the number of recent requests that began with the text which the home region has cached, such as a document.
+	// It is 0 if that text is a conversation's own history.
+	SharedUses float64
 }
 
 // Region describes the home region or a target, as the request would find it.

@@ -31,6 +31,12 @@ func (s *scene) setConversation(holder *Region) {
 	}
 }
 
+// setBusyDocument gives the home region a document with many questions, the last of which this one seems to continue.
+func (s *scene) setBusyDocument() {
+	s.req.SharedUses = 8
+	s.home.Cached, s.home.Continues = 72_000, true
+}
+
 func (s *scene) setFills(home, target float64) {
 	const size = 1_280_000
 	s.home.Room, s.target.Room = Room{Size: size, Used: home * size}, Room{Size: size, Used: target * size}
@@ -65,11 +71,19 @@ func TestChoose(t *testing.T) {
 		"no slot there, and one at home": {func(s *scene) { s.target.HasSlot = false }, stays},
 
 		"a document is copied for a large gain": {func(s *scene) { s.home.Cached = 72_000 }, FasterBatch},
-		"but not for a small one":               {func(s *scene) { s.home.Cached = 72_000; s.setRequests(34, 14) }, stays},
+		"but not for a small one":               {func(s *scene) { s.home.Cached = 72_000; s.setRequests(42, 12) }, stays},
+		"a busy document is copied for less":    {func(s *scene) { s.setBusyDocument(); s.setRequests(42, 12) }, FasterBatch},
+		"not for a difference within chance":    {func(s *scene) { s.setBusyDocument(); s.setRequests(32, 18) }, stays},
 		"a document returns when the rush ends": {func(s *scene) { s.target.Cached = 72_000; s.setRequests(8, 8) }, stays},
 
-		"a conversation keeps its cache":         {func(s *scene) { s.setConversation(&s.home) }, stays},
-		"also in a region that has grown busy":   {func(s *scene) { s.setConversation(&s.target); s.setRequests(8, 12) }, CachedThere},
+		"a conversation keeps its cache":       {func(s *scene) { s.setConversation(&s.home) }, stays},
+		"also in a region that has grown busy": {func(s *scene) { s.setConversation(&s.target); s.setRequests(8, 12) }, CachedThere},
+		"also if its system prompt is at home": {func(s *scene) {
+			s.setRequests(8, 8)
+			s.req.SharedUses = 8
+			s.home.Cached = 20_000
+			s.target.Cached, s.target.Continues = 79_000, true
+		}, CachedThere},
 		"also if that region no longer helps":    {func(s *scene) { s.setConversation(&s.target); s.target.Helps = false }, CachedThere},
 		"a new conversation goes to free caches": {func(s *scene) { s.setConversation(nil); s.setRequests(8, 8); s.setFills(0.8, 0.2) }, CacheRoom},
 		"not while the local ones are ample":     {func(s *scene) { s.setConversation(nil); s.setRequests(8, 8); s.setFills(0.45, 0.1) }, stays},

@@ -68,7 +68,9 @@ type comparison struct {
 
 func newComparison(req *Request, home *Region, targets []Region) comparison {
 	c := comparison{req: req, home: home, turns: 1}
-	if home.Continues || req.Tokens > 0 || slices.ContainsFunc(targets, func(r Region) bool { return r.Continues }) {
+	// A short question can seem to continue the previous question on its document. Only text beyond the shared part is a history.
+	hasHistory := func(r Region) bool { return r.Continues && (req.SharedUses == 0 || r.Cached > home.Cached) }
+	if req.Tokens > 0 || hasHistory(*home) || slices.ContainsFunc(targets, hasHistory) {
 		c.turns = Turns
 	}
 	for i := range targets {
@@ -112,6 +114,8 @@ func (c *comparison) gainsIn(target *Region) gains {
 		g.batch = math.Copysign(max(0, math.Abs(g.batch)-rereadWeight*math.Abs(g.reading)), g.batch)
 	case !isConversation && g.batch <= 0:
 		g.reading = min(0, g.reading) // a document is read once here, and then serves all later questions
+	case !isConversation && g.reading < 0:
+		g.reading /= 1 + c.req.SharedUses // the other questions on the document gain from the target's copy too
 	}
 	return g
 }

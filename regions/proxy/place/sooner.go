@@ -100,6 +100,7 @@ func (s *Search) describeCaches(now time.Time, pods loadEstimator, req *soonest.
 	}
 	local := pods.Caches(now, *s.Request)
 	req.BytesPerSecond = local.BytesPerSecond
+	req.SharedUses = local.SharedUses
 	home.Cached = local.Cached
 	home.Continues = local.Longest.Continues
 	home.Evicted = local.Evicted

@@ -68,4 +68,7 @@ type Local struct {
 	Outlook
 	// BytesPerSecond is the rate at which a pod reads prompts, or 0 if it is unknown.
 	BytesPerSecond float64
+	// SharedUses is the number of recent requests that began with the whole of the longest match, as questions on one document do.
+	// It is 0 if the match is a conversation's own history.
+	SharedUses float64
 }
