@@ -11,9 +11,11 @@
 // # Reading order
 //
 //  1. inputs.go, control.go, basis.go: the planner's inputs and the state carried between plans.
-//  2. health.go, quorum.go, holddown.go: region health, agreement among directors, flap damping.
+//  2. health.go, quorum.go, holddown.go, cutoff.go: region health, agreement among directors, flap damping, and a director
+//     that is cut off.
 //  3. plan.go, demand.go, flow.go: assigning demand to regions. Corrections are in failing.go, slowdown.go,
-//     shedding.go, speed.go and deviation.go, per-host rules in host.go. apex.go derives the apex from the models' plans.
+//     shedding.go, speed.go and deviation.go, per-host rules in host.go. apex.go and apex_split.go derive the apex from
+//     the models' plans. pooling.go finds the regions whose gateways move the load themselves.
 //  4. table.go, row.go, failover.go, rotation.go, exploration.go: the routing table.
 //  5. ttl.go: how an answer's TTL is chosen.
 //  6. decide.go, explain.go: lookups and their explanations.

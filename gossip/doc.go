@@ -16,7 +16,8 @@
 //   - Loss recovery: digest.go, broadcast.go, repair.go, statusprobe.go.
 //   - Security: identity.go, certs.go, revocation.go, transport.go, keys.go.
 //   - Changes to API keys and model routes: changes.go, changesync.go, changeorigin.go, internal/changeset.
-//   - Other features: overrides.go, links.go, linksync.go, coordinates.go, views.go, usage.go.
+//   - Other features: overrides.go, links.go, linksync.go, coordinates.go, views.go, usage.go, rosters.go (adapters and idle
+//     models), reports.go (a member's own problems), laststatus.go (a region that outlasts its certificate).
 //
 // # Subpackages
 //

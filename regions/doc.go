@@ -11,12 +11,13 @@
 // The subpackages implement the agent, the daemon in front of a region's
 // inference servers (pods).
 //
-//  1. pod.go, request.go and status.go define the main types.
+//  1. pod.go, request.go and status.go define the main types. residency.go
+//     defines the geographies in which a request can be kept.
 //  2. agent/wiring.go creates the components and connects their callbacks.
 //     agent/lifecycle.go runs them, and agent/reload.go applies a new config.
-//  3. discovery finds pods, and internal/inventory detects their engines and
-//     models.
-//  4. probe schedules one round of health checks per pod, and internal/verdict
+//  3. discovery finds pods, and internal/engines/inventory detects their
+//     engines and models.
+//  4. probe schedules one round of health checks per pod, and internal/pods/verdict
 //     decides whether a pod gets requests. signals scrapes the pods' metrics,
 //     and slots estimates their concurrency limits.
 //  5. pool assigns requests to pods with an algorithm from balance.

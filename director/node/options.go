@@ -4,6 +4,13 @@
 //
 // Start with node.go (wiring), planloop.go (the main loop), answer.go (DNS lookups) and reload.go (config
 // changes).
+//
+// Other files handle the unusual cases:
+//
+//   - prober.go: probing the regions' endpoints.
+//   - cutoff.go: what a director does while it is cut off from the fleet.
+//   - expiry.go: keeping a region whose certificate has expired, for as long as it passes its probes.
+//   - nameservers.go: removing a retired director from the zone.
 package node
 
 import (

@@ -6,6 +6,8 @@
 // Certificates are X.509 with ed25519 keys (RFC 8410), so one certificate serves for records,
 // TLS and overrides and can be inspected with openssl. Permissions are stored in a custom
 // extension; see [Grant].
+//
+// revoke.go lists the certificates that are revoked.
 package fleet
 
 import (

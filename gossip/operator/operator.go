@@ -1,5 +1,7 @@
 // Package operator serves the gossip endpoints of the admin API: keys, certificate revocation,
 // changes to API keys and routes, membership views and region-to-region RTTs.
+//
+// jobs.go serves the jobs, such as those of a CI system, that change keys with a credential of limited scope.
 package operator
 
 import (

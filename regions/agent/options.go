@@ -2,6 +2,16 @@
 // balances client requests across them, spills requests over to another region
 // when no local pod can take them, and reports the region's status to the
 // directors twice a second.
+//
+// Start with wiring.go, which creates the components, and lifecycle.go, which runs them. Other files have one subject each:
+//
+//   - status.go, listing.go: the status and the models that the agent reports.
+//   - health.go: telling a global balancer to leave the region.
+//   - changes.go: applying the fleet's changes to keys and routes.
+//   - reload.go: applying a new configuration.
+//   - overlap.go: running beside another process during rhumb restart.
+//   - sleep.go, sleepers.go: leaving an idle pod asleep.
+//   - leftout.go: explaining why a pod is left out.
 package agent
 
 import (

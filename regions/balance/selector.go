@@ -1,6 +1,9 @@
 // Package balance implements the load balancing algorithms that choose a pod
 // for a request. The pool passes the current candidates to a [Selector]. Each
 // pod's latency history is in its [Record].
+//
+// leastconn.go chooses by load. cacheaware.go, the default, also keeps a conversation or a document on the pod that has it
+// cached.
 package balance
 
 import (

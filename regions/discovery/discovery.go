@@ -1,6 +1,8 @@
 // Package discovery finds a region's pods. A [Source] emits complete sets
 // rather than changes, so a lost or repeated update cannot leave a stale pod
 // behind. An unavailable source emits nothing; it never empties the set.
+//
+// servers.go tells apart the backends at one address. Pass such an address through podaddr.Plain before dialing or showing it.
 package discovery
 
 import (

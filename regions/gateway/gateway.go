@@ -8,6 +8,21 @@
 //
 // Clients use Triton's HTTP API (/v2), OpenAI's or Anthropic's (/v1), Ollama's (/api) or Triton's gRPC API, and
 // receive errors in that API's format.
+//
+// These files hold the steps and their special cases:
+//
+//   - names.go: resolving a model's name, and checking it against the key.
+//   - residency.go: keeping a request in its geography.
+//   - limits.go, user.go, size.go: the limits of a key and of the users that it names, and a request's size against those limits.
+//   - permit.go: checking a queued request's key again.
+//   - forward.go, provider.go: the one loop that tries a model, its fallback and hosted providers.
+//   - bill.go: billing a request once, also if it has moved.
+//   - ollama.go, ollama_lists.go: Ollama's own API.
+//   - grpc_prompt.go: placing a gRPC request by its prompt. Package lanes splits a gRPC stream by model.
+//   - uses.go: counting the adapters, versions, context sizes and geographies that requests need.
+//   - subjects.go: the models and keys whose metric series still exist.
+//
+// Package fields decides which fields and headers of a request are read, refused or dropped.
 package gateway
 
 import (

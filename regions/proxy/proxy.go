@@ -13,6 +13,19 @@
 //   - stream.go, resume.go: relaying a stream, and continuing it on another pod. follow.go is the loop
 //     that most tokens take.
 //
+// These files have one subject each:
+//
+//   - to_pod.go: a pod, or another router's frontend.
+//   - to_peer.go, to_region.go, to_provider.go: a region to which the request spills over, a region as rhumb connect sees it,
+//     and a hosted provider. They share to_remote.go.
+//   - remotewait.go: the protocol by which a forwarded request waits in another region.
+//   - lostorigin.go: freeing the slots of a lost region's spilled requests.
+//   - serveas.go, rank.go: renaming the model, and naming a data-parallel server's rank.
+//   - grpc_load.go, grpc_prompts.go: counting a gRPC stream's requests, and recording their prompts.
+//   - suspects.go, errortext.go: a pod that fails requests which cannot be retried, and the error that operators see.
+//   - podwait.go, usage_triton.go: not billing a request that only waited in its pod, or a prompt that was echoed.
+//   - pressure.go: naming the keys that cause an overload.
+//
 // A client's faults never count against a pod: malformed bodies, disconnects
 // and stalls end as [regions.EndClientGone].
 package proxy

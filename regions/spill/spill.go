@@ -2,6 +2,13 @@
 // directors' latest spillover rows. A row ([regions.SpillRow]) lists, for one model, the target
 // regions and the budget of each: the number of slots that this region may use there. If the rows
 // expire, it runs the same planner on the agent's own view of the fleet.
+//
+// These files choose among the targets:
+//
+//   - targets.go: the targets that a request's geography and key allow.
+//   - compare.go: each target's load and caches, for package soonest.
+//   - forward.go: the region in whose queue a request waits if no local pod can serve it.
+//   - followers.go: the targets of an adapter or an idle model, which follows another model's plan.
 package spill
 
 import (

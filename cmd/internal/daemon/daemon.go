@@ -1,5 +1,7 @@
 // Package daemon runs an agent, a director or the gateway of rhumb serve: it loads and reloads the configuration, keeps
 // certificates valid, and holds the state directory.
+//
+// heap.go limits the memory that open streams hold. serve_state.go takes the state directory from a draining process.
 package daemon
 
 import (

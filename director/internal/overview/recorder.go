@@ -1,6 +1,12 @@
 // Package overview derives what operators see from a director's plans and the agents' statuses: request rates and
 // their history, events, client flows, the effect of losing a region, and what needs attention. It performs no I/O
 // and reads no clock. Routing never depends on it.
+//
+// Some of what needs attention has a file of its own:
+//
+//   - busy.go: an overload, and the key that causes it.
+//   - caches.go: caches that are too small for the conversations.
+//   - members.go: a member's own problems, as package diagnostics reports them.
 package overview
 
 import (

@@ -3,6 +3,8 @@
 // It holds one connection to each address, and replaces it every two seconds and after any failure. The new one resumes
 // the TLS session, which takes a quarter of the bytes of a full handshake. It avoids http.Transport, which keeps dialing
 // after cancellation and would pile up two minutes of dials to an unresponsive region.
+//
+// Package probepolicy decides when a probe needs a new connection. nat.go probes the director's own machine behind NAT.
 package probeclient
 
 import (

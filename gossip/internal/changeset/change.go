@@ -3,6 +3,8 @@
 // A [Change] replaces or removes the whole record of one key or route. A [Set] keeps, for each of them, the changes
 // that no other supersedes. Adding to a set is commutative and idempotent, so members that have received the same changes
 // agree, whatever the order. A [Batch] is the signed form, and a [File] keeps a set across restarts.
+//
+// batch.go also limits what a job's credential may sign. Package withdrawal ranks concurrent changes to one key.
 package changeset
 
 import (

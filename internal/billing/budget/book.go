@@ -4,6 +4,8 @@
 // Package regions/internal/tenants/accounts enforces the limits. A [Correction] changes a price for the past, and a [Bill] applies it.
 //
 // Public types expose [Book] and [Price], so their exported fields and methods are permanent API. Add functions instead.
+//
+// users.go bounds the number of users that a key can name.
 package budget
 
 import (

@@ -9,6 +9,7 @@
 //   - routes.go: the operator's routes, and the names by which a request is priced.
 //   - rights.go: what an API key may use.
 //   - holders.go: the regions that can serve a request.
+//   - reach.go: a request that is bound to regions which lack its model.
 //   - serveas.go: the setting that renames a pod's model.
 //   - summary.go: the table in the admin API.
 package names

@@ -1,4 +1,6 @@
 // Package probetimeout provides the timeout of health checks, which allows for a process that is starved of CPU.
+//
+// distance.go gives a distant pod longer timeouts.
 package probetimeout
 
 import (

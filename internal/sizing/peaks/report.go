@@ -1,5 +1,7 @@
 // Package peaks measures each model's load and its pods' throughput, and remembers the busiest minutes. Verdicts on
 // the loss of a region and exported drills rest on it. It performs no I/O and reads no clock.
+//
+// book.go measures the minutes. select.go leaves a flood out of the peak, and gameday.go does the same for a game day.
 package peaks
 
 import (

@@ -1,6 +1,8 @@
 // Package answer assembles a client's response from the output of one pod, or of several if
 // pods fail. It handles the framing of server-sent events, of JSON lines, of a JSON object built from events,
 // and of gRPC streams. Package [resume] decides how the text is continued.
+//
+// lines.go handles the JSON lines of Ollama's own API.
 package answer
 
 import (

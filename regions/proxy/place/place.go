@@ -1,5 +1,14 @@
 // Package place chooses the destination of each attempt: a local pod or a peer region. It does
 // no I/O and has no clock, so the proxy and the simulator share it.
+//
+// stages.go has the order of the rules, which ARCHITECTURE.md lists. They are in these files:
+//
+//   - room.go: a long prompt that needs room in a cache.
+//   - sooner.go: a request that another region would finish sooner.
+//   - failover.go: a request whose model is failing or silent here.
+//   - context.go: a prompt that needs a larger context.
+//   - forward.go: a request that no local pod can serve, and one that another region has forwarded.
+//   - resort.go: a request that goes to a hosted provider.
 package place
 
 import (

@@ -24,6 +24,8 @@
 //     to another pod. While Probing is true, read the response and send the body from Advance.
 //   - If Continue returns [ErrComplete], relay the result of Finish. For any other error, send
 //     the pod's error event if there is one, or else Terminal.
+//
+// handover.go lets a client's own proxy hand a stream to another region, so that the client pays for no probe.
 package resume
 
 import (

@@ -1,5 +1,7 @@
 // Package accessfile is the file of rhumb apply and rhumb export, which lists keys, teams, prices and routes. [Parse]
 // reads it, [Format] writes it, and [File.Plan] compares it with a store. The package performs no I/O.
+//
+// A plan revives no revoked key. It relies on the marks of package keysfile and, in a fleet, on package fleetchange.
 package accessfile
 
 import (

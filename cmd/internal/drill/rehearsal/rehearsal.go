@@ -1,5 +1,7 @@
 // Package rehearsal runs a game day under supervision. It drains gradually, judges by the requests of real clients, and
 // stops when they are harmed or can no longer be seen.
+//
+// forecast.go says beforehand what a drain would do to the last copy of a model, as director/internal/lastcopy finds it.
 package rehearsal
 
 import (

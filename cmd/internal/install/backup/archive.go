@@ -2,6 +2,9 @@
 // operator's copy of a fleet's changes.
 //
 // A backup is a ZIP file with the directories [Fleet], and [State] or [Service].
+//
+// restore_fleet.go gives a backup's changes to members that have lost their state. recover.go carries the changes over to a new
+// CA.
 package backup
 
 import (

@@ -6,6 +6,9 @@
 //
 // With [DeployJoin], machines get their files by invitation instead: admit.go is the side of rhumb invite,
 // and join.go that of rhumb join.
+//
+// recover.go moves a fleet to a new CA. cluster.go creates the keys of one cluster without a zone, which package kubesecret
+// stores.
 package scaffold
 
 import (

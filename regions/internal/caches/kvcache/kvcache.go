@@ -1,6 +1,8 @@
 // Package kvcache estimates how much of a prompt is still in the prefix cache of a pod or region.
 // Package prefix records what each was sent; this package learns from the engines' reports how long
 // they keep it. It has no clock or lock.
+//
+// recent.go counts the text that a pod has in use.
 package kvcache
 
 import (

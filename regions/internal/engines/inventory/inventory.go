@@ -2,6 +2,8 @@
 // pod serves, its engine, its models and their LoRA adapters. It runs the rounds of health checks, in the way that
 // each engine requires, and holds the credential and TLS settings for reaching pods. It has no schedule of its own:
 // probe.Runner calls [Inventory.Check] and [Inventory.Inspect].
+//
+// serveas.go serves a pod's model under another name. router.go counts the workers behind a router.
 package inventory
 
 import (
