@@ -12,9 +12,13 @@
 //   - A ticket is a queued request. A class is a priority: high, normal or low.
 //   - A share is the account of a class, team, key or user for one model. Shares form a tree, and a share's children are
 //     its members. A party is a member of a class: a team, or a key without a team.
-//   - A place is a slot that one of a share's requests holds. A share's debt is the time for which it has held more than an
-//     even part of the places; a negative debt is credit.
-//   - A lane holds one user's tickets in one class, in the order in which they are served.
+//   - A slot is a pod's capacity to run one request. A place is a slot that one of a share's requests holds. It counts as
+//     less than a whole place if the share's requests spend part of their time only waiting inside the pod.
+//   - A share's debt is the time for which it has held more than an even part of the places; a negative debt is credit.
+//     Among members that hold equally many places, the one with the lowest debt gets the next. A member with much credit
+//     counts as holding one place fewer.
+//   - A lane holds one user's tickets in one class, in the order in which they are served. A ticket's rank decides that
+//     order.
 //   - A scan is one walk through a queue, which calls the Try of one ticket after another.
 //   - A request's needs are its constraints on the pod or region. Requests with equal needs are of one kind.
 //   - A request's last resort is a hosted provider, which can take the request while no slot is free.
@@ -126,7 +130,8 @@ func (a *Admission) await(ctx context.Context, t *Ticket, done <-chan error) err
 	return a.withdraw(t)
 }
 
-// timeLeft extends t's deadline if the request allows that, and returns the time until the deadline.
+// timeLeft returns how much longer t may wait in the queue. It first postpones t's deadline if the request has a
+// [regions.Patience], which allows a longer wait while the request's pods are working.
 func (a *Admission) timeLeft(t *Ticket) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -162,14 +167,14 @@ func (a *Admission) withdraw(t *Ticket) error {
 	return a.lines.Withdraw(a.opts.Now(), t, Late)
 }
 
-// Free signals that a slot for the model may have become free.
+// Free signals that a slot for the model may have become free, and admits the queued requests that can claim one.
 func (a *Admission) Free(m regions.ModelName) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.lines.Free(a.opts.Now(), m)
 }
 
-// poll retries the model's queue periodically until it is empty.
+// poll scans the model's queue periodically until the queue is empty, to find slots that become free without a call to Free.
 func (a *Admission) poll(m regions.ModelName) {
 	time.AfterFunc(a.opts.Poll, func() {
 		a.mu.Lock()

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// overflowLength is the number of tickets above which a backlog overflows, however quickly it drains.
+// overflowLength is the number of tickets above which a queue overflows, however quickly it drains.
 const overflowLength = 512
 
 // backlog is a set of queued tickets, with the state needed to estimate how long a request waits behind them.
 type backlog struct {
 	entries  list.List // *Ticket, in order of entry
 	drained  drainRate
-	overflow bool // the backlog is long enough that requests should spill over; see updateOverflow
+	overflow bool // the wait or length is so great that requests should spill over; see updateOverflow
 }
 
 func (b *backlog) add(now time.Time, t *Ticket) *list.Element {
@@ -25,8 +25,9 @@ func (b *backlog) remove(now time.Time, entry *list.Element) {
 	b.entries.Remove(entry)
 }
 
-// expectedWait estimates how long a request waits if n tickets are ahead of it. If the drain rate is unknown, it assumes
-// that the wait behind all tickets equals the age of the oldest ticket, and scales that wait to n tickets.
+// expectedWait estimates how long a request waits if n tickets are ahead of it. If the rate at which tickets are served is
+// unknown, it assumes that the wait behind all tickets equals the age of the oldest ticket, and scales that wait to n
+// tickets.
 func (b *backlog) expectedWait(now time.Time, n int) time.Duration {
 	if n == 0 {
 		return 0
@@ -43,9 +44,9 @@ func (b *backlog) timeToDrain(now time.Time) time.Duration {
 	return b.expectedWait(now, b.entries.Len())
 }
 
-// updateOverflow updates the overflow flag from the expected wait and the length. Length matters
-// because a large pool drains even a full queue quickly, and would otherwise reject requests
-// that other regions could serve.
+// updateOverflow decides whether requests should spill over, from the expected wait and the number of tickets. Length
+// matters because a large pool drains even a full queue quickly, and would otherwise reject requests that other regions
+// could serve.
 func (b *backlog) updateOverflow(now time.Time, o *Options) {
 	switch wait := b.timeToDrain(now); {
 	case wait > o.OverflowAbove, b.entries.Len() > min(o.Bound/2, overflowLength):

@@ -16,7 +16,7 @@ type class struct {
 // classes holds the shares of one model, as one tree for each priority.
 type classes struct {
 	all   []*class // highest priority first
-	byKey bool     // see [Options.ShareByKey]
+	byKey bool     // teams are ignored, so each key competes on its own; see [Options.ShareByKey]
 }
 
 // userOf returns the share of req's user. It creates that share, and those of the user's key, team and class, if necessary.
@@ -89,7 +89,7 @@ type partOfLimit func(*share) int64
 //
 //  1. The lowest class below t's class that has queued requests.
 //  2. A team that has more queued than t's team would have with t.
-//  3. Likewise, a larger key of t's team, or else a larger user of t's key.
+//  3. Likewise, a key of t's team, or else a user of t's key, that has more queued.
 //  4. The tickets of t's own user that would be served after t.
 func (cs *classes) victim(t *Ticket, size int64, part partOfLimit) *Ticket {
 	for _, c := range slices.Backward(cs.all) {
@@ -119,8 +119,8 @@ func (s *share) largest(part partOfLimit) (largest *share) {
 	return largest
 }
 
-// lastOfLargest descends from s, which must have queued requests, through the largest member at each level to a user. It
-// returns the ticket of that user that would be served last.
+// lastOfLargest descends from s, which must have queued requests, to a user, choosing at each level the member that uses the
+// most of the limit that part measures. It returns the ticket to evict: the one of that user that would be served last.
 func (s *share) lastOfLargest(part partOfLimit) *Ticket {
 	for len(s.rotation) > 0 {
 		s = s.largest(part)

@@ -6,8 +6,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// maxIdleModels is the number of models above which the shares of a model are freed as soon as it has no requests. A bound
-// is needed because clients can invent model names.
+// maxIdleModels bounds the memory for the shares of models without requests, because clients can invent model names. Those
+// shares are normally kept for reuse. While more than maxIdleModels models have shares, the shares of a model without a
+// queue are freed as soon as its last request ends.
 const maxIdleModels = 1024
 
 // Count adds by to the number of waiting and running requests of req's user, key and team. Fair sharing rests on those
@@ -23,7 +24,8 @@ func (ls *Lines) Count(now time.Time, req *regions.Request, by int) {
 	}
 }
 
-// Count is like [Lines.Count], for callers of [Admission.Enter].
+// Count adds by to the number of waiting and running requests of req's user, key and team, on which fair sharing rests. Add
+// 1 before each [Admission.Enter], and -1 when the request is refused or just before it frees its slot.
 func (a *Admission) Count(now time.Time, req *regions.Request, by int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -60,7 +62,8 @@ func (a *Admission) EachKey(visit func(model regions.ModelName, key string, runn
 	}
 }
 
-// EachUser is like [Admission.EachKey] for the users of each key. A key's requests that name no user have the user "".
+// EachUser is like [Admission.EachKey], but calls visit for each user of a key that has requests for a model. A key's
+// requests that name no user have the user "".
 func (a *Admission) EachUser(visit func(model regions.ModelName, key, user string, running, waiting int)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -3,10 +3,9 @@ package admit
 import "time"
 
 const (
-	// bucketWidth and bucketCount make the drain rate cover the last ten seconds in which the queue
-	// was not empty. That window is long enough to include several completions (generations take 1
-	// to 60 s and run by the dozen), and short enough that the rate reflects a lost pod within
-	// seconds.
+	// bucketWidth and bucketCount make the measured rate at which a queue drains cover the last ten seconds in which the
+	// queue was not empty. That window is long enough to include several completions (generations take 1 to 60 s and run by
+	// the dozen), and short enough that the rate reflects a lost pod within seconds.
 	bucketWidth = time.Second
 	bucketCount = 10
 	// minSamples is the fewest served requests from which a drain rate is computed. A rate from fewer requests would be noise.
@@ -26,7 +25,8 @@ type drainRate struct {
 	idle   time.Duration // how long the queue has been empty
 }
 
-// step accounts for the time since the last call. waited says whether the queue held requests during that time.
+// step accounts for the time since the last call. waited says whether the queue held requests during that time. If so, the
+// time counts toward the rate. Otherwise it does not, and after resetAfter of such time the rate is discarded.
 func (d *drainRate) step(now time.Time, waited bool) {
 	passed := now.Sub(d.at)
 	d.at = now

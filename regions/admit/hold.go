@@ -10,16 +10,18 @@ import (
 // file ensure that holding does not get the request rejected, and does not keep the free slot from the requests behind it.
 
 const (
-	// maxHeld is the most requests that may return [Hold] in one scan. The next request must take the free slot.
+	// maxHeld is the most requests that may pass up a free slot ([Hold]) in one scan. The next request must take the free
+	// slot.
 	maxHeld = 32
 
-	// minHoldTime is the least waiting time that a request must have to spare in order to hold. It spans many polls of the
-	// queue.
+	// minHoldTime is the least waiting time that a request must have to spare in order to pass up a free slot ([Hold]). It
+	// spans many polls of the queue.
 	minHoldTime = time.Second
 )
 
-// mayEnterToHold returns [Line.MayHold] for the new request req. ahead is the number of queued requests before it. The request
-// may hold if the queue is at most half full, and the request has time to spare. l is nil if the model has no queue yet.
+// mayEnterToHold reports whether the new request req may pass up a free slot to wait for a pod that has its prompt cached.
+// ahead is the number of queued requests before it. The request may do so if the queue is at most half full, and the request
+// has time to spare. l is nil if the model has no queue yet.
 func (l *queue) mayEnterToHold(now time.Time, req *regions.Request, ahead int, o *Options) bool {
 	if isSpilledIn(req) || len(req.Prefix) == 0 { // only a cached prompt is worth holding for
 		return false
@@ -36,7 +38,9 @@ func (l *queue) mayEnterToHold(now time.Time, req *regions.Request, ahead int, o
 	return hasMemory && length <= o.Bound/2 && o.waitLimit(req)/2-wait >= minHoldTime
 }
 
-// mayHold returns [Line.MayHold] for the queued request t. It may hold only in the first half of its waiting time.
+// mayHold reports whether the queued request t may pass up a free slot to wait for a pod that has its prompt cached. The
+// request may do so only in the first half of its waiting time, and only while fewer than maxHeld requests have done so in
+// this scan.
 func (s *scan) mayHold(now time.Time, t *Ticket) bool {
 	left := t.due.Sub(t.enqueued)/2 - now.Sub(t.enqueued) // the free slot may go, so keep half the wait to find another
 	if t.timeout > 0 {

@@ -14,7 +14,7 @@ type lane struct {
 
 	// These fields are valid only during the scan whose number is in the field scan.
 	skipped    int // the number of leading tickets that the scan has passed over
-	triedAlone int // how many of those were tried individually, as they exclude some pods; see needs.tried
+	triedAlone int // how many tickets that exclude some pods the scan has tried in vain; see needs.tried
 	scan       uint64
 }
 

@@ -32,7 +32,7 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 	}
 }
 
-// countResult counts a request if it was not admitted.
+// countResult counts a request in the metric of refusals if err says that the request was refused or canceled.
 func (m *metrics) countResult(model regions.ModelName, err error) {
 	switch refused, ok := errors.AsType[*RefusedError](err); {
 	case ok:

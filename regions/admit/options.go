@@ -19,9 +19,10 @@ type Options struct {
 	// StalledWait applies to a request for which neither the client nor the operator has set a queue timeout. Such a
 	// request waits for up to LongestWait while its pods are working, but only for StalledWait while they are not.
 	StalledWait time.Duration
-	// Waits overrides MaxWait per model.
+	// Waits sets the queue timeout per model, in place of MaxWait.
 	Waits map[regions.ModelName]time.Duration
-	// CurrentWaits, if not nil, is used instead of Waits. It is called on each use, so the timeouts that it returns may change.
+	// CurrentWaits, if not nil, returns the queue timeout per model, and is used instead of Waits. It is called on each use,
+	// so the timeouts that it returns may change.
 	CurrentWaits func() map[regions.ModelName]time.Duration
 	// NewestFirst reports whether a model serves each user's newest request first, once that user has had requests queued
 	// for a second without a break. A key that names no users counts as one user. NewestFirst never applies to low

@@ -11,13 +11,14 @@ import (
 // burst. Only a standing queue serves its newest request first.
 const standsAfter = time.Second
 
-// tier is a section of a lane. All requests are in the tier inOrder, unless their model uses [Options.NewestFirst].
+// tier is a section of a lane; all tickets of one tier are served before those of the next. All requests are in the tier
+// inOrder, unless their model uses [Options.NewestFirst].
 type tier uint8
 
 // The tiers, in the order in which they are served.
 const (
 	returning  tier = iota // the request has been admitted before: it is a retry, a continuation or a copy
-	overtaking             // the request arrived in a standing queue; the newest is served first
+	overtaking             // the request joined a lane that had not been empty for standsAfter; the newest goes first
 	inOrder
 )
 

@@ -16,7 +16,8 @@ import (
 // many places each team and key holds.
 
 const (
-	// maxReported is the most holdings in one report, so that the report fits in a packet together with the pods' loads.
+	// maxReported is the most holdings in one report to the peers, so that the report fits in a packet together with the
+	// pods' loads.
 	maxReported = 64
 	// reportLife is how long a peer's report stays valid. The peers' reports of the pods' loads expire after the same time.
 	reportLife = 3 * time.Second
@@ -32,15 +33,17 @@ const (
 
 func lowBits(n uint64, bits int) uint64 { return n & (1<<bits - 1) }
 
-// holder identifies a team or a key within one class of a model. It consists of a holding's class and key fields.
+// holder identifies a team or a key within one class of a model. It packs the class and a hash of the team's name or the
+// key's ID.
 type holder uint64
 
 func holderOf(class regions.Class, key string) holder {
 	return holder(lowBits(uint64(class-regions.ClassLow), classBits)<<keyBits | lowBits(xxhash.Sum64String(key), keyBits))
 }
 
-// inTeam is the value of a holder's class field for a key that belongs to a team. The holder's other bits are then hashes
-// of the team and of the key. Earlier releases read this value as a class above all others, and so ignore the holding.
+// inTeam is the value of a holder's class bits that marks a key which belongs to a team. The holder's other bits are then
+// hashes of the team and of the key. Earlier releases read this value as a class above all others, and so ignore the
+// holding.
 const inTeam = 1<<classBits - 1
 
 // keyInTeam returns the holder for the given key of the team h.
@@ -93,8 +96,8 @@ type peerReport struct {
 	received time.Time
 }
 
-// SetPeer replaces the holdings of another gateway of the region with that gateway's latest result of [Lines.Holdings]. The
-// holdings expire after three seconds.
+// SetPeer replaces the holdings of another gateway of the region with that gateway's latest result of [Lines.Holdings], so
+// that teams and keys get fair shares of the whole region. The holdings expire after three seconds.
 func (ls *Lines) SetPeer(now time.Time, gateway string, holdings []uint64) {
 	ls.peers[gateway] = peerReport{holdings, now}
 	ls.peerChanges++
@@ -113,7 +116,7 @@ func (ls *Lines) expirePeers(now time.Time) {
 type elsewhere struct {
 	places      map[holder]int
 	gateways    int
-	peerChanges uint64 // the value of Lines.peerChanges when places was summed
+	peerChanges uint64 // Lines.peerChanges when places was summed; if the two differ, places is out of date
 }
 
 // sumPeers recomputes l.elsewhere and each share's places at other gateways, if the peers' reports have changed since the
@@ -141,9 +144,9 @@ func (ls *Lines) sumPeers(now time.Time, model regions.ModelName, l *queue) {
 	}
 }
 
-// isOwed returns [Line.Owed] for the queued request t. It considers the places of all holders that should yield a place to
-// t (see yieldsTo). It reports true if this gateway has fewer than half as many of those places as the average peer, so
-// that few of them will be freed here.
+// isOwed reports whether the queued request t is due a slot that another gateway holds ([Line.Owed]). It considers the
+// places of all holders that in fairness should give up a place for t. It reports true if this gateway has fewer than half
+// as many of those places as the average peer, so that few of them will be freed here.
 func (l *queue) isOwed(t *Ticket) bool {
 	e := &l.elsewhere
 	if len(e.places) == 0 {
@@ -185,14 +188,14 @@ func (l *queue) yieldsTo(t *Ticket, h holder, places int) bool {
 	return own.places() == 0 || places > own.places()+1
 }
 
-// Holdings is like [Lines.Holdings].
+// Holdings returns how many places the teams and keys hold at this gateway, encoded for its peers; see [Lines.Holdings].
 func (a *Admission) Holdings() []uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.lines.Holdings()
 }
 
-// SetPeer is like [Lines.SetPeer].
+// SetPeer records how many places the teams and keys hold at another gateway; see [Lines.SetPeer].
 func (a *Admission) SetPeer(now time.Time, gateway string, holdings []uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -14,7 +14,7 @@ type queue struct {
 	scans     uint64 // number of scans so far
 	memory    int64  // bytes that all tickets hold
 	all       backlog
-	urgent    backlog // like all, but without tickets of low priority, which delay no other class
+	urgent    backlog // the tickets of normal and high priority; those of low priority delay no other class
 	kinds     kindCounts
 	polled    bool // a poll is scheduled
 	passing   bool // no queued request can use the free slots, so new requests may overtake them
@@ -25,7 +25,7 @@ type queue struct {
 	elsewhere elsewhere
 }
 
-// backlogFor returns the backlog of the tickets that can delay a request of the given class.
+// backlogFor returns the set of tickets that can delay a request of the given class, from which its wait is estimated.
 func (l *queue) backlogFor(class regions.Class) *backlog {
 	if class == regions.ClassLow {
 		return &l.all
@@ -33,7 +33,7 @@ func (l *queue) backlogFor(class regions.Class) *backlog {
 	return &l.urgent
 }
 
-// insert adds a ticket.
+// insert adds t to the queue and to its user's lane, and counts it in its shares. The caller must have made room for t.
 func (l *queue) insert(now time.Time, t *Ticket) {
 	t.inAll = l.all.add(now, t)
 	if t.class != regions.ClassLow {
@@ -119,8 +119,8 @@ func (l *queue) serve(now time.Time, o *Options) {
 }
 
 // walk scans the queue once, trying its requests in order. If defers is set, it skips the requests whose clients are about
-// to leave (see timeouts.go), and then also all requests of lower classes than those. It reports whether it skipped any
-// such request while a slot may still be free.
+// to leave (see timeouts.go), and then also all requests of lower classes than those. It reports whether it skipped any such
+// request while a slot may still be free, in which case the caller should walk again without defers.
 func (l *queue) walk(now time.Time, o *Options, defers bool) (deferred bool) {
 	l.scans++
 	s := scan{number: l.scans, now: now}

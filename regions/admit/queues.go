@@ -24,7 +24,7 @@ type Line struct {
 	Waiting  int  // the queue's length; requests of low priority count only if this one is low too
 	Ahead    int  // the queued requests that this new request would overtake by taking a slot
 	Overflow bool // the request should spill over; see Options
-	MayHold  bool // the Try is allowed to return Hold
+	MayHold  bool // the Try may return Hold, to wait for a pod that has the prompt cached
 	Owed     bool // the request is due a slot that another gateway holds; see [regions.Request.Owed]
 }
 
@@ -40,7 +40,7 @@ type Reason uint8
 const (
 	Full    Reason = iota + 1 // the queue is full
 	Late                      // the wait exceeded its limit, or was expected to
-	Crowded                   // evicted from a full queue for a request of a higher class, a smaller share or an earlier rank
+	Crowded                   // the request was evicted from a full queue for one with a better claim to be queued
 )
 
 // String returns the name used in logs and metrics.

@@ -2,9 +2,8 @@ package admit
 
 import "time"
 
-// RefusedFor is how long a request rejected without waiting counts as demand. It is about as long
-// as a served request holds its slot (1 to 60 s). A longer window would count a retrying client
-// many times.
+// RefusedFor is how long a request rejected without waiting counts as demand in the region's status. It is about as long as
+// a served request holds its slot (1 to 60 s). A longer window would count a retrying client many times.
 const RefusedFor = 10 * time.Second
 
 // rejections counts recent rejections in one-second buckets.

@@ -13,7 +13,7 @@ const maxSkipped = 16
 // as the best member so far holds no place.
 const maxCompared = 32
 
-// kindCounts holds the number of tickets by their needs.
+// kindCounts holds the number of tickets by their needs, so that a scan can stop once no remaining kind fits a free slot.
 type kindCounts map[needs]int
 
 func (k kindCounts) remove(n needs) {
@@ -29,15 +29,16 @@ type scan struct {
 	now        time.Time
 	class      int               // index of the class that is being served
 	timeouts   *timeouts         // if not nil, requests whose clients are about to leave are skipped
-	deferred   bool              // a request has been skipped for that reason
+	deferred   bool              // a request has been skipped because its client is about to leave
 	passed     [maxSkipped]needs // the needs that no free slot has met in this scan
 	kinds      int               // the number of entries of passed that are in use
-	triedAlone int               // the sum of lane.triedAlone over all lanes
+	triedAlone int               // how many requests that exclude some pods were tried in vain
 	held       int               // the number of requests whose Try has returned Hold
 	full       bool              // no slot is free
 }
 
-// skips reports whether the rest of this scan skips requests with the needs n.
+// skips reports whether the rest of this scan skips requests with the needs n, because no free slot can fit them or the scan
+// has reached its limit of failed tries.
 func (s *scan) skips(n needs) bool {
 	switch {
 	case s.full && !n.resorts, s.kinds == maxSkipped:
@@ -49,7 +50,7 @@ func (s *scan) skips(n needs) bool {
 	}
 }
 
-// next returns the next ticket to try, or nil.
+// next returns the next ticket to try from cs, the classes in order of priority, or nil if the scan is over.
 func (s *scan) next(cs []*class) *Ticket {
 	for ; s.class < len(cs); s.class++ {
 		c := cs[s.class]
@@ -61,8 +62,8 @@ func (s *scan) next(cs []*class) *Ticket {
 	return nil
 }
 
-// nextIn returns the next ticket to try among those of parent and its members, or nil. It prefers the member that is due
-// the next place. The caller must have called parent.settle.
+// nextIn returns the next ticket to try among those of parent and its members, or nil. It prefers the member that is due the
+// next place. The caller must have brought parent's debt up to date with parent.settle.
 func (s *scan) nextIn(parent *share) (next *Ticket) {
 	if len(parent.rotation) == 0 {
 		return s.nextInLane(&parent.lane)
@@ -107,8 +108,8 @@ func (s *scan) nextInLane(n *lane) *Ticket {
 }
 
 // mayFindIn reports whether a set of tickets may still contain one that this scan should try. kinds counts those tickets by
-// their needs, and triedAlone is how many of them were tried individually (see lane.triedAlone). The check saves a walk
-// through many tickets that are all of a few kinds.
+// their needs, and triedAlone is how many of them were already tried one by one because they exclude some pods. The check
+// saves a walk through many tickets that are all of a few kinds.
 func (s *scan) mayFindIn(kinds kindCounts, triedAlone int) bool {
 	if len(kinds) > maxSkipped {
 		return true

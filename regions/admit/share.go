@@ -36,7 +36,7 @@ type share struct {
 	memory int64 // bytes that the queued requests hold
 
 	running     ratio // the time that recent requests really ran, out of the time that they held places
-	work        int   // the share's places, in units of 1/wholePlace; see currentWork
+	work        int   // the share's places in the whole region, in units of 1/wholePlace; see currentWork
 	away        int   // the places that a team or key holds at other gateways
 	membersWork int
 
@@ -45,7 +45,7 @@ type share struct {
 	// share has requests waiting.
 	debt time.Duration
 	// even is a running total of the time for which each active member would have held places if all members held equally
-	// many. Only differences between its values are used, so it may overflow.
+	// many. The members' debts are measured against it. Only differences between its values are used, so it may overflow.
 	even       time.Duration
 	parentEven time.Duration // the value of parent.even when settle last ran
 	settled    time.Time
@@ -79,8 +79,8 @@ func (s *share) standing() int {
 	return s.places()
 }
 
-// precedes reports whether s is due a place before other, because s has a lower standing, or an equal standing and a lower
-// debt. It ignores their order in the rotation.
+// precedes reports whether s is due a place before other, because s counts as holding fewer places (see standing), or as
+// many and has a lower debt. It reports false for a tie.
 func (s *share) precedes(other *share) bool {
 	return cmp.Or(cmp.Compare(s.standing(), other.standing()), cmp.Compare(s.debt, other.debt)) < 0
 }
@@ -102,7 +102,8 @@ func (s *share) member(name label) *share {
 	return m
 }
 
-// settle updates s.debt and s.even for the time since the last call. The caller must have settled the parent of s first.
+// settle brings the debt of s up to date with the time since the last call. It also advances s.even, against which the debts
+// of the members of s are measured. The caller must have settled the parent of s first.
 func (s *share) settle(now time.Time) {
 	passed := max(0, now.Sub(s.settled))
 	if passed > 0 {
@@ -166,8 +167,8 @@ func (s *share) apply(now time.Time, c change) {
 	}
 }
 
-// moveToBack records that s has got a place. It moves s and each of its ancestors to the end of their parents' rotations,
-// and clears their debts but not their credit.
+// moveToBack records that s has got a place. It puts s and each of its ancestors last among their parents' waiting members,
+// so that they lose the next tie, and clears their debts but not their credit.
 func (s *share) moveToBack() {
 	for ; s.parent != nil; s = s.parent {
 		s.debt = min(0, s.debt)

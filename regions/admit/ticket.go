@@ -29,7 +29,8 @@ type Ticket struct {
 	err       error // result of the wait
 	polls     bool
 
-	// inAll and inUrgent are the ticket's entries in the queue's two backlogs. inAll is nil once the ticket has left the queue.
+	// inAll and inUrgent are the ticket's entries in the queue's lists of all tickets and of those above low priority. inAll
+	// is nil once the ticket has left the queue.
 	inAll, inUrgent *list.Element
 }
 
@@ -37,8 +38,9 @@ type Ticket struct {
 // [Ticket.Extend] postpones it.
 func (t *Ticket) Due() time.Time { return t.due }
 
-// Extend postpones the deadline of a queued ticket as far as the request's [regions.Patience] allows, and reports whether
-// the ticket may go on waiting.
+// Extend postpones the deadline of a queued ticket as far as the request's [regions.Patience] allows, which normally means
+// while its pods are working. It reports whether the new deadline is in the future, and reports false if the request has no
+// Patience.
 func (t *Ticket) Extend(now time.Time) bool {
 	if t.patience == nil || t.inAll == nil {
 		return false

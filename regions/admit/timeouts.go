@@ -18,12 +18,13 @@ const (
 	timeoutSlack = time.Second
 
 	// The gateway infers a timeout for a model's clients once minLeavers requests were abandoned after about the same wait.
-	// The inferred timeout then applies for leaversFor.
+	// For leaversFor, requests that are about to reach the inferred timeout then let others pass.
 	minLeavers = 3
 	leaversFor = 10 * time.Minute
 
 	// A request is assumed to need as long for its first output as the slowest of the latest recentRuns requests, not
-	// counting the slowRuns very slowest.
+	// counting the slowRuns very slowest. That time decides whether the request could still respond before its client
+	// leaves.
 	recentRuns, slowRuns = 32, 3
 )
 
@@ -37,7 +38,7 @@ type timeouts struct {
 }
 
 // runTimes holds how long pods took to produce the first output of recent requests. long is a high percentile of those
-// times; see slowRuns.
+// times, and is the time that a queued request is assumed to need.
 type runTimes struct {
 	recent [recentRuns]time.Duration
 	count  int
@@ -89,7 +90,8 @@ func (o *timeouts) expires(now time.Time, t *Ticket) bool {
 }
 
 // Ended records that a client's wait for the first output of req has ended. waited is the length of the whole wait, and ran
-// is the part of it during which a pod had the request. left means that the client gave up before the output came.
+// is the part of it during which a pod had the request. left means that the client gave up before the output came. From
+// these calls, the queue learns to recognize requests whose clients are about to leave.
 func (ls *Lines) Ended(now time.Time, req *regions.Request, waited, ran time.Duration, left bool) {
 	l := ls.byModel[req.Model]
 	if l == nil {
@@ -108,7 +110,8 @@ func (ls *Lines) Ended(now time.Time, req *regions.Request, waited, ran time.Dur
 	}
 }
 
-// Ended is like [Lines.Ended].
+// Ended records that a client's wait for the first output of req has ended, so that the queue learns when clients give up;
+// see [Lines.Ended].
 func (a *Admission) Ended(req *regions.Request, waited, ran time.Duration, left bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

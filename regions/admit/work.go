@@ -11,20 +11,22 @@ import (
 // for the part of their time that the tokens of the share's requests account for. The discounted amount is called work.
 
 const (
-	// wholePlace is the work that one place counts for if its request runs all the time. Work is thus in units of
-	// 1/wholePlace of a place.
+	// wholePlace is what one place counts for in fair sharing if its request runs all the time, and never waits inside the
+	// pod. Fractions of a place are thus in units of 1/wholePlace.
 	wholePlace = 1024
-	// leastPlace is the least work that a place counts for, because a request can cause work that its tokens do not show.
+	// leastPlace is the least that a place counts for in fair sharing, however few tokens its requests have, because a
+	// request can cause work that its tokens do not show.
 	leastPlace = wholePlace / 32
 
-	// promptPerOutput is how many prompt tokens count as much as one generated token. In the time of one generated token,
-	// GPUs really read more prompt tokens than this.
+	// promptPerOutput is how many prompt tokens count as much as one generated token when a request's running time is
+	// estimated from its tokens. In the time of one generated token, GPUs really read more prompt tokens than this.
 	promptPerOutput = 100
 
 	// maxTokens bounds the token counts that are believed. It is above the true count of any request.
 	maxTokens = 1 << 22
 
-	// recentTime is about how much request time a ratio covers. Once its total time exceeds that, older requests count half.
+	// recentTime is about how much request time the estimates of running time cover. Once the requests in an estimate have
+	// taken longer than that in total, they count half.
 	recentTime = time.Minute
 )
 
@@ -44,7 +46,8 @@ func (r *ratio) add(amount int64, took, span time.Duration) {
 }
 
 // Served records the end of an attempt of req on a pod, which generated the given number of tokens. From the tokens, it
-// estimates how much of the attempt's time was work and not a wait inside the pod. If tokens is 0, all the time counts as work.
+// estimates how much of the attempt's time was work and not a wait inside the pod. Only that part counts against the
+// request's user, key and team in fair sharing. If tokens is 0, all the time counts.
 func (ls *Lines) Served(now time.Time, req *regions.Request, out *regions.Outcome, tokens int64) {
 	l := ls.byModel[req.Model]
 	if l == nil || out.Took <= 0 {
@@ -67,14 +70,16 @@ func (ls *Lines) Served(now time.Time, req *regions.Request, out *regions.Outcom
 	user.apply(now, change{})
 }
 
-// Served is like [Lines.Served].
+// Served records the end of an attempt of req on a pod, so that fair sharing leaves out the time that the request only
+// waited inside the pod; see [Lines.Served].
 func (a *Admission) Served(now time.Time, req *regions.Request, out *regions.Outcome, tokens int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.lines.Served(now, req, out, tokens)
 }
 
-// workPerPlace returns the work that each of the share's places counts for, from leastPlace to wholePlace.
+// workPerPlace returns what each of the share's places counts for in fair sharing, from leastPlace to wholePlace. The result
+// is in proportion to the part of their time that the share's requests really run.
 func (s *share) workPerPlace() int {
 	if s.running.took == 0 {
 		return wholePlace
@@ -82,8 +87,9 @@ func (s *share) workPerPlace() int {
 	return max(leastPlace, int(wholePlace*s.running.amount/int64(s.running.took)))
 }
 
-// currentWork returns the share's work in the whole region: its discounted places at this gateway, plus its places at other
-// gateways. It is 0 if the share has no requests at this gateway.
+// currentWork returns the share's places in the whole region, in units of 1/wholePlace. Its places at this gateway are
+// discounted for waits inside pods, and those at other gateways count as reported. The result is 0 if the share has no
+// requests at this gateway.
 func (s *share) currentWork() int {
 	if s.isIdle() {
 		return 0
@@ -93,5 +99,6 @@ func (s *share) currentWork() int {
 
 func (s *share) placesHere() int { return max(0, s.places()-s.away) }
 
-// places returns the share's work, rounded to whole places.
+// places returns the number of places that the share counts as holding in the whole region. Waits inside pods are
+// discounted, and the result is rounded.
 func (s *share) places() int { return (s.work + wholePlace/2) / wholePlace }

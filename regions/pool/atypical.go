@@ -31,7 +31,9 @@ func relativeDelay(sample regions.TTFTPoint, curve *regions.TTFTCurve) float64 {
 }
 
 // atypicalSenders returns the senders whose times to first token clearly differ from those of the others. Only the few
-// slowest and the few fastest senders are considered. delays holds each sender's results of relativeDelay.
+// slowest and the few fastest senders are considered. delays holds each sender's recent times to first token, as multiples
+// of the usual time. The times of the returned senders say nothing about the pods, and are left out of the model's
+// statistics.
 func atypicalSenders(delays map[sender.ID][]float64) []sender.ID {
 	ranked := slices.SortedFunc(maps.Keys(delays), func(a, b sender.ID) int {
 		return cmp.Or(cmp.Compare(mean(delays[a]), mean(delays[b])), cmp.Compare(a, b))
@@ -56,5 +58,6 @@ func mean(values []float64) float64 {
 	return sum / float64(len(values))
 }
 
-// typical reports whether the lease's sender is not atypical, so that its time to first token counts in the model's statistics.
+// typical reports whether the lease's time to first token counts in the model's statistics. It does not if the sender's
+// requests are clearly slower or faster than those of other senders.
 func (l *Lease) typical() bool { return !slices.Contains(l.backend.model.speed.atypical, l.by) }

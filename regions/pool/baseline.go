@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// sizeBuckets is the number of power-of-two buckets for prompt and response
-	// sizes. Bucket 0 is for unknown sizes, and the last for 4 MiB and more.
+	// sizeBuckets is the number of power-of-two buckets by which latencies are grouped, by the size of the prompt or the
+	// response. Bucket 0 is for unknown sizes, and the last for 4 MiB and more.
 	sizeBuckets = 24
 
 	// promptBuckets is the number of power-of-four prompt buckets for
@@ -18,7 +18,7 @@ const (
 	// response size.
 	promptBuckets = sizeBuckets / 2
 
-	// slowestPace caps the relative latency of one request.
+	// slowestPace is the highest pace that is recorded for one request.
 	slowestPace = 1000 * regions.Whole
 )
 
@@ -37,10 +37,12 @@ type baseline struct {
 	running [promptBuckets]balance.Mean[regions.Micros]
 }
 
-// sizeBucket returns the bucket for n bytes.
+// sizeBucket returns the index under which the baseline keeps the mean latency for a prompt or response of n bytes. Each
+// bucket covers sizes up to twice those of the previous bucket.
 func sizeBucket(n int) int { return min(bits.Len(uint(max(0, n))), sizeBuckets-1) }
 
-// promptBucket returns the coarser bucket for a prompt of n bytes.
+// promptBucket returns the index under which the baseline keeps the mean duration of responses that are not streamed, for a
+// prompt of n bytes. Each bucket covers sizes up to four times those of the previous bucket.
 func promptBucket(n int) int { return sizeBucket(n) / 2 }
 
 // ttftFor returns the mean time to first byte for a prompt size.
@@ -56,8 +58,8 @@ func (u *baseline) serviceTimeFor(out regions.Outcome) *balance.Mean[regions.Mic
 	return &u.whole[promptBucket(out.Prompt)][sizeBucket(out.Answer)]
 }
 
-// pace returns the ratio of took to the given baseline mean, and then adds took to that mean. If the mean has no samples,
-// the ratio is 1.
+// pace returns the pace of a request with the latency took. The parameter of is the mean latency of similar requests, to
+// which pace then adds took. If the mean has no samples, the pace is 1.
 func (o *Options) pace(now time.Time, of *balance.Mean[regions.Micros], took regions.Micros) regions.Permille {
 	expected := of.Value()
 	of.Add(now, took, o.HalfLife)

@@ -16,9 +16,9 @@ func (l *Lease) Beside(now time.Time, req regions.Request) *Lease {
 	return p.occupyLocked(now, l.backend, &req, 0)
 }
 
-// Time measures one of the requests that share l through [Lease.More], so that the request counts toward the estimate of
-// the pod's capacity as if it had a lease of its own. Call Time when the request is sent. Call the result, served, when the
-// request is complete, before its slot is released.
+// Time measures one of several requests that run under the one lease l (see [Lease.More]), so that the request counts toward
+// the estimate of the pod's capacity as if it had a lease of its own. Call Time when the request is sent. Call the result,
+// served, when the request is complete, before its slot is released.
 func (l *Lease) Time(sent time.Time) (served func(now time.Time)) {
 	p := l.pool
 	b := l.backend

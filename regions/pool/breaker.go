@@ -32,7 +32,7 @@ type breaker struct {
 	passes int // consecutive canaries that did not fail
 }
 
-// trip opens the breaker.
+// trip opens the breaker. If the breaker closed only recently, its minimum time to stay open doubles.
 func (b *breaker) trip(now time.Time) {
 	if now.Sub(b.since) > forgetTrips {
 		b.trips = 0
@@ -40,8 +40,8 @@ func (b *breaker) trip(now time.Time) {
 	*b = breaker{open: true, since: now, trips: b.trips + 1}
 }
 
-// mayClose reports whether an open breaker may close: enough canaries have passed and the hold time is over, or the breaker
-// has been open for longestHold.
+// mayClose reports whether an open breaker may close: enough canaries have passed and the breaker has been open for its
+// minimum time (see firstHold), or the breaker has been open for longestHold.
 func (b *breaker) mayClose(now time.Time) bool {
 	held := now.Sub(b.since)
 	return held >= longestHold || b.passes >= passesToRecover && held >= firstHold<<min(b.trips-1, 10)

@@ -7,9 +7,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// LastBusy tells a queued request whether waiting is worthwhile. It returns now if a pod that req may use is working on
-// other requests, and so will have a slot later. If none of the model's pods is working, it returns when one last was. If
-// only pods that req cannot use are working, it returns the zero time.
+// LastBusy returns the latest time at which a pod that req may use was working on other requests, and so could be expected
+// to free a slot. The caller counts the limit on req's wait in the queue from that time. The result is now if such a pod is
+// working. If none of the model's pods is working, it is when one last was. If only pods that req cannot use are working, it
+// is the zero time.
 func (p *Pool) LastBusy(now time.Time, req regions.Request) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -79,7 +80,7 @@ func (b *backend) mayRunLongCall(now time.Time) bool {
 }
 
 // SlotInterval estimates the time from one freed slot to the next while all of the named model's slots are in use. It
-// returns zero if that is unknown.
+// returns zero if that is unknown. Multiplied by the length of a queue, the result gives the wait in that queue.
 func (p *Pool) SlotInterval(name regions.ModelName) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,7 +96,8 @@ func (p *Pool) SlotInterval(name regions.ModelName) time.Duration {
 }
 
 // Occupancy returns the number of requests that all agents have on the named model's pods in rotation, the number of those
-// pods, and the model's mean service time, which is 0 if it is unknown.
+// pods, and the model's mean service time, which is 0 if it is unknown. The caller uses these to judge whether another
+// region would serve a request sooner.
 func (p *Pool) Occupancy(now time.Time, name regions.ModelName) (requests, pods int, service time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -16,8 +16,8 @@ import (
 type cache struct {
 	reported  int64            // the cache's size in tokens, as the engine last reported it
 	isOff     bool             // the engine last reported that it caches no prompts
-	owner     *backend         // the backend that holds the meter: the first of those that share the cache
-	meter     *cachesize.Meter // measures the real size; nil until the engine reports on its cache
+	owner     *backend         // of the backends that share this cache, the one whose meter measures it
+	meter     *cachesize.Meter // measures the cache's real size; nil until the engine reports on its cache
 	retention kvcache.Retention
 	recent    kvcache.RecentText
 	lastSent  time.Time     // when this agent last sent the pod a prompt
@@ -40,8 +40,9 @@ func (p *Pool) describeCache(now time.Time, b *backend, req *regions.Request, c 
 	c.Parallel = b.parallel()
 }
 
-// describeSharingLocked fills in, for each candidate, how much of req's prompt other conversations share, and how much
-// other text has recently been used in the candidate's cache. It returns the longest match of the prompt on any candidate.
+// describeSharingLocked fills in, for each candidate, how much of req's prompt other conversations share, and how much other
+// text has recently been used in the candidate's cache. It returns the longest leading part of the prompt that any candidate
+// has been sent before.
 func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *regions.Request) (longest kvcache.Match) {
 	if len(req.Prefix) == 0 {
 		return longest
@@ -97,9 +98,10 @@ const (
 	crowdedSlack  = 4
 )
 
-// doubtCrowdedCaches stops crediting a crowded pod (see crowdedFactor) with cached text if nothing else is known about the
-// pod. Without first tokens, gauges or reported cache hits, the pod may have a long queue and no cache at all. The
-// candidates from index withRoom on are full and were added only for their caches, so such a pod among them is removed.
+// doubtCrowdedCaches stops crediting a candidate with cached text if it has far more requests than the others (see
+// crowdedFactor), and nothing else is known about the pod. Without first tokens, gauges or reported cache hits, the pod may
+// have a long queue and no cache at all. The candidates from index withRoom on are full and were added only for their
+// caches, so such a pod among them is removed.
 func (choice *podChoice) doubtCrowdedCaches(now time.Time, req *regions.Request, withRoom int) {
 	if len(req.Prefix) == 0 || req.Streams {
 		return
@@ -122,7 +124,8 @@ func (choice *podChoice) doubtCrowdedCaches(now time.Time, req *regions.Request,
 }
 
 // exclusiveBytes returns how many more bytes of the prompt the candidate at index chosen has cached than the candidate with
-// the fewest. If there is no other candidate, all its cached bytes count.
+// the fewest. If there is no other candidate, all its cached bytes count. A miss of those bytes must not make the chosen pod
+// look slow.
 func (choice *podChoice) exclusiveBytes(chosen int) int {
 	cached := choice.candidates[chosen].Cached
 	if cached == 0 || len(choice.candidates) == 1 {
@@ -177,7 +180,8 @@ func (m *model) prefillRate() float64 {
 	return float64(m.promptBytes.Value()) / took.Seconds()
 }
 
-// readingRate is like prefillRate, but estimates the rate from the service time if no response was streamed.
+// readingRate returns the prompt bytes that one of the model's pods reads per second, or 0 if that is unknown. Unlike
+// prefillRate, it estimates the rate from the service time if no response was streamed.
 func (m *model) readingRate() float64 {
 	service := m.residence.Value().Duration()
 	if rate := m.prefillRate(); rate > 0 || service == 0 {

@@ -27,7 +27,7 @@ func (m *model) cacheSizeFor(reported int64) *cachesize.Estimate {
 }
 
 // applyCacheFacts records what f, a new report from the pod, says about the pod's cache, and passes the counts of hits to
-// the cache's meter.
+// the meter that measures the cache's real size.
 func (b *backend) applyCacheFacts(now time.Time, f *regions.Facts) {
 	c := &b.cache
 	c.reported = f.CacheTokens

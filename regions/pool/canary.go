@@ -28,7 +28,7 @@ type Canary struct {
 	began    time.Time
 	held     int    // this agent's requests on the pod when the canary began
 	ended    uint64 // the backend's count of ended requests at that time
-	forModel bool   // the canary tests the model, on any pod, and not this pod's silence
+	forModel bool   // the canary was caused by the model's errors, and not by this pod's silence
 }
 
 // AfterErrors reports whether the canary was caused by the model's errors, as opposed to a pod's silence.
@@ -90,8 +90,8 @@ func (m *model) nextToCheck(now time.Time) *backend {
 	return nil
 }
 
-// CanaryDone records a canary's result: [regions.SawReady] if the pod generated a token, zero if the result
-// is inconclusive, and otherwise the kind of failure.
+// CanaryDone records a canary's result, which confirms or clears the suspicion of its pod or model. sight is
+// [regions.SawReady] if the pod generated a token, zero if the result is inconclusive, and otherwise the kind of failure.
 func (p *Pool) CanaryDone(now time.Time, c Canary, sight regions.Sight) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

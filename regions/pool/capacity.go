@@ -35,8 +35,8 @@ const (
 	foundFor = 5 * time.Second
 )
 
-// updateSlots recomputes the pod's size. If the pod has raised the model's shared guess, it recomputes the sizes of all the
-// model's pods.
+// updateSlots recomputes the pod's slots and its limit on load. Pods of unknown size share one guess of their slots, so if
+// this pod has raised that guess, updateSlots does the same for all the model's pods.
 func (b *backend) updateSlots(now time.Time, o *Options) {
 	// All pods of a model share one guess of their maximum slots. With a guess per pod, a slow pod, on
 	// which requests pile up, would seem the largest and get even more requests.
@@ -81,8 +81,9 @@ func (m *model) refreshSlots(now time.Time, o *Options) {
 	}
 }
 
-// given returns the estimator's inputs for this backend: the configured and reported maximums, the default and the model's
-// guess. The second result is the source of the lowest maximum, or SlotsLearned if there is no maximum.
+// given returns the estimator's inputs for this backend: the configured and reported maximums, the default, and the slots
+// that are guessed for the model's pods. The second result is the source of the lowest maximum, or SlotsLearned if there is
+// no maximum.
 func (b *backend) given(now time.Time, o *Options) (capacity.Given, regions.SlotsSource) {
 	f := &b.facts
 	w := b.workers
@@ -138,7 +139,8 @@ func (b *backend) recordServed(now time.Time, sample capacity.Sample, o *Options
 	return running
 }
 
-// applyGauges passes a new load report of the pod's engine to the estimator.
+// applyGauges passes f, a new reading of the pod's gauges, to the estimator. It withholds the counts of requests while late
+// first tokens contradict them; see gaugedoubt.go.
 func (b *backend) applyGauges(now time.Time, f regions.Facts, o *Options) {
 	e := &b.estimator
 	known := b.inFlight + b.reportedByPeers(now) + b.sharedLoad(now)
@@ -227,7 +229,8 @@ func isBacklog(streams slots.Load) bool { return streams.Waiting >= max(minOverd
 // Streams whose first token is overdue are taken to be waiting inside the pod.
 func (b *backend) streamLoad(now time.Time) slots.Load { return b.streamLoadOf(now, (*Lease).typical) }
 
-// streamLoadOf is like streamLoad, but a stream can count as waiting only if counts returns true for its lease.
+// streamLoadOf estimates the pod's running and waiting requests from the progress of its streams. A stream counts as waiting
+// inside the pod if its first token is overdue and counts returns true for its lease.
 func (b *backend) streamLoadOf(now time.Time, counts func(*Lease) bool) slots.Load {
 	m := b.model
 	load := slots.Load{Running: b.inFlight + b.reportedByPeers(now) - len(b.starting), Service: m.residence.Value().Duration()}
@@ -288,7 +291,8 @@ func (l *Lease) awaitFirstToken(now time.Time, uncached int) {
 	b.starting = append(b.starting, l)
 }
 
-// endPrefill undoes awaitFirstToken, and reports whether the stream was still awaiting its token.
+// endPrefill records that the lease's stream is no longer starting, and removes its prompt from what the pod has yet to
+// read. It reports whether the stream was starting until now.
 func (l *Lease) endPrefill() bool {
 	b := l.backend
 	i := slices.Index(b.starting, l)
@@ -338,7 +342,8 @@ func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 	}
 }
 
-// Estimate returns a pod's slots if they are estimated, and 0 if they are configured or reported.
+// Estimate returns the slots of the named model on the pod id if the pool has had to estimate them. It returns 0 if they are
+// configured or reported, or if the pod is unknown.
 func (p *Pool) Estimate(id regions.PodID, name regions.ModelName) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -8,8 +8,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
 )
 
-// Check returns [NoPort] or [PinnedOut] if it is futile for req to wait for a pod of this pool, and [Claimed] otherwise. It
-// does not reserve a slot. A model without pods is worth waiting for, because it may be scaling up from zero.
+// Check tells whether it is worthwhile for req to wait for a pod of this pool, and returns [Claimed] if so. It returns
+// [NoPort] if no pod offers req's API, and [PinnedOut] if no pod that holds req's state takes requests. It does not reserve
+// a slot. A model without pods is worth waiting for, because it may be scaling up from zero.
 func (p *Pool) Check(req regions.Request) Refusal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -40,7 +41,8 @@ func (p *Pool) Check(req regions.Request) Refusal {
 // Pinned reports whether a request needs state that only the pods in req.Pods hold.
 func Pinned(req regions.Request) bool { return req.Pods != nil && req.Adapter == "" }
 
-// AllServe reports whether every pod of the named model has a port for f, and no pod limits a particular sender.
+// AllServe reports whether every pod of the named model has a port for the protocol f, and no pod limits a particular
+// sender. If not, a request further back in the queue may find a pod although the first request finds none.
 func (p *Pool) AllServe(name regions.ModelName, f regions.Frontend) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -48,7 +50,7 @@ func (p *Pool) AllServe(name regions.ModelName, f regions.Frontend) bool {
 	return m == nil || !slices.ContainsFunc(m.backends, func(b *backend) bool { return !b.hasPort(f) || b.limitsSender() })
 }
 
-// hasPort reports whether the pod has a port for f.
+// hasPort reports whether the pod has a port for the protocol f.
 func (b *backend) hasPort(f regions.Frontend) bool { return int(f) < len(b.ports) && b.ports[f] }
 
 // hasAPI reports whether the pod has the port that req needs, and runs the engine that req needs, if any.

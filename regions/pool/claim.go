@@ -24,7 +24,7 @@ const (
 	Full                 // the suitable pods have no free slot; queue and try again
 	NoPort               // the model has pods, and none has the port for the request; see [Pool.Check]
 	PinnedOut            // no pod that holds the request's state takes requests; see [Pool.Check]
-	HeldForCache         // a slot is free, but the request should wait for a pod with its prompt cached; needs HeldSince
+	HeldForCache         // the request should pass up a free slot for a pod with its prompt cached; see Request.HeldSince
 )
 
 // String returns the refusal's name in logs and metrics.
@@ -36,7 +36,7 @@ func (r Refusal) String() string {
 	return "unknown"
 }
 
-// Arrive counts a new request and reports whether its model is known. Call it
+// Arrive counts a new request for the arrival rate in the model's status, and reports whether its model is known. Call it
 // once per request, regardless of retries. Unknown models are not counted.
 func (p *Pool) Arrive(name regions.ModelName) bool {
 	p.mu.Lock()
@@ -179,7 +179,7 @@ func (p *Pool) occupyLocked(now time.Time, b *backend, req *regions.Request, cac
 
 // findCandidatesLocked fills choice with the pods that may get req, and with the pods that are full. It returns the refusal
 // that applies if there is no candidate. In a large pool it first tries random samples, and examines all pods only if the
-// samples contain no trusted pod with a free slot.
+// samples contain no pod that has a free slot and is free of suspicion.
 func (p *Pool) findCandidatesLocked(now time.Time, choice *podChoice, m *model, req *regions.Request) Refusal {
 	p.readHintsLocked(now, m, req)
 	if m.loading.onDemand && !req.Aside {
@@ -194,9 +194,10 @@ func (p *Pool) findCandidatesLocked(now time.Time, choice *podChoice, m *model, 
 	return refusal
 }
 
-// examineLocked is like findCandidatesLocked, but considers only the backends in among. Trusted pods with a free slot are
-// preferred: if there are any, they are the only candidates, and the result trusted is true. Otherwise the candidates are
-// the pods that are suspect, or that have all their slots in use but are not known to be full.
+// examineLocked fills choice with the backends in among that may get req, and with those that are full. refusal applies if
+// there is no candidate. Pods that have a free slot and are free of suspicion are preferred: if there are any, they are the
+// only candidates, and the result trusted is true. Otherwise the candidates are the pods that are suspect, or that have all
+// their slots in use but are not known to be full.
 func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *regions.Request, among []*backend) (refusal Refusal, trusted bool) {
 	refusal = NoPod
 	choice.truncate(0)

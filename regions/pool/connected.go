@@ -13,7 +13,7 @@ import (
 // request therefore prefers a pod with a recent connection.
 
 const (
-	// maxConnected is the most recently used connections that a model remembers.
+	// maxConnected limits how many idle connections to its pods a model remembers, so that requests can prefer those pods.
 	maxConnected = 64
 
 	// maxDetours is how many times in a row a pod with a recent connection may replace the pod that the selector chose. The
@@ -32,7 +32,8 @@ type ending struct {
 	at time.Time
 }
 
-// recordConnection records that the lease's request was served, and has left a connection to its pod.
+// recordConnection records that the lease's request was served, and has left an idle connection, for which a later request
+// may prefer its pod.
 func (l *Lease) recordConnection(now time.Time) {
 	if !l.reuses {
 		return
@@ -53,8 +54,8 @@ func (c *connected) latest(now time.Time, maxIdle time.Duration) *backend {
 	return nil
 }
 
-// take removes the most recently used connection to b from the list. It reports whether there was one that had been idle
-// for at most maxIdle.
+// take removes the most recently used connection to b from the list, because a request is about to reuse it. It reports
+// whether there was one that had been idle for at most maxIdle.
 func (c *connected) take(now time.Time, b *backend, maxIdle time.Duration) bool {
 	for i := len(c.ends) - 1; i >= 0 && now.Sub(c.ends[i].at) <= maxIdle; i-- {
 		if c.ends[i].on == b {

@@ -51,7 +51,8 @@ func (choice *podChoice) preferLargeContexts(m *model, req *regions.Request) {
 	choice.truncate(kept)
 }
 
-// The two highest results of contextRank: for a pod that reports no context size, and for a pod whose context is large enough.
+// The two highest results of contextRank, which orders pods by how likely a request is to fit in their context size: for a
+// pod that reports no context size, and for a pod whose context is large enough.
 const (
 	rankUnlisted = math.MaxInt64 - 1
 	rankFits     = math.MaxInt64

@@ -66,9 +66,9 @@ func (p *Pool) waitingTurnLocked(now time.Time, req *regions.Request) (*conversa
 	return &m.ledger, p.ledgerLocked(now, m).Waiting(req.Announced)
 }
 
-// Announce adds a request that is still looking for a destination to its model's ledger, and holds the request back if the
-// caches have no room for its conversation. Store the result in [regions.Request.Announced]. Unless the result is 0, call
-// [Pool.Conclude] when the search ends.
+// Announce adds a request that is still looking for a pod or a region to its model's ledger, and holds the request back if
+// the caches have no room for its conversation. Store the result in [regions.Request.Announced]. Unless the result is 0,
+// call [Pool.Conclude] when the search ends.
 //
 // A request that has From set, because another region has sent it, cannot wait. It is therefore not held back if its
 // conversation has already moved to this region.
@@ -92,7 +92,7 @@ func (p *Pool) Announce(now time.Time, req regions.Request) uint64 {
 	return t.ID
 }
 
-// usableLocked returns the named pod's backend if that may serve a request, and otherwise nil.
+// usableLocked returns the named pod's backend for req's model if that backend meets req's constraints, and otherwise nil.
 func (p *Pool) usableLocked(name conversations.Name, req *regions.Request) *backend {
 	holder := p.holders[kvcache.Holder(name)]
 	if holder == nil {
@@ -117,8 +117,8 @@ func (p *Pool) Advise(now time.Time, req *regions.Request, targets []conversatio
 	return ledger.Advise(now, t, targets)
 }
 
-// Conclude records that the search for the destination of an announced request has ended. movedTo is the region to which
-// the request has been sent, or empty if it was not sent to another region.
+// Conclude records in the ledger that req, which was passed to [Pool.Announce], no longer looks for a pod or a region.
+// movedTo is the region to which the request has been sent, or empty if it was not sent to another region.
 func (p *Pool) Conclude(now time.Time, req *regions.Request, movedTo regions.ID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -134,8 +134,8 @@ func (p *Pool) Conclude(now time.Time, req *regions.Request, movedTo regions.ID)
 }
 
 // keepToRoomLocked applies if req has reserved cache memory on a pod. It drops the other candidates whose caches cannot
-// spare room for req. If no candidate would be left, the pod with the reservation becomes the candidate although it is
-// full, and the request waits for it as in addWarmPodsLocked.
+// spare room for req. If no candidate would be left, the pod with the reservation becomes the candidate although it is full,
+// and the request waits for it, inside the pod if that is allowed and otherwise in the gateway.
 func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req *regions.Request) {
 	t := m.ledger.Waiting(req.Announced)
 	if t == nil {
@@ -173,7 +173,7 @@ func (choice *podChoice) preferRoomyCaches(m *model, req *regions.Request) {
 }
 
 // startTurn records in the model's ledger that req has started on the lease's pod. A prompt that the ledger does not track
-// is reported only to the meter of the pod's cache.
+// is reported only to the meter that measures the size of the pod's cache.
 func (l *Lease) startTurn(now time.Time, req *regions.Request) {
 	m := l.backend.model
 	l.turn = m.ledger.Waiting(req.Announced)
@@ -212,7 +212,8 @@ func (p *Pool) ReportContexts(now time.Time) (report []byte) {
 	return report
 }
 
-// MergeContexts applies another agent's result of [Pool.ReportContexts].
+// MergeContexts adds the changes in a peer's conversations to this agent's ledgers. report is the peer's result of
+// [Pool.ReportContexts]. MergeContexts returns an error if the report is malformed.
 func (p *Pool) MergeContexts(now time.Time, report []byte) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -20,18 +20,18 @@ const (
 	saturatedAfter = 30 * time.Second
 )
 
-// step applies an event of the given kind to the backend's outlier state.
+// step passes an event of the given kind to the backend's outlier detection, which tracks its ejection and slow start.
 //
 // Slow start pauses while a stream awaits its first token. A response that is not streamed is silent until its end, which
-// can take minutes, so it pauses slow start only on a pod that is on trial after an ejection.
+// can take minutes, so it pauses slow start only on a pod that is being tested after an ejection.
 func (b *backend) step(now time.Time, kind outlier.Kind, o *Options) {
 	isOnTrial := b.outlier.Trial() && b.record.Waited() > 0
 	waited := len(b.starting) > 0 || isOnTrial
 	b.outlier = o.Outlier.Step(b.outlier, outlier.Event{Kind: kind, Slots: b.slots, Waited: waited}, now)
 }
 
-// tickLocked expires peers and ejections, advances slow start and compares pod
-// latencies.
+// tickLocked runs a tick, unless the last one was less than TickEvery ago. A tick expires peers and ejections, advances slow
+// start, looks for stalls and compares the pods' latencies.
 func (p *Pool) tickLocked(now time.Time) {
 	if now.Sub(p.ticked) < TickEvery {
 		return
@@ -77,9 +77,8 @@ func (p *Pool) tickLocked(now time.Time) {
 	}
 }
 
-// checkSaturationLocked tracks how long a model's pool has been full, and
-// readmits slow pods after saturatedAfter. It reports whether it readmitted
-// any.
+// checkSaturationLocked tracks how long a model's pool has been full, and after saturatedAfter returns the pods that were
+// ejected as slow to rotation. It reports whether it readmitted any.
 func (p *Pool) checkSaturationLocked(now time.Time, m *model) bool {
 	full := false
 	for _, b := range m.backends {
@@ -119,8 +118,8 @@ func (m *model) saturated(now time.Time) bool {
 	return !m.fullSince.IsZero() && now.Sub(m.fullSince) >= saturatedAfter
 }
 
-// compareLocked updates the latency weights of a model's pods and ejects
-// outliers.
+// compareLocked compares the paces of a model's pods. It records how much slower than the median each pod is, so that slower
+// pods get fewer requests, and ejects the pods that are failing or much too slow.
 func (p *Pool) compareLocked(now time.Time, m *model) {
 	p.paces = p.paces[:0]
 	p.residences = p.residences[:0]
@@ -185,9 +184,10 @@ func (l *Lease) showsSpeed() bool {
 	return startedAtOnce && !l.loads
 }
 
-// plausiblePace returns the highest median pace of the pod that this request confirms, where pace is the request's own pace
-// and the request is one that shows the pod's speed. A pod is ejected as slow only if its median is no higher than the
-// result. A stream confirms any median, because its pace already leaves out the wait for other prompts.
+// plausiblePace returns the highest pace at which this request makes it credible that the pod is slow. A pod is ejected as
+// slow only if its median pace is no higher than the result, because a higher median may come from requests that waited
+// inside the pod. pace is the pace of this request, which must not have waited. A stream confirms any median, because its
+// pace already leaves out the wait for other prompts.
 func (l *Lease) plausiblePace(pace regions.Permille) regions.Permille {
 	switch {
 	case l.streaming:
@@ -216,8 +216,8 @@ func (p *Pool) ejectLocked(now time.Time, b *backend, reason, why string) bool {
 	return true
 }
 
-// contrastsPerRunning is how many contrasts (see [Lease.EjectBroken]) are needed for each other request that is still
-// running on a pod before the pod is ejected as broken. A slow but healthy pod may yet serve those requests.
+// Before [Lease.EjectBroken] ejects a pod, the pod must have had contrastsPerRunning errors that followed a success on
+// another pod, for each other request that is still running on it. A slow but healthy pod may yet serve those requests.
 const contrastsPerRunning = 4
 
 // EjectBroken ejects the lease's pod for failing requests of a kind that other pods serve, and reports whether it did.
@@ -260,8 +260,8 @@ func (m *model) canSpare(now time.Time, slow *backend) bool {
 	return held*int(regions.Whole) <= room*int(maxLoadAfterEjection)
 }
 
-// countEjected returns how many of a model's pods pass their probes, and how
-// many of those are ejected.
+// countEjected returns how many of a model's pods pass their health checks, and how many of those are ejected. At most half
+// of those pods may be ejected.
 func (m *model) countEjected() (taking, ejected int) {
 	for _, b := range m.backends {
 		if !b.listed || b.terminating || !b.responsive() {

@@ -19,7 +19,7 @@ func (p *Pool) Eligible(req regions.Request) []regions.PodID {
 	return pods
 }
 
-// HasOther reports whether [Pool.Eligible] would return any pod for req other than the given pod.
+// HasOther reports whether any pod other than the given pod could serve req now, whether or not it has a free slot.
 func (p *Pool) HasOther(req regions.Request, than regions.PodID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -36,7 +36,8 @@ func (p *Pool) hasOtherLocked(m *model, req *regions.Request, than regions.PodID
 	return false
 }
 
-// HasAlternative is like [Pool.HasOther], but reports false while the model as a whole seems stalled.
+// HasAlternative reports whether it is worth sending req to a pod other than the given pod. That is so if another pod could
+// serve req, with or without a free slot, and the model as a whole does not seem stalled.
 func (p *Pool) HasAlternative(req regions.Request, to regions.PodID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

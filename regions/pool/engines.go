@@ -15,8 +15,8 @@ import (
 type engineGroup struct {
 	members []*backend         // sorted by model
 	awake   []*backend         // the members that are not resting; see rest.go
-	isAwake bool               // the group is in pod.awake
-	room    regions.MilliSlots // the capacity that the group has added to pod.restingRoom
+	isAwake bool               // the group is not resting, and so is in pod.awake
+	room    regions.MilliSlots // while the group rests, its capacity as counted in pod.restingRoom
 }
 
 // sharedEngine returns the name of the engine whose slots the backend may share with other models, or "" if there is none.
@@ -28,7 +28,7 @@ func (b *backend) sharedEngine() regions.ModelName {
 	return b.facts.Engine
 }
 
-// linkEngines rebuilds the pod's engine groups, and wakes all of the pod's backends.
+// linkEngines regroups the pod's backends by the engine whose slots they share, and wakes all of them.
 func (p *pod) linkEngines() {
 	p.engines = map[regions.ModelName]*engineGroup{}
 	for _, b := range p.backends {
@@ -37,7 +37,7 @@ func (p *pod) linkEngines() {
 	p.wakeAll()
 }
 
-// join adds the backend to the members of its engine's group.
+// join adds the backend to the group of the pod's backends that share its engine's slots, or to a group of its own.
 func (b *backend) join() {
 	name := b.sharedEngine()
 	b.group = b.pod.engines[name]
@@ -51,7 +51,7 @@ func (b *backend) join() {
 	b.group.members = slices.Insert(b.group.members, i, b)
 }
 
-// relinkLocked moves b out of the group of the engine named previous, and into the group of its current engine.
+// relinkLocked makes b share the slots of its current engine, instead of those of the engine named previous.
 func (p *Pool) relinkLocked(now time.Time, b *backend, previous regions.ModelName) {
 	p.wakeLocked(b)
 	left := b.group

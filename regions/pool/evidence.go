@@ -54,8 +54,8 @@ func sendersWith(bySender map[sender.ID][]Evidence, kind Evidence) (n int) {
 //   - The few senders with the most failures are left out, so that they cannot make the model count as failing for others.
 //     If trusted canaries fail too, only one sender is left out.
 //   - If there is only one sender, its failures count only while no canary has a result or is pending.
-//   - Errors that clients got (Erred) count only if a trusted canary has failed too.
-//   - Unfinished streams count only if at least two senders have had them.
+//   - Errors that clients got ([Erred]) count only if a trusted canary has failed too.
+//   - Streams that the engine ended early ([Unfinished]) count only if at least two senders have had them.
 func showsFailing(bySender map[sender.ID][]Evidence, trustCanary, canaryPending bool) bool {
 	canary := tallyOf(bySender[sender.Agent], Erred)
 	confirmed := trustCanary && canary.failures > 0

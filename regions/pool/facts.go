@@ -15,7 +15,8 @@ const (
 	goneAfter = 3 * time.Second
 )
 
-// reportWeight returns the weight of a peer's report of the given age.
+// reportWeight returns the fraction of a peer's reported requests that still count toward a pod's load, if the report has
+// the given age.
 func reportWeight(age time.Duration) regions.Permille {
 	switch {
 	case age <= freshFor:

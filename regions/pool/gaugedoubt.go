@@ -11,12 +11,12 @@ import (
 // overrule the gauges, which are then said to be in doubt.
 
 const (
-	// hiddenFor is how long the gauges must hide a queue before they are ignored. It spans several scrapes, so that a lag
-	// in the gauges cannot be the explanation.
+	// hiddenFor is how long the gauges must miss a queue that late first tokens show before the gauges are ignored. It spans
+	// several scrapes, so that a lag in the gauges cannot be the explanation.
 	hiddenFor = 3 * time.Second
-	// doubtFor is how long gauges that have hidden a queue are ignored. It is long because the pod may be overfilled each
-	// time that its gauges are trusted again.
-	// The doubt ends sooner once the gauges and the first tokens agree on a queue.
+	// doubtFor is how long gauges are ignored after they have missed a queue that late first tokens showed. It is long
+	// because the pod may be overfilled each time that its gauges are trusted again. The gauges are trusted sooner if they
+	// and the first tokens agree on a queue.
 	doubtFor = 5 * time.Minute
 	// The gauges hide a queue if the number of overdue streams is more than hiddenFactor times the queue length that they
 	// report.
@@ -32,7 +32,10 @@ const (
 	queueHidden                        // the first tokens show a queue that the gauges do not report
 )
 
-// compareQueue compares reported, the queue length in the pod's gauges, with streams, the result of [backend.streamLoad].
+// compareQueue answers whether the pod's gauges miss a queue that late first tokens show. reported is the queue length in
+// the gauges, and streams counts the overdue streams as waiting. The result is queueHidden if the gauges report far too
+// short a queue, and queueReported if they roughly agree. It is noQueueSeen if the first tokens prove no queue, or the two
+// cannot be compared. If queueHidden persists, the gauges are ignored.
 func (b *backend) compareQueue(now time.Time, streams slots.Load, reported int, o *Options) queueEvidence {
 	isGenerating := b.streaming > 0 && b.stall.silent < silentAfter && !b.mayAwaitLoad(now)
 	showsQueue := streams.Stalled || isBacklog(streams)
@@ -63,8 +66,9 @@ func (l *Lease) recordTimelyStart(now time.Time) {
 	}
 }
 
-// judgeGauges updates the doubt in the pod's gauges with evidence, a result of compareQueue. When the doubt begins, the pod
-// is marked as full at the number of requests that it runs, whatever size the gauges had seemed to prove.
+// judgeGauges decides whether to ignore the pod's gauges. evidence says whether their latest reading has missed a queue that
+// late first tokens show. When the gauges begin to be ignored, the pod is marked as full at the number of requests that it
+// runs, whatever size the gauges had seemed to prove.
 func (b *backend) judgeGauges(now time.Time, evidence queueEvidence) {
 	wereBelieved := !b.doubt.holds(now)
 	b.doubt = b.doubt.after(now, evidence)
@@ -76,8 +80,8 @@ func (b *backend) judgeGauges(now time.Time, evidence queueEvidence) {
 	}
 }
 
-// gaugeDoubt records since when a pod's gauges have hidden a queue, and until when they are ignored. In the zero value, the
-// gauges are trusted.
+// gaugeDoubt records since when a pod's gauges have missed a queue that late first tokens show, and until when they are
+// ignored. In the zero value, the gauges are trusted.
 type gaugeDoubt struct{ hiddenSince, until time.Time }
 
 func (d gaugeDoubt) after(now time.Time, evidence queueEvidence) gaugeDoubt {
@@ -94,5 +98,5 @@ func (d gaugeDoubt) after(now time.Time, evidence queueEvidence) gaugeDoubt {
 	return d
 }
 
-// holds reports whether the doubt is in effect, so that the engine's counts of requests are ignored.
+// holds reports whether the engine's counts of requests are ignored now, because they have missed a queue.
 func (d gaugeDoubt) holds(now time.Time) bool { return now.Before(d.until) }

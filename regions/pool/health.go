@@ -18,11 +18,12 @@ const (
 	FailedHere                      // pods failed a request that another region then served
 	FailedOnPod                     // a pod failed a request that another local pod then served
 	Interrupted                     // a pod broke off a response, and no other could finish it
-	Unfinished                      // like Interrupted, but the engine ended the response cleanly, as some prompts cause
+	Unfinished                      // the engine ended a response early but cleanly, which some prompts cause
 )
 
 const (
-	// patternWithin is the longest interval between two failures of a pod for which they still count as a pattern.
+	// patternWithin is the longest interval between two failures of a pod for which they still count as a pattern. Only
+	// failures in a pattern are evidence that the model is failing.
 	patternWithin = time.Minute
 
 	// servesNobody is how long a model must begin no response before failed canaries count as evidence, if no canary for it
@@ -35,7 +36,7 @@ type health struct {
 	evidence    sender.Log[Evidence]
 	breaker     breaker
 	canaryValid bool             // a canary has succeeded before, so canaries are valid requests for this model
-	diverted    regions.Permille // the fraction of a request that Diverts carries over to its next call
+	diverted    regions.Permille // the fraction of a request that is still due to go to another region; see Diverts
 
 	failedCanaries int       // the number of consecutive canaries that failed
 	suspected      bool      // the model is under suspicion, so a canary should test it
@@ -45,7 +46,7 @@ type health struct {
 
 	stalledPods int // pods in rotation that are stalled, as of the last tick
 	takingPods  int
-	silent      bool // the result of health.stalled at the last tick
+	silent      bool // the model as a whole seemed stalled at the last tick; see health.stalled
 	// newStalls counts the pods that were found stalled since lastStart, which is when any pod last began a response.
 	newStalls int
 	lastStart time.Time
@@ -54,7 +55,8 @@ type health struct {
 	silenceSeen time.Time // when any agent of the region last found the model silent
 }
 
-// failures records the times of the first and the last of a pod's recent failures, and the incarnation in which they happened.
+// failures records the times of the first and the last of a pod's recent failures, and the run of the pod's process and
+// model in which they happened (see incarnation).
 type failures struct {
 	first, last time.Time
 	of          *incarnation
@@ -73,8 +75,8 @@ func (b *backend) repeats(now, began time.Time) bool {
 	return began.After(b.failures.first)
 }
 
-// Report records the final result of a request that ran on this lease's pod. It may be called after
-// [Lease.Done].
+// Report records the final result of a request that ran on this lease's pod, as evidence of whether the model is failing in
+// this region. It may be called after [Lease.Done].
 func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
 	if l.slotless {
 		return
@@ -103,7 +105,8 @@ func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
 	}
 }
 
-// mostPodsBlamed reports whether over half of the pods have recently failed a request that another pod served.
+// mostPodsBlamed reports whether over half of the pods have recently failed a request that another pod served. Such failures
+// then count against the whole model, and not only against single pods.
 func (m *model) mostPodsBlamed(now time.Time) bool {
 	blamed := 0
 	taking := 0
@@ -118,7 +121,8 @@ func (m *model) mostPodsBlamed(now time.Time) bool {
 	return 2*blamed > taking
 }
 
-// judgeLocked opens the model's breaker if the evidence calls for it.
+// judgeLocked opens the model's breaker if the results of recent requests and canaries show that its pods fail valid
+// requests.
 func (p *Pool) judgeLocked(now time.Time, m *model) {
 	h := &m.health
 	trustCanary := h.canaryValid || now.Sub(h.lastStart) >= servesNobody
@@ -197,8 +201,8 @@ func (p *Pool) Suspect(name regions.ModelName) {
 	}
 }
 
-// SuspectStall is like [Pool.Suspect], for a model that an agent of the region finds silent. Canaries then test the model's
-// pods on which this agent has no requests.
+// SuspectStall records that an agent of the region finds the named model silent. Canaries then test the model's pods on
+// which this agent has no requests.
 func (p *Pool) SuspectStall(now time.Time, name regions.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

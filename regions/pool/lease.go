@@ -20,8 +20,8 @@ type Lease struct {
 	backend     *backend
 	spec        *regions.Pod
 	fingerprint regions.Fingerprint // at claim time
-	// incarnation is the backend's incarnation at claim time. It is set to nil if the lease is
-	// released before the fingerprint is known. It is guarded by the pool's lock.
+	// incarnation gives the fingerprint of the model that the pod had loaded at claim time, even if that is learned later.
+	// It is set to nil if the lease is released before the fingerprint is known. It is guarded by the pool's lock.
 	incarnation *incarnation
 	slotless    bool
 	reuses      bool   // the request leaves a connection for which later requests prefer this pod
@@ -32,7 +32,7 @@ type Lease struct {
 	ended       uint64 // the backend's count of ended requests at claim time
 	by          sender.ID
 	ticket      capacity.Ticket
-	low         *reserve // the reserve that counts the lease's slots; nil unless the request has low priority
+	low         *reserve // where the model's slots of low priority are counted; nil for other priorities
 
 	order     uint64 // the lease's position among the backend's claims
 	onlyOwn   bool   // at claim time, the pod held no request of another agent or model
@@ -47,7 +47,7 @@ type Lease struct {
 
 	// These are set only for streams.
 	uncached  int  // prompt bytes that the pod must read
-	work      int  // uncached plus the uncached bytes of earlier streams awaiting a first token
+	work      int  // prompt bytes that the pod must read for this and all earlier starting streams
 	exclusive int  // prompt bytes that this pod has cached, but some other candidate has not
 	sampled   bool // the wait for the first token was added to the model's speed; guarded by the pool's lock
 	streaming bool // counted in backend.streaming; guarded by the pool's lock
@@ -117,8 +117,8 @@ func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
 	l.recordFirstByte(now, ttft, l.paceDespiteMiss(pace))
 }
 
-// recordFirstByte records the latency of a response's first byte. took is that latency, and pace is the latency relative to
-// that of similar requests.
+// recordFirstByte records the latency of a response's first byte, for balancing and for outlier detection. took is that
+// latency, and pace is the latency relative to that of similar requests.
 func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions.Permille) {
 	l.began = true
 	p := l.pool
@@ -224,9 +224,10 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 	}
 }
 
-// Full records that the pod refused the request because it is full. Call it before [Lease.Done]. Done then lowers the pod's
-// limit to the number of requests that the pod holds, either for this request's sender or for all senders. The refusal does
-// not count against the pod's health.
+// Full records that the pod refused the request because it is full. Call it before [Lease.Done], which then lowers the pod's
+// limit to the number of other requests that the pod holds. At first the lower limit applies only to this request's sender.
+// It applies to all senders once the pod has recently refused three senders, or all recent senders. The refusal does not
+// count against the pod's health.
 func (l *Lease) Full() {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
@@ -239,7 +240,8 @@ func (l *Lease) Full() {
 // slots, and would otherwise attract all new requests.
 func (l *Lease) Doubt() { l.setSuspect(true) }
 
-// Trust clears the suspicion set by [Lease.Doubt], if any.
+// Trust undoes [Lease.Doubt], if that was called, so that other pods are no longer preferred because of this request's
+// failure.
 func (l *Lease) Trust() { l.setSuspect(false) }
 
 func (l *Lease) setSuspect(suspect bool) {

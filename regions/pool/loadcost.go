@@ -10,9 +10,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
 )
 
-// examineLoadedLocked is like findCandidatesLocked, for a model that pods load on demand. The candidates are the pods that
-// already have the model in memory (warm pods), unless the wait for those exceeds the cost of loading the model on another
-// pod. That pod is then the only candidate.
+// examineLoadedLocked fills choice with the pods that may get req, for a model that pods load into memory on demand. It
+// returns the refusal that applies if there is no candidate. The candidates are the pods that already have the model in
+// memory (warm pods), unless the wait for those exceeds the cost of loading the model on another pod. That pod is then the
+// only candidate.
 func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, req *regions.Request) Refusal {
 	all := p.allowedLocked(m, req.Pods)
 	l := &m.loading
@@ -52,9 +53,10 @@ func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, r
 	return Full
 }
 
-// rereadDelayLocked returns the time that req loses because the pods in warm must read its conversation's history again.
-// That happens on a pod that runs one request at a time, and so caches only one prompt, if another conversation has used
-// the pod since. The result is at most the time of one load, so that it alone never justifies displacing another model.
+// rereadDelayLocked returns the time that req loses because the pods in warm, which have the model in memory, must read its
+// conversation's history again. That happens on a pod that runs one request at a time, and so caches only one prompt, if
+// another conversation has used the pod since. The result is at most the time that loading the model takes, so that it alone
+// never justifies displacing another model.
 func (p *Pool) rereadDelayLocked(now time.Time, warm []*backend, req *regions.Request) time.Duration {
 	var sent, kept int
 	for _, b := range warm {
@@ -111,8 +113,9 @@ func (b *backend) expectedDelay(now time.Time, o *Options) (delay time.Duration)
 // never is an infinite cost or wait. As a cost, it marks a load of a model that must not happen now.
 const never = time.Duration(math.MaxInt64)
 
-// loadCostLocked returns the cost of loading b's model on b's pod, as the wait for the other pods that would justify the
-// load. warm is the number of pods that already have the model. The result is never if the load must not happen now.
+// loadCostLocked returns the cost of loading b's model into the memory of b's pod. The cost is a time: loading is worthwhile
+// if a request would wait longer than that for the other pods. warm is the number of pods that already have the model. The
+// result is never if the load must not happen now.
 func (p *Pool) loadCostLocked(now time.Time, b *backend, warm int) time.Duration {
 	l := &b.model.loading
 	delay := b.expectedDelay(now, &p.options)

@@ -22,8 +22,8 @@ const (
 	// in that time.
 	inUseFor = time.Minute
 
-	// displaceLoads is the cost of displacing a model that is in use, as a multiple of the time of one load. The displaced
-	// model may have to be loaded again.
+	// displaceLoads is the cost of displacing a model that is in use, as a multiple of the time that loading a model takes.
+	// The displaced model may have to be loaded again.
 	displaceLoads = 2
 )
 
@@ -34,8 +34,8 @@ type podMemory struct {
 	lists    bool                // the pod reports its loaded models
 	listed   []regions.ModelName // the loaded models in the pod's latest report
 	loading  *backend            // the model that the pod was last made to load; nil once the pod reports it
-	before   []*backend          // the models that the pod had in memory before that load
-	changed  time.Time           // when that load was caused or, once it is reported, when it was reported
+	before   []*backend          // the models that the pod had in memory before it last loaded one
+	changed  time.Time           // when the pod was last made to load a model, or reported having done so
 }
 
 // fate records whether a model stayed in memory or was displaced the last time that its pod loaded another model.
@@ -132,8 +132,9 @@ func (b *backend) expectLoad(now time.Time) bool {
 	return true
 }
 
-// expectPeerLoad is like expectLoad, for a request that a peer has sent to b. It ignores a request for a model that the pod
-// had just before the latest load, because the peer may have sent it before learning of that load.
+// expectPeerLoad records that a peer has sent a request to b, which makes the pod load b's model if it is not in memory. It
+// ignores a request for a model that the pod had just before the latest load, because the peer may have sent it before
+// learning of that load.
 func (b *backend) expectPeerLoad(now time.Time) {
 	memory := &b.pod.memory
 	if crossed := now.Sub(memory.changed) < extrapolateFor && slices.Contains(memory.before, b); !crossed {

@@ -7,7 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/balance"
 )
 
-// AddModel registers a model, as [Options.Models] does, and sets its selector.
+// AddModel registers a model, so that it is known even without pods, and sets its selector.
 func (p *Pool) AddModel(name regions.ModelName, selector balance.Selector) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

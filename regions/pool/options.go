@@ -38,14 +38,15 @@ type Options struct {
 	Outlier outlier.Policy
 	// HalfLife is the half-life of the pool's mean service time and TTFT.
 	HalfLife time.Duration
-	// Selector is called once per model to create its selector. Nil means
-	// [balance.CacheAware], which is least connections for requests without [regions.Request.Prefix].
+	// Selector is called once per model to create its selector. Nil means [balance.CacheAware], which prefers a pod that has
+	// the prompt cached, and picks the least loaded pod for requests without [regions.Request.Prefix].
 	Selector func(regions.ModelName) balance.Selector
 	// Seed randomizes tie-breaking between pods. It should differ between the
 	// agents of a region.
 	Seed uint64
-	// OnFree is called, without the pool's lock, when a model may have gained a free slot. It must be fast and tolerate spurious
-	// calls. If this agent has several peers, the call for a slot that a peer has freed comes only with the next [Pool.Tick].
+	// OnFree is called, without the pool's lock, when a model may have gained a free slot. It must be fast and tolerate
+	// spurious calls. If this agent has several peers, a slot that a peer has freed causes no call until the next
+	// [Pool.Tick], so the caller should also poll its queues.
 	OnFree func(regions.ModelName)
 	// WantGauges asks the caller to read a pod's gauges now, because a new reading could let waiting requests start. It
 	// runs under the pool's lock, and must not block.

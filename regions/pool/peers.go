@@ -21,7 +21,7 @@ type peerLoad struct {
 	peer     *peer
 	inFlight int
 	starting int // streams that await their first token
-	prefill  int // their uncached prompt bytes
+	prefill  int // the uncached prompt bytes of the starting streams
 	own      int // this agent's requests on the backend when the report arrived
 	earlier  int // inFlight in the peer's previous report
 }
@@ -126,9 +126,9 @@ func (b *backend) reportedByPeers(now time.Time) int {
 	return sum
 }
 
-// mayPassPlace reports whether a full pod, which holds inFlight requests, may take one more that is owed a slot; see
-// [regions.Request.Owed]. The pod must be healthy and have requests from peers, and no earlier such request may still be
-// waiting inside it.
+// mayPassPlace reports whether a full pod, which holds inFlight requests, may exceed its limit by one request, so that the
+// next slot that a peer frees passes to this agent; see [regions.Request.Owed]. The pod must be healthy and have requests
+// from peers, and no earlier such request may still be waiting inside it.
 func (b *backend) mayPassPlace(now time.Time, inFlight, open int) bool {
 	isSound := b.trusted() && open == b.slots && !now.Before(b.fullUntil)
 	isPending := b.passing.isPending(b.load(now))
@@ -198,11 +198,11 @@ func (b *backend) unreportedByPeers(now time.Time) int {
 	return sum
 }
 
-// Loaded returns a channel that signals changes in this agent's in-flight
-// counts. Signals are coalesced and meant for a single receiver.
+// Loaded returns a channel that signals changes in this agent's in-flight counts or conversations, which the caller should
+// then send to the peers. Signals are coalesced and meant for a single receiver.
 func (p *Pool) Loaded() <-chan struct{} { return p.loaded }
 
-// notifyLoaded signals the Loaded channel without blocking.
+// notifyLoaded signals the channel of [Pool.Loaded] without blocking, so that the caller sends the peers a new report.
 func (p *Pool) notifyLoaded() { wakeup.Notify(p.loaded) }
 
 // Loads returns this agent's nonzero in-flight counts for its peers, sorted by

@@ -24,7 +24,7 @@ type pod struct {
 	backends     []*backend
 	byModel      map[regions.ModelName]*backend
 	draw         uint32
-	holder       kvcache.Holder // of id
+	holder       kvcache.Holder // the hash of id, by which the prefix index and ledgers know the pod
 	lastSlotless uint64
 	spec         *regions.Pod // replaced, never modified
 	engine       string       // the kind of server; empty until it is known
@@ -33,8 +33,8 @@ type pod struct {
 	ranks        *ranks // nil unless the pod is a data-parallel server
 
 	engines          map[regions.ModelName]*engineGroup
-	awake            []*engineGroup     // the groups that are not resting; see rest.go
-	restingRoom      regions.MilliSlots // the total capacity of the resting groups
+	awake            []*engineGroup     // the engine groups that are not resting; see rest.go
+	restingRoom      regions.MilliSlots // the total capacity of the resting engine groups
 	restingDelivered time.Time          // when a resting backend last had output
 }
 
@@ -46,11 +46,11 @@ type backend struct {
 	// backend is kept until its last request ends.
 	listed      bool
 	terminating bool           // as reported by discovery
-	suspect     bool           // set by SetSuspect
+	suspect     bool           // the pod may have failed, so others are preferred; set by SetSuspect
 	resting     bool           // the backend is idle, and most ticks skip it; see rest.go
 	delivering  bool           // as of the last tick, the pod has output although its checks fail
 	probed      verdict.Checks // the latest health checks, set by SetChecks
-	slots       int            // effective slot count
+	slots       int            // the number of slots, whether stated or estimated, ignoring slow start
 	size        capacity.Size
 	group       *engineGroup
 	ports       [regions.OpenAI + 1]bool // by frontend, whether the pod has a port for it
@@ -62,12 +62,12 @@ type backend struct {
 	peerLoads   []peerLoad
 	passing     passingPlace
 	reported    report
-	outlier     outlier.State // derived from request results
+	outlier     outlier.State // the state of ejection and slow start, derived from request results
 
 	model          *model
 	pendingRetries int              // failed requests being retried on another pod
 	why            string           // reason for the last ejection
-	plausiblePace  regions.Permille // the highest pace that recent evidence confirms; see Lease.plausiblePace
+	plausiblePace  regions.Permille // the highest pace that may eject the pod as slow; see Lease.plausiblePace
 	loaded         bool             // a request sent now would find the model in memory; see loaded.go
 	slow           bool             // the last ejection was for latency
 	configured     int              // slots from discovery; 0 if unset
@@ -88,11 +88,11 @@ type backend struct {
 	doubt          gaugeDoubt
 	fewestStreams  fewestStreams
 	senderBacklog  senderBacklog
-	overduePassed  time.Time // when a timely stream last passed overdue ones; see Lease.recordTimelyStart
+	overduePassed  time.Time // when a stream last started ahead of overdue ones, which speaks against a queue
 	gauged         time.Time // when the engine last reported its queue
 	starting       []*Lease  // streams that await their first token
 	lastStarted    uint64    // Lease.order of the newest stream that has had its first token
-	endedUnstarted int       // requests claimed after that stream that have ended since its first token
+	endedUnstarted int       // requests that were claimed after the newest started stream, and have ended since
 	streaming      int       // running streams that have had their first token
 
 	wentDown time.Time // when the checks last found the server down
@@ -123,7 +123,7 @@ type model struct {
 	selector    balance.Selector
 	backends    []*backend     // sorted by pod ID
 	versions    map[int64]bool // the versions that any backend has
-	awake       bool           // the model is in Pool.awake
+	awake       bool           // the next tick visits the model, which is in Pool.awake
 	hasRouters  bool           // one of the backends is or was a router with workers
 	connected   connected
 	senders     sender.Recent
@@ -148,9 +148,9 @@ type model struct {
 	guess       int // guessed maximum slots for pods or workers with no configured or reported value
 	found       int // the slots of the pod or worker that was last found full; 0 if none recently
 	foundAt     time.Time
-	plateau     int              // the latest slots.Limit.Plateau of any pod; 0 if none
-	median      regions.Permille // median relative latency at the last comparison
-	compared    int              // number of pods in that median
+	plateau     int              // the running requests at which a pod last stayed despite a queue; 0 if none
+	median      regions.Permille // the median of the pods' paces when they were last compared
+	compared    int              // the number of pods whose paces were last compared
 	held        time.Time        // when a request last found no pod with room
 	loading     loading
 	fullSince   time.Time // when the pool became full; zero while a slot is free
@@ -159,7 +159,7 @@ type model struct {
 	ledger         conversations.Ledger
 	ledgerPods     []conversations.Pod // the pods that were last passed to the ledger
 	ledgerUpdated  time.Time
-	countsContexts bool // at the ledger's last update, the setting and the pods called for tracking conversations
+	countsContexts bool // conversations are tracked: the operator's setting allows it, and a pod may cache prompts
 	cacheSizes     []*cachesize.Estimate
 
 	contextsDiffer bool // the backends do not all have the same context size
@@ -177,9 +177,9 @@ func (b *backend) open() int {
 	return b.outlier.Open(b.slots)
 }
 
-// admits returns the load at which the backend gets no more requests. open is the result of backend.open. During slow
-// start, a pod with a known limit is held to its open slots. A pod without such a limit is not, unless it is on trial after
-// an ejection.
+// admits returns the load at which the backend gets no more requests. open is its number of open slots. During slow start, a
+// pod with a known limit is held to its open slots. A pod without such a limit is not, unless it is being tested after an
+// ejection.
 func (b *backend) admits(open int) int {
 	hasLimit := !b.rampsByWeight && b.size.Admits < capacity.Unlimited
 	isLimited := hasLimit || b.outlier.Trial()
@@ -202,8 +202,8 @@ func (b *backend) weight(open int) regions.MilliSlots {
 // would first have to finish its current batch.
 const idleBatcherWeight = 4
 
-// candidate describes the backend for a selector, and reports whether the backend has room for another request. open is the
-// result of backend.open.
+// candidate describes the backend for a selector, and reports whether the backend has room for another request. open is its
+// number of open slots.
 func (b *backend) candidate(now time.Time, open int) (c balance.Candidate, room bool) {
 	c = balance.Candidate{
 		Pod: b.pod.id, LastClaim: b.pod.lastClaim, Draw: b.pod.draw,
@@ -264,8 +264,8 @@ func (b *backend) release() {
 // idle reports whether the backend has no requests.
 func (b *backend) idle() bool { return b.inFlight == 0 && b.slotless == 0 }
 
-// update syncs the pod's backends with spec and reports whether anything
-// changed. Backends missing from spec drain.
+// update syncs the pod's backends with spec and reports whether anything changed. Backends that are missing from spec get no
+// new requests, and are kept until their last request ends.
 func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regions.ModelName) *model) bool {
 	changed := p.spec != nil && p.spec.Terminating != spec.Terminating
 	spec.Models = slices.Clone(spec.Models)
@@ -330,10 +330,10 @@ func (p *pod) unlist() {
 	p.wakeAll()
 }
 
-// backend returns the pod's backend for a model, listed or not, or nil.
+// backend returns the pod's backend for a model, even if discovery no longer lists it, or nil if there is none.
 func (p *pod) backend(name regions.ModelName) *backend { return p.byModel[name] }
 
-// sweep deletes idle unlisted backends and reports whether any backend remains.
+// sweep deletes the idle backends that discovery no longer lists, and reports whether any backend remains.
 func (p *pod) sweep() bool {
 	before := len(p.backends)
 	p.backends = slices.DeleteFunc(p.backends, func(b *backend) bool {

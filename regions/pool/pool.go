@@ -4,27 +4,40 @@
 //
 // One lock covers all models, because models on the same pod share a GPU. Methods whose names end in Locked need that lock.
 // The package has no clock, goroutines or I/O. Callers pass the time, so the simulator can run the same code. Changes that
-// depend on time happen in a tick, about every 100 ms.
+// depend on time happen in a tick. [Pool.Claim], [Pool.Canaries], [Pool.Models] and [Pool.Tick] each run a tick if 100 ms
+// have passed since the last one.
 //
 // # Terms
 //
 //   - A backend is one model on one pod. A comment on a backend often calls it "the pod". The engine is the pod's server
-//     software.
+//     software. A fingerprint identifies the version and configuration of the model that a pod has loaded.
+//   - A slot is a pod's capacity for one request. Each backend's estimator learns the number of slots (see package
+//     capacity).
 //   - A pod is in rotation while it takes requests. Outlier detection ejects a failing or slow pod from rotation for a
 //     time. After a pod returns, slow start gradually raises its open slots, which are those that may be used.
-//   - A peer is another agent of the region, which uses the same pods. A pod's load is the requests that it has from all agents.
+//   - An agent is a gateway process with its own pool. A peer is another agent of the region, which uses the same pods. A
+//     pod's load is the requests that it has from all agents. Directors divide clients among regions, by the regions'
+//     status.
 //   - A candidate is a pod that may get a request. The model's selector (see package balance) picks one of the candidates.
 //   - A sender is the party that controls a request, usually an API key. What only one or two senders experience is not
 //     evidence about a pod, because their own requests may be the cause.
 //   - Gauges are an engine's own metrics of its running requests, its queue and its KV cache.
-//   - A proof is the number of requests that a pod is known to run at once (see package capacity).
+//   - A proof is the number of requests that a pod is known to run at once.
 //   - A stream is a request whose response is sent token by token. It is starting until its first token arrives, and
 //     overdue if that takes much longer than the usual time to first token (TTFT).
 //   - A pace is a latency as a multiple of the usual latency for requests of that size, so a higher pace is slower.
 //   - A pod is silent while it holds requests but sends no output, and stalled once no normal work explains the silence. A
-//     canary is a request for one token, with which the agent tests a pod or a model.
+//     model is silent if it seems stalled as a whole. A canary is a request for one token, with which the agent tests a pod
+//     or a model.
+//   - A model's breaker is open while the model is failing in this region. New requests then go to other regions if
+//     possible.
+//   - A speed curve gives a model's TTFT by prompt size. The published curve is the one that directors see. The usual curve
+//     is the model's normal speed, and a slowdown is a time in which the published curve is much slower than that.
 //   - A model's ledger tracks the cache memory that conversations need. Each request of a conversation is a turn (see
 //     package conversations).
+//   - A router is a pod that passes requests on to workers, and is also called their frontend. A rank is one of the engines
+//     of a data-parallel server, with its own batch and cache.
+//   - On a pod with many models, an idle backend rests, so that most ticks skip it. All other backends are awake.
 //
 // # Reading order
 //
@@ -98,8 +111,8 @@ type Pool struct {
 
 	mu             sync.Mutex // guards the fields below, including all pods and models
 	pods           map[regions.PodID]*pod
-	holders        map[kvcache.Holder]*pod // the pods, by the hash of their ID that prefix hints and ledgers use
-	crowded        []*pod                  // the pods that have more than fewModels models
+	holders        map[kvcache.Holder]*pod // the pods by the hash of their ID, which the prefix index and ledgers use
+	crowded        []*pod                  // the pods with so many models that the idle ones rest
 	leaving        []*pod                  // removed pods with requests in flight
 	models         map[regions.ModelName]*model
 	sorted         []*model                     // the models in order of name; set to nil on a change, never modified
@@ -152,10 +165,9 @@ func New(o Options) *Pool {
 // receiver.
 func (p *Pool) Changed() <-chan struct{} { return p.changed }
 
-// SetPods replaces the pod set. A new pod, or a known ID at a new address, gets
-// no requests until [Pool.SetState] marks it ready. Terminating and removed
-// pods drain until their leases end. A model stays known after its last pod is
-// removed, so that its requests spill over rather than fail.
+// SetPods replaces the pod set. A new pod, or a known ID at a new address, gets no requests until [Pool.SetState] or
+// [Pool.SetChecks] marks it ready. Terminating and removed pods drain until their leases end. A model stays known after its
+// last pod is removed, so that its requests spill over rather than fail.
 func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
 	defer p.notifyAllFree() // after the unlock
 	p.mu.Lock()
@@ -249,9 +261,9 @@ func (p *Pool) SetSuspect(id regions.PodID, name regions.ModelName, suspect bool
 	}
 }
 
-// Tick advances slow start, ends expired ejections, drops silent peers and
-// wakes queued requests. Call it about every 100 ms. Claim does the same
-// updates, but is not called while all requests are queued.
+// Tick advances slow start, ends expired ejections, drops peers that have stopped reporting, and wakes queued requests
+// through [Options.OnFree]. Call it about every 100 ms, unless the queues are polled. Claim, Canaries and Models do the same
+// updates, but wake no request.
 func (p *Pool) Tick(now time.Time) {
 	p.mu.Lock()
 	p.tickLocked(now)
@@ -259,14 +271,16 @@ func (p *Pool) Tick(now time.Time) {
 	p.notifyAllFree()
 }
 
-// notifyFree calls OnFree for a model. The caller must not hold the lock.
+// notifyFree calls [Options.OnFree], so that the named model's queued requests try again for a slot. The caller must not
+// hold the lock.
 func (p *Pool) notifyFree(name regions.ModelName) {
 	if p.options.OnFree != nil {
 		p.options.OnFree(name)
 	}
 }
 
-// notifyAllFree calls OnFree for every model.
+// notifyAllFree calls [Options.OnFree] for every model, so that all queued requests try again for a slot. The caller must
+// not hold the lock.
 func (p *Pool) notifyAllFree() {
 	if p.options.OnFree == nil {
 		return
@@ -301,5 +315,5 @@ func (p *Pool) sortedModelsLocked() []*model {
 	return p.sorted
 }
 
-// notify signals the Changed channel without blocking.
+// notify signals the channel of [Pool.Changed] without blocking, so that the caller publishes a new status.
 func (p *Pool) notify() { wakeup.Notify(p.changed) }

@@ -161,7 +161,8 @@ func (l *Lease) Rank() (number int, isChosen bool) {
 	return l.rank.number, true
 }
 
-// RanksWork reports whether the lease has a rank, and its pod is known to accept requests that name a rank.
+// RanksWork reports whether the lease has a rank, and its pod is known to accept requests that name a rank. Until that is
+// known, an error from the pod may just mean that it rejects the name.
 func (l *Lease) RanksWork() bool {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()

@@ -52,7 +52,7 @@ func (b *backend) recordRefusal(now time.Time, by sender.ID, held int, o *Option
 	b.refused = slices.Concat(others, []refused{own})
 }
 
-// limits reports whether the pod may have less room for the sender of the refusal r than for other senders.
+// limits reports whether r, a request that the pod refused as full, may still leave its sender less room than other senders.
 func (b *backend) limits(r refused) bool {
 	mayBePaused := r.alone && b.refusesIdle
 	return mayBePaused || r.limit.Slots(b.size.Admits) < b.size.Admits
@@ -73,7 +73,7 @@ func (b *backend) refuses(now time.Time, by sender.ID) bool {
 	return false
 }
 
-// recoverFromRefusal gradually raises the limits that recordRefusal has lowered.
+// recoverFromRefusal gradually raises the limits that were lowered because the pod refused requests as full.
 func (b *backend) recoverFromRefusal(now time.Time) {
 	if len(b.refused) == 0 {
 		return

@@ -13,8 +13,8 @@ const (
 	// reserveFor is how long a model keeps some slots from requests of low priority after its last request of a higher priority.
 	reserveFor = 15 * time.Minute
 
-	// peerReserveFor is how long this agent keeps a reserve after another agent has reported keeping one. Agents repeat
-	// that report with every status.
+	// peerReserveFor is how long this agent keeps slots from requests of low priority after another agent has reported doing
+	// so. Agents repeat that report with every status.
 	peerReserveFor = 10 * regions.StatusEvery
 )
 
@@ -25,7 +25,7 @@ type reserve struct {
 }
 
 // SetLowShare sets the share of a pod's capacity up to which requests of low priority may start on the pod, while the model
-// also gets requests of a higher priority. Zero selects three quarters. With [regions.Whole], there is no reserve, and
+// also gets requests of a higher priority. Zero selects three quarters. With [regions.Whole], no slots are kept free, and
 // requests of low priority are counted like all others.
 func (p *Pool) SetLowShare(share regions.Permille) {
 	p.lowShare.Store(int64(share))
@@ -41,8 +41,9 @@ func (p *Pool) Yields(class regions.Class) bool {
 	return class < regions.ClassNormal && p.currentLowShare() < regions.Whole
 }
 
-// ShareReserves makes this agent keep a reserve for each model for which any agent in region reports one. That is needed
-// because a batch job and interactive users may reach different agents. Call it with every status. region may be nil.
+// ShareReserves makes this agent keep slots from requests of low priority for each model for which any agent in region does
+// so. That is needed because a batch job and interactive users may reach different agents. Call it with every status. region
+// may be nil.
 func (p *Pool) ShareReserves(now time.Time, region *regions.Region) {
 	if region == nil {
 		return
@@ -70,16 +71,17 @@ func (p *Pool) AddLowQueued(models []regions.ModelStatus, low map[regions.ModelN
 	}
 }
 
-// renewReserveLocked extends the reserve of req's model if req needs a slot and has more than low priority.
+// renewReserveLocked makes req's model keep some slots from requests of low priority for another reserveFor, if req needs a
+// slot and has more than low priority.
 func (p *Pool) renewReserveLocked(now time.Time, req *regions.Request) {
 	if req.Class >= regions.ClassNormal && !req.Aside {
 		p.reserves[req.Model].until = now.Add(reserveFor)
 	}
 }
 
-// restrainsLocked reports whether req must stay out of the reserved slots, because it has low priority and its model keeps
-// a reserve now. A request that resumes a stream, or whose state is on a pod, is exempt, because it belongs to work that
-// has already been admitted.
+// restrainsLocked reports whether req must leave some slots free, because it has low priority and its model has recently had
+// requests of a higher priority. A request that resumes a stream, or whose state is on a pod, is exempt, because it belongs
+// to work that has already been admitted.
 func (p *Pool) restrainsLocked(now time.Time, req *regions.Request) bool {
 	if !p.Yields(req.Class) || req.UsesReserve || req.Same != (regions.Fingerprint{}) || Pinned(*req) {
 		return false

@@ -24,8 +24,8 @@ const (
 	wantedFor = 2 * time.Second
 )
 
-// room returns the capacity that the backend contributes to its pod's total if it is the leader of its engine group. It is
-// 0 while the backend is out of rotation.
+// room returns the capacity that the backend contributes to its pod's total if it stands for the backends that share its
+// engine. The result is 0 while the backend is out of rotation.
 func (b *backend) room() regions.MilliSlots {
 	open := b.open()
 	if open == 0 {
@@ -71,8 +71,8 @@ func (p *pod) settle(now time.Time) {
 	p.restIdleGroups(now)
 }
 
-// restIdleGroups puts to rest each engine group whose members are all resting, and adds the group's capacity to
-// p.restingRoom. A group stays awake while the pod reports requests for it.
+// restIdleGroups puts to rest each group of backends on one engine whose members are all resting, and adds the group's
+// capacity to p.restingRoom. A group stays awake while the pod reports requests for it.
 func (p *pod) restIdleGroups(now time.Time) {
 	p.awake = slices.DeleteFunc(p.awake, func(g *engineGroup) bool {
 		if len(g.members) == 0 {

@@ -6,19 +6,22 @@ import (
 )
 
 const (
-	// seenSize is the number of prompt blocks that one table remembers. A table takes 256 KiB.
+	// seenSize is the number of prompt blocks that one table of seenBlocks remembers as sent to a pod. A table takes 256
+	// KiB.
 	seenSize = 1 << 16
-	// maxSeenTables is the number of models that get a table of their own. Further models share those tables.
+	// maxSeenTables is the number of models that get a table of their own for the prompt blocks that were sent to their
+	// pods. Further models share those tables.
 	maxSeenTables = 16
 )
 
-// seenTables holds the hash tables in which a pool's models record their prompt blocks; see seenBlocks.
+// seenTables holds the hash tables in which a pool's models record which prompt blocks were sent to which pods; see
+// seenBlocks.
 type seenTables struct {
 	tables [maxSeenTables]*[seenSize]uint32
 	users  uint64
 }
 
-// next returns an empty seenBlocks for one more model, and allocates its table if necessary.
+// next returns an empty record of sent prompt blocks for one more model, and allocates its table if necessary.
 func (t *seenTables) next() seenBlocks {
 	table := &t.tables[t.users%maxSeenTables]
 	if *table == nil {
@@ -52,7 +55,8 @@ func (t *seenBlocks) record(holder uint64, blocks []uint64) int {
 	return 0
 }
 
-// anyPod is the holder under which every prompt is also recorded, whichever pod it was sent to.
+// anyPod stands in for a pod in seenBlocks. Every prompt is also recorded under it, which shows whether any pod has been
+// sent that text.
 const anyPod = 1 << 63
 
 // unseenBytes records that b's pod is sent req's prompt, and returns how many bytes of the prompt the pod has probably not

@@ -12,7 +12,8 @@ import (
 // pod has a queue or the sender's requests are just slow. Until then, the pool treats the queue as if the pod had refused
 // that sender. That limits no other sender, and keeps the queue short for the next sender to arrive.
 
-// senderBacklog tracks the overdue streams on one pod, including those of atypical senders.
+// senderBacklog tracks the overdue streams on one pod that its gauges do not report as queued. It includes the streams of
+// unusually slow (atypical) senders, so that a queue which one sender fills alone is noticed.
 type senderBacklog struct {
 	since   time.Time   // since when the gauges have counted overdue streams as running, or zero
 	running int         // the most requests that the pod has run since then
@@ -20,9 +21,10 @@ type senderBacklog struct {
 	limited time.Time   // when a sender was last limited because of overdue streams
 }
 
-// limitBackloggedSenders compares f, a new report from the pod's engine, with the pod's overdue streams. If the report has
-// hidden a queue for hiddenFor, it limits the atypical senders whose streams are overdue. If the model has only one sender,
-// it instead lets the queue count against the gauges.
+// limitBackloggedSenders compares f, a new report from the pod's engine, with the pod's overdue streams. If the reports have
+// missed the queue that those streams show for hiddenFor, it lowers the pod's limit for each unusually slow (atypical)
+// sender whose streams are overdue. If the model has only one sender, the missed queue instead counts toward ignoring the
+// gauges.
 func (b *backend) limitBackloggedSenders(now time.Time, f *regions.Facts, o *Options) {
 	backlog := &b.senderBacklog
 	streams := b.streamLoadOf(now, func(*Lease) bool { return true })

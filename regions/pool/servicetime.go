@@ -13,9 +13,9 @@ const (
 	// small region.
 	steadyHalfLife = 3 * time.Minute
 
-	// chanceDeviations sets how far the recent mean can move by chance: chanceDeviations times the mean deviation, divided
-	// by the square root of the number of samples. The lengths of responses have a long tail, for which this is about three
-	// standard errors.
+	// chanceDeviations sets how far the recent mean of the service time can move by chance: chanceDeviations times the mean
+	// deviation, divided by the square root of the number of samples. The lengths of responses have a long tail, for which
+	// this is about three standard errors.
 	chanceDeviations = 6
 
 	// Directors ignore differences in service time of about 1/harmlessPart. If chance moves the recent mean by less than

@@ -59,8 +59,8 @@ func (m *model) maySample(req *regions.Request) bool {
 	}
 }
 
-// hintedLocked returns the backends that may have req's prompt cached according to p.hints, and that req is allowed to use.
-// The result is valid only until p.shortlist is filled again.
+// hintedLocked returns the backends that may have req's prompt cached according to p.hints, which readHintsLocked must have
+// filled, and that req is allowed to use. The result is valid only until p.shortlist is filled again.
 func (p *Pool) hintedLocked(m *model, req *regions.Request) []*backend {
 	p.shortlist = p.shortlist[:0]
 	for _, holder := range p.hints.Holders {
@@ -99,8 +99,8 @@ func (p *Pool) sampleLocked(now time.Time, m *model, req *regions.Request) []*ba
 	return p.shortlist
 }
 
-// readHintsLocked fills p.hints with the pods that may have req's prompt cached, for sampleLocked and matchLocked. Only a
-// pool with more than scanLimit pods uses hints.
+// readHintsLocked fills p.hints with the pods that may have req's prompt cached, so that a large pool need not examine every
+// pod to find them. Only a pool with more than scanLimit pods uses hints.
 func (p *Pool) readHintsLocked(now time.Time, m *model, req *regions.Request) {
 	if len(m.backends) <= scanLimit || len(req.Prefix) == 0 {
 		p.hints.Holders = p.hints.Holders[:0]
@@ -124,8 +124,9 @@ func (p *Pool) matchLocked(now time.Time, b *backend, req *regions.Request) kvca
 	return kvcache.Within(maxAge, p.options.Prefixes.FindHinted(now, string(b.pod.id), req, &p.hints))
 }
 
-// recordHintsLocked records in the prefix hints that req's prompt went to b's pod. Recording begins at half of scanLimit,
-// well before the hints are needed, so that conversations keep their pods when the pool grows past that limit.
+// recordHintsLocked records that req's prompt went to b's pod in the hints, by which a pool too large to scan finds the pods
+// that have a prompt cached. Recording begins at half of scanLimit pods, well before the hints are needed, so that
+// conversations keep their pods when the pool grows past that limit.
 func (p *Pool) recordHintsLocked(now time.Time, b *backend, req *regions.Request) {
 	if len(b.model.backends) > scanLimit/2 {
 		p.options.Prefixes.AddHints(now, b.pod.holder, req)

@@ -59,14 +59,14 @@ const (
 type speed struct {
 	samples   []regions.TTFTPoint // oldest first
 	sampled   time.Time           // when the latest sample was taken
-	fresh     bool                // update has not processed the latest sample yet
+	fresh     bool                // the latest sample has not been compared with the published curve yet
 	published regions.TTFTCurve
 	changed   time.Time         // when the published curve last changed
-	usual     regions.TTFTCurve // the latest settled curve that was not a slowdown
+	usual     regions.TTFTCurve // the model's normal speed, against which a slowdown is measured
 	slowSince time.Time         // when the current slowdown began, or zero
 
 	delays   sender.Log[float64] // the TTFT of recent streams, as multiples of the usual curve
-	atypical []sender.ID         // senders whose streams are not sampled; see atypical.go
+	atypical []sender.ID         // unusually slow or fast senders, whose streams are not sampled; see atypical.go
 }
 
 // sampleSpeed adds the time that the lease's stream has waited for its first token to the model's speed samples, at most
@@ -115,14 +115,14 @@ func (m *model) sampleLateStreams(now time.Time) {
 	}
 }
 
-// forget discards the samples and the published curve.
+// forget discards the samples and the published curve, once they no longer describe the pods. It keeps the usual curve.
 func (s *speed) forget() {
 	s.samples = nil
 	s.published = regions.TTFTCurve{}
 }
 
 // update publishes a new curve if the samples clearly differ from the published curve. It also expires an old curve, and
-// finds the atypical senders.
+// finds the senders whose requests are too slow or too fast to be sampled.
 func (s *speed) update(now time.Time) {
 	s.atypical = atypicalSenders(s.delays.BySender(now.Add(-evidenceFor)))
 	if now.Sub(s.sampled) > s.life() {
@@ -207,8 +207,9 @@ func (s *speed) supports(curve *regions.TTFTCurve) bool {
 	return float64(len(s.samples)) >= share*share*maxSpeedSamples
 }
 
-// trackUsual records whether the published curve is a slowdown. It makes the published curve the usual one once the curve
-// has settled, unless it is a slowdown that has lasted for less than becomesUsual.
+// trackUsual records when a slowdown begins or ends, and keeps the usual curve up to date. The published curve, which is the
+// speed that directors see, becomes the usual curve once it has been unchanged for settledAfter. A slowdown must also have
+// lasted for becomesUsual. If the usual curve has no prompts of comparable size, it is replaced at once.
 func (s *speed) trackUsual(now time.Time) {
 	if !exceeds(&s.published, &s.usual, slowerThanUsual) {
 		s.slowSince = time.Time{}
@@ -222,7 +223,7 @@ func (s *speed) trackUsual(now time.Time) {
 	}
 }
 
-// life returns how long the curve stays valid after its last sample.
+// life returns how long the published curve stays valid after its last sample.
 func (s *speed) life() time.Duration {
 	if s.slowSince.IsZero() {
 		return longestCurveLife

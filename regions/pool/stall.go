@@ -40,7 +40,7 @@ const (
 // stall tracks whether a pod makes progress with the requests that it has accepted.
 type stall struct {
 	progress   Progress
-	delivered  time.Time     // when progress was last found marked
+	delivered  time.Time     // when the pool last noticed output from the pod
 	fresh      bool          // there is output that watchProgress has not processed yet
 	silent     time.Duration // how long the pod has held requests without any output
 	lastOutput time.Time
@@ -66,14 +66,15 @@ type stall struct {
 	// must wait for one of them to end.
 	wasFull bool
 	slots   int         // the backend's slots when the silence began
-	limit   slots.Limit // the estimator's Queue at that time; endSilence restores it, and proof too
+	limit   slots.Limit // the limit from the pod's queue when the silence began; restored after a stall
 	proof   capacity.Proof
 }
 
 // Progress is a flag that says whether a pod has sent output since the pool last checked.
 type Progress struct{ marked atomic.Bool }
 
-// Progress returns the flag to mark whenever the pod sends output for the request. A nil lease has a nil flag.
+// Progress returns the flag to mark whenever the pod sends output for the request, so that the pod does not count as silent.
+// A nil lease has a nil flag.
 func (l *Lease) Progress() *Progress {
 	if l == nil {
 		return nil
@@ -88,7 +89,7 @@ func (p *Progress) Mark() {
 	}
 }
 
-// recordStart records that the pod began a response.
+// recordStart records that the pod began a response, which shows that neither the pod nor the whole model has stalled.
 func (b *backend) recordStart(now time.Time) {
 	b.stall.progress.Mark()
 	b.model.health.newStalls = 0
@@ -96,7 +97,8 @@ func (b *backend) recordStart(now time.Time) {
 }
 
 // expectPrompt records that the pod was given this many bytes of prompts to read, so that it may be silent for as long as
-// reading them takes. It does nothing once the pod's silence is already suspect.
+// reading them takes. It does nothing once the pod has been silent for suspectSilence, so that new requests cannot go on
+// excusing a stall.
 func (b *backend) expectPrompt(now time.Time, bytes int) {
 	if b.stall.silent >= suspectSilence {
 		return
@@ -111,7 +113,8 @@ func (b *backend) expectPrompt(now time.Time, bytes int) {
 	}
 }
 
-// sampleOutput notes whether the pod has sent output since the last call.
+// sampleOutput notes whether the pod has sent output since the last call, and whether recent output shows the pod to be
+// working although its health checks fail.
 func (b *backend) sampleOutput(now time.Time) {
 	st := &b.stall
 	if st.progress.marked.Load() && st.progress.marked.Swap(false) {
@@ -165,7 +168,8 @@ func (b *backend) endSilence() {
 }
 
 // counterStandsStill reports whether the engine's counter of generated tokens has not moved for a long time, although the
-// engine has no prompt to read: all the requests that it is known to hold are streams that have had output.
+// engine has no prompt to read: all the requests that it is known to hold are streams that have had output. That proves a
+// stall.
 func (b *backend) counterStandsStill(now time.Time) bool {
 	return b.countsTokens(now) && b.stall.silent >= evict.LongSilence && b.streaming > 0 && b.streaming >= max(b.load(now), b.facts.Open)
 }
@@ -176,7 +180,7 @@ func (b *backend) countsTokens(now time.Time) bool {
 }
 
 // seemsHung reports whether the pod, on which the canary c has just timed out, has been stalled for a long time and has no
-// work that could explain the stall.
+// work that could explain the stall. Such a pod is reported as failing, but keeps its requests.
 func (b *backend) seemsHung(now time.Time, c Canary) bool {
 	stalledFor := now.Sub(b.stall.stalledAt)
 	switch {
@@ -192,7 +196,8 @@ func (b *backend) seemsHung(now time.Time, c Canary) bool {
 // isSilent reports whether the pod is stalled, or has held requests for at least suspectSilence without any output.
 func (st *stall) isSilent() bool { return st.stalled || st.silent >= suspectSilence }
 
-// SilentPods returns the model's pods that have held requests for seconds without any output.
+// SilentPods returns the model's pods that have held requests for seconds without any output. A second attempt at a waiting
+// request should avoid those pods.
 func (p *Pool) SilentPods(name regions.ModelName) []regions.PodID {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -252,7 +257,7 @@ func (l *Lease) mayBeRead(now time.Time) bool {
 }
 
 // pausedWith reports whether other, a different pod, stopped answering its health checks at about the same time as b, and
-// has no prompt to read that would explain it.
+// has no prompt to read that would explain it. The two pauses then probably have a common cause.
 func (b *backend) pausedWith(other *backend) bool {
 	together := other.probed.Finding == verdict.Unanswered && other.probed.Since.Sub(b.probed.Since).Abs() < suspectSilence
 	return other != b && together && other.inFlight == other.streaming

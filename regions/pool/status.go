@@ -14,9 +14,9 @@ import (
 // Models returns the status of every known model, sorted by name. The caller
 // owns the queues and passes their lengths in queued, which may be nil.
 //
-// InFlight counts only this agent's requests. Wait is the estimated queue time, or zero if there
-// are no slots. SlotsSource is the least certain source of any pod's slot count. Fingerprint is set
-// only if all pods in rotation share it.
+// In each status, InFlight counts only this agent's requests. Wait is the estimated queue time, or zero if there are no
+// slots. SlotsSource is the least certain source of any pod's slot count. Fingerprint is set only if all pods in rotation
+// share it.
 func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions.ModelStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -118,8 +118,8 @@ func count(c *regions.PodCounts, st regions.PodState, workers uint16) {
 	}
 }
 
-// id hashes the model's listed pods in any state: FNV-1a over each ID's length
-// and bytes. It is not cryptographic.
+// id returns a hash of the model's discovered pods in any state, which is equal in agents that have the same pods. The hash
+// is FNV-1a over each ID's length and bytes, and is not cryptographic.
 func (m *model) id() uint64 {
 	h := fnv.New64a()
 	for _, b := range m.backends {
@@ -141,7 +141,7 @@ type PodInfo struct {
 	Model    regions.ModelName
 	State    regions.PodState
 	Verdict  verdict.Kind
-	Why      string    // the reason for the verdict; empty if nothing is amiss
+	Why      string    // the reason for the pod's condition; empty if nothing is amiss
 	Until    time.Time // when the pod's ejection ends, if it is ejected
 	InFlight int       // this agent's requests for the model
 	Slots    int       // full capacity for the model, ignoring slow start

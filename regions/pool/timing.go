@@ -3,7 +3,7 @@ package pool
 import "time"
 
 const (
-	// TickEvery is the minimum interval between time-based updates. Slow start needs no finer resolution.
+	// TickEvery is the minimum interval between ticks. Slow start needs no finer resolution.
 	TickEvery = 100 * time.Millisecond
 
 	// maxTick is the most time that one tick adds to a pod's silence. A longer gap between ticks means that this process

@@ -10,17 +10,19 @@ import (
 // leave the other GPUs idle, so this file detects such gauges and ignores them.
 
 const (
-	// undercountPeriod is how far a gauge may lag. The gauge is therefore compared with the lowest number of streams that
-	// were producing tokens in the current and the previous period of this length.
+	// undercountPeriod is how far an engine's gauge of running requests may lag. To detect a gauge that counts too few, the
+	// gauge is therefore compared with the lowest number of streams that were producing tokens in the current and the
+	// previous period of this length.
 	undercountPeriod = time.Second
 
-	// A gauge undercounts if it misses more than 1/undercountTolerance of the streams that were producing tokens. A smaller
-	// gap is normal: the engine may have preempted some streams, or have finished a stream that its client is slow to read.
+	// A gauge of running requests is ignored if it misses more than 1/undercountTolerance of the streams that were producing
+	// tokens. A smaller gap is normal: the engine may have preempted some streams, or have finished a stream that its client
+	// is slow to read.
 	undercountTolerance = 4
 )
 
 // fewestStreams tracks the lowest number of a backend's streams that were producing tokens at once, in the current and the
-// previous undercountPeriod.
+// previous undercountPeriod. A gauge of running requests that is far below that number is ignored.
 type fewestStreams struct {
 	current, previous int
 	began             time.Time // when the current period began

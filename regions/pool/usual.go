@@ -34,7 +34,8 @@ func (s *requestSize) include(other requestSize) {
 }
 
 // Usual returns how long the model's requests usually wait for output if their prompt has prompt bytes, or 0 if that is
-// unknown. firstToken means that the first token ends the wait; otherwise only the whole response does.
+// unknown. firstToken means that the first token ends the wait; otherwise only the whole response does. The caller treats a
+// request that waits several times as long as overdue.
 func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
@@ -51,8 +52,8 @@ func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration 
 	return usual
 }
 
-// measuredWait estimates the usual wait for output from the requests that the model has served. Its parameters and result
-// are those of [Lease.Usual].
+// measuredWait estimates the usual wait for output from the requests that the model has served. prompt is the prompt's size
+// in bytes, and firstToken means that the first token ends the wait. The result is 0 if the wait is unknown.
 func (l *Lease) measuredWait(now time.Time, prompt int, firstToken bool) time.Duration {
 	b := l.backend
 	m := l.backend.model

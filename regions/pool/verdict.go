@@ -20,8 +20,8 @@ func (b *backend) evidence() verdict.Evidence {
 	}
 }
 
-// judge returns the backend's verdict. noRoom says that the backend has no free slot, which only decides between the
-// verdicts full and serving.
+// judge returns the backend's verdict, which says whether the pod gets requests, and why. noRoom says that the backend has
+// no free slot, which only decides between the verdicts full and serving.
 func (b *backend) judge(noRoom bool) verdict.Verdict {
 	e := b.evidence()
 	e.NoRoom = noRoom
@@ -37,7 +37,8 @@ func (b *backend) responsive() bool {
 	return e.Responsive()
 }
 
-// state returns the backend's state according to its verdict.
+// state returns whether the backend is ready, in slow start, ejected, draining or gone, from discovery, health checks and
+// the results of requests.
 func (b *backend) state() regions.PodState {
 	if b.listed && verdict.Untroubled(b.terminating, b.probed.Finding) {
 		return b.outlier.Pod()
@@ -45,15 +46,17 @@ func (b *backend) state() regions.PodState {
 	return b.judge(false).State
 }
 
-// fenced reports whether the pod is in rotation only for requests that no other pod can serve.
+// fenced reports whether the pod is stalled, and so is in rotation only for requests that no other pod can serve.
 func (b *backend) fenced() bool { return b.stall.stalled && b.judge(false).Fenced }
 
-// verdict returns the backend's verdict, taking its load into account.
+// verdict returns whether the pod is serving, full, paused, failing or dead, and why. It takes the pod's load into account.
 func (b *backend) verdict(now time.Time) verdict.Verdict {
 	return b.judge(b.load(now) >= b.admits(b.open()) || now.Before(b.fullUntil))
 }
 
-// Verdict returns the current verdict on the lease's pod. It may be called after [Lease.Done].
+// Verdict returns the current condition of the lease's pod: serving, full, paused, failing or dead, whether the pod is in
+// rotation, and why. It may be called after [Lease.Done], for example to see whether a pod that failed the request is still
+// down.
 func (l *Lease) Verdict(now time.Time) verdict.Verdict {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
@@ -73,8 +76,9 @@ func (l *Lease) lost() bool {
 	return b.probed.Down() || !l.slotless && b.wentDown.After(l.claimedAt)
 }
 
-// SetState applies a probe result and returns the previous effective state. For
-// an unknown pod or model it does nothing and returns [regions.PodGone].
+// SetState records st, the result of a health check of the named model on the pod id, which may put the pod into rotation or
+// take it out. It returns the state that the pod had before. For an unknown pod or model it does nothing and returns
+// [regions.PodGone].
 func (p *Pool) SetState(now time.Time, id regions.PodID, name regions.ModelName, st regions.PodState) (old regions.PodState) {
 	c := verdict.Checks{Finding: verdict.NotReady}
 	switch st {
@@ -90,9 +94,9 @@ func (p *Pool) SetState(now time.Time, id regions.PodID, name regions.ModelName,
 	return old
 }
 
-// SetChecks is like [Pool.SetState], but takes the full result of the health checks, which distinguishes a busy or paused
-// pod from a dead one. It reports whether the pod may have restarted, in which case what the caller knows about the pod is
-// out of date.
+// SetChecks records c, the result of the health checks of the named model on the pod id. Unlike [Pool.SetState], it
+// distinguishes a busy or paused pod from a dead one. It reports whether the pod may have restarted, in which case what the
+// caller knows about the pod is out of date.
 func (p *Pool) SetChecks(now time.Time, id regions.PodID, name regions.ModelName, c verdict.Checks) (restarted bool) {
 	_, restarted = p.setChecks(now, id, name, c)
 	return restarted

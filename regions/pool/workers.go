@@ -36,7 +36,8 @@ func (w *workers) scale(each int) int {
 	return max(1, w.share(each*w.Count))
 }
 
-// each converts this frontend's amount to an amount per worker. It is the inverse of scale.
+// each converts amount, this frontend's share of a total over all workers, to an amount per worker. It is the inverse of
+// scale. If w is nil, each returns amount.
 func (w *workers) each(amount int) int {
 	if w == nil {
 		return amount

@@ -5,7 +5,7 @@
 //
 // A [Ledger] holds the latest [Turn] of each conversation of one model. From those turns it decides which pods a
 // conversation should avoid, whether the conversation should move to another region, and whether it must wait for room. The
-// agents of a region exchange their turns, so that all of them decide alike.
+// agents (gateway processes) of a region exchange their turns, so that all of them decide alike.
 //
 // # Terms
 //
@@ -18,8 +18,10 @@
 //     then, a long turn is a newcomer.
 //   - A turn is placed, or has a place, if a pod's cache is expected to hold its context or has room reserved for it. The place
 //     is protected, so that it is not given to another turn, while the turn is queued or running and briefly afterwards.
-//   - Room is the part of a cache that is neither protected nor awaited by other turns. A held turn waits in the gateway
-//     for room, and is admitted when it may go on to look for a slot.
+//   - A held turn waits in the gateway, in line for one pod's cache. It is admitted when it may go on to look for a slot,
+//     which is a pod's capacity to run one request.
+//   - A cache's room is its size, less the protected contexts and the contexts of the held turns that are in line for it.
+//   - A union is a set of turns together with the memory that they take, in which shared text counts once.
 //   - A sender is the party that controls a request, usually an API key.
 //
 // # Reading order

@@ -5,16 +5,17 @@ const (
 	// conversation. The rest of the cache is for the text that the conversations will add.
 	ampleShare = 0.5
 
-	// unevenShare is how much fuller than the mean of all caches a cache may become, once it is above ampleShare. This
-	// tolerance leaves the balancer a choice by load among pods that are about equally full.
+	// unevenShare is how much fuller than the mean of all caches a cache may become before new long conversations avoid it.
+	// This tolerance leaves the balancer a choice by load among pods that are about equally full.
 	unevenShare = 0.1
 
-	// A pod counts as having a turn's text cached if it lacks less than questionShare of the turn's tokens, as when a
-	// client asks a new question about the same document.
+	// A pod counts as having a turn's text cached if it lacks less than questionShare of the turn's tokens, as when a client
+	// asks a new question about the same document. Such a pod may get the turn even if its cache is fuller than the others.
 	questionShare = 0.15
 )
 
 // MeanFill returns the share of all caches together that the protected contexts fill, counting t among them.
+// [Ledger.Overfills] compares each pod's cache with this mean.
 func (l *Ledger) MeanFill(t *Turn) float64 {
 	var tokens int64
 	if t.countedIn.protected == nil {

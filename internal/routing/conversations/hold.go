@@ -11,10 +11,10 @@ const (
 	// short prompts and the text that conversations add.
 	usableShare = 0.9
 
-	// While the region's contexts do not fit in its caches, a new turn is admitted only up to cautiousShare of a cache.
-	// That avoids evicting conversations that are in a longer pause. As the turn waits, the share rises to overdueShare. It
-	// goes no higher, because an engine evicts the most recently used text last: the context of a conversation that has
-	// just given up its place still takes room.
+	// While the region's contexts do not fit in its caches, a new turn is admitted only up to cautiousShare of a cache. That
+	// avoids evicting conversations that are in a longer pause. As the turn waits, the share rises to overdueShare. The
+	// share goes no higher, because an engine evicts the most recently used text last: the context of a conversation that
+	// has just given up its place still takes room.
 	cautiousShare = 0.55
 	overdueShare  = 0.75
 
@@ -38,8 +38,8 @@ const (
 	LongestHold = 5*time.Minute - time.Second
 )
 
-// Hold makes t, a new turn, wait for room if it is long, the model's setting is [Wait], and no pod has room for it. If a
-// pod has room, Hold reserves that room. mayUse reports whether the named pod can serve t.
+// Hold makes t, a new turn, wait for room if it is long, the model's [Overflow] setting is [Wait], and no pod has room for
+// it. If a pod has room, Hold reserves that room. mayUse reports whether the named pod can serve t.
 func (l *Ledger) Hold(now time.Time, t *Turn, mayUse func(Name) bool) {
 	if l.overflow != Wait || !t.isLong() || !l.KnowsSize() {
 		return
@@ -99,8 +99,9 @@ func (l *Ledger) admitHeld(now time.Time) {
 	}
 }
 
-// admit tries to reserve room for t, an own turn that is held, and puts t in line for a pod if there is none. It releases t
-// without a reservation if holding no longer applies, or if t has waited for LongestHold.
+// admit tries to reserve room for t, an own turn that is held, and puts t in line for a pod if there is none. It admits t
+// without a reservation if t has waited for LongestHold, if no pod can serve t, if the size of a cache is unknown, or if the
+// setting is no longer [Wait].
 func (l *Ledger) admit(now time.Time, t *Turn) {
 	home := l.byPod[t.Pod]
 	if home == nil || !t.mayUse(t.Pod) {
@@ -131,7 +132,7 @@ func (l *Ledger) admit(now time.Time, t *Turn) {
 }
 
 // usableFor returns the share of a cache that the protected contexts may fill once t is admitted. The share is lower while
-// the region's caches are tight, unless t's sender is owed room.
+// the region's conversations nearly fill or exceed its caches, unless fairness between senders favors t (see isOwed).
 func (l *Ledger) usableFor(now time.Time, t *Turn) float64 {
 	expected := l.here.tokens + min(l.newcomers.tokens, 2*l.here.tokens)
 	if float64(expected) <= tightShare*float64(l.size) || l.isOwed(t) {
@@ -140,15 +141,16 @@ func (l *Ledger) usableFor(now time.Time, t *Turn) float64 {
 	return t.rising(now, cautiousShare, overdueShare)
 }
 
-// rising returns a share that grows from first to last as t waits. It grows slowly at the start, and reaches last after
-// overdueAfter.
+// rising returns a share of a cache, for a limit that relaxes while t is held. The share grows from first to last, slowly at
+// the start, and reaches last after overdueAfter.
 func (t *Turn) rising(now time.Time, first, last float64) float64 {
 	urgency := min(1, float64(now.Sub(t.since))/float64(overdueAfter))
 	return first + (last-first)*urgency*urgency
 }
 
-// isOwed reports whether t's sender is owed room for fairness. That is so if another sender holds over a quarter of all
-// caches, and over twice as many tokens as t's sender would hold with t.
+// isOwed reports whether t's sender is owed room for fairness, so that t is admitted more readily when the caches are full.
+// That is so if another sender holds over a quarter of all caches, and over twice as many tokens as t's sender would hold
+// with t.
 func (l *Ledger) isOwed(t *Turn) bool {
 	return l.mostHeld > max(l.size/4, 2*(l.holdings[t.Sender]+int64(t.Tokens)))
 }
@@ -204,9 +206,10 @@ func (l *Ledger) Allows(t *Turn, pod Name) bool {
 	return c == nil || pod == t.Pod || c.spares(t)
 }
 
-// mustYield reports whether t's conversation must give up its place in the cache now that t has ended. It must if the pod
-// is swamped (see swampedShare), or if the first held turn in line for the pod has a higher priority. At equal priority it
-// must if that turn is overdue, and that turn's sender holds no more tokens than t's sender.
+// mustYield reports whether t's conversation must give up its place in the cache now that t has ended. It must if the pod's
+// protected contexts exceed its cache and its running turns fill over swampedShare of it. It also must if the first held
+// turn in line for the pod has a higher priority. At equal priority it must if that turn has waited for overdueAfter, and
+// that turn's sender holds no more tokens than t's sender.
 func (l *Ledger) mustYield(now time.Time, t *Turn) bool {
 	c := l.byPod[t.Pod]
 	switch {

@@ -48,7 +48,9 @@ func (p Pod) Sharing(own, others float64) Pod {
 	return p
 }
 
-// cache records which turns use one pod's prefix cache. protected is a subset of placed, and busy is a subset of protected.
+// cache records which turns use one pod's prefix cache, as three nested sets. placed has every turn with a place in the
+// cache, protected has those of them that must not lose their places, and busy has those whose requests are queued or
+// running.
 type cache struct {
 	Pod
 	placed    union // the turns whose contexts the cache is expected to hold
@@ -71,16 +73,16 @@ type Ledger struct {
 	byAnchor map[uint32]*Turn
 
 	here, elsewhere union            // the active conversations in this region, and those that have moved away
-	low             union            // the conversations in here that have low priority
+	low             union            // the active conversations in this region that have low priority
 	newcomers       union            // long turns that may begin a conversation; see Turn.isNewcomer
 	holdings        map[uint32]int64 // the protected tokens of each sender, as of the last update
-	mostHeld        int64            // the largest value in holdings
-	moving          map[Name]int64   // by region, the tokens sent there that it does not count yet; see Turn.isMoving
+	mostHeld        int64            // the most protected tokens that any one sender has
+	moving          map[Name]int64   // by region, the tokens just moved there, which its status does not include yet
 	tokensPerByte   float64
 	changed         bool // a turn is due to be sent to the peers
 }
 
-// Update brings the ledger up to date with the time, the model's overflow setting and the model's current pods. It forgets
+// Update brings the ledger up to date with the time, the model's [Overflow] setting and the model's current pods. It forgets
 // old turns, and admits the held turns for which there is now room.
 func (l *Ledger) Update(now time.Time, overflow Overflow, pods []Pod) {
 	l.overflow = overflow
@@ -157,7 +159,8 @@ func (l *Ledger) evict(now time.Time) {
 	}
 }
 
-// recount makes t count in exactly the unions that match its current phase, age and pod.
+// recount updates the ledger's sums of memory after t has aged, or has changed its phase or pod. It makes t count in exactly
+// the unions that now apply to t.
 func (l *Ledger) recount(now time.Time, t *Turn) {
 	var in unions
 	switch {
@@ -234,14 +237,15 @@ func (l *Ledger) remove(t *Turn) {
 	}
 }
 
-// KnowsSize reports whether the ledger has pods, and knows the size of every pod's cache.
+// KnowsSize reports whether the ledger has pods, and knows the size of every pod's cache. Otherwise the ledger makes no turn
+// wait for room, and advises against no pod or region.
 func (l *Ledger) KnowsSize() bool { return l.size > 0 }
 
 // IsEmpty reports whether the ledger has no turn.
 func (l *Ledger) IsEmpty() bool { return len(l.turns) == 0 }
 
-// meter informs the cache meter of t's pod that t has started, finished or been dropped. A running turn that was removed
-// because its agent stopped reporting counts as dropped.
+// meter reports that t has started, finished or been dropped to the meter of t's pod, which measures the real size of the
+// cache. A running turn that was removed because its agent stopped reporting counts as dropped.
 func (l *Ledger) meter(t *Turn) {
 	c := l.byPod[t.Pod]
 	if c == nil {
@@ -294,7 +298,8 @@ func (l *Ledger) Start(now time.Time, t *Turn, pod Name) {
 	l.enter(now, t, running)
 }
 
-// End records that a turn has ended, whether or not it has started.
+// End records that the request of t has ended with the outcome out, whether or not it has started. If a pod has served the
+// request, the context normally keeps its place for the conversation's next turn.
 func (l *Ledger) End(now time.Time, t *Turn, out *regions.Outcome) {
 	if t.Phase != running {
 		t.releaseRoom()

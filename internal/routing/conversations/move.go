@@ -26,7 +26,8 @@ const (
 // Target is a region that a request may spill over to.
 type Target struct {
 	Region regions.ID
-	// CacheTokens, ContextTokens and HeldBack are as in [regions.ModelStatus].
+	// CacheTokens is the size of the region's caches, or 0 if it is unknown, and ContextTokens is how much of that its
+	// active conversations need. HeldBack is the number of its held turns. All three come from [regions.ModelStatus].
 	CacheTokens, ContextTokens uint64
 	HeldBack                   uint32
 }
@@ -36,7 +37,8 @@ type Target struct {
 type Advice struct {
 	// Held means that the turn must not start in this region yet.
 	Held bool
-	// Moved is the region to which the conversation has moved earlier. It is empty unless that region is still a target.
+	// Moved is the region to which the conversation has moved earlier. It is empty unless the request may still spill over
+	// to that region.
 	Moved regions.ID
 	// Roomy lists the regions with room to which the turn should move, best first. Avoided lists the regions to which the
 	// turn must not spill over.
@@ -61,7 +63,7 @@ func RoomAtHome(advice *Advice) (tokens float64, room soonest.Room) {
 }
 
 // RoomIn returns the size of region's caches, and their use if the turn that advice is for went there. It returns the zero
-// value if the turn is not long or region is not a target.
+// value if the turn is not long or region was not among the targets passed to [Ledger.Advise].
 func RoomIn(advice *Advice, region regions.ID) soonest.Room {
 	for _, room := range advice.rooms {
 		if room.region == region {

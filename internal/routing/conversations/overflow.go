@@ -6,6 +6,6 @@ type Overflow uint8
 // The values of the setting cache_overflow.
 const (
 	Spill  Overflow = iota // move long conversations to a region with room
-	Wait                   // like Spill, but also hold long turns while no region has room
+	Wait                   // move them if possible, and hold long turns while no region has room
 	Ignore                 // do not track conversations at all
 )

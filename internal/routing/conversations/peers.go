@@ -15,12 +15,13 @@ const (
 	repeatEvery = 4 * time.Second
 	peerSilence = 14 * time.Second
 
-	// reportBytes limits the size of a report. Once a report has this many bytes, the remaining turns wait for the next report.
+	// reportBytes limits the size of a report, in which an agent sends its changed turns to its peers. Once a report has
+	// this many bytes, the remaining turns wait for the next report.
 	reportBytes = 24 << 10
 )
 
-// header begins the message about one turn. It is followed by as many four-byte block hashes as the field Blocks says. All
-// numbers are little-endian.
+// header begins the message in which an agent describes one turn to its peers. It is followed by as many four-byte block
+// hashes as the field Blocks says. All numbers are little-endian.
 type header struct {
 	Model     Name
 	Record    record
@@ -39,7 +40,7 @@ func (t *Turn) isDue(now time.Time) bool {
 	return t.synced.IsZero() || mustRepeat
 }
 
-// HasNews reports whether [Ledger.AppendReport] may have anything to add.
+// HasNews reports whether any turn may be due to be sent to the peers, so that the caller should call [Ledger.AppendReport].
 func (l *Ledger) HasNews() bool { return l.changed }
 
 // AppendReport appends a message to report for each own turn that is due to be sent to the region's other agents, and
@@ -74,8 +75,9 @@ func (t *Turn) appendMessage(report []byte, now time.Time, model Name, blocks []
 	return report
 }
 
-// Merge applies another agent's report to this agent's ledgers. ledgerOf returns the ledger of a model, or nil if the model
-// is unknown, in which case the model's turns are skipped.
+// Merge adds or updates the turns in report, which another agent has made with [Ledger.AppendReport] or
+// [Ledger.AppendSnapshot], in this agent's ledgers. It returns an error if the report is malformed. ledgerOf returns the
+// ledger of a model, or nil if the model is unknown, in which case the model's turns are skipped.
 func Merge(now time.Time, report []byte, ledgerOf func(model Name) *Ledger) error {
 	for len(report) > 0 {
 		var h header

@@ -17,7 +17,8 @@ const (
 	// longTokens is the size in tokens from which a turn is long, so that it may be moved to another region or held.
 	longTokens = 32_000
 
-	// headBlocks is the number of blocks at the start of a prompt, about 14 KB, that the ledger treats as a single block.
+	// headBlocks is the number of blocks at the start of a prompt, about 14 KB, that the ledger treats as a single block. A
+	// prompt that shares less than that with another is thus treated as unrelated to it.
 	headBlocks = 48
 
 	// placeKept is how long an active conversation's place in a cache stays protected after a turn has ended. It covers
@@ -71,7 +72,7 @@ type record struct {
 	Class       regions.Class
 	Phase       phase
 	Placed      bool // Pod's cache holds the context, or has room reserved for it
-	Moving      bool // the turn is the first that its conversation has sent to Region
+	Moving      bool // the turn is the first that its conversation has sent to the new region
 }
 
 // Turn is one request of a conversation. After the request has ended, the Turn stands for the pause until the
@@ -87,7 +88,7 @@ type Turn struct {
 	// These are set only for own turns.
 	resident bool            // the conversation still had a place in a cache when the turn arrived
 	homeless bool            // no pod in rotation has served the conversation
-	usable   float64         // the share of a cache up to which the turn is admitted; see Ledger.usableFor
+	usable   float64         // the share of a cache that protected contexts may fill once the turn is admitted
 	mayUse   func(Name) bool // reports whether the named pod can serve the turn
 
 	countedIn unions
@@ -121,8 +122,8 @@ func (t *Turn) isActive(now time.Time) bool {
 }
 
 // isNewcomer reports whether t may be the first turn here of a long conversation, such as one whose region was lost. Such a
-// turn may also be a single document that nothing follows. Newcomers therefore make the admission of held turns cautious
-// only while active conversations also fill the caches.
+// turn may also be a single document that nothing follows. Newcomers are therefore summed apart from the active
+// conversations, and cannot by themselves make the caches count as full.
 func (t *Turn) isNewcomer(now time.Time) bool {
 	mayGoOn := t.Phase == served && now.Sub(t.since) < placeKept
 	isPending := mayGoOn || !t.hasEnded()
@@ -161,7 +162,7 @@ func (t *Turn) follow(now time.Time, last *Turn) {
 	}
 }
 
-// releaseRoom gives up the room that was reserved or awaited for t, which will not start in this region. A place that the
+// releaseRoom gives up the reservation or the position in line of t, which will not start in this region. A place that the
 // conversation already had when t arrived is kept.
 func (t *Turn) releaseRoom() {
 	t.Placed = t.Placed && t.resident

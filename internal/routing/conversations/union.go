@@ -60,7 +60,7 @@ func (u *union) with(t *Turn) int64 {
 // unions lists the unions in which one turn is counted. A nil field means that the turn is in no union of that kind.
 type unions struct{ active, low, newcomer, placed, protected, busy *union }
 
-// countIn adds t to the unions in next, and removes it from all others.
+// countIn adds t to the unions in next, and removes it from all others, so that only those unions include its memory.
 func (t *Turn) countIn(next unions) {
 	move := func(from, to *union) {
 		if from != nil && from != to {

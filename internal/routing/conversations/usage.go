@@ -2,7 +2,8 @@ package conversations
 
 import "github.com/rhumb-lb/rhumb/regions"
 
-// Describe sets the fields of a model's status that concern its conversations.
+// Describe sets the fields of a model's status that give the size of its caches, how much of them its conversations need,
+// and how many own turns are held.
 func (l *Ledger) Describe(status *regions.ModelStatus) {
 	status.HoldsBack = l.overflow == Wait
 	if len(l.caches) > 0 && status.Pods.Taking() > 0 {
@@ -62,7 +63,8 @@ func (l *Ledger) TurnsPerPod(requests int) int {
 	return int(l.size / int64(len(l.caches)) * conversations / tokens)
 }
 
-// TokensPerPod returns the tokens of the region's active conversations, divided by the number of pods.
+// TokensPerPod returns the tokens of the region's active conversations, divided by the number of pods. The result serves to
+// divide a cache that several models share; see [Pod.Sharing].
 func (l *Ledger) TokensPerPod() float64 {
 	return float64(l.here.tokens) / float64(max(1, len(l.caches)))
 }

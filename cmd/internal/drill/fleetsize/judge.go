@@ -30,6 +30,8 @@ func newAnswer(d *simulations.Drill, event string, now time.Time) *drillverdict.
 }
 
 // Judge returns the verdict on d as it is written, with its own pods and timeline. runs holds the results of simulating d.
+// Judge returns an error if a load of d is invalid, or if one of the further simulations that Judge needs cannot be
+// completed.
 func (s *Sizer) Judge(ctx context.Context, d *simulations.Drill, runs []report.Run, now time.Time) (*drillverdict.Answer, error) {
 	all, err := modelsOf(d)
 	if err != nil {
@@ -92,7 +94,8 @@ func (m *model) heldInAny(runs []report.Run) bool {
 }
 
 // lastingLoss returns the index of the region that d loses for good, if that loss is the drill's only fault and no region
-// has an autoscaler. Otherwise it returns noRegion.
+// has an autoscaler. Otherwise it returns noRegion. Only such a loss leaves a fixed set of pods, to which the capacity check
+// applies.
 func lastingLoss(d *simulations.Drill) int {
 	scales := slices.ContainsFunc(d.World.Regions, func(r simulations.Region) bool { return r.Autoscale != nil })
 	if scales || len(d.Timeline) != 1 || !isLoss(d.Timeline[0]) || d.Timeline[0].For > 0 {
@@ -101,8 +104,9 @@ func lastingLoss(d *simulations.Drill) int {
 	return slices.IndexFunc(d.World.Regions, func(r simulations.Region) bool { return r.Name == d.Timeline[0].Region })
 }
 
-// conclude turns the finding f into a verdict on the model m, and adds that verdict, with its reasons and advice, to the
-// given answer.
+// conclude adds a verdict on the model m to the given answer, with reasons and advice. It combines the capacity check with
+// f, which says whether the model's runs held and which pods the model needs. It also simulates the recorded peak to measure
+// the simulator's error, and fails only if that simulation cannot be completed.
 func (s *Sizer) conclude(ctx context.Context, to *drillverdict.Answer, m *model, f finding) (err error) {
 	out := drillverdict.Model{
 		Name: string(m.name), Rate: m.rate, PeakRate: m.peak.Rate, PeakDate: m.peak.Date, Bound: drillverdict.BoundOf(&m.drill, string(m.name)),
@@ -148,9 +152,9 @@ func (s *Sizer) conclude(ctx context.Context, to *drillverdict.Answer, m *model,
 	return nil
 }
 
-// addEvidence adds to c what the simulations in f show, and any reason why the real fleet may behave differently. recorded
-// and simulated are the median latencies, in seconds, of the real peak and of its simulation. If they are far apart in a
-// way that could reverse the result, the result counts as unproven.
+// addEvidence adds to c, the input of the capacity check, what the simulations summarized in f show, and any reason why the
+// real fleet may behave differently. recorded and simulated are the median latencies, in seconds, of the real peak and of
+// its simulation. If they are far apart in a way that could reverse the result, the result counts as unproven.
 func (m *model) addEvidence(c *regionloss.Case, f finding, recorded, simulated float64) {
 	add := func(outcome regionloss.Outcome, reason string) {
 		c.Evidence = append(c.Evidence, regionloss.Finding{Outcome: outcome, Reason: reason})

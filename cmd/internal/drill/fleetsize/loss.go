@@ -90,9 +90,10 @@ func (m *model) losing(pods []int, lost int) *simulations.Drill {
 	return d
 }
 
-// divideLoad splits d's load into parts by the regions that can serve them after the loss in c. It drops the load that only
-// the lost region could serve, and restricts each other part to its regions with a made-up geography. It leaves d unchanged
-// if a load already has a geography or has no rate, or if no load would remain.
+// divideLoad splits d's load into parts by the regions that can serve them after the loss in c. The simulation then respects
+// where each use can run. divideLoad drops the load that only the lost region could serve, and restricts each other part to
+// its regions with a made-up geography. It leaves d unchanged if a load already has a geography or has no rate, or if no
+// load would remain.
 func divideLoad(d *simulations.Drill, c *regionloss.Case) {
 	parts := c.Parts()
 	whole := d.Load

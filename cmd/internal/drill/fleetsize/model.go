@@ -10,8 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
-// model is one model of a drill. Simulated models share no resources, so each model is judged alone. The slices present,
-// pace and weight are indexed like the drill's regions.
+// model is one model of a drill. Simulated models share no resources, so each model is judged alone. The slices present
+// (pods), pace (the throughput of one pod) and weight are indexed like the drill's regions.
 type model struct {
 	name    regions.ModelName
 	drill   simulations.Drill // a copy without other models and autoscalers, and with each fill turned into a rate
@@ -19,8 +19,8 @@ type model struct {
 	present []int
 	serving []int     // the indexes of the regions that have pods and are not drained
 	rate    float64   // requests per second of all loads, except traces and those of low priority
-	pace    []float64 // the requests per second that one full pod completes
-	weight  []float64 // see weighPods
+	pace    []float64 // the throughput of one pod: the requests that it completes per second when full
+	weight  []float64 // the share of its region's needed capacity that one pod provides; see weighPods
 	uses    []requirements.Use
 }
 
@@ -68,7 +68,8 @@ func (m *model) isolate() {
 }
 
 // fixLoad replaces the fill of each load by the rate that it gives with the present pods, so that the load stays the same
-// when other sizes are tried. It also sets m.rate, and m.pace for the drill's mix of loads.
+// when other sizes are tried. It also sets m.rate, the total rate, and m.pace, the throughput of one pod in each region for
+// the drill's mix of loads.
 func (m *model) fixLoad() (err error) {
 	busy := make([]float64, len(m.present)) // for each region, how many of its pods the whole load would fill
 	for i := range m.drill.Load {

@@ -66,7 +66,8 @@ func (m *model) howToMeasure() drillverdict.Advice {
 
 func meanOf(l simulations.Lengths) int { return int(l.Median * math.Exp(l.Sigma*l.Sigma/2)) }
 
-// mostUnprovenSlots returns the total slots of the largest region among those whose pods are unproven.
+// mostUnprovenSlots returns the total slots of the largest region among those whose pods are unproven. A load test with long
+// prompts is limited to twice that many requests.
 func (m *model) mostUnprovenSlots() (most int) {
 	for i, region := range m.drill.World.Regions {
 		if slices.Contains(m.peak.Unproven, m.regionName(i)) {

@@ -11,12 +11,15 @@
 //   - A size is a number of pods for each region. The present pods are those in the drill, and the needed pods are the
 //     smallest size that holds. A trial tests one size against the loss of each region.
 //   - A result is close if the same loss holds with one seed and fails with another.
-//   - A pod's pace is the number of requests that it completes per second when full. A region's strength is its pods' capacity.
+//   - A pod's throughput is the number of requests that it completes per second when full. A region's strength is its pods'
+//     capacity. A serving region has pods for the model and is not drained.
+//   - The capacity check compares the load with the throughput and caches that remain after a loss, without a simulation.
 //   - A load's fill gives its rate as a share of the pods' slots. A trace is a load that replays recorded requests.
 //   - A use is something that clients need, such as a model, an adapter or a geography. A single copy is a use that only
 //     one region can serve. The operator may accept its loss.
 //   - Pods are unproven if they were never seen to be full, so that they may carry more. A verdict is unproven if the
 //     evidence shows neither survival nor failure.
+//   - An answer is the report for the user, with a verdict on each model. A game day runs a drill on the real fleet.
 //
 // Regions are identified by their index in the drill, and slices of pods are indexed in the same way.
 //
@@ -108,7 +111,7 @@ func (s *Sizer) Size(ctx context.Context, d *simulations.Drill, now time.Time) (
 // finding is what simulations show about one model: whether its present pods hold, and how many pods it needs.
 type finding struct {
 	missed  string // describes the expectation that a run has missed; empty if all runs held
-	lost    int    // the region whose loss is the worst, or noRegion
+	lost    int    // the index of the region whose loss is the worst, or noRegion
 	isClose bool   // the loss that failed in one run held with another seed
 	// needed is the number of pods that each region needs, or nil if that is unknown. If a search gave up, hopeless says why.
 	needed   []int
@@ -116,8 +119,9 @@ type finding struct {
 	runs     []report.Run
 }
 
-// sizeModel tries the model's present pods, and then searches for the needed pods. If the present pods hold, the search
-// only removes pods. A model with fewer than two serving regions is not simulated.
+// sizeModel returns whether the model's present pods hold, and which pods it needs. It tries the present pods, and then
+// searches for the needed pods. If the present pods hold, the search only removes pods. A model with fewer than two serving
+// regions is not simulated.
 func (s *Sizer) sizeModel(ctx context.Context, m *model) (finding, error) {
 	switch len(m.serving) {
 	case 0:

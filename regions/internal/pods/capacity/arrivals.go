@@ -6,10 +6,11 @@ import "time"
 // arrive in any order.
 const burstTime = 100 * time.Millisecond
 
-// Arrivals tracks the order in which one agent's requests reach a pod.
+// Arrivals tracks the order in which one agent's requests reach a pod, so that their positions are known. Requests that are
+// sent at nearly the same time form a burst, within which the order is unknown.
 type Arrivals struct {
 	began time.Time // when the latest burst began; a burst is the requests sent within burstTime while none ended
-	first Ticket    // the first ticket of the latest burst
+	first Ticket    // the pod's state when the first request of the latest burst was sent
 	sizes []int     // unused storage for Ticket.burst, allocated in bulk
 }
 
@@ -17,13 +18,13 @@ type Arrivals struct {
 // from it.
 type Ticket struct {
 	held   int    // the agent's other requests on the pod
-	before int    // how many of the held requests were sent before this request's burst
+	before int    // how many of those were sent early enough to have certainly arrived first
 	others int    // the requests that other agents and clients had on the pod
 	ended  uint64 // how many of the agent's requests on the pod had ended
-	burst  *int   // the number of requests in this request's burst, which may still grow
+	burst  *int   // the number of requests sent at about the same time as this one; it may still grow
 }
 
-// Sample describes a completed request.
+// Sample describes a completed request as evidence of how many requests its pod runs at once; see [Estimator.Served].
 type Sample struct {
 	// Position is the number of requests that the pod held when this request arrived, including this request.
 	Position int
@@ -35,9 +36,9 @@ type Sample struct {
 	Streamed bool
 }
 
-// Add returns the ticket of a request that is being sent to the pod. held is the number of this agent's other requests on
-// the pod, and others is the number from other agents and clients. ended is the running total of this agent's requests that
-// have ended on the pod.
+// Add records a request that is being sent to the pod, and returns a ticket on which to call [Ticket.Sample] when the
+// request is complete. held is the number of this agent's other requests on the pod, and others is the number from other
+// agents and clients. ended is the running total of this agent's requests that have ended on the pod.
 func (a *Arrivals) Add(now time.Time, held, others int, ended uint64) Ticket {
 	t := Ticket{held: held, before: held, others: others, ended: ended}
 	if a.first.burst == nil || now.Sub(a.began) >= burstTime || ended != a.first.ended {
@@ -52,8 +53,9 @@ func (a *Arrivals) Add(now time.Time, held, others int, ended uint64) Ticket {
 	return t
 }
 
-// Sample describes the ticket's request once the request is complete. ended is the running total as in [Arrivals.Add], not
-// yet counting this request, and took is the request's duration.
+// Sample returns the position of the ticket's request and how many others it overtook, once the request is complete. ended
+// is the total of this agent's requests that have ended on the pod, not yet counting this request, and took is the request's
+// duration.
 func (t Ticket) Sample(ended uint64, took time.Duration) Sample {
 	meanwhile := int(ended - t.ended)
 	// Within a burst, the order of completion is the best sign of the order of arrival.

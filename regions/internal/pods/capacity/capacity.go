@@ -8,10 +8,16 @@
 //
 // # Terms
 //
-//   - A pod's load is the number of requests that it holds, running or waiting. The pod is full if further requests only wait.
+//   - A pod's load is the number of requests that it holds, running or waiting. The pod is full if further requests only
+//     wait.
+//   - An agent is a gateway process. Several agents may send requests to one pod, each with its own estimate.
 //   - A size is stated if the operator or the engine gives it, found if the pod was seen to be full, and otherwise guessed.
-//   - A proof is the number of requests that a pod has shown that it runs at once. The guess is twice the proof.
-//   - The window is the limit on the load of a pod whose size is guessed. To open the window is to double it.
+//   - A proof is the number of requests that a pod has shown that it runs at once. The guess is twice the proof. Until a
+//     pod's size is stated or found, the guess (or a higher default) serves as that size, both to plan traffic and to limit
+//     the pod's load.
+//   - The window lets a pod's load exceed the guess, if the pod gives no timely sign of whether its requests have started.
+//     The window opens (doubles) without evidence, so it raises only the limit on the load, and never the guess.
+//   - A stream is a request whose response is sent token by token. A late first token suggests that it waits inside the pod.
 //   - Gauges are the engine's own metrics: running requests, waiting requests and use of the KV cache. A report is one reading.
 //   - A plateau is a number of running requests at which a pod stays although it has a queue.
 //   - A request's position is the pod's load when the request arrived, including the request itself. A request overtakes an
@@ -53,8 +59,8 @@ const (
 	// maxGuess caps the guess of a pod's size. It is vLLM's default limit on concurrent sequences on the largest GPUs.
 	maxGuess = 1024
 
-	// smallGuess is the first guess of the size of a small engine (see Given.Small). Ollama's releases run one to four
-	// requests at once by default.
+	// smallGuess is the first guess of the size of an engine that runs few requests at once (see Given.Small). Ollama's
+	// releases run one to four requests at once by default.
 	smallGuess = 4
 )
 
@@ -82,16 +88,19 @@ type Given struct {
 	Configured int // the maximum number of requests that the operator has set
 	Reported   int // the maximum number of requests that the engine reports
 	Batch      int // the requests that Triton's scheduler runs at once, by its configuration
-	// Default is the size to assume if Configured, Reported and Batch are all unknown, and must be at least 1. Guess is the
-	// highest [Estimator.Guess] among the model's pods.
+	// Default is the size to assume if neither the operator nor the engine gives one, and must be at least 1. Guess is the
+	// highest [Estimator.Guess] among the model's pods, and replaces Default if it is higher.
 	Default, Guess int
-	// Sibling is the size at which a pod of the same model was recently found to be full.
+	// Sibling is the size at which a pod of the same model was recently found to be full. While this pod's size is guessed,
+	// its load is limited to the higher of Sibling and the guess, and its window does not apply.
 	Sibling int
 	// Gauged means that the pod reports the length of its queue, so that its throughput need not be measured.
 	Gauged bool
-	// Silent means that the pod holds requests, and has shown no output for some seconds.
+	// Silent means that the pod holds requests, and has shown no output for some seconds. The pod may have stalled, so its
+	// weight for balancing is lowered to the requests that fit in it.
 	Silent bool
-	// Small means that the engine is of a kind that runs few requests at once.
+	// Small means that the engine is of a kind that runs few requests at once. Its first guess is then low, and its window
+	// never opens.
 	Small bool
 	// OwnQueue means that the engine's queue has priorities or a policy of its own. Those act only on requests that are
 	// inside the engine, so the gateway does not hold requests back unless the operator has set a maximum.
@@ -114,7 +123,8 @@ const (
 	Found                // the pod was seen to be full below any stated maximum
 )
 
-// Size is the estimator's result.
+// Size is the estimate of a pod's capacity: what the pod counts for in planning and balancing, and how many requests it is
+// given.
 type Size struct {
 	// Slots is the number of concurrent requests that the pod counts for when traffic is planned.
 	Slots int
@@ -191,8 +201,9 @@ func (e *Estimator) Guess() int {
 	return max(e.Queue.Guess(), min(2*max(e.throughput.proven, e.proof.Running), maxGuess))
 }
 
-// Served records a request that the pod has completed. It returns s.Took less the time that the request is estimated to have
-// waited inside the pod. For a pod with gauges or a stated maximum, whose throughput is not measured, it returns s.Took.
+// Served records a request that the pod has completed, as evidence for the pod's knee and proof. It returns s.Took less the
+// time that the request is estimated to have waited inside the pod. For a pod with gauges or a stated maximum, whose
+// throughput is not measured, it returns s.Took.
 func (e *Estimator) Served(now time.Time, g Given, s Sample) time.Duration {
 	e.completions.add(now)
 	if g.stated() > 0 || g.Gauged || s.Took <= 0 {

@@ -29,7 +29,7 @@ func (l *level) add(s Sample, memory int) {
 	l.seconds += (seconds - l.seconds) * weight
 }
 
-// throughput returns requests per second, by Little's law.
+// throughput returns the requests per second that the pod completes at this level's concurrency, by Little's law.
 func (l *level) throughput() float64 { return l.position / l.seconds }
 
 // curve is a pod's throughput by concurrency. Its levels are for the positions 1, 2, 3 to 4, 5 to 8 and so on.
@@ -57,7 +57,8 @@ func (c *curve) knee(top int) (concurrency int, rises bool) {
 	return int(math.Round(lowest.position)), false
 }
 
-// hasQueue reports whether requests take at least twice as long at the level top as at the given concurrency.
+// hasQueue reports whether requests seem to wait inside the pod at the level with index top, because they take at least
+// twice as long there as at the given concurrency.
 func (c *curve) hasQueue(top, concurrency int) bool {
 	return c[top].seconds >= 2*c[levelOf(concurrency)].seconds
 }

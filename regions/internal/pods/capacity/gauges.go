@@ -29,8 +29,8 @@ const (
 	// roomyKV is the utilization of the KV cache below which a pod without a queue is tried with more requests.
 	roomyKV regions.Permille = 850
 
-	// roomFor is how long a pod keeps the higher limit that it got for having room (see roomyKV), unless another report
-	// renews it.
+	// roomFor is how long a pod keeps the higher limit that it got for showing free memory and no queue at its limit, unless
+	// another report renews that higher limit.
 	roomFor = 2 * time.Second
 )
 
@@ -49,7 +49,7 @@ type gauges struct {
 	moved   time.Time // when values last changed, or an agent last had requests on the pod
 	counted time.Time // when a report was last applied to Estimator.Queue
 
-	plateau, plateaus int // the latest [slots.Limit.Plateau], and how many reports have had it
+	plateau, plateaus int // the latest plateau, and how many reports have shown it
 
 	hasRoom bool // the latest report shows no queue, and free memory
 	// The limits from memory and from a queue assume that the next request is like the earlier ones. If a pod still has
@@ -60,7 +60,7 @@ type gauges struct {
 }
 
 // beyond returns the load that the pod is given despite the limits from memory and from a queue, because it has just shown
-// room at those limits. It returns 0 if the pod has not.
+// free memory and no queue at those limits. It returns 0 if the pod has not.
 func (g *gauges) beyond(now time.Time) int {
 	if !g.hasRoom || now.Sub(g.roomSeen) > roomFor {
 		return 0
@@ -68,8 +68,9 @@ func (g *gauges) beyond(now time.Time) int {
 	return g.room
 }
 
-// Reported records the reading r of the gauges of a pod whose current size is size. It reports whether r gives a usable
-// length of the engine's queue.
+// Reported records the reading r of the gauges of a pod whose current size is size. The reading updates the pod's proof, and
+// its limits from memory and from a queue. Reported reports whether r gives a usable length of the engine's queue, in which
+// case the caller should set [Given.Gauged].
 //
 // A queue is a sign of a full pod only if the engine also reports its running sequences. Triton's own scheduler does not
 // report them, and has a queue in normal operation, in which it collects the next batch.

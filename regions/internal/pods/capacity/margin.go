@@ -18,7 +18,7 @@ func (e *Estimator) margin(now time.Time, g Given) int {
 	return refill
 }
 
-// maxDipMargin bounds the queue that dipMargin keeps inside a pod.
+// maxDipMargin is the most extra requests that a pod gets while its gauges put its limit far below its proof; see dipMargin.
 const maxDipMargin = 8
 
 // dipMargin returns how many requests to add to limit while the gauges put limit far below what the pod has proven. The
@@ -32,7 +32,8 @@ func (e *Estimator) dipMargin(g Given, limit int) int {
 	return min(max(0, e.proof.Running*3/4-limit), maxDipMargin)
 }
 
-// completions counts a pod's completed requests in the current and the previous second.
+// completions counts a pod's completed requests in the current and the previous second. That rate decides how many extra
+// requests keep a full pod busy.
 type completions struct {
 	began             time.Time
 	current, previous int
@@ -54,7 +55,8 @@ func (c *completions) at(now time.Time) completions {
 	}
 }
 
-// inRefillTime returns the number of requests that the pod completes in refillTime.
+// inRefillTime returns the number of requests that the pod completes in refillTime, the time that it takes to refill a slot.
+// A full pod needs that many extra requests to stay busy.
 func (c *completions) inRefillTime(now time.Time) int {
 	recent := c.at(now)
 	return max(recent.current, recent.previous) / int(time.Second/refillTime)

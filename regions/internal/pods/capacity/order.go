@@ -11,11 +11,12 @@ import (
 // One request is not enough, because an engine with an unfair semaphore occasionally lets a request pass its whole queue.
 const witnesses = 3
 
-// overtaking holds, for each of the latest completed requests, the number of earlier requests that it overtook.
+// overtaking holds, for each of the latest completed requests, the number of earlier requests that it overtook. A request
+// that overtook n others shows that the pod runs more than n at once.
 type overtaking [minRound]int
 
 // add records the completed request s. It returns the largest n such that at least witnesses of the latest requests have
-// each overtaken n others or more.
+// each overtaken n others or more. The pod is then believed to run at least n+1 requests at once.
 func (o *overtaking) add(s Sample) int {
 	copy(o[1:], o[:])
 	o[0] = s.Overtook
@@ -33,8 +34,9 @@ type together struct {
 	last, batch int
 }
 
-// add records the completed request s, and returns the size of its group so far, including s. A group lasts while its
-// requests end at more than eight times the pod's mean rate.
+// add records the completed request s, and returns how many requests have ended together with s so far, including s. Those
+// requests are taken to have run at once. Requests count as ending together while they end at more than eight times the
+// pod's mean rate.
 func (t *together) add(now time.Time, s Sample) int {
 	if now.Sub(t.began) > s.Took/time.Duration(8*s.Position)*time.Duration(t.count) {
 		if t.batch = 0; t.count == t.last && t.count >= minRound/2 {
@@ -46,10 +48,12 @@ func (t *together) add(now time.Time, s Sample) int {
 	return t.count
 }
 
-// recentMax is the largest value in the current and the previous round of samples.
+// recentMax tracks the largest sample of the current and the previous round, so that an old maximum expires.
 type recentMax struct{ current, previous, samples, round int }
 
-// add records value as a sample. The current round then lasts for at least round samples in all.
+// add records value as a sample, and extends the current round to at least round samples. If the current round was already
+// complete, add first begins a new one. The completed round then becomes the previous round, and the maximum of the round
+// before it is forgotten.
 func (r *recentMax) add(value, round int) {
 	if r.samples >= r.round {
 		*r = recentMax{previous: r.current}
@@ -60,20 +64,20 @@ func (r *recentMax) add(value, round int) {
 
 func (r *recentMax) value() int { return max(r.current, r.previous) }
 
-// wideSpread is the value of spread.share from which requests differ enough in length that their order of completion says
-// more about the pod's concurrency than their latency does.
+// If one request has overtaken the fraction wideSpread of a pod's requests, the requests differ enough in length that their
+// order of completion says more about the pod's concurrency than their latency does.
 const wideSpread = 0.5
 
-// spread measures how much requests differ in length. share is the largest fraction of a pod's requests that a single
-// request has overtaken.
+// spread measures how much requests differ in length, and so how much their order of completion says about the pod's
+// concurrency. share is the largest fraction of a pod's requests that a single request has overtaken.
 type spread struct {
 	share float64
 	most  int // the most requests that the order of completion shows to have run side by side
 }
 
-// add records the completed request s, beside which the order shows sideBySide requests to have run, including s. It
-// returns an upper bound on the pod's concurrency: at a higher concurrency, requests would have overtaken more others than
-// they did. It returns Unlimited if the requests are too alike in length to give a bound.
+// add records the completed request s. sideBySide is the number of requests, including s, that the order of completion shows
+// to have run at once. add returns an upper bound on the pod's concurrency: at a higher concurrency, requests would have
+// overtaken more others than they did. It returns Unlimited if the requests are too alike in length to give a bound.
 func (d *spread) add(s Sample, sideBySide int) int {
 	d.most = max(d.most, sideBySide)
 	if s.Position >= minRound && s.Overtook < sideBySide {

@@ -19,8 +19,8 @@ type proof struct {
 	fullAt              int       // the value of Running when the pod was last found full
 	confirmed           time.Time // when the pod was last found full
 	backlogged          time.Time // when late first tokens last showed the pod to be full
-	backlogAt, backlogs int       // Running when the current series of Backlogged calls began, and the number of calls
-	doubted             int       // how many calls of Started in a row were ignored
+	backlogAt, backlogs int       // the proof when Estimator.Backlogged began to count its calls, and that count
+	doubted             int       // how many counts in a row Estimator.Started has ignored as probably one too high
 }
 
 // A full pod may by chance run a few more requests than when it was found full. It stops counting as full only if it runs
@@ -103,7 +103,8 @@ func (p *proof) admits(now time.Time) int {
 // Shown returns the proof that rests on the pod's observed behavior alone, ignoring any stated size.
 func (e *Estimator) Shown() Proof { return e.proof.Proof }
 
-// DropLimits discards all learned limits and measurements, and keeps only the proof.
+// DropLimits discards all learned limits and measurements, and keeps only the proof. Call it when they may be out of date,
+// as after a restart of the pod.
 func (e *Estimator) DropLimits() { *e = Estimator{proof: e.proof} }
 
 // Restore replaces the pod's proof by p, which is typically an earlier result of [Estimator.Shown].

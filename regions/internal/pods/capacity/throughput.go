@@ -35,7 +35,7 @@ func (t *throughput) knee(batch int) int {
 	return max(t.found, batch)
 }
 
-// admits returns limit, or twice limit while a trial is running.
+// admits returns the load at which the pod gets no more requests: limit, or twice limit while a trial is running.
 func (t *throughput) admits(limit int) int {
 	if t.trial.running {
 		return 2 * limit
@@ -85,8 +85,9 @@ func (t *throughput) raise(knee, batch int) {
 }
 
 // measure updates what the pod has proven after the completed request s, and returns the concurrency beyond which the pod's
-// throughput does not seem to rise. top is the index of s's level in the curve. overtaken is the result of overtaking.add,
-// and sideBySide is the number of requests that the order of completion shows to have run at once.
+// throughput does not seem to rise. top is the index of s's level in the curve. overtaken is the number of others that
+// several recent requests have each overtaken, and sideBySide is the number of requests that the order of completion shows
+// to have run at once.
 func (t *throughput) measure(s Sample, top, overtaken, sideBySide int) (knee int) {
 	running := max(overtaken+1, 1+min(s.Overtook, 2*overtaken), t.together.batch)
 	t.proven = max(t.proven, running, sideBySide)

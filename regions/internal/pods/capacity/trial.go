@@ -24,14 +24,14 @@ const (
 // round at twice the limit. The test costs no throughput, because the extra requests at worst wait inside the pod.
 type trial struct {
 	running        bool
-	within, beyond level   // the requests measured at the limit, and at twice the limit
+	within, beyond level   // the averages of the requests at the limit, and at twice the limit
 	rounds         int     // the rounds at the limit since the last trial
 	repeats        int     // how often the current trial has been repeated
 	usual          float64 // the throughput beyond the limit when it was last measured; 0 if unknown
 }
 
 // refutes records the completed request s. It reports whether s concludes a trial in which the pod's throughput was clearly
-// higher beyond limit than at limit.
+// higher beyond limit than at limit, which means that limit is too low.
 func (t *trial) refutes(limit int, s Sample) bool {
 	enough := (1 + t.repeats) * max(minRound, limit/2)
 	isAtLimit := 2*s.Position > limit && 2*s.Position <= 3*limit

@@ -1,11 +1,11 @@
 package capacity
 
-// weight returns [Size.Weight] for a pod. ofMaximum is the weight that the pod's stated or guessed maximum gives it, and
-// fits is the number of requests that fit in the pod now.
+// weight returns the pod's size relative to other pods, for balancing ([Size.Weight]). ofMaximum is the weight that the
+// pod's stated or guessed maximum gives it, and fits is the number of requests that fit in the pod now.
 //
 // The number that fit in a pod's memory depends on the requests that the pod happens to hold, so it differs between equal
-// pods, and lowers only the weight of a silent pod. Gauges make a pod count as smaller only if the pod is full at no more
-// than half of the requests that another pod has run.
+// pods, and lowers only the weight of a pod that has stopped sending output. Gauges make a pod count as smaller only if the
+// pod is full at no more than half of the requests that another pod has run.
 func (e *Estimator) weight(g Given, ofMaximum, fits int) int {
 	if g.Silent { // the pod may have stalled
 		return min(ofMaximum, fits)

@@ -19,19 +19,19 @@ const (
 	staleGaugesAfter = 500 * time.Millisecond
 )
 
-// window is the limit on the load of a pod whose size is a guess. While requests wait for the pod, the window doubles each
-// time that the pod fails to show in time whether its latest requests have started. If the pod does show that they have
+// window lets the load of a pod whose size is guessed exceed the guess. While requests wait for the pod, the window doubles
+// each time that the pod fails to show in time whether its latest requests have started. If the pod does show that they have
 // started, the guess itself rises instead.
 type window struct {
 	size  int
 	at    int       // the limit at which requests are being held back in the gateway
-	since time.Time // when the wait for a sign from the pod began
-	last  time.Time // when Held was last called
+	since time.Time // since when the pod has had to show that its latest requests have started
+	last  time.Time // when a request was last reported to be waiting for the pod
 	asked time.Time // when Held last asked for a reading of the gauges
 }
 
 // Signs holds how long a pod may take to show that its latest requests have started, by a first token or by completing a
-// request. A zero duration means that no sign of that kind is expected.
+// request. A zero duration means that no sign of that kind is expected. If the pod takes longer, its window opens.
 type Signs struct{ FirstToken, Completion time.Duration }
 
 // Held records that a request waits in the gateway because the pod's load has reached size.Admits. opened reports that the
