@@ -542,7 +542,7 @@ If only one region is affected, move its clients while you investigate: \`rhumb 
    whether the autoscaler has reached its maximum. Meanwhile, [\`queue_order: newest\`](limits.md#newest-first)
    keeps most users fast.
 2. If nothing is queued, look at \`rhumb_pod_waiting_requests\`. Requests that wait inside pods mean that the configured
-   [slots](engines.md#capacity) are too high.
+   [slots](capacity.md) are too high.
 3. Otherwise prompts are long or a pod is slow. Raise the threshold for a model that is expected to be this slow.
 
 ### One key floods a model
@@ -566,19 +566,18 @@ limit to your file too, or the next run removes it.
 | Caller | Remedy |
 |---|---|
 | An API key | Run the printed command. For batch work, \`--priority low\` instead lets it use idle slots |
-| A key that [names its users](users.md) | The command sets \`--user-concurrent-streams\`, because one user could use up a cap on the whole key. See [how to find that user](users.md#find-a-flooding-user) |
+| A key that [names its users](users.md) | Run the printed command, which caps each user. See [how to find the flooding user](users.md#find-a-flooding-user) |
 | A token's subject, such as \`corp:ana\` | Put the printed [grant](keys.md#tokens-from-an-identity-provider) first in the issuer's \`grants\` on every gateway, and reload. Only the first matching grant applies, so copy the subject's present settings into it. If the issuer had no grants, add \`{}\` last, or all others get 403 |
 | \`(no key)\` | The gateway cannot tell its clients apart; \`rhumb requests ID\` shows a request's address. Give each client [a key](keys.md) |
 
 ### Contexts no longer fit
 
-For ten seconds, a model's long conversations have needed [more than a region's caches](monitoring.md#how-full-the-caches-are).
-Each turn then evicts another conversation's history, the hit rate falls, and short requests wait too.
+For ten seconds, a model's long conversations have needed [more than a region's caches](caches.md#when-conversations-outgrow-the-caches).
+The hit rate then falls, and short requests wait too.
 
 1. Add pods, or restore a lost region. The finding gives the number that would hold the contexts with a tenth to spare.
-2. If you cannot, set [\`cache_overflow: wait\`](caches.md) for the model on all the region's agents and reload, or start \`rhumb serve\` with
-   \`--cache-overflow wait\`. Most turns then stay cached, but prompts of 32,000 tokens or more may wait up to five minutes.
-   Check that clients' timeouts allow that.
+2. If you cannot, set [\`cache_overflow: wait\`](caches.md#when-conversations-outgrow-the-caches) for the model on all the region's agents, and reload.
+   Check that clients' timeouts allow a wait of five minutes.
 
 The finding ends when the contexts have fitted for a minute, or need under 80% of the caches.
 
@@ -588,7 +587,7 @@ The pod passes its health checks, but has failed at least 15% of its requests fo
 Retries may hide that from clients. The finding has the engine's last error. Read the pod's log, and restart or replace it.
 
 Invalid requests do not count, nor do those that fail on other pods too. The errors of a single key count only if another
-pod or region then served the request. The finding ends after about 40 s and 20 requests below that share, or within five
+pod or region then served the request. The finding ends soon after the pod works again, or within five
 minutes on an idle pod.
 
 ### RhumbRequestsFail
@@ -681,7 +680,7 @@ room is freed when the month ends.
 ### RhumbNoFailoverCapacity
 
 **Ticket.** For 30 minutes, the loss of one region would have left a model with more load than its pods can carry. No request is
-affected yet. What if, in the [dashboard](monitoring.md#the-dashboard), names that region. In each of the others, compare
+affected yet. What if, in the [dashboard](dashboard.md#views), names that region. In each of the others, compare
 \`rhumb_scale_failover_pods\` with the ready pods, and add pods or [let the autoscaler follow
 it](scaling.md#surviving-the-loss-of-a-region). If it already does, check its maximum and whether pods are waiting for a
 GPU. Remove the rule if you accept queues after the loss of a region.
@@ -762,7 +761,7 @@ says which one:
 | \`gateway\`, \`redirect\` | Clients' TLS handshakes fail | Renew it with its issuer. For the private CA, that is \`rhumb invite NAME\`, or \`rhumb init\` and a delivery |
 | \`admin\` | Scrapes and \`rhumb\` commands fail | Renew it with its issuer |
 
-Daemons reload a renewed certificate without a restart. If the alert remains, check that the new files reached this
+If the alert remains after a renewal, check that the new files reached this
 daemon. If your issuer renews later than that, lower the threshold.
 
 ### RhumbCertificateExpiryImminent
@@ -823,7 +822,7 @@ and \`records\` overflow when the daemon is short of CPU. The others drop messag
 ## Outputs that fail
 
 No log, file or collector stops routing or serving. An output that is blocked or broken loses data, counts the loss, and
-resumes when it recovers.
+resumes when it recovers. A blocked log delays a daemon's exit by 2 s, and a hung disk delays its start or exit by 10 s for each file.
 
 | Output | While it is blocked or broken | Metric |
 |---|---|---|
@@ -839,9 +838,8 @@ resumes when it recovers.
 
 ## Damaged files
 
-A daemon starts even if a file that it wrote is damaged. It logs a warning,
-[recovers what it can](files.md#recovery-from-damaged-files), and keeps the data as
-\`FILE.damaged-N\` or \`FILE.refused*\`. Delete those copies when you no longer need them.
+A daemon starts even if a file that it wrote is damaged. It logs a warning, and
+[recovers what it can and keeps a copy](files.md#recovery-from-damaged-files). Delete that copy when you no longer need it.
 `;var Ad="https://github.com/rhumb-lb/rhumb/blob/main/docs/",Ld=mc.split(/^#{2,3} /m).map(e=>{let[t="",...n]=e.trim().split(`
 
 `);return{anchor:t.toLowerCase().replaceAll(" ","-"),title:t,blocks:n}});function ni(e){return e.split(/(`[^`]+`|\*\*[^*]+\*\*|\[[^\]]+\]\([^)]+\))/).map(t=>{if(t.startsWith("`"))return i("code",{children:t.slice(1,-1)});if(t.startsWith("**"))return i("strong",{children:t.slice(2,-2)});let[,n,o]=/^\[(.+)\]\((.+)\)$/s.exec(t)??[];return!n||!o?t:o.startsWith("#")?i("a",{href:Te("runbook",{id:o.slice(1)}),children:ni(n)}):i("a",{href:new URL(o,Ad).href,target:"_blank",rel:"noreferrer",children:ni(n)})})}
