@@ -146,13 +146,17 @@ type schemas struct {
 	named     jsonschema.Definitions
 }
 
+// releasedPrefixes has the prefixes of the schemas that a release has published under another name than their package's.
+// Generated clients use those names.
+var releasedPrefixes = map[string]string{"diagnostics": "Trouble", "overload": "Pressure", "requirements": "Uses"}
+
 func newSchemas(t *testing.T) *schemas {
 	s := &schemas{named: jsonschema.Definitions{}, reflector: jsonschema.Reflector{
 		Anonymous: true, AllowAdditionalProperties: true, // later versions add fields
 		Namer: func(t reflect.Type) string {
 			// Types from other packages than adminapi get a prefix, which keeps their names apart.
 			if pkg := path.Base(t.PkgPath()); strings.Contains(t.PkgPath(), "rhumb") && pkg != "adminapi" && !strings.EqualFold(pkg, t.Name()) {
-				return strings.ToUpper(pkg[:1]) + pkg[1:] + t.Name()
+				return cmp.Or(releasedPrefixes[pkg], strings.ToUpper(pkg[:1])+pkg[1:]) + t.Name()
 			}
 			return t.Name()
 		},
