@@ -130,11 +130,14 @@ func (rs *ranks) candidate(now time.Time, r *rank, server *balance.Candidate) ba
 		load += r.others
 	}
 	slots := max(1, server.ModelSlots/regions.MilliSlots(len(rs.all)))
+	// A queue on one rank lowers the server's learned limit while its other ranks have room. An equal share of that limit is
+	// less than one rank runs, so the server's weight counts too.
+	parallel := max(server.Parallel, int(server.ModelSlots/regions.Slots(1)))
 	return balance.Candidate{
 		Pod: regions.PodID(r.holder), LastClaim: r.lastClaim, Draw: server.Draw * uint32(r.number+1),
 		InFlight: load, ModelInFlight: load, Slots: slots, ModelSlots: slots, Prefill: r.prefill,
 		SharedBytes: server.SharedBytes, SharedUses: server.SharedUses,
-		ServiceBytes: server.ServiceBytes, Parallel: (server.Parallel + len(rs.all) - 1) / len(rs.all),
+		ServiceBytes: server.ServiceBytes, Parallel: (parallel + len(rs.all) - 1) / len(rs.all),
 	}
 }
 

@@ -97,3 +97,22 @@ func TestGaugeOfOneRankSetsNoLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestBusiestRankKeepsItsConversationsWhileItHasSlots(t *testing.T) {
+	p := caching("a=llama") // states no size, and counts no tokens
+	p.SetRanks(epoch, "a", make([]int, 4))
+	homes := map[uint64]seat{}
+	for id := range uint64(16) {
+		l, home := startOnRank(t, p, epoch, conversation(id, 40))
+		homes[id] = home
+		l.Done(epoch, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: 4 * time.Second, Parts: true})
+	}
+	for id := range uint64(16) {
+		if homes[id] != homes[0] {
+			continue
+		}
+		if _, got := startOnRank(t, p, at(5*time.Second), conversation(id, 41)); got != homes[0] {
+			t.Errorf("conversation %d moved from %v to %v", id, homes[0], got)
+		}
+	}
+}
