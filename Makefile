@@ -76,7 +76,7 @@ drill-addresses: build ## move, kill and freeze a region's load balancers under 
 	go test -count=1 -v ./simulations/internal/balancers -args -rhumb $(CURDIR)/bin/rhumb
 
 .PHONY: test-stacks
-test-stacks: build ## check data residency, hosted providers, cluster routers and gdnsd on live processes; PREVIOUS=BINARY adds a region of an earlier release
+test-stacks: build ## check data residency, hosted providers, cluster routers and gdnsd on live processes; PREVIOUS=BINARY adds a region of 0.2.0 or earlier
 	.ci/tools/setup demo
 	.ci/tools/setup stacks
 	go test -count=1 -timeout 30m -v ./simulations/internal/stacks -args -rhumb $(CURDIR)/bin/rhumb -llama $(CURDIR)/.tools/engines \

@@ -23,7 +23,7 @@ import (
 
 var (
 	rhumb    = flag.String("rhumb", "", "the rhumb `binary`; without it the checks are skipped")
-	previous = flag.String("previous", "", "the `binary` of an earlier release, which then runs one more region")
+	previous = flag.String("previous", "", "the `binary` of a release without geographies (0.2.0 or earlier), which runs one more region")
 )
 
 const (
