@@ -37,7 +37,7 @@ class Side:
         return Exchange(self.url, request, on_first_text).run()
 
     def throttle(self, *phases: Phase) -> Throttle:
-        return Throttle([pod.worker() for pod in self.pods], *phases)
+        return Throttle([pod.worker() for pod in self.pods], *phases, stop_seconds=self.pods[0].stop_seconds)
 
     def starts(self) -> int:
         """Returns how often the pods have begun a request that was sent to the URL."""

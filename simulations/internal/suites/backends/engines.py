@@ -15,6 +15,7 @@ CONTEXT_TOKENS = "4096"
 
 class Ollama(Pod):
     ready_path = "/api/version"
+    stop_seconds = 0.8  # the runner answers no probes; with shorter stops, a quick CPU outruns the slowest pace
 
     def command(self, *arguments: str) -> list[str]:
         home = self.fleet.folder / "ollama"  # the pods share their models

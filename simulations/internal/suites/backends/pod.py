@@ -27,6 +27,7 @@ class Pod(abc.ABC):
     """A server at a fixed address, which computes on one thread."""
 
     ready_path: str  # succeeds once the server is ready, and generates nothing
+    stop_seconds = 0.3  # how long a throttle may stop the worker without making it miss a probe
 
     def __init__(self, fleet: Fleet, name: str, host: str) -> None:
         self.fleet = fleet

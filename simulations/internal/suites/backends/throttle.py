@@ -8,8 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Self
 
-# A process runs at least this often and this long, so that one which also serves HTTP keeps answering probes.
-LONGEST_STOP_SECONDS = 0.3
+# After each stop, a process runs at least this long, so that one which also serves HTTP keeps answering probes.
 SHORTEST_RUN_CPU_SECONDS = 0.002
 LONGEST_RUN_SECONDS = 0.05
 
@@ -29,7 +28,8 @@ def cpu_seconds(pid: int) -> float:
 class Throttle:
     """Takes processes through phases, from the call of start until the last phase or the with statement ends."""
 
-    def __init__(self, pids: Sequence[int], *phases: Phase) -> None:
+    def __init__(self, pids: Sequence[int], *phases: Phase, stop_seconds: float) -> None:
+        self.stop_seconds = stop_seconds
         self.phases = phases
         self.released = threading.Event()
         self.threads = [threading.Thread(target=self.limit, args=(pid,), daemon=True) for pid in pids]
@@ -53,7 +53,7 @@ class Throttle:
             while (elapsed := time.monotonic() - began) < phase.seconds and not self.released.is_set():
                 if cpu_seconds(pid) - used_before > phase.share * elapsed:
                     os.kill(pid, signal.SIGSTOP)
-                    self.released.wait(LONGEST_STOP_SECONDS)
+                    self.released.wait(self.stop_seconds)
                     os.kill(pid, signal.SIGCONT)
                 let_run(pid)
 
