@@ -33,6 +33,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/quota/keeper"
 	"github.com/rhumb-lb/rhumb/regions/signals"
+	"github.com/rhumb-lb/rhumb/regions/slots"
 	"github.com/rhumb-lb/rhumb/regions/spill"
 	"github.com/rhumb-lb/rhumb/regions/voucher"
 )
@@ -115,7 +116,7 @@ func (a *Agent) assembleProbes() {
 	}
 	a.inventory = inventory.New(dial, a.requestsOn, inventory.Access(o.Upstream), o.probeTimeouts(), a.log)
 	a.inventory.OnCacheUse = a.countScrapedHits
-	a.inventory.OnRanks = func(pod regions.PodID, requests []int) { a.pool.SetRanks(o.Now(), pod, requests) }
+	a.inventory.OnRanks = func(pod regions.PodID, loads []slots.Load) { a.pool.SetRanks(o.Now(), pod, loads) }
 	a.inventory.ExtraPaths = func() []string { return *a.extraPaths.Load() }
 
 	scrapes := signals.DefaultOptions()

@@ -154,6 +154,9 @@ func (b *backend) applyGauges(now time.Time, f regions.Facts, o *Options) {
 	b.judgeGauges(now, b.compareQueue(now, load, f.Waiting, o))
 	load.Running = f.Active
 	load.Waiting = f.Waiting
+	if b.pod.ranks.haveRoom() {
+		load.Waiting = min(0, f.Waiting)
+	}
 	load.Plateau = b.model.plateau
 	if b.doubt.holds(now) {
 		load.Running = -1
@@ -285,9 +288,9 @@ func (l *Lease) mayBeQueued() bool {
 // to read.
 func (l *Lease) awaitFirstToken(now time.Time, uncached int) {
 	b := l.backend
-	b.prefill += uncached
 	l.uncached = uncached
-	l.work = b.backlog(now)
+	l.work = b.backlog(now) + uncached
+	b.prefill += uncached
 	b.starting = append(b.starting, l)
 }
 

@@ -168,9 +168,14 @@ func (b *backend) running(now time.Time) int {
 	return sum
 }
 
-// backlog returns the prompt bytes that the pod has yet to read for the streams of all agents.
+// backlog returns the prompt bytes, of the streams of all agents, that the pod must read before a new prompt. The ranks of a
+// data-parallel server read at the same time, so there it is the mean of the ranks.
 func (b *backend) backlog(now time.Time) int {
-	sum := b.prefill
+	return (b.prefill + b.backlogOfPeers(now)) / b.pod.ranks.count()
+}
+
+// backlogOfPeers returns the prompt bytes that the pod has yet to read for the streams of the other agents.
+func (b *backend) backlogOfPeers(now time.Time) (sum int) {
 	for i := range b.peerLoads {
 		f := &b.peerLoads[i]
 		sum += f.weigh(now, f.prefill)

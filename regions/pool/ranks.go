@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
+	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
 // A data-parallel server has several ranks behind one address, each with its own batch and cache. The pool first chooses
@@ -18,6 +20,10 @@ import (
 // server chooses the ranks itself.
 const rankRefusalLasts = 5 * time.Minute
 
+// rankFullAfter is how long a rank must report a queue before it counts as full. A shorter queue forms whenever the rank reads
+// a long prompt.
+const rankFullAfter = 5 * time.Second
+
 // ranks holds the ranks of one server.
 type ranks struct {
 	all        []*rank
@@ -27,53 +33,69 @@ type ranks struct {
 }
 
 type rank struct {
-	number    int
-	holder    string // the rank's name in the prefix index
-	inFlight  int
-	prefill   int // uncached prompt bytes of the starting streams
-	others    int // requests of other agents and clients, as of the server's last report
-	lastClaim uint64
-	recent    kvcache.RecentText
-	match     kvcache.Match // scratch space for Claim
+	number      int
+	holder      string // the rank's name in the prefix index
+	inFlight    int
+	prefill     int // uncached prompt bytes of the starting streams
+	others      int // requests of other agents and clients, as of the server's last report
+	lastClaim   uint64
+	reported    slots.Load // the rank's gauges, as of the server's last report
+	queuedSince time.Time  // zero unless the last report showed a queue
+	recent      kvcache.RecentText
+	match       kvcache.Match // scratch space for Claim
 }
 
-// SetRanks records the load of each data-parallel rank of the pod id. requests has the number of requests that each rank
-// reports, or -1 for a rank that reports no number. If the pod has fewer than two ranks, requests to it name no rank.
-func (p *Pool) SetRanks(now time.Time, id regions.PodID, requests []int) {
+// SetRanks records the running and waiting requests of each data-parallel rank of the pod id. A rank that reports no numbers
+// has -1 running requests. If the pod has fewer than two ranks, requests to it name no rank.
+func (p *Pool) SetRanks(now time.Time, id regions.PodID, loads []slots.Load) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	server := p.pods[id]
 	if server == nil {
 		return
 	}
-	if len(requests) < 2 {
+	if len(loads) < 2 {
 		server.ranks = nil
 		return
 	}
-	if server.ranks == nil || len(server.ranks.all) != len(requests) {
-		server.ranks = newRanks(id, len(requests))
+	if server.ranks == nil || len(server.ranks.all) != len(loads) {
+		server.ranks = newRanks(id, len(loads))
 	}
 	server.ranks.reportedAt = now
 	// A report lags, so it may include requests of this agent that have ended since. Counting those as another client's
 	// would make ranks seem busy at random. If this agent's requests roughly explain the total, no others are assumed.
-	var own int
-	for _, r := range server.ranks.all {
-		own += r.inFlight
-	}
-	isOnlySender := len(p.peers) == 0 && sumOf(requests) <= own+max(len(requests), own/2)
+	var own, total int
 	for i, r := range server.ranks.all {
-		r.others = max(0, requests[i]-r.inFlight)
+		r.recordGauges(now, loads[i])
+		own += r.inFlight
+		total += r.reportedRequests()
+	}
+	isOnlySender := len(p.peers) == 0 && total <= own+max(len(loads), own/2)
+	for _, r := range server.ranks.all {
+		r.others = max(0, r.reportedRequests()-r.inFlight)
 		if isOnlySender {
 			r.others = 0
 		}
 	}
 }
 
-func sumOf(counts []int) (sum int) {
-	for _, n := range counts {
-		sum += max(0, n)
+func (r *rank) recordGauges(now time.Time, load slots.Load) {
+	r.reported = load
+	switch {
+	case load.Waiting <= 0:
+		r.queuedSince = time.Time{}
+	case r.queuedSince.IsZero():
+		r.queuedSince = now
 	}
-	return sum
+}
+
+func (r *rank) reportedRequests() int { return max(0, r.reported.Running+r.reported.Waiting) }
+
+// haveRoom reports whether some rank has no queue. The queues of the other ranks then do not show how many requests the server
+// can run. It reports false if rs is nil.
+func (rs *ranks) haveRoom() bool {
+	hasNoQueue := func(r *rank) bool { return r.reported.Running >= 0 && r.reported.Waiting == 0 }
+	return rs != nil && slices.ContainsFunc(rs.all, hasNoQueue)
 }
 
 func newRanks(id regions.PodID, count int) *ranks {
@@ -82,6 +104,14 @@ func newRanks(id regions.PodID, count int) *ranks {
 		made.all[i] = &rank{number: i, holder: string(id) + " rank " + strconv.Itoa(i)}
 	}
 	return made
+}
+
+// count returns the number of ranks. A server that is not data-parallel, for which rs is nil, has one.
+func (rs *ranks) count() int {
+	if rs == nil {
+		return 1
+	}
+	return len(rs.all)
 }
 
 // areNamed reports whether requests to the server should name a rank. It reports false if rs is nil, or if the server has
@@ -123,21 +153,23 @@ func (p *Pool) chooseRankLocked(now time.Time, b *backend, req *regions.Request,
 	return rs.all[i], candidates[i].Cached
 }
 
-// candidate describes the rank r for a selector. The rank has its own load, and an equal share of the slots of server.
+// candidate describes the rank r for a selector. The rank has its own load, and an equal share of the slots of server. It is
+// taken to run that share at once, unless it has had a queue for rankFullAfter.
 func (rs *ranks) candidate(now time.Time, r *rank, server *balance.Candidate) balance.Candidate {
 	load := r.inFlight
+	share := max(1, server.ModelSlots/regions.MilliSlots(len(rs.all)))
+	parallel := int((share + regions.Slots(1) - 1) / regions.Slots(1))
 	if now.Sub(rs.reportedAt) <= freshFor {
 		load += r.others
+		if !r.queuedSince.IsZero() && now.Sub(r.queuedSince) >= rankFullAfter {
+			parallel = max(1, r.reported.Running)
+		}
 	}
-	slots := max(1, server.ModelSlots/regions.MilliSlots(len(rs.all)))
-	// A queue on one rank lowers the server's learned limit while its other ranks have room. An equal share of that limit is
-	// less than one rank runs, so the server's weight counts too.
-	parallel := max(server.Parallel, int(server.ModelSlots/regions.Slots(1)))
 	return balance.Candidate{
 		Pod: regions.PodID(r.holder), LastClaim: r.lastClaim, Draw: server.Draw * uint32(r.number+1),
-		InFlight: load, ModelInFlight: load, Slots: slots, ModelSlots: slots, Prefill: r.prefill,
+		InFlight: load, ModelInFlight: load, Slots: share, ModelSlots: share, Prefill: r.prefill,
 		SharedBytes: server.SharedBytes, SharedUses: server.SharedUses,
-		ServiceBytes: server.ServiceBytes, Parallel: (parallel + len(rs.all) - 1) / len(rs.all),
+		ServiceBytes: server.ServiceBytes, Parallel: parallel,
 	}
 }
 
@@ -147,6 +179,9 @@ func (l *Lease) occupyRank(now time.Time, r *rank, req *regions.Request) {
 	l.rank = r
 	r.inFlight++
 	r.prefill += l.uncached
+	if req.Streams { // the other agents do not report the ranks of their streams
+		l.work = r.prefill + l.backend.backlogOfPeers(now)/l.ranks.count()
+	}
 	r.lastClaim = l.pool.claims
 	if l.forecast != nil {
 		l.forecast.Match = r.match

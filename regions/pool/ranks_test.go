@@ -1,11 +1,13 @@
 package pool_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
 type seat struct {
@@ -29,8 +31,8 @@ func startOnRank(t *testing.T, p *pool.Pool, now time.Time, req regions.Request)
 
 func TestConversationsSpreadOverRanksAndStay(t *testing.T) {
 	p := caching("a=llama:64 b=llama:64")
-	p.SetRanks(epoch, "a", make([]int, 4))
-	p.SetRanks(epoch, "b", make([]int, 4))
+	p.SetRanks(epoch, "a", make([]slots.Load, 4))
+	p.SetRanks(epoch, "b", make([]slots.Load, 4))
 	homes, loads := map[uint64]seat{}, map[seat]int{}
 	for round := range 3 {
 		now := at(time.Duration(round) * 5 * time.Second)
@@ -58,7 +60,7 @@ func TestConversationsSpreadOverRanksAndStay(t *testing.T) {
 
 func TestRankWithOtherSendersRequestsIsAvoided(t *testing.T) {
 	p := caching("a=llama:64")
-	p.SetRanks(epoch, "a", []int{9, 0, 9})
+	p.SetRanks(epoch, "a", []slots.Load{{Running: 9}, {}, {Running: 9}})
 	for range 8 {
 		if _, got := startOnRank(t, p, epoch, regions.Request{Model: "llama"}); got.rank != 1 {
 			t.Fatalf("a request went to rank %d", got.rank)
@@ -68,7 +70,7 @@ func TestRankWithOtherSendersRequestsIsAvoided(t *testing.T) {
 
 func TestServerThatRefusesARankChoosesForAWhile(t *testing.T) {
 	p, req := caching("a=llama:64"), regions.Request{Model: "llama"}
-	p.SetRanks(epoch, "a", []int{0, 0})
+	p.SetRanks(epoch, "a", make([]slots.Load, 2))
 	refused, _ := startOnRank(t, p, epoch, req)
 	refused.JudgeRank(epoch, false)
 	refused.Done(epoch, regions.Outcome{End: regions.EndNotStarted})
@@ -100,7 +102,7 @@ func TestGaugeOfOneRankSetsNoLimit(t *testing.T) {
 
 func TestBusiestRankKeepsItsConversationsWhileItHasSlots(t *testing.T) {
 	p := caching("a=llama") // states no size, and counts no tokens
-	p.SetRanks(epoch, "a", make([]int, 4))
+	p.SetRanks(epoch, "a", make([]slots.Load, 4))
 	homes := map[uint64]seat{}
 	for id := range uint64(16) {
 		l, home := startOnRank(t, p, epoch, conversation(id, 40))
@@ -114,5 +116,65 @@ func TestBusiestRankKeepsItsConversationsWhileItHasSlots(t *testing.T) {
 		if _, got := startOnRank(t, p, at(5*time.Second), conversation(id, 41)); got != homes[0] {
 			t.Errorf("conversation %d moved from %v to %v", id, homes[0], got)
 		}
+	}
+}
+
+func TestServerIsFullOnlyIfEveryRankHasAQueue(t *testing.T) {
+	for queues, wantsRoom := range map[int]bool{1: true, 3: true, 4: false} {
+		p := inferring("a=llama")
+		runStreams(t, p, 40)
+		loads := slices.Repeat([]slots.Load{{Running: 10}}, 4)
+		for i := range queues {
+			loads[i].Waiting = 2
+		}
+		for second := range 6 {
+			now := at(time.Duration(second) * time.Second)
+			p.SetRanks(now, "a", loads)
+			p.Learn(now, "a", "llama", regions.Facts{At: now, Active: 40, Waiting: 2 * queues, KV: 200, Generated: int64(1 + second)})
+		}
+		if info, _ := p.Pod("a", "llama"); info.Slots > 40 != wantsRoom {
+			t.Errorf("%d of 4 ranks have a queue at 40 running requests: %d slots", queues, info.Slots)
+		}
+	}
+}
+
+func TestConversationLeavesARankOnlyIfItsQueueLasts(t *testing.T) {
+	for queuedFor, wantsMove := range map[time.Duration]bool{3 * time.Second: false, 6 * time.Second: true} {
+		p := caching("a=llama:64")
+		p.SetRanks(epoch, "a", make([]slots.Load, 4))
+		var home seat
+		for id := range uint64(16) {
+			l, got := startOnRank(t, p, epoch, conversation(id, 40))
+			home = got
+			l.Done(epoch, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: 20 * time.Second, Parts: true})
+		}
+		loads := slices.Repeat([]slots.Load{{Running: 6}}, 4)
+		loads[home.rank] = slots.Load{Running: 4, Waiting: 4}
+		p.SetRanks(epoch, "a", loads)
+		p.SetRanks(at(queuedFor), "a", loads)
+		if _, got := startOnRank(t, p, at(queuedFor), conversation(15, 41)); got != home != wantsMove {
+			t.Errorf("after a queue of %v on %v, the conversation is on %v", queuedFor, home, got)
+		}
+	}
+}
+
+func TestRanksReadTheirPromptsAtTheSameTime(t *testing.T) {
+	p := caching("a=llama:64")
+	p.SetRanks(epoch, "a", make([]slots.Load, 4))
+	promptBytes := conversation(0, 40).PromptBytes
+	var leases []*pool.Lease
+	for id := range uint64(8) {
+		l, _ := p.Claim(epoch, conversation(id, 40))
+		leases = append(leases, l)
+	}
+	// Each rank has two prompts, and reads one in a second.
+	for _, l := range leases[:4] {
+		l.Began(at(time.Second), time.Second, promptBytes)
+	}
+	if rate := p.Caches(at(time.Second), conversation(9, 40)).BytesPerSecond; rate != float64(promptBytes) {
+		t.Errorf("a rank seems to read %.0f bytes a second, want %d", rate, promptBytes)
+	}
+	if wait := p.Backlog(at(time.Second), "llama", 0); wait != time.Second {
+		t.Errorf("a new prompt seems to wait %v, want 1s", wait)
 	}
 }

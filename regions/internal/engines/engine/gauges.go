@@ -11,6 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/caches/hitrate"
+	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
 // Metrics locates an engine's gauges. A name is empty if there is no such gauge or label.
@@ -96,7 +97,7 @@ type Page struct {
 	// Cache is the sum of the prefix cache's counters.
 	Cache hitrate.Tokens
 	// RankLoads holds the running and waiting requests by [Metrics.RankLabel].
-	RankLoads map[int]int
+	RankLoads map[int]slots.Load
 	// CacheTokens is the reported size of the prefix caches of those replicas, or 0 if there is none.
 	CacheTokens int64
 	// CacheOff means that the engine says that it keeps no prompts, and has never reported a hit.

@@ -8,6 +8,8 @@ import (
 	"strconv"
 
 	"github.com/prometheus/common/model"
+
+	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
 // RankHeader names the data-parallel rank that is to serve a request, counted from 0.
@@ -30,14 +32,20 @@ func (p *Page) addRank(m *Metrics, s *model.Sample) {
 		return
 	}
 	if p.RankLoads == nil {
-		p.RankLoads = map[int]int{}
+		p.RankLoads = map[int]slots.Load{}
 	}
-	p.RankLoads[number] += int(s.Value)
+	load := p.RankLoads[number]
+	if string(s.Metric[model.MetricNameLabel]) == m.Waiting {
+		load.Waiting += int(s.Value)
+	} else {
+		load.Running += int(s.Value)
+	}
+	p.RankLoads[number] = load
 }
 
-// Ranks returns the requests on each rank that [RankHeader] can name, or -1 for a rank without gauges. It returns nil if the ranks
-// cannot be told. stated is the count at [Metrics.RanksPath], or 0 if that is unknown.
-func (m Metrics) Ranks(page *Page, stated int) []int {
+// Ranks returns the requests on each rank that [RankHeader] can name. A rank without gauges has -1 running requests. The result
+// is nil if the ranks cannot be told. stated is the count at [Metrics.RanksPath], or 0 if that is unknown.
+func (m Metrics) Ranks(page *Page, stated int) []slots.Load {
 	numbers := slices.Sorted(maps.Keys(page.RankLoads))
 	if len(numbers) == 0 {
 		return nil
@@ -49,7 +57,7 @@ func (m Metrics) Ranks(page *Page, stated int) []int {
 	if count > maxRanks || numbers[len(numbers)-1]-first >= count {
 		return nil
 	}
-	loads := slices.Repeat([]int{-1}, count)
+	loads := slices.Repeat([]slots.Load{{Running: -1}}, count)
 	for number, load := range page.RankLoads {
 		loads[number-first] = load
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/rhumb-lb/rhumb/regions/slots"
 )
 
 func TestRanks(t *testing.T) {
@@ -27,9 +29,26 @@ func TestRanks(t *testing.T) {
 		}
 		metrics := Named(c.engine).Metrics
 		page, err := metrics.Parse([]byte(text))
-		if got := metrics.Ranks(&page, c.stated); err != nil || !slices.Equal(got, c.want) {
+		var got []int
+		for _, load := range metrics.Ranks(&page, c.stated) {
+			got = append(got, load.Running)
+		}
+		if err != nil || !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %v, %v; want %v", name, got, err, c.want)
 		}
+	}
+}
+
+func TestEachRankHasItsOwnQueue(t *testing.T) {
+	metrics := Named(VLLM).Metrics
+	page, err := metrics.Parse([]byte(`vllm:num_requests_running{engine="0"} 5
+vllm:num_requests_running{engine="1"} 7
+vllm:num_requests_waiting{engine="0"} 0
+vllm:num_requests_waiting{engine="1"} 3
+`))
+	want := []slots.Load{{Running: 5}, {Running: 7, Waiting: 3}}
+	if got := metrics.Ranks(&page, 0); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
 }
 

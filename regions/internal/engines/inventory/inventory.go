@@ -23,6 +23,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/caches/hitrate"
 	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/pods/podaddr"
+	"github.com/rhumb-lb/rhumb/regions/slots"
 	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
@@ -48,7 +49,7 @@ type Inventory struct {
 	// OnCacheUse, if set before the first scrape, receives the growth of each pod's prefix cache counters.
 	OnCacheUse func(regions.ModelName, hitrate.Tokens)
 	// OnRanks, if set before the first scrape, receives the result of [engine.Metrics.Ranks] for each scrape.
-	OnRanks func(regions.PodID, []int)
+	OnRanks func(regions.PodID, []slots.Load)
 	// ExtraPaths, if set before the first round, returns the further paths that clients may request.
 	ExtraPaths func() []string
 
