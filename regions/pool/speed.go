@@ -81,7 +81,9 @@ func (l *Lease) sampleSpeed(now time.Time, waited regions.Micros) {
 	// what those prompts can explain does count.
 	sample.TTFT = max(l.ownShare(waited), waited-l.mostForOthers(sample))
 	s.delays.Add(now, l.by, relativeDelay(sample, &s.usual))
-	if !l.typical() || now.Sub(s.sampled) < speedSampleEvery {
+	// A short prompt's time is mostly overhead, which streams do not share. Leaving time out can therefore feign a faster pod.
+	seemsTooFast := sample.TTFT < waited && deviation(sample, &s.usual) < 0
+	if seemsTooFast || !l.typical() || now.Sub(s.sampled) < speedSampleEvery {
 		return
 	}
 	l.sampled = true

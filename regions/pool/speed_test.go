@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -165,6 +166,27 @@ func TestDelayOfConcurrentStreamsCounts(t *testing.T) {
 	}
 	if got := after(3 * time.Second); got < 15 {
 		t.Errorf("with a delay of 25 times the usual TTFT, the pod seems %.1f times slower", got)
+	}
+}
+
+func TestShortPromptsThatStartTogetherAreNoFasterPod(t *testing.T) {
+	const usualTTFT = 120 * time.Millisecond
+	r := newRegion(t, "a=llama:64")
+	r.streamFor(2*time.Minute, rand.New(rand.NewPCG(7, 8)), 4000, 1)
+	usual := r.status().Curve
+	for range 40 {
+		var group []*pool.Lease
+		for range 8 {
+			group = append(group, r.start(regions.Request{Streams: true, PromptBytes: 4000}))
+		}
+		for _, l := range slices.Backward(group) { // so that the last stream is the one sampled
+			l.Began(r.now, usualTTFT, 4000)
+			l.Done(r.now, regions.Outcome{End: regions.EndServed, Took: time.Second, Parts: true})
+		}
+		r.wait(250 * time.Millisecond)
+	}
+	if got := ratio(r.status().Curve, usual); got < 0.7 {
+		t.Errorf("the pod seems to take %.2f of its usual time", got)
 	}
 }
 
