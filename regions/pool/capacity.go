@@ -243,7 +243,7 @@ func (b *backend) streamLoadOf(now time.Time, counts func(*Lease) bool) slots.Lo
 		mayBeQueued := l.order > b.lastStarted && counts(l)
 		if due := m.firstTokenDue(l.uncached); due > 0 && now.Sub(l.claimedAt) > due && mayBeQueued {
 			load.Waiting++
-			if now.Sub(l.claimedAt) > m.firstTokenDue(l.work) {
+			if now.Sub(l.claimedAt) > m.firstTokenDue(l.mostWork) {
 				stalled++
 			}
 		}
@@ -291,6 +291,7 @@ func (l *Lease) awaitFirstToken(now time.Time, uncached int) {
 	l.uncached = uncached
 	l.work = b.backlog(now) + uncached
 	b.prefill += uncached
+	l.mostWork = b.prefill + b.backlogOfPeers(now)
 	b.starting = append(b.starting, l)
 }
 

@@ -173,7 +173,7 @@ func (p *Pool) occupyLocked(now time.Time, b *backend, req *regions.Request, cac
 	if req.Prefix == nil {
 		l.unseen = b.unseenBytes(req, &p.seen)
 	}
-	b.expectPrompt(now, max(l.work, req.PromptBytes))
+	b.expectPrompt(now, max(l.mostWork, req.PromptBytes))
 	return l
 }
 

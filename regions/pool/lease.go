@@ -48,6 +48,7 @@ type Lease struct {
 	// These are set only for streams.
 	uncached  int  // prompt bytes that the pod must read
 	work      int  // prompt bytes that the pod must read for this and all earlier starting streams
+	mostWork  int  // the same, if all of those prompts are on this stream's data-parallel rank
 	exclusive int  // prompt bytes that this pod has cached, but some other candidate has not
 	sampled   bool // the wait for the first token was added to the model's speed; guarded by the pool's lock
 	streaming bool // counted in backend.streaming; guarded by the pool's lock

@@ -178,3 +178,24 @@ func TestRanksReadTheirPromptsAtTheSameTime(t *testing.T) {
 		t.Errorf("a new prompt seems to wait %v, want 1s", wait)
 	}
 }
+
+func TestServerMayReadAllItsPromptsOnOneRank(t *testing.T) {
+	// silenceAllowed returns how long a server may read four long prompts before it is suspected of a stall.
+	silenceAllowed := func(ranks int) time.Duration {
+		r := newRegion(t, "a=llama:64")
+		r.canariesGet(regions.SawTimeout)
+		r.pool.SetRanks(r.now, "a", make([]slots.Load, ranks))
+		begun := r.now
+		for range 4 {
+			l := r.start(regions.Request{Streams: true, PromptBytes: 1_000_000})
+			l.JudgeRank(r.now, false) // so that the server chooses the ranks
+		}
+		for r.status().Failing == 0 && r.now.Sub(begun) < time.Hour {
+			r.wait(time.Second)
+		}
+		return r.now.Sub(begun)
+	}
+	if plain, parallel := silenceAllowed(1), silenceAllowed(4); parallel != plain || plain == time.Hour {
+		t.Errorf("a server with ranks may be silent for %v, and one without for %v", parallel, plain)
+	}
+}

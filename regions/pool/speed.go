@@ -110,7 +110,7 @@ func (l *Lease) mostForOthers(sample regions.TTFTPoint) regions.Micros {
 func (m *model) sampleLateStreams(now time.Time) {
 	for _, b := range m.backends {
 		for _, l := range b.starting {
-			if waited := now.Sub(l.claimedAt); !b.stall.stalled && waited >= max(lateToken, m.firstTokenDue(l.work)) {
+			if waited := now.Sub(l.claimedAt); !b.stall.stalled && waited >= max(lateToken, m.firstTokenDue(l.mostWork)) {
 				l.sampleSpeed(now, regions.MicrosOf(waited))
 			}
 		}
