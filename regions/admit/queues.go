@@ -26,6 +26,7 @@ type Line struct {
 	Overflow bool // the request should spill over; see Options
 	MayHold  bool // the Try may return Hold, to wait for a pod that has the prompt cached
 	Owed     bool // the request is due a slot that another gateway holds; see [regions.Request.Owed]
+	Behind   bool // the local slots are for the requests ahead, so this new request can only leave; see [regions.Request.MayLeave]
 }
 
 // Try attempts to claim a slot for one request. It is not called again after returning [Done]
@@ -88,10 +89,10 @@ func NewLines(o Options) *Lines {
 	return &Lines{opts: o, byModel: map[regions.ModelName]*queue{}, shares: map[regions.ModelName]*classes{}, peers: map[string]peerReport{}}
 }
 
-// Offer calls try to claim a slot for req, unless other requests are queued ahead of req for the same slots. If req gets no
-// slot, Offer queues it and returns its ticket. since is when the request arrived at the gateway. The ticket is nil if try
-// returned [Done], or if the request is rejected with a [*RefusedError]. Requests that spilled over from another region
-// never queue.
+// Offer calls try to claim a slot for req, unless other requests are queued ahead of req for the same slots and req cannot
+// leave the region (see [Line]). If req gets no slot, Offer queues it and returns its ticket. since is when the request
+// arrived at the gateway. The ticket is nil if try returned [Done], or if the request is rejected with a [*RefusedError].
+// Requests that spilled over from another region never queue.
 //
 // For a queued request, end is called at most once: with nil when try returns Done, or with a [*RefusedError] if the
 // request is evicted from the queue. end must not call back into the Lines. The caller handles timeouts and cancellation
@@ -110,8 +111,10 @@ func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try
 		n = l.classes.position(req.Class, user, user.lane.rankOf(now, req, since, &ls.opts))
 		line, passing = l.view(now, req.Class, due.Sub(now), &ls.opts), l.passing
 	}
-	if n == 0 || passing || req.LastResort != nil && l.resorts == 0 {
+	mayClaim := n == 0 || passing || req.LastResort != nil && l.resorts == 0
+	if mayClaim || req.MayLeave {
 		line.Ahead = n
+		line.Behind = !mayClaim
 		line.MayHold = l.mayEnterToHold(now, req, n, &ls.opts)
 		verdict := try(now, line)
 		if verdict == Done {

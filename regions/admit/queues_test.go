@@ -163,6 +163,23 @@ func TestFirstTicketStartsPolling(t *testing.T) {
 	}
 }
 
+func TestOnlyARequestThatMayLeaveIsTriedBehindAQueue(t *testing.T) {
+	for mayLeave, want := range map[bool][]admit.Line{false: nil, true: {{Waiting: 1, Ahead: 1, Behind: true}}} {
+		h := newHall(1, nil)
+		h.come(noon, "first", regions.Request{})
+		var tried []admit.Line
+		try := func(_ time.Time, line admit.Line) admit.Verdict {
+			line.MayHold = false
+			tried = append(tried, line)
+			return admit.Wait
+		}
+		ticket, err := h.lines.Offer(noon, regions.Request{Model: llama, MayLeave: mayLeave}, noon, try, func(time.Time, error) {})
+		if ticket == nil || !slices.Equal(tried, want) {
+			t.Errorf("may leave %t: tried with %+v, and queued with the error %v; want %+v", mayLeave, tried, err, want)
+		}
+	}
+}
+
 func TestTicketDeadlines(t *testing.T) {
 	for asked, want := range map[time.Duration]time.Duration{
 		0: 30 * time.Second, 2 * time.Second: 2 * time.Second, time.Hour: 10 * time.Minute,

@@ -47,8 +47,7 @@ func (s *Spiller) describeLoadLocked(now time.Time, req *regions.Request, t *reg
 		return float64(load) / float64(regions.Slots(1)) * float64(max(1, s.agents))
 	}
 	target := soonest.Region{ID: t.Region, RTT: s.rttOf(t), Sent: inRegion(used.inFlight)}
-	mayAsk := used.mayAsk(now, req.Class, false)
-	target.HasSlot = mayAsk && used.withOneMore() <= partOf(t.Budget, s.index+position, s.agents)
+	target.HasSlot = used.mayAsk(now, req.Class, false) && used.withOneMore() <= partOf(t.Budget, s.index+position, s.agents)
 	m := s.statusOf(t, req)
 	if m == nil {
 		return target
@@ -62,7 +61,7 @@ func (s *Spiller) describeLoadLocked(now time.Time, req *regions.Request, t *reg
 	if !target.HasSlot && m.Slots > 0 {
 		slots := float64(m.Slots) / float64(regions.Slots(1))
 		target.Wait = max(target.Wait, time.Duration((target.Requests+1-slots)/slots*float64(target.Service)))
-		target.MayQueue = mayAsk && m.Failing == 0 && req.LastResort == nil
+		target.MayQueue = used.queueFull.allows(now, used.inFlight, false) && m.Failing == 0 && req.LastResort == nil
 	}
 	return target
 }

@@ -54,8 +54,13 @@ func TestNoRequestJoinsTheQueueOfASilentOrRefusingRegion(t *testing.T) {
 	if !mayQueue(s, epoch) {
 		t.Error("a region that is only full has no place in its queue")
 	}
+	forSlot, _ := s.Spill(epoch, req, true)
+	forSlot.Done(epoch, regions.Outcome{End: regions.EndNotStarted})
+	if !mayQueue(s, epoch) {
+		t.Error("a region that has only refused a slot has no place in its queue")
+	}
 	for _, sent := range []int{0, 300} { // the second refusal doubles the pause
-		lease, _ := s.Spill(at(sent), req, true)
+		lease, _ := forwarder{s}.Join(at(sent), req, "eu")
 		lease.Done(at(sent), regions.Outcome{End: regions.EndNotStarted})
 	}
 	if mayQueue(s, at(700)) || !mayQueue(s, at(900)) {

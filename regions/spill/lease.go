@@ -89,6 +89,9 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 		used.fullForLow = used.fullForLow.after(now, l.sent, used.lowInFlight)
 	case out.End == regions.EndNotStarted:
 		used.full = used.full.after(now, l.sent, used.inFlight)
+		if l.mayWait {
+			used.queueFull = used.queueFull.after(now, l.sent, used.inFlight)
+		}
 	case out.End == regions.EndServed:
 		l.recordSuccessLocked(now, out)
 	}

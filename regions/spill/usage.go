@@ -25,7 +25,8 @@ type usage struct {
 	lowInFlight      regions.MilliSlots // the part of inFlight that has low priority
 	out, lowOut      regions.MilliSlots // the parts of those that more local pods could serve
 	withResort       regions.MilliSlots // the part of inFlight that a hosted provider could serve
-	full, fullForLow backoff
+	full, fullForLow backoff            // after refusals of a slot
+	queueFull        backoff            // after refusals of a place in the queue
 }
 
 // level is the load in flight from a time onward.

@@ -16,6 +16,8 @@ type Request struct {
 	// SharedUses is the number of recent requests that began with the text which the home region has cached, such as a document.
 	// It is 0 if that text is a conversation's own history.
 	SharedUses float64
+	// MayQueue means that the request is about to join the back of the home region's queue, and may join another instead.
+	MayQueue bool
 }
 
 // Region describes the home region or a target, as the request would find it.

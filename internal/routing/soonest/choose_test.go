@@ -45,6 +45,7 @@ func (s *scene) setFills(home, target float64) {
 // setQueues fills both regions, and gives their waits in service times.
 func (s *scene) setQueues(home, target float64) {
 	s.setRequests(48, 48)
+	s.req.MayQueue = true
 	s.target.HasSlot = false
 	s.home.Wait, s.target.Wait = time.Duration(home*float64(s.home.Service)), time.Duration(target*float64(s.home.Service))
 }
@@ -100,10 +101,11 @@ func TestChoose(t *testing.T) {
 		"a wait below it":                    {func(s *scene) { s.target.Helps = false; s.home.Wait = 50 * ms }, stays},
 		"one turn of a short chat may visit": {func(s *scene) { s.target.Helps = false; s.home.Wait = 100 * ms; s.home.Continues = true }, ShorterWait},
 		"a much shorter queue":               {func(s *scene) { s.setQueues(2, 0.5) }, ShorterWait},
-		"a similar queue":                    {func(s *scene) { s.setQueues(1.2, 1) }, stays},
-		"a flood stays in its own queue":     {func(s *scene) { s.setQueues(5, 0) }, stays},
-		"a flood takes a free slot":          {func(s *scene) { s.setQueues(5, 0); s.target.HasSlot = true }, ShorterWait},
+		"a similar queue":                    {func(s *scene) { s.setQueues(1.1, 1) }, stays},
+		"a flood stays in its own queue":     {func(s *scene) { s.setQueues(7, 0) }, stays},
+		"a flood takes a free slot":          {func(s *scene) { s.setQueues(7, 0); s.target.HasSlot = true }, ShorterWait},
 		"a queue that may not be joined":     {func(s *scene) { s.setQueues(2, 0.5); s.target.MayQueue = false }, stays},
+		"a request that has already queued":  {func(s *scene) { s.setQueues(2, 0.5); s.req.MayQueue = false }, stays},
 		"a queue that does not help":         {func(s *scene) { s.setQueues(2, 0.5); s.target.Helps = false }, stays},
 	} {
 		s := newScene()

@@ -50,12 +50,12 @@ const (
 	// minBacklog is the shortest wait behind other prompts that counts. Long prompts saturate an engine while most of its slots are free.
 	minBacklog = 500 * time.Millisecond
 
-	// A request changes queues only if that shortens its wait by queueMargin of the other wait, plus queueMargin of a service time.
+	// A request changes queues only if that shortens its wait by queueMargin of a service time.
 	queueMargin = 0.15
 
 	// Two regions even out their queues only while the result is a wait of at most sharedRounds service times. A larger backlog
 	// is a flood, which stays in its own region and gets only the slots that the other region's clients leave free.
-	sharedRounds = 2
+	sharedRounds = 3
 )
 
 // comparison holds what the targets for one request have in common.
@@ -87,7 +87,7 @@ func (c *comparison) accepts(target *Region) bool {
 		return false
 	case target.HasSlot:
 		return true
-	case !target.Helps, !target.MayQueue, home.Wait == 0:
+	case !target.Helps, !target.MayQueue, !c.req.MayQueue, home.Wait == 0:
 		return false
 	}
 	evenWait := (home.Wait.Seconds()*home.Pods + target.Wait.Seconds()*target.Pods) / (home.Pods + target.Pods)
@@ -124,7 +124,7 @@ func (c *comparison) waitGain(target *Region) float64 {
 	home := c.home
 	there := target.Wait.Seconds()
 	if !target.HasSlot {
-		there += queueMargin * (there + home.Service.Seconds())
+		there += queueMargin * home.Service.Seconds()
 	}
 	gain := home.Wait.Seconds() - there
 	if home.Backlog >= minBacklog {

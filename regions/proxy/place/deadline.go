@@ -19,6 +19,7 @@ func (s *Search) Queued(now time.Time, limit time.Duration) regions.Request {
 	if s.mayQueueHere() {
 		req.From = ""
 	}
+	req.MayLeave = s.mayChooseRegion()
 	if s.BusyWait > 0 {
 		req.Patience = (*patience)(s)
 	}

@@ -37,6 +37,9 @@ func (s *Search) announce(now time.Time) bool {
 
 // TryRoom implements [admit.Try]. It returns Done once the request has room here, or has a destination elsewhere.
 func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
+	if line.Behind {
+		return admit.Wait
+	}
 	advice := s.advice(now)
 	s.known = true
 	if advice.Moved != "" {
@@ -50,7 +53,7 @@ func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
 		return admit.Done
 	case awaitsMoved && line.MayHold:
 		return admit.Hold
-	case isDue && len(advice.Roomy) > 0 && s.leaveIfSooner(now, 0):
+	case isDue && len(advice.Roomy) > 0 && s.leaveIfSooner(now, 0, false):
 		return admit.Done
 	case advice.Held && line.Overflow && s.resort(now):
 		return admit.Done

@@ -30,7 +30,7 @@ func (s *Search) leaveOnArrival(now time.Time) bool {
 		return false
 	}
 	s.comparedRegions = true
-	if s.spills > 0 || !s.leaveIfSooner(now, 0) {
+	if s.spills > 0 || !s.leaveIfSooner(now, 0, false) {
 		return false
 	}
 	s.spills-- // the request keeps both of its attempts to overflow
@@ -43,10 +43,13 @@ func (s *Search) leaveQueueIfSooner(now time.Time, line admit.Line) bool {
 	if pods == nil || !s.maySpillNow(now) {
 		return false
 	}
-	// A request that leaves shortens the wait of all others, so the whole queue counts. The wait so far corrects an
-	// estimate that is missing or too low.
-	queued := max(line.Waiting, line.Ahead+1)
-	return s.leaveIfSooner(now, max(time.Duration(queued)*pods.SlotInterval(s.Request.Model), now.Sub(s.begun)))
+	interval := pods.SlotInterval(s.Request.Model)
+	if isNew := line.Ahead > 0; isNew {
+		return s.leaveIfSooner(now, time.Duration(line.Ahead+1)*interval, true)
+	}
+	// A request at the front leaves only for a free slot: in another queue it would wait a second time. It shortens the wait of
+	// all others, so the whole queue counts. The wait so far corrects an estimate that is missing or too low.
+	return s.leaveIfSooner(now, max(time.Duration(max(1, line.Waiting))*interval, now.Sub(s.begun)), false)
 }
 
 // leaveIfSooner tries to lease the region in which the request would finish soonest, given its wait for a local slot.
@@ -55,7 +58,7 @@ func (s *Search) leaveQueueIfSooner(now time.Time, line admit.Line) bool {
 // Inlined, its variables would add to the deepest stack of a request.
 //
 //go:noinline
-func (s *Search) leaveIfSooner(now time.Time, wait time.Duration) bool {
+func (s *Search) leaveIfSooner(now time.Time, wait time.Duration, mayQueue bool) bool {
 	peers, pods := spilling.Comparer(s.Places.Spill), s.Places.estimates()
 	if peers == nil || pods == nil {
 		return false
@@ -69,7 +72,7 @@ func (s *Search) leaveIfSooner(now time.Time, wait time.Duration) bool {
 		s.countOnce(now, false)
 		return false
 	}
-	req := soonest.Request{PromptBytes: s.Request.PromptBytes, BodyBytes: s.BodyBytes}
+	req := soonest.Request{PromptBytes: s.Request.PromptBytes, BodyBytes: s.BodyBytes, MayQueue: mayQueue}
 	var home soonest.Region
 	s.describeCaches(now, pods, &req, &home)
 	s.countOnce(now, soonest.ReliesOnCache(&home, targets))

@@ -89,16 +89,27 @@ func TestOnlyAPortableRequestLeavesForAFasterBatch(t *testing.T) {
 	}
 }
 
-func TestQueuedRequestJoinsAShorterQueue(t *testing.T) {
-	for queued, want := range map[int]string{3: "wait", 20: "region eu", 60: "wait"} {
+func TestOnlyANewRequestJoinsAShorterQueue(t *testing.T) {
+	for name, c := range map[string]struct {
+		line admit.Line
+		want string
+	}{
+		"behind a short queue":      {admit.Line{Waiting: 2, Ahead: 2, Behind: true}, "wait"},
+		"behind a long queue":       {admit.Line{Waiting: 20, Ahead: 20, Behind: true}, "region eu"},
+		"behind a flood":            {admit.Line{Waiting: 80, Ahead: 80, Behind: true}, "wait"},
+		"ahead of another's queue":  {admit.Line{Waiting: 20, Ahead: 1, Behind: true}, "wait"},
+		"at the front of the queue": {admit.Line{Waiting: 20, Overflow: true}, "wait"},
+	} {
 		pods, peer := podsOf(1, "a"), idleEU()
-		pods.Claim(epoch, regions.Request{Model: llama})
+		if !c.line.Behind { // a request that is behind others must leave even a free slot to them
+			pods.Claim(epoch, regions.Request{Model: llama})
+		}
 		peer.target.HasSlot, peer.target.Requests, peer.target.Wait = false, 40, 2*time.Second
 		places := &place.Places{Pool: crowdedPods{pods}, Spill: peer, Guests: new(place.Guests)}
 		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, Replayable: true}}
 		s.Begin(epoch)
-		if got := word(s.Try(epoch, admit.Line{Waiting: queued, Overflow: true}), s); got != want {
-			t.Errorf("behind %d requests: got %s, want %s", queued, got, want)
+		if got := word(s.Try(epoch, c.line), s); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}
 }

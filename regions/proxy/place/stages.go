@@ -14,6 +14,9 @@ import (
 // Try implements [admit.Try]. It returns Done once a destination is found or the request is
 // rejected.
 func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
+	if line.Behind {
+		return s.leaveOrQueue(now, line)
+	}
 	if s.Request.State.Kind == regions.StateResponse {
 		line.Overflow = false // follow-up requests could not reach a response that is stored in another region
 	}
@@ -34,6 +37,14 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 		return admit.Done
 	}
 	return s.waitOrRefuse(now, refusal, line)
+}
+
+// leaveOrQueue decides on a new request that finds others queued for the local slots.
+func (s *Search) leaveOrQueue(now time.Time, line admit.Line) admit.Verdict {
+	if s.leaveQueueIfSooner(now, line) {
+		return admit.Done
+	}
+	return admit.Wait
 }
 
 // leaveBeforeClaim applies the rules by which a request leaves the region even if a local slot is free.

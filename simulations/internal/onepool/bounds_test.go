@@ -1,6 +1,7 @@
 package onepool
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -56,6 +57,26 @@ func TestBacklogsEvenOutInAnOverload(t *testing.T) {
 	slowtest.SkipSlow(t, "each drill runs in one goroutine")
 	if waits := waitsOfPlaces(t, 60, 20); waits[1] < 5*time.Second || waits[1] > 2*min(waits[0], waits[2]) {
 		t.Errorf("the places wait %v, want several seconds in each", waits)
+	}
+}
+
+func TestNoRequestWaitsTwiceInAnOverload(t *testing.T) {
+	slowtest.SkipSlow(t, "each drill runs in one goroutine")
+	drill := withEvenDemand(readDrill(t, "chats"))
+	drill.Seed = 7
+	drill.Load[0].Rate = 13.2 // 120% of two regions' capacity
+	drill.Timeline = []simulations.Fault{{At: 80 * time.Second, Do: "drain", Region: "eu", For: 90 * time.Second}}
+	const period = 5 * time.Second
+	waits := map[time.Duration][]time.Duration{} // by the period of arrival
+	watch(t, drill, func(request simulations.Request, _ int, _ time.Duration) {
+		arrived := request.Arrived.Truncate(period)
+		waits[arrived] = append(waits[arrived], request.First)
+	})
+	// Until the drain ends, requests that arrive together wait about as long, as in one queue.
+	for arrived := 120 * time.Second; arrived < 165*time.Second; arrived += period {
+		if shortest, longest := slices.Min(waits[arrived]), slices.Max(waits[arrived]); longest-shortest > 10*time.Second {
+			t.Errorf("the requests that arrive at %v wait from %v to %v", arrived, shortest, longest)
+		}
 	}
 }
 
