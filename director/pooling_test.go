@@ -151,3 +151,25 @@ func TestRowsDescribeTargetsOnlyUnderLoad(t *testing.T) {
 		t.Errorf("an idle fleet's row has %+v", to)
 	}
 }
+
+func TestSpilloverDoesNotCountOnGuessedSlots(t *testing.T) {
+	for name, c := range map[string]struct {
+		isSourceProven, isTargetProven bool
+		provenSlots, wantSlots         int
+	}{
+		"a guess of twice the source's size": {true, false, 32, 48},
+		"larger pods are discovered":         {true, false, 64, 76},
+		"a proven size":                      {true, true, 96, 96},
+		"the source's size is a guess too":   {false, false, 32, 96},
+	} {
+		source, target := portable(48, 48, 90), portable(96, 0, 0)
+		source.Pods.Ready, target.Pods.Ready = 4, 4
+		source.Unproven, target.Unproven = !c.isSourceProven, !c.isTargetProven
+		target.Proven = regions.Slots(c.provenSlots)
+		w := newWorld().region("a", 0, source).region("b", 4, target)
+		to := SpillRows(w.plan(epoch.Add(wellHeard)), w.in.Latency, "a")[0].Targets[0]
+		if want := regions.Slots(c.wantSlots); to.Budget != want || to.Status.Slots != want {
+			t.Errorf("%s: a budget of %v and %v slots, want %v", name, to.Budget, to.Status.Slots, want)
+		}
+	}
+}

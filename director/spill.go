@@ -58,7 +58,8 @@ func (t *Table) describeTargets(s *Service, from int, rtt []regions.Micros, targ
 		targets[i].RTT = rtt[to]
 		targets[i].Helps = s.Supply[from].pooled && s.Supply[to].pooled
 		targets[i].Status = &regions.ModelStatus{
-			Name: m.Name, Pods: regions.PodCounts{Ready: m.Pods.Ready, Warming: m.Pods.Warming}, Slots: m.Slots, Failing: m.Failing,
+			Name: m.Name, Pods: regions.PodCounts{Ready: m.Pods.Ready, Warming: m.Pods.Warming},
+			Slots: m.Slots - s.doubtfulSlots(from, to), Failing: m.Failing,
 			InFlight: min(m.InFlight, maxSequences), Queued: min(m.Queued-min(m.Queued, m.LowQueued), maxSequences),
 			Wait: m.Wait, TTFT: m.TTFT, Residence: m.Residence,
 			CacheTokens: m.CacheTokens, ContextTokens: m.ContextTokens, HeldBack: m.HeldBack,
@@ -124,12 +125,30 @@ func (t *Table) nearestTargets(s *Service, from int, rtt []regions.Micros, eligi
 		have, p := &s.Supply[to.region], &t.Regions[to.region]
 		part, _ := t.spillShare(to.region)
 		part = part * (regions.Whole - have.Failing) / regions.Whole
-		spare := have.Free * regions.MilliSlots(part) / regions.MilliSlots(regions.Whole)
+		free := max(0, have.Free-s.doubtfulSlots(from, to.region))
+		spare := free * regions.MilliSlots(part) / regions.MilliSlots(regions.Whole)
 		spare = spare * s.spillClaim(from) / (claims - s.spillClaim(to.region))
 		out = append(out, regions.SpillTarget{Region: p.ID, Endpoint: p.Endpoints[0], Budget: spare})
 	}
 	return out
 }
+
+// doubtfulSlots returns how many of a target's guessed slots a source region should not count on. A guess can be twice the true
+// size, and a source's backlog would fill it before the pods show their limit. The target's pods are therefore taken to be as
+// large as the source's, or a little larger than they have proven, so that larger pods are still discovered.
+func (s *Service) doubtfulSlots(from, to int) regions.MilliSlots {
+	source, target := s.Supply[from].status, s.Supply[to].status
+	if source == nil || source.Unproven || source.Pods.Taking() == 0 || target == nil || !target.Unproven {
+		return 0
+	}
+	pods := int(target.Pods.Taking())
+	likeSource := regions.MilliSlots(mulDiv(int64(source.Slots), int64(pods), int64(source.Pods.Taking())))
+	nextStep := target.Proven + target.Proven/provenStep + regions.Slots(pods)
+	return max(0, target.Slots-max(likeSource, nextStep))
+}
+
+// provenStep is the share, as a divisor, by which spillover may exceed the slots that a target has proven.
+const provenStep = 8
 
 // spillClaim returns a region's weight when a target's free capacity is divided. One that is busy or has a queue counts
 // as much as all others together, because equal parts of a small target are less than a slot each.
