@@ -141,7 +141,7 @@ func (s *Service) doubtfulSlots(from, to int) regions.MilliSlots {
 	if source == nil || source.Unproven || source.Pods.Taking() == 0 || target == nil || !target.Unproven {
 		return 0
 	}
-	pods := int(target.Pods.Taking())
+	pods := target.Pods.Taking()
 	likeSource := regions.MilliSlots(mulDiv(int64(source.Slots), int64(pods), int64(source.Pods.Taking())))
 	nextStep := target.Proven + target.Proven/provenStep + regions.Slots(pods)
 	return max(0, target.Slots-max(likeSource, nextStep))
