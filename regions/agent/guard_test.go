@@ -84,6 +84,50 @@ func testShutdownClosesConnectionsGradually(m *members) {
 	_ = c.Close()
 }
 
+// TestShutdownAsksEveryClientInTime checks that a busy client is told to disconnect before Linger ends, even if its
+// responses take ten seconds or it has reconnected. Otherwise its next request would race with the server's close.
+func TestShutdownAsksEveryClientInTime(t *testing.T) {
+	inVirtualTime(t, testShutdownAsksEveryClientInTime)
+}
+
+func testShutdownAsksEveryClientInTime(m *members) {
+	const responseTime = 10 * time.Second
+	t := m.t
+	o, pods := m.options("eu-west", "llama")
+	o.Linger = DefaultOptions().Linger
+	s := m.start(o, pods)
+	clients := make([]*http.Client, 50)
+	for i := range clients {
+		way := &http.Transport{DialContext: m.memory.dial}
+		t.Cleanup(way.CloseIdleConnections)
+		clients[i] = &http.Client{Transport: way}
+	}
+	countAsked := func() (asked int) {
+		for _, s.client = range clients {
+			res, _, err := s.do(http.MethodGet, s.url("/v2/health/live"), "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if res.Close {
+				asked++
+			}
+		}
+		return asked
+	}
+	countAsked()
+	s.stop()
+	<-time.After(time.Second)
+	if asked := countAsked(); asked == len(clients) {
+		t.Errorf("all %d clients were asked to disconnect within a second, want them spread out", asked)
+	}
+	<-time.After(o.Linger - responseTime - time.Second)
+	for _, connections := range []string{"old", "new"} {
+		if asked := countAsked(); asked != len(clients) {
+			t.Errorf("%d of %d %s connections were asked to close, want all", asked, len(clients), connections)
+		}
+	}
+}
+
 // offsetClock is the system clock plus an adjustable offset.
 type offsetClock struct{ atomic.Int64 } // ns
 

@@ -128,7 +128,9 @@ func (a *Agent) shutDown(ctx context.Context) error {
 	}
 	a.log.Info("stopping", "requests", a.records.running.Load(), "linger", last.linger, "grace", last.grace)
 	a.requestPublish()
-	a.guard.LeaveAll(last.linger)
+	// Only the start of a response can ask a client to disconnect. The second half of the time is for running responses
+	// to end, because a client that was never asked sends its next request while the server closes the connection.
+	a.guard.LeaveAll(last.linger / 2)
 	select {
 	case <-time.After(last.linger):
 	case <-a.killed:

@@ -134,6 +134,9 @@ func (g *Guard) track(raw net.Conn) *conn {
 		return nil
 	}
 	c.schedule.Open(now, rules.Age, rand.Int64N)
+	if !g.endBy.IsZero() {
+		g.scheduleEndLocked(c, now)
+	}
 	c.startCountingLocked()
 	g.conns[c] = struct{}{}
 	g.all.count++

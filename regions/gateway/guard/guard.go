@@ -94,7 +94,7 @@ type Guard struct {
 	all     connSet
 	shares  map[regions.ModelName]regions.Permille   // nonzero shares passed to Leave
 	uses    map[regions.ModelName]map[*conn]struct{} // connections by the model of their latest request
-	ending  bool                                     // LeaveAll was called
+	endBy   time.Time                                // when every connection is due; zero until LeaveAll is called
 }
 
 // connSet counts the connections of one client or of all, and lists those that are safe to
@@ -154,7 +154,7 @@ func (g *Guard) Leave(model regions.ModelName, share regions.Permille, over time
 	now := g.now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.ending || share == 0 && g.shares[model] == 0 {
+	if !g.endBy.IsZero() || share == 0 && g.shares[model] == 0 {
 		return
 	}
 	if g.shares[model] = share; share == 0 {
@@ -192,16 +192,21 @@ func (g *Guard) Models() []regions.ModelName {
 	return slices.Collect(maps.Keys(g.uses))
 }
 
-// LeaveAll is like [Guard.Leave] for all connections. It cannot be undone.
+// LeaveAll is like [Guard.Leave] for all connections, including those that are opened later. It cannot be undone.
 func (g *Guard) LeaveAll(over time.Duration) {
 	now := g.now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.ending = true
+	g.endBy = now.Add(over)
 	for c := range g.conns {
-		c.schedule.closeBy(randomTime(now, over, rand.Int64N))
-		g.metrics.asked.Inc()
+		g.scheduleEndLocked(c, now)
 	}
+}
+
+// scheduleEndLocked schedules a connection's close at a random time before endBy, or at once after that time.
+func (g *Guard) scheduleEndLocked(c *conn, now time.Time) {
+	c.schedule.closeBy(randomTime(now, g.endBy.Sub(now), rand.Int64N))
+	g.metrics.asked.Inc()
 }
 
 // Attach installs the guard's handler and connection hooks. Call it once, before serving.
