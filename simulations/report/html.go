@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -24,9 +25,9 @@ var (
 	plotScript string
 	//go:embed web/uplot/uPlot.min.css
 	plotStyle string
-
-	page = template.Must(template.New("page").Parse(pageText))
 )
+
+var page = sync.OnceValue(func() *template.Template { return template.Must(template.New("page").Parse(pageText)) })
 
 // view is the data for the page template.
 type view struct {
@@ -109,7 +110,7 @@ func HTMLAfter(w io.Writer, opening template.HTML, runs []Run) error {
 		v.Drills[at].Runs = append(v.Drills[at].Runs, r.view(i, v.Data[i].Charts))
 		v.Compares = v.Compares || !r.canFail()
 	}
-	if err := page.Execute(w, v); err != nil {
+	if err := page().Execute(w, v); err != nil {
 		return fmt.Errorf("write results as HTML: %w", err)
 	}
 	return nil

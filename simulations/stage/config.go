@@ -30,7 +30,7 @@ trusted_proxies: [127.0.0.0/8, 198.18.0.0/16]
 // the agent closes the unused ones after header_timeout, which fails a request sent on one at that
 // instant. The template therefore raises header_timeout, which must be at least as long as the time
 // for which clients keep an idle connection.
-var agentTemplate = template.Must(template.New("agent").Parse(commonConfig + `
+const agentTemplate = commonConfig + `
 agent:
   name: agent-1
   region: {{.Name}}
@@ -44,9 +44,9 @@ agent:
   discovery: [{type: file, file: {{.Name}}.pods}]
   linger: 1s
   limits: {drain_timeout: 30s, header_timeout: 30s}
-`))
+`
 
-var directorTemplate = template.Must(template.New("director").Parse(commonConfig + `
+const directorTemplate = commonConfig + `
 zone:
   name: {{.Zone}}
   serial: 1
@@ -67,7 +67,7 @@ director:
 {{- range .Overrides}}
       - {cidr: {{.CIDR}}, {{if .Country}}country: "{{.Country}}"{{else}}lat: {{$.Degrees .Location.Lat}}, lon: {{$.Degrees .Location.Lon}}{{end}}}
 {{- end}}
-`))
+`
 
 // configData is the input of the configuration templates.
 type configData struct {
@@ -115,7 +115,7 @@ func (w *deployment) writeConfigs(clients []crowd.Override) error {
 		if r := w.region(regions.ID(site.name)); r != nil {
 			text, s.Models = agentTemplate, r.spec.Models
 		}
-		if err := w.cluster.WriteConfig(s.Name, text, s); err != nil {
+		if err := w.cluster.WriteConfig(s.Name, template.Must(template.New(s.Name).Parse(text)), s); err != nil {
 			return err
 		}
 	}

@@ -80,7 +80,7 @@ func (c *caches) overrides() ([]crowd.Override, error) {
 
 // unboundTemplate renders a resolver's configuration. It keeps Unbound's defaults, except as
 // needed for the resolver kind and for an undelegated zone on reserved addresses.
-var unboundTemplate = template.Must(template.New("unbound").Parse(`server:
+const unboundTemplate = `server:
   directory: ""
   chroot: ""
   username: ""
@@ -122,7 +122,7 @@ stub-zone:
 {{- range .Directors}}
   stub-addr: {{.Addr}}@{{.Port}}
 {{- end}}
-`))
+`
 
 func (w *deployment) unboundConfig(c cache) (string, error) {
 	var directors []netip.AddrPort
@@ -130,7 +130,7 @@ func (w *deployment) unboundConfig(c cache) (string, error) {
 		directors = append(directors, w.at(w.drill.World.Directors[i].Name, dnsPort))
 	}
 	var b strings.Builder
-	err := unboundTemplate.Execute(&b, struct {
+	err := template.Must(template.New("unbound").Parse(unboundTemplate)).Execute(&b, struct {
 		cache
 		Plain             bool
 		Zone              string

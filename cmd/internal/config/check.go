@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
@@ -304,7 +305,7 @@ func isPort(s string) bool {
 }
 
 // labelShape matches a lower-case host name label (RFC 1123 section 2.1).
-var labelShape = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+var labelShape = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`) })
 
 // maxNameLength is the length of the longest domain name, without the final dot (RFC 1035 section
 // 2.3.4).
@@ -316,7 +317,7 @@ func isName(s string) bool {
 		return false
 	}
 	for label := range strings.SplitSeq(s, ".") {
-		if !labelShape.MatchString(label) {
+		if !labelShape().MatchString(label) {
 			return false
 		}
 	}

@@ -161,14 +161,14 @@ func (c *checker) service(at string, d *Discovery, names map[string]string) {
 	switch first, duplicate := names[name]; {
 	case d.InferencePool != "":
 		c.inferencePool(at, d, names)
-	case !labelShape.MatchString(d.Name):
+	case !labelShape().MatchString(d.Name):
 		c.fail(at+".name", fmt.Sprintf("%q is not a valid Service name", d.Name), "write it as in Kubernetes, without the namespace, like triton-llama")
 	case duplicate:
 		c.fail(at+".name", fmt.Sprintf("%q is already watched by %s", d.Name, first), "list it once, with all of its models")
 	default:
 		names[name] = at
 	}
-	if d.Namespace != "" && !labelShape.MatchString(d.Namespace) {
+	if d.Namespace != "" && !labelShape().MatchString(d.Namespace) {
 		c.fail(at+".namespace", fmt.Sprintf("%q is not a namespace", d.Namespace), "write it as in Kubernetes, like inference")
 	}
 	for _, x := range [...]struct {
@@ -180,7 +180,7 @@ func (c *checker) service(at string, d *Discovery, names map[string]string) {
 	} {
 		path := strict.Join(at+".port_names", x.key)
 		switch {
-		case x.name != "" && !labelShape.MatchString(x.name):
+		case x.name != "" && !labelShape().MatchString(x.name):
 			c.fail(path, fmt.Sprintf("%q is not a valid port name", x.name), "use the name from the Service, like "+x.key)
 		case x.name != "" && x.port != 0:
 			c.fail(path, "has no effect together with "+x.key+"_port", "keep one of them")

@@ -52,7 +52,7 @@ func (c *checker) policies(z *Zone) {
 			c.fail(at+".name", fmt.Sprintf("%q is already the name of %s", p.Name, index("zone.policies", first)), "keep one")
 		}
 		names[p.Name] = i
-		if !labelShape.MatchString(p.Name) {
+		if !labelShape().MatchString(p.Name) {
 			c.fail(at+".name", fmt.Sprintf("%q is not a valid policy name", p.Name), "use at most 63 characters from a-z, 0-9 and inner hyphens")
 		}
 		c.oneOf(at+".kind", p.Kind, strict.Names[string](policy.Kinds)...)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/acme"
@@ -90,11 +91,11 @@ func (c *checker) staticRecords(z *Zone, zone *dnsserver.Zone) (valid []sourcedR
 }
 
 // recordLabel matches a label of a record's name. Underscores are for names such as _acme-challenge.
-var recordLabel = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$`)
+var recordLabel = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$`) })
 
 func (c *checker) recordName(path, name string) bool {
 	for i, label := range strings.Split(name, ".") {
-		if name != "@" && !recordLabel.MatchString(label) && (i > 0 || label != "*") {
+		if name != "@" && !recordLabel().MatchString(label) && (i > 0 || label != "*") {
 			c.fail(path, fmt.Sprintf("%q is not a name below the zone", name), "use dot-separated labels, with a leading \"*\" for a wildcard, or \"@\" for the zone apex")
 			return false
 		}

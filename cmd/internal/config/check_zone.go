@@ -14,7 +14,7 @@ const maxTTL = 60 * time.Second
 
 // hostLabel checks a user-defined label in the zone.
 func (c *checker) hostLabel(path, label string) bool {
-	if !labelShape.MatchString(label) {
+	if !labelShape().MatchString(label) {
 		c.fail(path, fmt.Sprintf("%q is not a lower-case DNS label", label), "use at most 63 characters from a-z, 0-9 and inner hyphens")
 		return false
 	}

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
+	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
@@ -28,11 +29,11 @@ type Team struct {
 	Limits quota.Limits
 }
 
-var teamName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
+var teamName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`) })
 
 // CheckTeamName returns an error of the form "problem; remedy" unless a team can have the name.
 func CheckTeamName(name string) error {
-	if !teamName.MatchString(name) {
+	if !teamName().MatchString(name) {
 		return fmt.Errorf("%q is not a valid team name; use 1 to 32 lowercase letters, digits or hyphens, with no hyphen at either end", name)
 	}
 	return nil

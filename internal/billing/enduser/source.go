@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 )
 
 // FromBody is the source that stands for the API's own user field. Any other has the form "header:NAME".
 const FromBody = "body"
 
 var (
-	headerName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`)
+	headerName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`) })
 	// secretHeader matches the headers that carry credentials, which must stay out of usage records.
 	secretHeader = regexp.MustCompile(`(?i)(authorization|cookie|api[-_]?key|token|jwt|jwt-assertion|secret|password|^rhumb-spill)$`)
 )
@@ -24,7 +25,7 @@ func CheckSource(source string) error {
 	switch name, isHeader := Header(source); {
 	case source == FromBody:
 		return nil
-	case !isHeader || !headerName.MatchString(name):
+	case !isHeader || !headerName().MatchString(name):
 		return fmt.Errorf("%q does not say where requests name their user; write body for the API's own field, or a header like header:X-OpenWebUI-User-Email", source)
 	case secretHeader.MatchString(name):
 		return fmt.Errorf("the header %s carries a credential, which would appear in usage records; choose one with the user's name or ID", name)

@@ -90,7 +90,7 @@ func (s *Store) admit(from *Source, o *offer) (wanted []sheetID, err error) {
 	defer s.mu.Unlock()
 	room := s.roomLocked(from.Region)
 	for id, offered := range o.Runs {
-		if !validID.MatchString(id) || !offered.valid() || len(offered.Weights) > maxPeriods {
+		if !validID().MatchString(id) || !offered.valid() || len(offered.Weights) > maxPeriods {
 			return nil, errInvalid
 		}
 		if from.Region != "" {

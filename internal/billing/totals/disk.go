@@ -30,7 +30,7 @@ type savedIndex struct {
 
 func (x *savedIndex) valid() bool {
 	for id, r := range x.Runs {
-		if !validID.MatchString(id) || !r.valid() {
+		if !validID().MatchString(id) || !r.valid() {
 			return false
 		}
 	}

@@ -87,7 +87,7 @@ func (s *Store) CopyPages(from Source, at *Cursor) error {
 
 func validPage(page *usage.Page) bool {
 	hasInvalidDay := func(r usage.Row) bool { return period(r.Day).isMonth() || !period(r.Day).valid() }
-	return validID.MatchString(page.Ledger) && !slices.ContainsFunc(page.Rows, hasInvalidDay)
+	return validID().MatchString(page.Ledger) && !slices.ContainsFunc(page.Rows, hasInvalidDay)
 }
 
 // admitPage adds the run for a page's ledger.

@@ -153,7 +153,7 @@ func (r *recovery) replay(path string) error {
 	lacksOld := false
 	bad, first, err := usage.ReadRecords(in, func(rec *usage.Record) {
 		switch {
-		case validID.MatchString(rec.Run):
+		case validID().MatchString(rec.Run):
 			r.oldRun = ""
 			if run := r.runLocked(rec.Run); run.Seen.IsZero() { // records do not prove that none is missing between them
 				run.Seen = rec.Time

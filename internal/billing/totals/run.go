@@ -3,6 +3,7 @@ package totals
 import (
 	"cmp"
 	"regexp"
+	"sync"
 	"time"
 )
 
@@ -64,7 +65,7 @@ func later(a, b time.Time) time.Time {
 }
 
 // validID matches the ID of a run, which becomes part of a file's name.
-var validID = regexp.MustCompile(`^[A-Za-z0-9]{1,40}$`)
+var validID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[A-Za-z0-9]{1,40}$`) })
 
 const (
 	maxPeriods = 1000 // of one run, which normally has up to 93 days and 13 months

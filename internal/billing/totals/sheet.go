@@ -220,7 +220,7 @@ func decodeHeader(data *bytes.Reader) (h header, rows io.Reader, err error) {
 	if h.Format > format {
 		return h, nil, fmt.Errorf("a sheet %w", ErrNewer)
 	}
-	if h.Format != format || !validID.MatchString(h.Run) || !h.Period.valid() || h.Weight < 0 {
+	if h.Format != format || !validID().MatchString(h.Run) || !h.Period.valid() || h.Weight < 0 {
 		return h, nil, errDamaged
 	}
 	return h, in, nil

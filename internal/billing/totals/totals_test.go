@@ -263,7 +263,7 @@ func FuzzCopy(f *testing.F) {
 		_, _ = s.Copy(from, new(Cursor)), s.CopyPages(from, new(Cursor))
 		must(t, s.Maintain())
 		for id, r := range s.runs {
-			if !validID.MatchString(id) || !r.valid() || r.Region != "eu" {
+			if !validID().MatchString(id) || !r.valid() || r.Region != "eu" {
 				t.Errorf("got the run %q: %+v", id, r)
 			}
 		}

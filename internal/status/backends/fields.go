@@ -4,12 +4,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
-var fieldName = regexp.MustCompile(`^[a-zA-Z]\w{0,39}$`)
+var fieldName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-zA-Z]\w{0,39}$`) })
 
 // IsFieldName reports whether name looks like that of a request's field, and so is safe to show and to send.
-func IsFieldName(name string) bool { return fieldName.MatchString(name) }
+func IsFieldName(name string) bool { return fieldName().MatchString(name) }
 
 // ShapesResponse reports whether a client that sends a field relies on it for the form of the response.
 func ShapesResponse(name string) bool {

@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
@@ -48,12 +49,12 @@ type Grant struct {
 	Key keyring.Key
 }
 
-var namePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
+var namePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`) })
 
 // Validate returns the name of the first invalid setting and an error of the form "problem; remedy".
 func (i *Issuer) Validate() (setting string, err error) {
 	switch {
-	case !namePattern.MatchString(i.Name):
+	case !namePattern().MatchString(i.Name):
 		return "name", fmt.Errorf("%q is not a valid issuer name; use 1 to 32 lowercase letters, digits or hyphens, like corp", i.Name)
 	case !isURL(i.URL):
 		return "url", fmt.Errorf("%q is not an HTTP URL; copy the claim \"iss\" of a token, like https://login.example.com", i.URL)

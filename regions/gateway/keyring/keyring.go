@@ -54,7 +54,7 @@ const (
 
 // idPattern matches a key ID. It excludes '_', which separates the ID from the
 // secret in a token.
-var idPattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
+var idPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`) })
 
 // Key is one API key as the operator configures it.
 type Key struct {
@@ -171,7 +171,7 @@ func New(pepper []byte, keys []Key) (*Ring, error) {
 // limits.tokens_per_day) and an error of the form "problem; remedy".
 func (k *Key) Validate() (setting string, err error) {
 	switch {
-	case !idPattern.MatchString(k.ID):
+	case !idPattern().MatchString(k.ID):
 		return "id", fmt.Errorf("%q is not a valid key ID; use 1 to 32 lowercase letters, digits or hyphens, with no hyphen at either end", k.ID)
 	case k.Imported && isOfBlankToken(k.Hash):
 		return "sha256", errors.New("this is the hash of an empty token; check the command that computed it")

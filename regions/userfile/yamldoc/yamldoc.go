@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
@@ -114,11 +115,11 @@ func syntaxProblem(err error, text []byte) *Problem {
 func FoldKey(key string) string { return strings.ReplaceAll(strings.ToLower(key), "-", "_") }
 
 // plainKey matches keys that need no quoting.
-var plainKey = regexp.MustCompile(`^[\w-]{1,64}$`)
+var plainKey = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[\w-]{1,64}$`) })
 
 // QuoteKey quotes and truncates a user-supplied key, if needed, for use in a message.
 func QuoteKey(key string) string {
-	if plainKey.MatchString(key) {
+	if plainKey().MatchString(key) {
 		return key
 	}
 	return strconv.Quote(key[:min(len(key), 64)])

@@ -284,7 +284,7 @@ const JobsDir = "credentials"
 
 // CertificatesOf returns the files in a keys directory with the current and earlier certificates of a member or a job.
 func CertificatesOf(keys, name string) (files []string) {
-	if !labelPattern.MatchString(name) {
+	if !labelPattern().MatchString(name) {
 		return nil
 	}
 	keyID := strings.Repeat("[0-9a-f]", 2*len(fleet.KeyID{}))

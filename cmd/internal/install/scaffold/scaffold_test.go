@@ -366,7 +366,7 @@ func FuzzInput(f *testing.F) {
 		}
 		_, _ = s.checkConfigs("", config.Source{SkipFiles: true})
 		for _, name := range s.Releases() {
-			if !labelPattern.MatchString(name) {
+			if !labelPattern().MatchString(name) {
 				t.Errorf("accepted the name %q", name)
 			}
 		}

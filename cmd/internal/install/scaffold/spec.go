@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode"
 
@@ -111,8 +112,10 @@ func (s *Spec) Releases() []string {
 
 // Patterns of the values that become file names, Kubernetes names or Terraform strings.
 var (
-	labelPattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
-	imagePattern = regexp.MustCompile(`^([a-z0-9][\w./:-]*):(\w[\w.-]*(@sha256:[0-9a-f]{64})?)$`)
+	labelPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`) })
+	imagePattern = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^([a-z0-9][\w./:-]*):(\w[\w.-]*(@sha256:[0-9a-f]{64})?)$`)
+	})
 )
 
 // reservedNames would collide with a directory or a key file.
@@ -135,9 +138,9 @@ func (s *Spec) validate() error {
 		return errors.New("the fleet has no region; give --region, such as --region eu-west,location=aws/eu-west-1,address=192.0.2.10")
 	case len(s.Directors) == 0:
 		return errors.New("the fleet has no director; give --director, such as --director ns1,address=192.0.2.1")
-	case !labelPattern.MatchString(s.Namespace):
+	case !labelPattern().MatchString(s.Namespace):
 		return fmt.Errorf("namespace %q: use at most 63 characters from a-z, 0-9 and inner hyphens", s.Namespace)
-	case s.Image != "" && !imagePattern.MatchString(s.Image):
+	case s.Image != "" && !imagePattern().MatchString(s.Image):
 		return fmt.Errorf("image %q: write REPOSITORY:TAG, such as registry.example.com/rhumb:1.0.0", s.Image)
 	}
 	for _, m := range s.Models {
@@ -165,9 +168,9 @@ func (s *Spec) validateService(m Model) error {
 	switch {
 	case !s.usesHelm():
 		return nil
-	case !labelPattern.MatchString(m.Service):
+	case !labelPattern().MatchString(m.Service):
 		return fmt.Errorf("%q is not a valid Service name; set service= to the Service of the model's pods", m.Service)
-	case m.Namespace != "" && !labelPattern.MatchString(m.Namespace):
+	case m.Namespace != "" && !labelPattern().MatchString(m.Namespace):
 		return fmt.Errorf("%q is not a valid namespace; set namespace= to that of the Service", m.Namespace)
 	case m.Port != "" && !isPortName(m.Port) && portNumber(m.Port) == 0:
 		return fmt.Errorf("%q is not a port; set port= to its name in the Service, or to its number on the pods", m.Port)
@@ -178,7 +181,7 @@ func (s *Spec) validateService(m Model) error {
 }
 
 func isPortName(text string) bool {
-	return labelPattern.MatchString(text) && strings.ContainsFunc(text, unicode.IsLetter)
+	return labelPattern().MatchString(text) && strings.ContainsFunc(text, unicode.IsLetter)
 }
 
 // portNumber returns 0 if text is not the number of a port.

@@ -105,7 +105,7 @@ func (s *Spec) listenerNames(m Machine, labels []string) (names []string) {
 		labels = append(labels, cmp.Or(model.Host, regions.ModelName(model.Name).Label()))
 	}
 	for _, label := range slices.Compact(slices.Sorted(slices.Values(labels))) {
-		if labelPattern.MatchString(label) && regions.ReservedLabel(label) == "" {
+		if labelPattern().MatchString(label) && regions.ReservedLabel(label) == "" {
 			names = append(names, label+"."+s.Zone)
 		}
 	}
