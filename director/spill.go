@@ -62,7 +62,7 @@ func (t *Table) describeTargets(s *Service, from int, rtt []regions.Micros, targ
 			Slots: m.Slots - s.doubtfulSlots(from, to), Failing: m.Failing,
 			InFlight: min(m.InFlight, maxSequences), Queued: min(m.Queued-min(m.Queued, m.LowQueued), maxSequences),
 			Wait: m.Wait, TTFT: m.TTFT, Residence: m.Residence,
-			CacheTokens: m.CacheTokens, ContextTokens: m.ContextTokens, HeldBack: m.HeldBack,
+			CacheTokens: m.CacheTokens, ContextTokens: m.ContextTokens, NewcomerTokens: m.NewcomerTokens, HeldBack: m.HeldBack,
 		}
 	}
 }

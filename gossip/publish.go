@@ -107,6 +107,7 @@ func statusFingerprint(s regions.Status) (string, error) {
 		m.SpilledIn, m.SpilledInFailures = 0, 0
 		m.CacheQueries, m.CacheHits = 0, 0
 		m.ContextTokens, m.LowContextTokens, m.HeldBack, m.ProvenCache = 0, 0, 0, 0
+		m.NewcomerTokens = 0
 		m.CacheTokens = min(m.CacheTokens, 1) // the size may move with the load, and only whether it is known counts
 		if m.SlotsSource == regions.SlotsLearned {
 			m.Slots, m.Proven, m.Unproven = 0, 0, false // estimated slots move with the load

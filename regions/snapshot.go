@@ -158,6 +158,7 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	a.mergeCacheSize(&b)
 	a.ContextTokens = max(a.ContextTokens, b.ContextTokens) // an agent that has just started knows of fewer conversations
 	a.LowContextTokens = max(a.LowContextTokens, b.LowContextTokens)
+	a.NewcomerTokens = max(a.NewcomerTokens, b.NewcomerTokens)
 	a.HeldBack = saturatingAdd(a.HeldBack, b.HeldBack)
 	a.HoldsBack = a.HoldsBack && b.HoldsBack
 	a.Portable = a.Portable && b.Portable

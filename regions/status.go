@@ -160,6 +160,8 @@ type ModelStatus struct {
 	ContextTokens uint64 `json:",omitempty"`
 	// LowContextTokens is the part of ContextTokens that only conversations of low priority need.
 	LowContextTokens uint64 `json:",omitempty"`
+	// NewcomerTokens is what recent long prompts need that may begin a conversation. It is not part of ContextTokens.
+	NewcomerTokens uint64 `json:",omitempty"`
 	// CacheUnproven means that CacheTokens is a guess or unknown. The caches are then known to hold only ProvenCache tokens.
 	// Agents up to 0.7.0 set neither, and no ContextTokens without CacheTokens.
 	CacheUnproven bool   `json:",omitempty"`

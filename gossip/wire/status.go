@@ -239,7 +239,7 @@ func encodeModel(s *regions.ModelStatus) *Model {
 		Proven: uint64(s.Proven), Unproven: s.Unproven,
 		CacheQueries: s.CacheQueries, CacheHits: s.CacheHits,
 		CacheTokens: s.CacheTokens, ContextTokens: s.ContextTokens, HeldBack: s.HeldBack, HoldsBack: s.HoldsBack,
-		CacheUnproven: s.CacheUnproven, ProvenCache: s.ProvenCache,
+		CacheUnproven: s.CacheUnproven, ProvenCache: s.ProvenCache, NewcomerTokens: s.NewcomerTokens,
 		Portable: s.Portable, Converses: s.Converses,
 		Host: s.Host, Failing: uint32(s.Failing), Curve: encodeCurve(&s.Curve), UsualTtft: uint64(max(0, s.UsualTTFT)),
 	}
@@ -268,6 +268,7 @@ func decodeModel(m *Model) regions.ModelStatus {
 		Arrivals: m.GetArrivals(), Completions: m.GetCompletions(), Failures: m.GetFailures(),
 		SpilledIn: m.GetSpilledIn(), SpilledInFailures: m.GetSpilledInFailures(),
 		LowContextTokens: min(m.GetLowContextTokens(), m.GetContextTokens(), maxTokens),
+		NewcomerTokens:   min(m.GetNewcomerTokens(), maxTokens),
 		KV:               regions.Permille(m.GetKv()), HasKV: m.Kv != nil,
 		Failing: regions.Permille(m.GetFailing()), Curve: decodeCurve(m.GetCurve()), UsualTTFT: regions.Micros(min(m.GetUsualTtft(), uint64(maxTime))),
 		Pods: regions.PodCounts{

@@ -21,7 +21,7 @@ func TestStatusIndicators(t *testing.T) {
 				{Name: "a", HasKV: true},
 				{Name: "b", CacheQueries: 90, CacheHits: 60},
 				{Name: "c", KV: 420, HasKV: true, Failures: 7},
-				{Name: "d", CacheTokens: 900, ContextTokens: 1200, HeldBack: 3, HoldsBack: true},
+				{Name: "d", CacheTokens: 900, ContextTokens: 1200, NewcomerTokens: 70, HeldBack: 3, HoldsBack: true},
 			},
 			Spills: []regions.Spill{{Model: "a", To: "us", InFlight: 3}},
 		}

@@ -803,6 +803,7 @@ type Model struct {
 	SpilledIn         uint64                 `protobuf:"varint,41,opt,name=spilled_in,json=spilledIn,proto3" json:"spilled_in,omitempty"`                           // the part of arrivals that other regions sent
 	SpilledInFailures uint64                 `protobuf:"varint,42,opt,name=spilled_in_failures,json=spilledInFailures,proto3" json:"spilled_in_failures,omitempty"` // the part of failures that other regions sent
 	LowContextTokens  uint64                 `protobuf:"varint,43,opt,name=low_context_tokens,json=lowContextTokens,proto3" json:"low_context_tokens,omitempty"`    // the part of context_tokens that has low priority
+	NewcomerTokens    uint64                 `protobuf:"varint,44,opt,name=newcomer_tokens,json=newcomerTokens,proto3" json:"newcomer_tokens,omitempty"`            // what long prompts that may begin a conversation need; not part of context_tokens
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1134,6 +1135,13 @@ func (x *Model) GetSpilledInFailures() uint64 {
 func (x *Model) GetLowContextTokens() uint64 {
 	if x != nil {
 		return x.LowContextTokens
+	}
+	return 0
+}
+
+func (x *Model) GetNewcomerTokens() uint64 {
+	if x != nil {
+		return x.NewcomerTokens
 	}
 	return 0
 }
@@ -2454,7 +2462,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xa7\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xd0\n" +
 	"\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
@@ -2507,7 +2515,8 @@ const file_wire_proto_rawDesc = "" +
 	"\n" +
 	"spilled_in\x18) \x01(\x04R\tspilledIn\x12.\n" +
 	"\x13spilled_in_failures\x18* \x01(\x04R\x11spilledInFailures\x12,\n" +
-	"\x12low_context_tokens\x18+ \x01(\x04R\x10lowContextTokensB\x05\n" +
+	"\x12low_context_tokens\x18+ \x01(\x04R\x10lowContextTokens\x12'\n" +
+	"\x0fnewcomer_tokens\x18, \x01(\x04R\x0enewcomerTokensB\x05\n" +
 	"\x03_kv\"\xd0\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +

@@ -58,7 +58,13 @@ func (s *Spiller) Rooms(now time.Time, req *regions.Request) []conversations.Tar
 	for _, t := range scope.targets(&row) {
 		m := s.statusOf(&t, req)
 		if m != nil && m.Failing == 0 && same(t.Region) && !s.failedLocked(t.Region, now) {
-			out = append(out, conversations.Target{Region: t.Region, CacheTokens: m.CacheTokens, ContextTokens: m.ContextTokens, HeldBack: m.HeldBack})
+			out = append(out, conversations.Target{
+				Region:         t.Region,
+				CacheTokens:    m.CacheTokens,
+				ContextTokens:  m.ContextTokens,
+				HeldBack:       m.HeldBack,
+				NewcomerTokens: m.NewcomerTokens,
+			})
 		}
 	}
 	return out

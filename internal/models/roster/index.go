@@ -240,6 +240,7 @@ func (x *Index) derive(h Holder, entries []regions.ModelStatus, name regions.Mod
 		m.Fingerprint, m.Wait, m.Residence = leader.Fingerprint, leader.Wait, leader.Residence
 		m.TTFT, m.Curve, m.UsualTTFT = leader.TTFT, leader.Curve, leader.UsualTTFT
 		m.CacheTokens, m.ContextTokens, m.HoldsBack = leader.CacheTokens, leader.ContextTokens, leader.HoldsBack
+		m.NewcomerTokens = leader.NewcomerTokens
 		m.CacheUnproven, m.ProvenCache = leader.CacheUnproven, leader.ProvenCache
 	}
 	return m

@@ -237,15 +237,44 @@ func TestRoomsCountTheTurnAndConversationsThatHaveJustBegun(t *testing.T) {
 	r := newRegion(Spill)
 	r.send(r.a, prompt(1, 100*k, 0))
 	r.a.Move(r.now, r.arrive(r.a, prompt(2, 50*k, 0)), "other")
-	advice := r.a.Advise(r.now, r.arrive(r.a, prompt(3, 40*k, 0)), []Target{{"other", 500 * k, 200 * k, 0}})
+	advice := r.a.Advise(r.now, r.arrive(r.a, prompt(3, 40*k, 0)), []Target{{"other", 500 * k, 200 * k, 0, 0}})
 	tokens, home := RoomAtHome(&advice)
 	if there := RoomIn(&advice, "other"); tokens != 40*k || home.Used != 140*k || there.Size != 500*k || there.Used != 290*k {
 		t.Errorf("a turn of %v tokens finds %+v at home and %+v in the other region", tokens, home, there)
 	}
 }
 
+// Two regions whose clients all begin at once must seem equally full, although few conversations have had a second turn.
+func TestNewcomersCountInBothRegions(t *testing.T) {
+	home, other := newRegion(Spill), newRegion(Spill)
+	for conversation := range 7 {
+		home.send(home.a, prompt(conversation, 100*k, 0))
+		other.send(other.a, prompt(10+conversation, 100*k, 0))
+	}
+	compare := func(conversation int) (here, there float64) {
+		status := regions.ModelStatus{Pods: regions.PodCounts{Ready: 1}}
+		other.a.Describe(&status)
+		target := Target{"other", status.CacheTokens, status.ContextTokens, 0, status.NewcomerTokens}
+		turn := home.arrive(home.a, prompt(conversation, 50*k, 0))
+		advice := home.a.Advise(home.now, turn, []Target{target})
+		if len(advice.Avoided) > 0 {
+			t.Errorf("newcomers alone make the other region count as full: %+v", advice)
+		}
+		home.a.Move(home.now, turn, "other")
+		other.send(other.a, prompt(conversation, 50*k, 0))
+		_, room := RoomAtHome(&advice)
+		return room.Used, RoomIn(&advice, "other").Used
+	}
+	if here, there := compare(20); here != 750*k || there != 750*k {
+		t.Errorf("equal regions seem to use %v and %v tokens, want 750,000 each", here, there)
+	}
+	if _, there := compare(21); there != 800*k {
+		t.Errorf("the other region seems to use %v tokens, want 800,000: the conversation that has moved counts once", there)
+	}
+}
+
 func TestConversationsMoveToRoomAndStay(t *testing.T) {
-	targets := []Target{{"full", 1000 * k, 800 * k, 0}, {"unknown", 0, 0, 0}, {"roomy", 1000 * k, 700 * k, 0}}
+	targets := []Target{{"full", 1000 * k, 800 * k, 0, 0}, {"unknown", 0, 0, 0, 0}, {"roomy", 1000 * k, 700 * k, 0, 0}}
 	r := newRegion(Spill)
 	expect := func(what string, l *Ledger, req *regions.Request, want Advice) *Turn {
 		turn := r.arrive(l, req)
@@ -273,7 +302,7 @@ func TestPopularDocumentOverflowsButDoesNotMove(t *testing.T) {
 	}
 	r.a.Move(r.now, r.arrive(r.a, prompt(8, 50*k+8, 50*k)), "other")
 	next := r.arrive(r.a, prompt(9, 50*k+9, 50*k))
-	if got := withoutRooms(r.a.Advise(r.now, next, []Target{{"other", 1000 * k, 0, 0}})); !reflect.DeepEqual(got, Advice{}) {
+	if got := withoutRooms(r.a.Advise(r.now, next, []Target{{"other", 1000 * k, 0, 0, 0}})); !reflect.DeepEqual(got, Advice{}) {
 		t.Errorf("got %+v", got)
 	}
 }

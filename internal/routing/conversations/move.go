@@ -30,6 +30,8 @@ type Target struct {
 	// active conversations need. HeldBack is the number of its held turns. All three come from [regions.ModelStatus].
 	CacheTokens, ContextTokens uint64
 	HeldBack                   uint32
+	// NewcomerTokens is what the region's newcomers need. Agents up to 0.7.0 report none.
+	NewcomerTokens uint64
 }
 
 // Advice says in which region a turn should run, judging by room in the caches. The zero value has no preference, and
@@ -87,7 +89,10 @@ func (l *Ledger) Advise(now time.Time, t *Turn, targets []Target) Advice {
 	for _, to := range targets {
 		name := NameOf(to.Region)
 		needed := float64(to.ContextTokens) + float64(l.moving[name]) + float64(t.Tokens)
-		advice.rooms = append(advice.rooms, targetRoom{to.Region, soonest.Room{Size: float64(to.CacheTokens), Used: needed}})
+		// Newcomers count on both sides, or every region would seem fuller than the others while demand rises. The conversations
+		// that are moving are among the target's newcomers as soon as it has reported them.
+		used := needed + max(0, float64(to.NewcomerTokens)-float64(l.moving[name]))
+		advice.rooms = append(advice.rooms, targetRoom{to.Region, soonest.Room{Size: float64(to.CacheTokens), Used: used}})
 		switch {
 		case name == t.Region:
 			advice.Moved = to.Region

@@ -10,6 +10,7 @@ func (l *Ledger) Describe(status *regions.ModelStatus) {
 		status.CacheTokens = uint64(l.size)
 		status.ContextTokens = uint64(l.here.tokens)
 		status.LowContextTokens = uint64(min(l.low.tokens, l.here.tokens))
+		status.NewcomerTokens = uint64(l.newcomers.tokens)
 		for _, c := range l.caches {
 			status.ProvenCache += uint64(c.Proven)
 		}
