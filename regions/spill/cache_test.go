@@ -1,9 +1,11 @@
 package spill
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
@@ -96,6 +98,24 @@ func TestConversationsLeaveARegionThatEvictsThem(t *testing.T) {
 	}
 	if got := destination(32, true, 50_000); got != "ap" {
 		t.Errorf("got %q while eu evicts conversations too, want ap", got)
+	}
+}
+
+func TestRoomsGiveWhatAllAgentsOfARegionReport(t *testing.T) {
+	reports := append(known(map[regions.ID]int32{"eu": 0})().Reports, known(map[regions.ID]int32{"eu": 0})().Reports...)
+	reports[1].Status.Agent = "eu/b"
+	for i, newcomers := range []uint64{70, 200} {
+		model := &reports[i].Status.Models[0]
+		model.CacheTokens = 1000
+		model.ContextTokens = 400
+		model.NewcomerTokens = newcomers
+	}
+	s := cachingAgent()
+	s.opts.Snapshot = func() regions.Snapshot { return regions.NewSnapshot(reports) }
+	got := s.Rooms(epoch, &regions.Request{Model: "llama"})
+	want := []conversations.Target{{Region: "eu", CacheTokens: 1000, ContextTokens: 400, NewcomerTokens: 200}}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
