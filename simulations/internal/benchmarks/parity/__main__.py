@@ -87,7 +87,8 @@ def send_load(fleet: Fleet, row: Row, targets: Mapping[str, Target], restarters:
     """Sends a row's load to all targets from the same moment, each from a process of its own."""
     with multiprocessing.get_context("fork").Pool(len(targets)) as pool:
         start = time.monotonic() + 0.5
-        clients = [(fleet.folder, row.load, replace(target, start=start)) for target in targets.values()]
+        timed = [replace(target, start=start, seconds=row.seconds) for target in targets.values()]
+        clients = [(fleet.folder, row.load, target) for target in timed]
         running = pool.starmap_async(run_client, clients, chunksize=1)
         for moment in row.restarts:
             running.wait(start + moment - time.monotonic())
@@ -166,10 +167,10 @@ def main() -> None:
             results[name] = measure(name, proxies, binaries)
             print_progress(name, results[name])
             if CANDIDATE in proxies and not ROWS[name].proxy_bound:
-                missed = shortfalls(results[name], ROWS[name].min_cold_ratio)
+                missed = shortfalls(results[name], ROWS[name].min_cold_ratio, ROWS[name].seconds)
                 problems += [f"FAIL: {name}, {shortfall}" for shortfall in missed]
     finally:
-        print(table(results, list(binaries)), flush=True)
+        print(table(results, list(binaries), {name: ROWS[name].seconds for name in results}), flush=True)
     if with_goals:
         problems += check_goals(with_goals, proxies, binaries)
     if problems:

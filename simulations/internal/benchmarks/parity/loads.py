@@ -1,4 +1,4 @@
-"""The loads that a row can send. Each runs for RUN_SECONDS, checks the responses and returns its requests."""
+"""The loads that a row can send. Each runs for its target's seconds, checks the responses and returns its requests."""
 
 import asyncio
 import itertools
@@ -36,6 +36,7 @@ class Target:
     health_url: str  # what a DNS balancer would check
     sticky: list[str]  # HTTP addresses, each of which keeps a sequence on one pod
     start: float = 0  # when the load begins, on the monotonic clock
+    seconds: float = RUN_SECONDS  # how long the load lasts
 
     def elapsed(self) -> float:
         return time.monotonic() - self.start
@@ -49,7 +50,7 @@ async def closed_loop(target: Target, clients: int, send: Callable[[int], Awaita
     requests: list[Request] = []
 
     async def repeat(client: int) -> None:
-        while (began := target.elapsed()) < RUN_SECONDS:
+        while (began := target.elapsed()) < target.seconds:
             try:
                 await send(client)
                 requests.append(Request(began, target.elapsed()))
@@ -57,14 +58,14 @@ async def closed_loop(target: Target, clients: int, send: Callable[[int], Awaita
                 requests.append(Request(began, target.elapsed(), str(error) or repr(error)))
                 await asyncio.sleep(PAUSE_AFTER_FAILURE)
             except asyncio.CancelledError:
-                if RUN_SECONDS - began > STUCK_SECONDS:
-                    requests.append(Request(began, RUN_SECONDS, f"no response in {STUCK_SECONDS} s"))
+                if target.seconds - began > STUCK_SECONDS:
+                    requests.append(Request(began, target.seconds, f"no response in {STUCK_SECONDS} s"))
                 raise
 
     await target.sleep_until(0)
     async with asyncio.TaskGroup() as group:
         tasks = [group.create_task(repeat(client)) for client in range(clients)]
-        await target.sleep_until(RUN_SECONDS)
+        await target.sleep_until(target.seconds)
         for task in tasks:
             task.cancel()
     return requests
@@ -237,7 +238,7 @@ async def perf_analyzer(target: Target, concurrency: int) -> list[Request]:
     libraries = next(installation.glob("lib/*/site-packages/nvidia/cuda_runtime/lib"))
     export = Path(f"{target.grpc}.export.json")
     # It stops after three stable windows, each of which lasts 1.2 intervals.
-    interval = round(1000 * RUN_SECONDS / 3 / 1.2)
+    interval = round(1000 * target.seconds / 3 / 1.2)
     command = [
         *(str(installation / "bin/perf_analyzer"), "-m", target.model, "-i", "grpc", "-u", target.grpc, "--async"),
         *("--concurrency-range", str(concurrency), "--profile-export-file", str(export)),
@@ -249,14 +250,14 @@ async def perf_analyzer(target: Target, concurrency: int) -> list[Request]:
         subprocess.run(
             command,
             env=environment,
-            timeout=RUN_SECONDS + STUCK_SECONDS,
+            timeout=target.seconds + STUCK_SECONDS,
             check=True,
             capture_output=True,
             preexec_fn=die_with_parent,
         )
     except (subprocess.CalledProcessError, subprocess.TimeoutExpired) as error:
         cause = error.stderr.decode().strip().rpartition("\n")[2] if error.stderr else error
-        return [Request(0, min(target.elapsed(), RUN_SECONDS), f"perf_analyzer: {cause}")]
+        return [Request(0, min(target.elapsed(), target.seconds), f"perf_analyzer: {cause}")]
     records = json.loads(export.read_text())["experiments"][0]["requests"]
     first = min(record["timestamp"] for record in records)
     return [

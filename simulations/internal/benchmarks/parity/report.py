@@ -14,7 +14,18 @@ RUN_SECONDS = 40
 # edge of a window would move the result by several percent.
 SPREAD_SECONDS = 5
 COLD_WINDOW = f"First {COLD_SECONDS} s"
-WINDOWS = {COLD_WINDOW: (0, COLD_SECONDS), "Steady": (COLD_SECONDS, RUN_SECONDS)}
+
+
+class Window(NamedTuple):
+    """A part of a run, in seconds since the load began."""
+
+    start: float
+    end: float
+    run_seconds: float
+
+
+def windows(run_seconds: float = RUN_SECONDS) -> dict[str, Window]:
+    return {COLD_WINDOW: Window(0, COLD_SECONDS, run_seconds), "Steady": Window(COLD_SECONDS, run_seconds, run_seconds)}
 
 
 class Request(NamedTuple):
@@ -47,20 +58,21 @@ def percentile(ordered: Sequence[float], share: float) -> float:
     return ordered[math.ceil(share * len(ordered)) - 1] if ordered else math.nan
 
 
-def summarize(requests: Sequence[Request], start: float, end: float) -> Figures:
+def summarize(requests: Sequence[Request], window: Window) -> Figures:
+    start, end, run_seconds = window
     ended = [request for request in requests if start < request.ended <= end]
     latencies = sorted(request.ended - request.began for request in ended if not request.error)
     # The run's last seconds lack the shares of requests that were still running.
-    end = min(end, RUN_SECONDS - SPREAD_SECONDS)
+    end = min(end, run_seconds - SPREAD_SECONDS)
     served = sum(request.share_within(start, end) for request in requests if not request.error)
     failures = len(ended) - len(latencies)
     return Figures(served / (end - start), failures, percentile(latencies, 0.5), percentile(latencies, 0.99))
 
 
-def shortfalls(runs: Runs, min_cold_ratio: float = MIN_RATIO) -> Iterator[str]:
+def shortfalls(runs: Runs, min_cold_ratio: float = MIN_RATIO, run_seconds: float = RUN_SECONDS) -> Iterator[str]:
     """Yields each way in which this build is worse than NGINX."""
-    for window, edges in WINDOWS.items():
-        reference, candidate = summarize(runs[REFERENCE], *edges), summarize(runs[CANDIDATE], *edges)
+    for window, edges in windows(run_seconds).items():
+        reference, candidate = summarize(runs[REFERENCE], edges), summarize(runs[CANDIDATE], edges)
         min_ratio = min_cold_ratio if window == COLD_WINDOW else MIN_RATIO
         if not reference.throughput:
             yield f"{window.lower()}: NGINX served nothing, so the row is broken"
@@ -75,7 +87,7 @@ def ratio(value: float, reference: float) -> str:
     return "–" if math.isnan(quotient) else f"{quotient:.2f}"
 
 
-def table(results: Mapping[str, Runs], compared: Sequence[str]) -> str:
+def table(results: Mapping[str, Runs], compared: Sequence[str], run_seconds: Mapping[str, float]) -> str:
     """Returns a Markdown table of NGINX's figures, and the ratios to them of the compared proxies."""
 
     def cell(values: Sequence[str]) -> str:
@@ -88,9 +100,9 @@ def table(results: Mapping[str, Runs], compared: Sequence[str]) -> str:
         "|---|---|---:|---:|---:|---:|---:|---:|",
     ]
     for row, runs in results.items():
-        for window, edges in WINDOWS.items():
-            reference = summarize(runs[REFERENCE], *edges)
-            others = [summarize(runs[proxy], *edges) for proxy in compared]
+        for window, edges in windows(run_seconds[row]).items():
+            reference = summarize(runs[REFERENCE], edges)
+            others = [summarize(runs[proxy], edges) for proxy in compared]
             cells = [
                 *(f"`{row}`", window, f"{reference.throughput:.1f}", str(reference.failures)),
                 cell([ratio(other.throughput, reference.throughput) for other in others]),

@@ -7,7 +7,7 @@ from functools import partial
 
 from benchmarks.parity import loads, overload
 from benchmarks.parity.pods import Llama, Pod, Triton, VLLMStandIn
-from benchmarks.parity.report import MIN_RATIO, Goal, Request
+from benchmarks.parity.report import MIN_RATIO, RUN_SECONDS, Goal, Request
 from benchmarks.parity.vllm_standin import MODEL as CHAT
 
 Load = Callable[[loads.Target], Coroutine[None, None, list[Request]]]
@@ -19,6 +19,7 @@ class Row:
     pods: Sequence[Pod]
     load: Load
     profile: str = ""
+    seconds: float = RUN_SECONDS  # how long the load lasts
     # Where the proxy's own CPU time decides, the result is only reported.
     proxy_bound: bool = False
     min_cold_ratio: float = MIN_RATIO  # of NGINX's throughput, in the first window
@@ -98,6 +99,8 @@ ROWS = {
         model=CHAT,
         pods=[VLLMStandIn(slots=256)] * 2,
         load=partial(loads.chats, clients=200, prompt_words=2000, tokens=range(50, 151)),
+        # Requests take 9 s and finish in waves, so a window of a few waves would depend on where its edges fall.
+        seconds=100,
     ),
     "unequal-pods": Row(
         model=CHAT,

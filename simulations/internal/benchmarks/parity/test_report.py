@@ -7,11 +7,11 @@ from benchmarks.parity.report import (
     PREVIOUS,
     REFERENCE,
     RUN_SECONDS,
-    WINDOWS,
     Request,
     shortfalls,
     summarize,
     table,
+    windows,
 )
 from benchmarks.parity.rows import ROWS
 
@@ -28,12 +28,12 @@ def verdict(candidate: list[Request], row: str = "generate") -> list[str]:
 class TestReport(unittest.TestCase):
     def test_batch_at_the_edge_of_a_window(self) -> None:
         for seconds in (3.99, 4.01):
-            for edges in WINDOWS.values():
-                self.assertAlmostEqual(summarize(batches(seconds), *edges).throughput, 64 / seconds)
+            for edges in windows().values():
+                self.assertAlmostEqual(summarize(batches(seconds), edges).throughput, 64 / seconds)
 
     def test_threshold(self) -> None:
         self.assertEqual(verdict(batches(4.2)), [])
-        self.assertEqual(len(verdict(batches(4.25))), len(WINDOWS))
+        self.assertEqual(len(verdict(batches(4.25))), len(windows()))
 
     def test_slow_start(self) -> None:
         self.assertEqual(verdict(batches(4, delay=2)), ["first 20 s: throughput is 0.900 of NGINX's, below 0.95"])
@@ -53,10 +53,17 @@ class TestReport(unittest.TestCase):
         requests = [*batches(4), Request(0, RUN_SECONDS, "no response")]
         self.assertEqual(verdict(requests), ["steady: 1 requests failed, against 0 with NGINX"])
 
+    def test_longer_run_is_judged_to_its_end(self) -> None:
+        reference = [Request(second, second + 1) for second in range(100)]
+        runs = {REFERENCE: reference, CANDIDATE: reference[:80]}
+        self.assertEqual(list(shortfalls(runs)), [])
+        late = list(shortfalls(runs, run_seconds=100))
+        self.assertEqual(late, ["steady: throughput is 0.800 of NGINX's, below 0.95"])
+
     def test_nothing_served(self) -> None:
-        self.assertEqual(len(list(shortfalls({REFERENCE: [], CANDIDATE: []}))), len(WINDOWS))
+        self.assertEqual(len(list(shortfalls({REFERENCE: [], CANDIDATE: []}))), len(windows()))
 
     def test_table(self) -> None:
         runs = {REFERENCE: batches(4), CANDIDATE: batches(2), PREVIOUS: [Request(0, 30, "429")]}
-        text = table({"row": runs}, [CANDIDATE, PREVIOUS])
+        text = table({"row": runs}, [CANDIDATE, PREVIOUS], {"row": RUN_SECONDS})
         self.assertIn("| `row` | Steady | 16.0 | 0 | 2.00 (0.00) | 0 (1) | 0.50 (–) | 0.50 (–) |", text)
