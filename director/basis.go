@@ -10,30 +10,31 @@ import (
 // Basis holds the load-dependent inputs of a plan. While an operator freezes routing, each plan reuses the previous
 // basis, so plans follow region health but not load.
 type Basis struct {
-	Figures []Figures // sorted by region and model
-	Demand  Demand
+	Figures []Figures `json:"Figures"` // sorted by region and model
+	Demand  Demand    `json:"Demand"`
 }
 
 // Figures are one region's capacity and load for one model.
 type Figures struct {
-	Region regions.ID
-	Model  regions.ModelName
+	Region regions.ID        `json:"Region"`
+	Model  regions.ModelName `json:"Model"`
 	// Capacity is as reported, or its average while the region is full. [Verdict.Confidence] is applied later, because
 	// it must keep changing during a freeze.
-	Capacity, Load regions.MilliSlots
+	Capacity regions.MilliSlots `json:"Capacity"`
+	Load     regions.MilliSlots `json:"Load"`
 	// Lasting is Load smoothed to exclude spikes that end before clients can be rerouted, or that spillover absorbs.
-	Lasting   regions.MilliSlots
-	Wait      regions.Micros
-	Residence regions.Micros
+	Lasting   regions.MilliSlots `json:"Lasting"`
+	Wait      regions.Micros     `json:"Wait"`
+	Residence regions.Micros     `json:"Residence"`
 	// Stray is the region's observed share of the model's requests minus the share that the plan expected, in
 	// millionths.
-	Stray int64
+	Stray int64 `json:"Stray"`
 	// Slowdown is [Supply.Slowdown].
-	Slowdown regions.Micros `json:",omitempty"`
+	Slowdown regions.Micros `json:"Slowdown,omitempty"`
 	// Mean is the moving average of Load that Lasting follows, and Window its time constant.
-	Mean   regions.MilliSlots `json:",omitempty"`
-	Window regions.Micros     `json:",omitempty"`
-	Pods   int                `json:",omitempty"` // in rotation
+	Mean   regions.MilliSlots `json:"Mean,omitempty"`
+	Window regions.Micros     `json:"Window,omitempty"`
+	Pods   int                `json:"Pods,omitempty"` // in rotation
 }
 
 func (f Figures) compare(g Figures) int {

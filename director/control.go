@@ -12,11 +12,11 @@ import (
 // Control is the planner state carried from one plan to the next.
 type Control struct {
 	// Verdicts are this director's health states from the previous plan, sorted by region. They are not shared.
-	Verdicts []Verdict
+	Verdicts []Verdict `json:"Verdicts"`
 	// Landings are the shares of requests that each region is expected to receive, sorted by region and model. Landed
 	// is the time at which they were computed.
-	Landings []Landing
-	Landed   time.Time
+	Landings []Landing `json:"Landings"`
+	Landed   time.Time `json:"Landed"`
 	Shared
 }
 
@@ -24,26 +24,26 @@ type Control struct {
 // freeze the same plan.
 type Shared struct {
 	// Plan is the plan's sequence number, and By the director that computed it.
-	Plan uint64
-	By   string
+	Plan uint64 `json:"Plan"`
+	By   string `json:"By"`
 	// Known lists the models each region reported within [KnownFor], sorted by region and model.
-	Known []Known
+	Known []Known `json:"Known"`
 	// Common lists, sorted, the models that had a large share of requests in the previous plan. Single networks are
 	// measured against the regions that have them ([Table.Choice]), and directors up to 0.5.0 route the apex by them.
-	Common []regions.ModelName
+	Common []regions.ModelName `json:"Common"`
 	// Asked holds the director's recent query counts, each multiplied by 1000. When directors merge their states,
 	// they add up the per-cell counts, but copy the per-model counts (Mix) from the director with the highest plan
 	// sequence number.
-	Asked Demand
+	Asked Demand `json:"Asked"`
 	// Steady lists, sorted, the regions that this director has not recently marked lost. A peer that did mark one of
 	// them lost restores it without the usual hold-down (a period of overflow traffic only), because the fault was in
 	// that peer's own network path.
-	Steady []regions.ID
+	Steady []regions.ID `json:"Steady"`
 	// Short lists the TTLs reduced within [shortTTLRetention], sorted by region and model. All directors keep a
 	// TTL short while any of them needs it.
-	Short []ShortTTL
+	Short []ShortTTL `json:"Short"`
 	// Basis is the previous plan's saved inputs, used if an operator freezes it. It is nil before the first plan.
-	Basis *Basis
+	Basis *Basis `json:"Basis"`
 }
 
 // Sort sorts decoded state for the planner's binary searches.
@@ -58,9 +58,9 @@ func (s *Shared) Sort() {
 
 // Known records when a region last listed a model in its status.
 type Known struct {
-	Region regions.ID
-	Model  regions.ModelName
-	Listed time.Time
+	Region regions.ID        `json:"Region"`
+	Model  regions.ModelName `json:"Model"`
+	Listed time.Time         `json:"Listed"`
 }
 
 func (k Known) compare(l Known) int {

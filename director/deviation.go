@@ -11,11 +11,11 @@ import (
 // Landing is a region's expected share of a model's requests, in millionths. Like the observed share, it lags the
 // plan: cached answers take a TTL to expire, and the agents' request counts decay slowly.
 type Landing struct {
-	Region  regions.ID
-	Model   regions.ModelName
-	Follows int64 // planned share, smoothed over the TTL
-	Landed  int64 // Follows, smoothed like the agents' request counts
-	Fit     bool  // the region was eligible for traffic
+	Region  regions.ID        `json:"Region"`
+	Model   regions.ModelName `json:"Model"`
+	Follows int64             `json:"Follows"` // planned share, smoothed over the TTL
+	Landed  int64             `json:"Landed"`  // Follows, smoothed like the agents' request counts
+	Fit     bool              `json:"Fit"`     // the region was eligible for traffic
 }
 
 func (l Landing) compare(m Landing) int {

@@ -43,25 +43,26 @@ func (s State) String() string {
 
 // Verdict is a region's health state and the evidence for it.
 type Verdict struct {
-	Region     regions.ID
-	State      State
-	Confidence regions.Permille // fraction of the reported capacity that plans use
-	Reason     string
+	Region     regions.ID       `json:"Region"`
+	State      State            `json:"State"`
+	Confidence regions.Permille `json:"Confidence"` // fraction of the reported capacity that plans use
+	Reason     string           `json:"Reason"`
 	// Losses counts how often the region was lost. The count restarts after the region has stayed up for
 	// [longestHold].
-	Losses int
+	Losses int `json:"Losses"`
 	// Back is the time of the region's last recovery.
-	Back time.Time
+	Back time.Time `json:"Back"`
 	// Aside is the fraction of capacity used only for overflow: all of it during hold-down, then falling to zero over
 	// [slowStart].
-	Aside regions.Permille
+	Aside regions.Permille `json:"Aside"`
 	// Gone is when this director's own signals marked the region down, or zero if it is up. Left is when clients were
 	// rerouted as a result.
-	Gone, Left time.Time
+	Gone time.Time `json:"Gone"`
+	Left time.Time `json:"Left"`
 	// Told is set if the region stays in service although Gone is set, because other members report that it is alive.
-	Told bool
+	Told bool `json:"Told"`
 	// Expired is that of the region's [Probe]. Such a region gets clients only if no other can serve them.
-	Expired bool `json:",omitempty"`
+	Expired bool `json:"Expired,omitempty"`
 }
 
 const (

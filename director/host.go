@@ -9,20 +9,20 @@ import (
 
 // Host is a name in the zone, with optional routing rules.
 type Host struct {
-	Label string            // "@" for the zone itself
-	Model regions.ModelName // [regions.Apex] for all models
+	Label string            `json:"Label"` // "@" for the zone itself
+	Model regions.ModelName `json:"Model"` // [regions.Apex] for all models
 	// Only restricts clients to these regions even during failures, but does not restrict spillover. Empty allows
 	// all regions.
-	Only []regions.ID
+	Only []regions.ID `json:"Only"`
 	// Geographies restricts both clients and spillover to regions that have one of these labels. Empty allows all.
-	Geographies []string `json:",omitempty"`
+	Geographies []string `json:"Geographies,omitempty"`
 	// Policy selects regions while they have capacity. Nil routes by latency.
-	Policy *policy.Tree
+	Policy *policy.Tree `json:"Policy"`
 	// Places is the number of regions in a DNS answer, for clients that try several addresses; 0 means 1. It does
 	// not affect the plan.
-	Places int
+	Places int `json:"Places"`
 	// Speaks marks the model's primary host, whose rules also apply to requests that name only the model.
-	Speaks bool
+	Speaks bool `json:"Speaks"`
 }
 
 // Ruled reports whether h has a region restriction or a policy.

@@ -10,39 +10,39 @@ import (
 
 // Inputs is everything a plan depends on. Equal inputs give identical tables on all directors.
 type Inputs struct {
-	Snapshot regions.Snapshot
+	Snapshot regions.Snapshot `json:"Snapshot"`
 	// Probes are this director's own probes of the regions' endpoints.
-	Probes []Probe
+	Probes []Probe `json:"Probes"`
 	// Others are the recent health views of peer directors.
-	Others []Sight
+	Others []Sight `json:"Others"`
 	// Verdicts is the result of [Judge]. [Plan] needs one for each region in the snapshot.
-	Verdicts []Verdict
+	Verdicts []Verdict `json:"Verdicts"`
 	// Cells are sorted by ID and hold at least the unknown cell.
-	Cells   []regions.Cell
-	Latency Latency
-	Demand  Demand
-	Control Control
+	Cells   []regions.Cell `json:"Cells"`
+	Latency Latency        `json:"Latency"`
+	Demand  Demand         `json:"Demand"`
+	Control Control        `json:"Control"`
 	// Hosts are the zone's names that have routing rules.
-	Hosts []Host
+	Hosts []Host `json:"Hosts"`
 	// Overrides are all operator overrides, active or not.
-	Overrides []override.Override
+	Overrides []override.Override `json:"Overrides"`
 	// TTL is the maximum TTL of answers.
-	TTL time.Duration
+	TTL time.Duration `json:"TTL"`
 	// Hold is the hold-down time: how long a region takes only overflow traffic after it recovers from its first
 	// outage; 0 disables hold-down.
-	Hold time.Duration
+	Hold time.Duration `json:"Hold"`
 	// Settled requests the plan that would apply once traffic has followed it. It turns off load shedding, which only
 	// corrects temporary overloads; see [planner.admitFractions].
-	Settled bool
+	Settled bool `json:"Settled"`
 	// Undamped plans with the momentary load, puts no limit on load shedding, and sheds nothing from small regions. It
 	// reproduces the plans that earlier releases have recorded.
-	Undamped bool
+	Undamped bool `json:"Undamped"`
 	// Calm leaves chance fluctuations of load to spillover. Directors set it. The plans that releases up to 0.3.0 have
 	// recorded lack it, and so replay as they were made.
-	Calm bool
+	Calm bool `json:"Calm"`
 	// LegacyRules reproduces the plans that releases up to 0.5.0 have recorded. They plan the apex as one model with the slots
 	// of all, rotate no answers for clients of unknown location, and prefer a lost region to any drained one.
-	LegacyRules bool `json:",omitempty"`
+	LegacyRules bool `json:"LegacyRules,omitempty"`
 }
 
 // Latency estimates RTTs between clients and regions.
@@ -103,33 +103,33 @@ func closest(cost [][]regions.Micros) []int {
 // Demand describes where recent requests came from. Only proportions matter; total load comes from the snapshot.
 type Demand struct {
 	// Cells counts recent decisions per model and cell.
-	Cells map[regions.ModelName]map[regions.CellID]int64
+	Cells map[regions.ModelName]map[regions.CellID]int64 `json:"Cells"`
 	// Mix counts recent requests per model in all regions.
-	Mix map[regions.ModelName]int64
+	Mix map[regions.ModelName]int64 `json:"Mix"`
 	// Hosts maps each host with rules to its share of a model's queries, in millionths. Its per-cell counts are in
 	// Cells under [Host.Key].
-	Hosts map[string]int64
+	Hosts map[string]int64 `json:"Hosts"`
 	// Came counts recent requests per model and region, excluding spillover.
-	Came map[regions.ModelName]map[regions.ID]int64
+	Came map[regions.ModelName]map[regions.ID]int64 `json:"Came"`
 	// Uses says which models each cell uses, and so routes the apex. It counts recent requests per model and cell, in
 	// thousandths and with a limit for each client prefix, and never lookups.
-	Uses map[regions.ModelName]map[regions.CellID]int64 `json:",omitempty"`
+	Uses map[regions.ModelName]map[regions.CellID]int64 `json:"Uses,omitempty"`
 }
 
 // Sight is a peer director's view of region health.
 type Sight struct {
-	Heard time.Time
-	Has   []regions.ID // regions it reaches and has not recently lost
+	Heard time.Time    `json:"Heard"`
+	Has   []regions.ID `json:"Has"` // regions it reaches and has not recently lost
 }
 
 // Probe summarizes this director's probes of a region's endpoint. The status in a probe response goes into the
 // snapshot.
 type Probe struct {
-	Region   regions.ID
-	Failed   int  // consecutive failures
-	Answered int  // consecutive successes
-	Ever     bool // at least one probe has succeeded
-	Refused  bool // the latest probe's connection was refused
+	Region   regions.ID `json:"Region"`
+	Failed   int        `json:"Failed"`   // consecutive failures
+	Answered int        `json:"Answered"` // consecutive successes
+	Ever     bool       `json:"Ever"`     // at least one probe has succeeded
+	Refused  bool       `json:"Refused"`  // the latest probe's connection was refused
 	// Expired means that the region's certificate has expired, so that it gets no changes to keys.
-	Expired bool `json:",omitempty"`
+	Expired bool `json:"Expired,omitempty"`
 }

@@ -11,10 +11,10 @@ import (
 // ShortTTL is a TTL reduced because a region had little headroom for a model or host ([Host.Key]). Needed is the
 // last time the reduction was required.
 type ShortTTL struct {
-	Region regions.ID
-	Model  regions.ModelName
-	TTL    time.Duration
-	Needed time.Time
+	Region regions.ID        `json:"Region"`
+	Model  regions.ModelName `json:"Model"`
+	TTL    time.Duration     `json:"TTL"`
+	Needed time.Time         `json:"Needed"`
 }
 
 func (s ShortTTL) compare(t ShortTTL) int {

@@ -15,38 +15,40 @@ import (
 // Memory is the node state that is persisted across restarts. Times are wall-clock times.
 type Memory struct {
 	// Certs are the signers' certificates in DER form.
-	Certs [][]byte
+	Certs [][]byte `json:"Certs"`
 	// Records are the latest signed statuses, coordinates and overrides.
-	Records []Remembered
+	Records []Remembered `json:"Records"`
 	// Marks are the highest accepted epoch and version of every record, including those in Records.
 	// They let the node reject replays of older records after a restart.
-	Marks []Mark
+	Marks []Mark `json:"Marks"`
 	// Revoked are the latest revocation lists in DER form.
-	Revoked [][]byte
+	Revoked [][]byte `json:"Revoked"`
 	// Rosters are the lists of names that the statuses refer to.
-	Rosters [][]byte `json:",omitempty"`
+	Rosters [][]byte `json:"Rosters,omitempty"`
 	// Complete is the value of [Node.Complete] when the state was saved, or false during [Node.ChangesMissing].
-	Complete bool
+	Complete bool `json:"Complete"`
 }
 
 // Remembered is a persisted signed record and its time of receipt.
 type Remembered struct {
-	Envelope []byte
-	Heard    time.Time
+	Envelope []byte    `json:"Envelope"`
+	Heard    time.Time `json:"Heard"`
 	// Reached is set for a status that outlasts a certificate. Its retention counts from then; see [Node.KeepRegion].
-	Reached time.Time `json:",omitzero"`
+	Reached time.Time `json:"Reached,omitzero"`
 }
 
 // Mark is the high-water mark of a record: the highest epoch and version accepted for it. A copy of the
 // record that is not newer than its mark is rejected as a replay.
 type Mark struct {
-	Role           string // role of the signer's certificate, as in [fleet.Role]
-	Kind           int32  // as in wire.Kind
-	Origin, Key    string
-	Epoch, Version uint64
+	Role    string `json:"Role"` // role of the signer's certificate, as in [fleet.Role]
+	Kind    int32  `json:"Kind"` // as in wire.Kind
+	Origin  string `json:"Origin"`
+	Key     string `json:"Key"`
+	Epoch   uint64 `json:"Epoch"`
+	Version uint64 `json:"Version"`
 	// NotAfter is the expiry of the signer's certificate. After it, replays fail verification and
 	// the mark is not needed.
-	NotAfter time.Time
+	NotAfter time.Time `json:"NotAfter"`
 }
 
 // Memory returns the state to persist and pass as [Options.Memory] after a restart. The order

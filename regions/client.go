@@ -110,23 +110,23 @@ const UnknownCell CellID = "unknown"
 
 // Cell is a group of clients that are routed alike.
 type Cell struct {
-	ID       CellID
-	Location Location
+	ID       CellID   `json:"ID"`
+	Location Location `json:"Location"`
 	// Known is false if the cell has no location. It is then equally far from
 	// every region.
-	Known bool
+	Known bool `json:"Known"`
 	// Weight is the cell's estimated share of clients, used until demand is
 	// measured. Only the ratios between cells matter.
-	Weight int64
+	Weight int64 `json:"Weight"`
 	// Towns are the population centers of a large cell. The slice is empty if
 	// all clients are near Location, and must not be modified.
-	Towns []Town `json:",omitempty"`
+	Towns []Town `json:"Towns,omitempty"`
 }
 
 // Town is a population center: a city and the area within [TownRadius] of it.
 type Town struct {
-	At    Location
-	Share Permille // fraction of the cell's population
+	At    Location `json:"At"`
+	Share Permille `json:"Share"` // fraction of the cell's population
 }
 
 // TownRadius is the radius of a [Town] in meters. That distance corresponds to 5 ms of RTT, the
@@ -140,34 +140,36 @@ func CellAt(region ID) CellID { return CellID("region:" + region) }
 // Trip is the RTT between two regions, measured directly or estimated from
 // other measurements.
 type Trip struct {
-	A, B ID // sorted by name
-	RTT  Micros
+	A   ID     `json:"A"`
+	B   ID     `json:"B"` // sorts after A
+	RTT Micros `json:"RTT"`
 	// Error is the typical relative error of RTT, at most [Whole].
-	Error Permille
+	Error Permille `json:"Error"`
 }
 
 // Reach is the RTT between a cell's clients and a region, measured on their
 // connections.
 type Reach struct {
-	Cell   CellID
-	Region ID
-	RTT    Micros // median over the measured client prefixes; 0 if there are none
-	Blocks int    // number of client prefixes that were measured, or are represented by exploration traffic
-	Others int    // number of other client prefixes known to have clients in the cell
+	Cell   CellID `json:"Cell"`
+	Region ID     `json:"Region"`
+	RTT    Micros `json:"RTT"`    // median over the measured client prefixes; 0 if there are none
+	Blocks int    `json:"Blocks"` // number of client prefixes that were measured, or are represented by exploration traffic
+	Others int    `json:"Others"` // number of other client prefixes known to have clients in the cell
 	// Scouts is set if the cell has enough exploration prefixes ([Scout]) to represent it. Tried is
 	// set once traffic from those prefixes has reached the region.
-	Scouts, Tried bool
+	Scouts bool `json:"Scouts"`
+	Tried  bool `json:"Tried"`
 }
 
 // Client holds the attributes of a client that affect routing.
 type Client struct {
-	Unit netip.Prefix
-	Cell CellID
+	Unit netip.Prefix `json:"Unit"`
+	Cell CellID       `json:"Cell"`
 	// Scope is a prefix containing Unit in which every address maps to the same
 	// cell.
-	Scope netip.Prefix
+	Scope netip.Prefix `json:"Scope"`
 	// Turn numbers the current rotation interval for an address that represents many clients, such
 	// as a resolver that sends no ECS option. Such an address is assigned a region anew in each
 	// interval, which spreads its clients over the planned shares. Turn is 0 for a single client.
-	Turn uint64
+	Turn uint64 `json:"Turn"`
 }

@@ -28,8 +28,8 @@ func (m ModelName) Label() string { return toLabel(string(m)) }
 // Fingerprint identifies a loaded model by its version and a hash of its
 // configuration. Two fingerprints for one model indicate a rollout in progress.
 type Fingerprint struct {
-	Version    uint32
-	ConfigHash uint64
+	Version    uint32 `json:"Version"`
+	ConfigHash uint64 `json:"ConfigHash"`
 }
 
 // ReservedLabel describes, for error messages, what a label directly under the

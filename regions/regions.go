@@ -51,16 +51,17 @@ func toLabel(name string) string {
 // Location is a point on the globe in millionths of a degree (about 11 cm),
 // latitude in [-90e6, 90e6], longitude in [-180e6, 180e6].
 type Location struct {
-	Lat, Lon int32
+	Lat int32 `json:"Lat"`
+	Lon int32 `json:"Lon"`
 }
 
 // Endpoint is a region's public address. Addrs are the IP addresses for DNS
 // answers, and default to Host if that is an IP address.
 type Endpoint struct {
-	Scheme string // "http" or "https"
-	Host   string // name or address, without brackets
-	Port   uint16
-	Addrs  []netip.Addr
+	Scheme string       `json:"Scheme"` // "http" or "https"
+	Host   string       `json:"Host"`   // name or address, without brackets
+	Port   uint16       `json:"Port"`
+	Addrs  []netip.Addr `json:"Addrs"`
 }
 
 // ParseEndpoint parses a URL such as "https://eu.example.com" or

@@ -11,14 +11,14 @@ import (
 
 // Report is an agent's latest status and the time it was received.
 type Report struct {
-	Status *Status
+	Status *Status `json:"Status"`
 	// Heard is the time of receipt by the local clock. For a relayed record it
 	// is backdated by the record's age, so relaying cannot make a record look
 	// fresher.
-	Heard time.Time
+	Heard time.Time `json:"Heard"`
 	// Said is when the agent last sent a status unprompted, as opposed to
 	// answering a status probe. It is zero if it never has.
-	Said time.Time
+	Said time.Time `json:"Said"`
 }
 
 // Age returns the report's age at now. It is never negative.
@@ -27,7 +27,7 @@ func (r Report) Age(now time.Time) time.Duration { return max(0, now.Sub(r.Heard
 // Snapshot holds the latest report of every known agent, sorted by region and
 // agent. It is immutable. Create it with [NewSnapshot].
 type Snapshot struct {
-	Reports []Report
+	Reports []Report `json:"Reports"`
 	merged  []Region
 }
 

@@ -45,40 +45,40 @@ func (s SlotsSource) String() string {
 // Status is an agent's report on its region. It is immutable once published.
 // One agent's statuses are ordered by (Epoch, Version).
 type Status struct {
-	Agent     AgentID
-	Region    ID
-	Epoch     uint64 // increases with each start of the agent
-	Version   uint64 // increases with each status within an epoch
-	Protocol  uint32
-	Location  Location
-	Endpoints []Endpoint
-	Models    []ModelStatus // sorted by Name
-	Draining  bool          // an operator has drained the region
+	Agent     AgentID       `json:"Agent"`
+	Region    ID            `json:"Region"`
+	Epoch     uint64        `json:"Epoch"`   // increases with each start of the agent
+	Version   uint64        `json:"Version"` // increases with each status within an epoch
+	Protocol  uint32        `json:"Protocol"`
+	Location  Location      `json:"Location"`
+	Endpoints []Endpoint    `json:"Endpoints"`
+	Models    []ModelStatus `json:"Models"`   // sorted by Name
+	Draining  bool          `json:"Draining"` // an operator has drained the region
 	// Stopping is set while the agent shuts down. As in a drain it gets no new
 	// clients, but its heartbeats are expected to end.
-	Stopping bool
+	Stopping bool `json:"Stopping"`
 	// ConfigHash is a hash of the API keys and issuers in the agent's files. Agents that report no Access are
 	// compared by it.
-	ConfigHash uint64
+	ConfigHash uint64 `json:"ConfigHash"`
 	// Access describes the keys and routes in effect. It is zero if the agent's release takes no changes to them.
-	Access Access `json:",omitzero"`
+	Access Access `json:"Access,omitzero"`
 	// TicketKey is the public key to which directors encrypt redirect tickets, which carry a
 	// client's API key across an HTTP redirect. It is empty if the agent cannot decrypt tickets.
-	TicketKey []byte `json:",omitempty"`
+	TicketKey []byte `json:"TicketKey,omitempty"`
 	// ExtraPaths are the paths that the gateway serves besides the built-in routes.
-	ExtraPaths []string `json:",omitempty"`
+	ExtraPaths []string `json:"ExtraPaths,omitempty"`
 	// Spills are the requests that this agent has forwarded to other regions and that are still
 	// running. They are reported for operators; plans do not depend on them.
-	Spills []Spill `json:",omitempty"`
+	Spills []Spill `json:"Spills,omitempty"`
 	// Geographies are the labels in the agent's certificate. An agent that does not enforce them reports none.
-	Geographies []string `json:",omitempty"`
+	Geographies []string `json:"Geographies,omitempty"`
 	// Restricted is set if the agent serves requests that only certain regions may take; see [SpillRow.Further].
-	Restricted bool `json:",omitempty"`
+	Restricted bool `json:"Restricted,omitempty"`
 	// Roster identifies the list of LoRA adapters and idle models that the agent serves besides Models. It is empty if
 	// there are none.
-	Roster RosterID `json:",omitzero"`
+	Roster RosterID `json:"Roster,omitzero"`
 	// ReadsRosters is unset up to release 0.4.0. Such an agent knows only the names in Models.
-	ReadsRosters bool `json:",omitempty"`
+	ReadsRosters bool `json:"ReadsRosters,omitempty"`
 }
 
 // RosterID is the hash of a roster: a list of names that is sent only when it changes.
@@ -86,21 +86,21 @@ type RosterID [16]byte
 
 // Access describes the API keys and model routes that an agent uses.
 type Access struct {
-	Changes  uint64 // digest of the operators' changes that the agent has applied
-	Keys     uint64 // hash of the keys, pepper and issuers in effect
-	Routes   uint64 // hash of the routes in effect
-	Open     bool   // the agent requires no keys
-	Unusable uint32 // changes that the agent cannot read
-	Unsaved  bool   // the agent could not save the changes
+	Changes  uint64 `json:"Changes"`  // digest of the operators' changes that the agent has applied
+	Keys     uint64 `json:"Keys"`     // hash of the keys, pepper and issuers in effect
+	Routes   uint64 `json:"Routes"`   // hash of the routes in effect
+	Open     bool   `json:"Open"`     // the agent requires no keys
+	Unusable uint32 `json:"Unusable"` // changes that the agent cannot read
+	Unsaved  bool   `json:"Unsaved"`  // the agent could not save the changes
 	// Audiences is a hash of the issuers' lists of audiences, which Keys leaves out. It is 0 up to release 0.3.0.
-	Audiences uint64 `json:",omitempty"`
+	Audiences uint64 `json:"Audiences,omitempty"`
 }
 
 // Spill counts an agent's running spillover requests for one model in one other region.
 type Spill struct {
-	Model    ModelName
-	To       ID
-	InFlight uint32
+	Model    ModelName `json:"Model"`
+	To       ID        `json:"To"`
+	InFlight uint32    `json:"InFlight"`
 }
 
 // Newer reports whether s supersedes old, a status from the same agent.
@@ -127,81 +127,85 @@ func findModel(models []ModelStatus, name ModelName) *ModelStatus {
 // whole pool. Request counts cover only this agent, so they can be summed over
 // a region's agents.
 type ModelStatus struct {
-	Name        ModelName
-	Host        string // configured DNS label; empty means Name.Label()
-	Fingerprint Fingerprint
-	PoolID      uint64 // hash of the pods' IDs: two agents with one PoolID see the same pods
-	Pods        PodCounts
-	Slots       MilliSlots // total over the pods in rotation
-	SlotsSource SlotsSource
-	InFlight    uint32 // this agent's requests on pods
-	Queued      uint32 // this agent's requests waiting for a slot
-	Wait        Micros // expected queue time of a new request
-	TTFT        Micros // recent time to first byte, excluding queue time
-	Residence   Micros // recent service time (how long a request holds a slot); 0 if unknown
-	Arrivals    uint64 // at this agent, since it started
-	Completions uint64 // at this agent, since it started
+	Name        ModelName   `json:"Name"`
+	Host        string      `json:"Host"` // configured DNS label; empty means Name.Label()
+	Fingerprint Fingerprint `json:"Fingerprint"`
+	PoolID      uint64      `json:"PoolID"` // hash of the pods' IDs: two agents with one PoolID see the same pods
+	Pods        PodCounts   `json:"Pods"`
+	Slots       MilliSlots  `json:"Slots"` // total over the pods in rotation
+	SlotsSource SlotsSource `json:"SlotsSource"`
+	InFlight    uint32      `json:"InFlight"`    // this agent's requests on pods
+	Queued      uint32      `json:"Queued"`      // this agent's requests waiting for a slot
+	Wait        Micros      `json:"Wait"`        // expected queue time of a new request
+	TTFT        Micros      `json:"TTFT"`        // recent time to first byte, excluding queue time
+	Residence   Micros      `json:"Residence"`   // recent service time (how long a request holds a slot); 0 if unknown
+	Arrivals    uint64      `json:"Arrivals"`    // at this agent, since it started
+	Completions uint64      `json:"Completions"` // at this agent, since it started
 	// Failures counts the requests that this agent rejected or failed to complete since it started.
-	Failures uint64 `json:",omitempty"`
+	Failures uint64 `json:"Failures,omitempty"`
 	// SpilledIn and SpilledInFailures are the parts of Arrivals and Failures that other regions sent, and so have counted too.
 	// Agents up to 0.7.0 set neither.
-	SpilledIn         uint64 `json:",omitempty"`
-	SpilledInFailures uint64 `json:",omitempty"`
+	SpilledIn         uint64 `json:"SpilledIn,omitempty"`
+	SpilledInFailures uint64 `json:"SpilledInFailures,omitempty"`
 	// KV is the mean KV cache utilization of the pods in rotation. It is valid only if HasKV is set.
-	KV    Permille `json:",omitempty"`
-	HasKV bool     `json:",omitempty"`
+	KV    Permille `json:"KV,omitempty"`
+	HasKV bool     `json:"HasKV,omitempty"`
 	// CacheHits of CacheQueries recent prompt tokens were in a prefix cache. Both are 0 if that is unknown. Only their ratio
 	// has meaning for a region, because agents that scrape the same pods report the same tokens.
-	CacheQueries uint64 `json:",omitempty"`
-	CacheHits    uint64 `json:",omitempty"`
+	CacheQueries uint64 `json:"CacheQueries,omitempty"`
+	CacheHits    uint64 `json:"CacheHits,omitempty"`
 	// CacheTokens is the size of the prefix caches of the pods in rotation, or 0 if it is unknown. ContextTokens estimates
 	// what the active conversations of all the region's agents need of those caches, also between their turns.
-	CacheTokens   uint64 `json:",omitempty"`
-	ContextTokens uint64 `json:",omitempty"`
+	CacheTokens   uint64 `json:"CacheTokens,omitempty"`
+	ContextTokens uint64 `json:"ContextTokens,omitempty"`
 	// LowContextTokens is the part of ContextTokens that only conversations of low priority need.
-	LowContextTokens uint64 `json:",omitempty"`
+	LowContextTokens uint64 `json:"LowContextTokens,omitempty"`
 	// NewcomerTokens is what recent long prompts need that may begin a conversation. It is not part of ContextTokens.
-	NewcomerTokens uint64 `json:",omitempty"`
+	NewcomerTokens uint64 `json:"NewcomerTokens,omitempty"`
 	// CacheUnproven means that CacheTokens is a guess or unknown. The caches are then known to hold only ProvenCache tokens.
 	// Agents up to 0.7.0 set neither, and no ContextTokens without CacheTokens.
-	CacheUnproven bool   `json:",omitempty"`
-	ProvenCache   uint64 `json:",omitempty"`
+	CacheUnproven bool   `json:"CacheUnproven,omitempty"`
+	ProvenCache   uint64 `json:"ProvenCache,omitempty"`
 	// HeldBack counts this agent's requests that wait for room in a cache, which are not part of Queued. HoldsBack means that
 	// the model's settings allow such waits.
-	HeldBack  uint32 `json:",omitempty"`
-	HoldsBack bool   `json:",omitempty"`
+	HeldBack  uint32 `json:"HeldBack,omitempty"`
+	HoldsBack bool   `json:"HoldsBack,omitempty"`
 	// Failing is the share of new requests that the agent sends to other regions because its pods fail or
 	// stall them. It is [Whole] while they do, and falls to zero as the region recovers. It is one less than
 	// Whole while the pods are only silent, and may be busy.
-	Failing Permille `json:",omitempty"`
+	Failing Permille `json:"Failing,omitempty"`
 	// Curve is the TTFT by prompt size. It changes only when the pods' speed clearly has.
-	Curve TTFTCurve `json:",omitzero"`
+	Curve TTFTCurve `json:"Curve,omitzero"`
 	// UsualTTFT is set while the pods are slower than they used to be. It is the mean TTFT that the prompts of
 	// Curve had before.
-	UsualTTFT Micros `json:",omitempty"`
+	UsualTTFT Micros `json:"UsualTTFT,omitempty"`
 	// AliasOf is the model whose pods the status of a route describes. Plans do not depend on it.
-	AliasOf ModelName `json:",omitempty"`
+	AliasOf ModelName `json:"AliasOf,omitempty"`
 	// LowInFlight and LowQueued are the parts of InFlight and Queued that have low priority, and move no clients.
-	LowInFlight uint32 `json:",omitempty"`
-	LowQueued   uint32 `json:",omitempty"`
+	LowInFlight uint32 `json:"LowInFlight,omitempty"`
+	LowQueued   uint32 `json:"LowQueued,omitempty"`
 	// Reserves means that the agent has recently had requests above low priority, for which its region keeps slots free.
-	Reserves bool `json:",omitempty"`
+	Reserves bool `json:"Reserves,omitempty"`
 	// Proven is the part of learned Slots that the pods are known to run at once. Unproven means that some have never been
 	// full, so that the rest is a guess. Agents up to 0.5.0 set neither.
-	Proven   MilliSlots `json:",omitempty"`
-	Unproven bool       `json:",omitempty"`
+	Proven   MilliSlots `json:"Proven,omitempty"`
+	Unproven bool       `json:"Unproven,omitempty"`
 	// Portable means that the agent sends each request to the region that finishes it soonest, and that most of the model's
 	// requests can go there cheaply. Converses means that the agent's clients hold conversations that rely on the caches.
 	// Directors move no clients because of load from a region that sets both. Agents up to 0.7.0 set neither.
-	Portable  bool `json:",omitempty"`
-	Converses bool `json:",omitempty"`
+	Portable  bool `json:"Portable,omitempty"`
+	Converses bool `json:"Converses,omitempty"`
 	// Follows is set if this entry is derived from that of another model, which it names. It is not gossiped.
-	Follows ModelName `json:",omitempty"`
+	Follows ModelName `json:"Follows,omitempty"`
 }
 
 // PodCounts counts a pool's pods by state.
 type PodCounts struct {
-	Ready, Warming, Ejected, Draining, Gone uint16
+	Ready    uint16 `json:"Ready"`
+	Warming  uint16 `json:"Warming"`
+	Ejected  uint16 `json:"Ejected"`
+	Draining uint16 `json:"Draining"`
+	Gone     uint16 `json:"Gone"`
 }
 
 // Taking is the number of pods that take new requests.

@@ -7,8 +7,8 @@ type TTFTCurve [3]TTFTPoint
 
 // TTFTPoint is the typical TTFT of prompts of about one size.
 type TTFTPoint struct {
-	Bytes uint32 // uncached prompt size
-	TTFT  Micros
+	Bytes uint32 `json:"Bytes"` // uncached prompt size
+	TTFT  Micros `json:"TTFT"`
 }
 
 // likeSizes is the largest ratio between the sizes of two prompts that are compared. Beyond it, TTFT is

@@ -41,15 +41,16 @@ type Limits interface {
 
 // Misplaced is a network whose RTT to a region is impossibly low for its GeoIP location.
 type Misplaced struct {
-	Network netip.Prefix
-	Cell    regions.CellID // according to the GeoIP map
-	Region  regions.ID     // the region it is close to
-	RTT     regions.Micros // latest RTT to Region
+	Network netip.Prefix   `json:"Network"`
+	Cell    regions.CellID `json:"Cell"`   // according to the GeoIP map
+	Region  regions.ID     `json:"Region"` // the region it is close to
+	RTT     regions.Micros `json:"RTT"`    // latest RTT to Region
 	// Moved is set if the network is routed as if it were located at Region.
-	Moved bool
+	Moved bool `json:"Moved"`
 	// Since is when measurements began to consistently call for a change: for relocating the network if Moved is false,
 	// or for undoing or replacing the relocation if it is true. Known is when Region last had an RTT for the network.
-	Since, Known time.Time
+	Since time.Time `json:"Since"`
+	Known time.Time `json:"Known"`
 }
 
 // Misplaced returns the mislocated networks, sorted by address. Networks with an operator override are exempt.

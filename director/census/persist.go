@@ -11,10 +11,10 @@ import (
 // network's old region once it is rerouted.
 type Memory struct {
 	// Misplaced lists the relocated networks.
-	Misplaced []Misplaced
+	Misplaced []Misplaced `json:"Misplaced"`
 	// Nearer lists the networks that have a lower RTT to another region than to their country's
 	// default. Each key is a cell ID built by [regions.CellNearer].
-	Nearer map[regions.CellID][]netip.Prefix
+	Nearer map[regions.CellID][]netip.Prefix `json:"Nearer"`
 }
 
 // Memory returns the part of r to persist.

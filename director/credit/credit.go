@@ -30,15 +30,15 @@ const (
 
 // Account is a region's work history and trusted capacity for one model.
 type Account struct {
-	Region regions.ID
-	Model  regions.ModelName
+	Region regions.ID        `json:"Region"`
+	Model  regions.ModelName `json:"Model"`
 	// Most is the highest capacity that the region proved by its work (see [Account.demonstrated]) on each of the last
 	// seven days, indexed by Unix day modulo 7.
-	Most [days]regions.MilliSlots
-	Day  int64 // latest Unix day in Most
+	Most [days]regions.MilliSlots `json:"Most"`
+	Day  int64                    `json:"Day"` // latest Unix day in Most
 	// Granted is the trusted capacity, and Risen the time it last increased.
-	Granted regions.MilliSlots
-	Risen   time.Time
+	Granted regions.MilliSlots `json:"Granted"`
+	Risen   time.Time          `json:"Risen"`
 }
 
 // Work is a region's report for one model.

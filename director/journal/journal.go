@@ -51,13 +51,13 @@ func (p *Plan) Again() (*director.Table, error) {
 
 // Decision records a decision whose ID was returned to a client.
 type Decision struct {
-	ID     string
-	At     time.Time
-	Table  uint64            // table hash
-	Host   string            // the host whose rules applied, if any
-	Model  regions.ModelName // [regions.Apex] if the request named no model
-	Client regions.Client
-	Region regions.ID
+	ID     string            `json:"ID"`
+	At     time.Time         `json:"At"`
+	Table  uint64            `json:"Table"` // table hash
+	Host   string            `json:"Host"`  // the host whose rules applied, if any
+	Model  regions.ModelName `json:"Model"` // [regions.Apex] if the request named no model
+	Client regions.Client    `json:"Client"`
+	Region regions.ID        `json:"Region"`
 }
 
 const (

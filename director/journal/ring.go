@@ -166,11 +166,11 @@ func (r *ring) rotateIfFull() error {
 type storedPlan struct {
 	director.Inputs
 
-	Latency  *struct{} `json:",omitempty"`
-	Snapshot []regions.Report
-	Cells    uint64 // hash of the cell table
-	Trips    []regions.Trip
-	Reaches  []regions.Reach
+	Latency  *struct{}        `json:"Latency,omitempty"`
+	Snapshot []regions.Report `json:"Snapshot"`
+	Cells    uint64           `json:"Cells"` // hash of the cell table
+	Trips    []regions.Trip   `json:"Trips"`
+	Reaches  []regions.Reach  `json:"Reaches"`
 }
 
 func (r *ring) plan(p *Plan) error {

@@ -42,30 +42,30 @@ type Policy struct {
 
 // Choice is a region, or another policy by its name.
 type Choice struct {
-	Region regions.ID
-	Policy string
+	Region regions.ID `json:"Region"`
+	Policy string     `json:"Policy"`
 	// Weight is the relative share of clients. Choices with weight 0 rank last.
-	Weight int
+	Weight int `json:"Weight"`
 	// Bias makes the region appear up to 99 percent nearer or, if negative, farther.
-	Bias int
+	Bias int `json:"Bias"`
 	// Price is a penalty added to the RTT, to trade latency for cost.
-	Price regions.Micros
+	Price regions.Micros `json:"Price"`
 	// Places lists states ("US-CA"), countries ("US"), continents ("north-america") or operator-defined cells. A
 	// choice without places is the default.
-	Places []string
+	Places []string `json:"Places"`
 }
 
 // Tree is an immutable policy with its nested policies resolved.
 type Tree struct {
-	Kind    Kind
-	To      []Branch
-	Standby int64
+	Kind    Kind     `json:"Kind"`
+	To      []Branch `json:"To"`
+	Standby int64    `json:"Standby"`
 }
 
 // Branch is a resolved choice of a [Tree].
 type Branch struct {
 	Choice
-	Below *Tree // nil for a region
+	Below *Tree `json:"Below"` // nil for a region
 }
 
 // maxChoices bounds a tree, since nested policies can expand exponentially.

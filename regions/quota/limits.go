@@ -32,17 +32,17 @@ const maxBudget usage.Money = MaxCount * partsPerCount
 // Limits are the fleet-wide limits of one key or team. A zero field means no limit.
 type Limits struct {
 	// RequestsPerMinute limits the requests admitted in any 60 seconds.
-	RequestsPerMinute int64
+	RequestsPerMinute int64 `json:"RequestsPerMinute"`
 	// ConcurrentStreams limits the requests in progress, whether or not their responses are streamed.
-	ConcurrentStreams int64
+	ConcurrentStreams int64 `json:"ConcurrentStreams"`
 	// TokensPerMinute limits the input and output tokens used in any 60 seconds.
-	TokensPerMinute int64
+	TokensPerMinute int64 `json:"TokensPerMinute"`
 	// TokensPerDay limits the input and output tokens used since midnight UTC.
-	TokensPerDay int64
+	TokensPerDay int64 `json:"TokensPerDay"`
 	// TokensPerMonth and Budget limit the tokens and their cost in a calendar month, in UTC. A gateway enforces them;
 	// [Ledger.Admit] does not. JSON omits them if they are zero, so that a key's digest equals that of earlier releases.
-	TokensPerMonth int64       `json:",omitzero"`
-	Budget         usage.Money `json:",omitzero"`
+	TokensPerMonth int64       `json:"TokensPerMonth,omitzero"`
+	Budget         usage.Money `json:"Budget,omitzero"`
 }
 
 // Validate returns the name of the first invalid setting, as it is spelled in a keys file, and an

@@ -18,32 +18,32 @@ type State struct {
 	// Owner identifies the only director that may load this state.
 	Owner
 	// Saved is when the state was written, by the wall clock.
-	Saved time.Time
+	Saved time.Time `json:"Saved"`
 	// Epoch is the director's latest gossip epoch: a number that rises with each restart, so that peers can tell its
 	// new records from its old ones.
-	Epoch  uint64
-	Gossip gossip.Memory
+	Epoch  uint64        `json:"Epoch"`
+	Gossip gossip.Memory `json:"Gossip"`
 	// Names are the DNS labels assigned to the models that agents have reported.
-	Names   []Name
-	Control director.Control
+	Names   []Name           `json:"Names"`
+	Control director.Control `json:"Control"`
 	// Credit holds each region's work history and the resulting cap on its reported capacity.
-	Credit []credit.Account
+	Credit []credit.Account `json:"Credit"`
 	// Resolved holds the last good addresses of endpoints that have only a host name.
-	Resolved map[string][]netip.Addr `json:",omitempty"`
+	Resolved map[string][]netip.Addr `json:"Resolved,omitempty"`
 	// Memory lists the networks rerouted by measured RTT.
 	census.Memory
 }
 
 // Owner identifies a director, its zone and its fleet.
 type Owner struct {
-	Zone   string
-	Member string
+	Zone   string `json:"Zone"`
+	Member string `json:"Member"`
 	// Fleet lists the root certificate IDs, two during a rotation; see [fleet.Roots.IDs].
-	Fleet []string
+	Fleet []string `json:"Fleet"`
 }
 
 // Name maps a DNS label to a model.
 type Name struct {
-	Label string
-	Model regions.ModelName
+	Label string            `json:"Label"`
+	Model regions.ModelName `json:"Model"`
 }

@@ -26,7 +26,7 @@ const (
 
 // Team holds the limits that all keys of a team share. It may have none.
 type Team struct {
-	Limits quota.Limits
+	Limits quota.Limits `json:"Limits"`
 }
 
 var teamName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`) })

@@ -20,14 +20,16 @@ const CorrectionKind = "correction"
 // knowledge of it, so it also covers an agent that learns of it late. Corrections are only added.
 type Correction struct {
 	// Number orders the corrections.
-	Number int64
-	Item   Item
-	Price  Price
+	Number int64 `json:"Number"`
+	Item   Item  `json:"Item"`
+	Price  Price `json:"Price"`
 	// Since is the first day that it covers, and Made the day on which it was made, both in UTC.
-	Since, Made string
+	Since string `json:"Since"`
+	Made  string `json:"Made"`
 	// Usage without a basis is known only by its model. Models lists the ones that have the item's price, and Targets
 	// those that have it only if the client names a route.
-	Models, Targets []regions.ModelName `json:",omitempty"`
+	Models  []regions.ModelName `json:"Models,omitempty"`
+	Targets []regions.ModelName `json:"Targets,omitempty"`
 }
 
 // Name returns the name of the correction's change.

@@ -25,8 +25,8 @@ const (
 
 // Item is what a price is for: a model, or a model at one hosted provider.
 type Item struct {
-	Model    regions.ModelName
-	Provider string
+	Model    regions.ModelName `json:"Model"`
+	Provider string            `json:"Provider"`
 }
 
 const providerSeparator = " via "
@@ -59,7 +59,9 @@ func (i Item) Validate() error {
 // Price holds the cost of a million tokens of each kind. Zero is free.
 type Price struct {
 	// Input is for the part of a prompt that was not cached.
-	Input, Cached, Output usage.Money
+	Input  usage.Money `json:"Input"`
+	Cached usage.Money `json:"Cached"`
+	Output usage.Money `json:"Output"`
 }
 
 // Validate returns an error of the form "problem; remedy".

@@ -32,10 +32,12 @@ type History struct {
 
 // level sums up the requests that ran among similarly many.
 type level struct {
-	Index   int
-	Updated time.Time
+	Index   int       `json:"Index"`
+	Updated time.Time `json:"Updated"`
 	// First and Token relate seconds to running requests, and Prompt relates the former to input tokens.
-	First, Token, Prompt moments
+	First  moments `json:"First"`
+	Token  moments `json:"Token"`
+	Prompt moments `json:"Prompt"`
 }
 
 // Add records requests.

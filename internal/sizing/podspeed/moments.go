@@ -3,7 +3,15 @@ package podspeed
 import "math"
 
 // moments are the weighted sums of a linear regression of Y on X.
-type moments struct{ Count, Weight, X, Y, XX, XY, YY float64 }
+type moments struct {
+	Count  float64 `json:"Count"`
+	Weight float64 `json:"Weight"`
+	X      float64 `json:"X"`
+	Y      float64 `json:"Y"`
+	XX     float64 `json:"XX"`
+	XY     float64 `json:"XY"`
+	YY     float64 `json:"YY"`
+}
 
 func point(x, y, weight float64) moments {
 	return moments{1, weight, weight * x, weight * y, weight * x * x, weight * x * y, weight * y * y}

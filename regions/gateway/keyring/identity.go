@@ -97,12 +97,13 @@ func (r *Ring) Checksum() uint64 {
 }
 
 // Digest returns a hash of the key's settings. It skips unset fields, so that a release that adds a
-// field computes the same hash for the same keys file.
+// field computes the same hash for the same keys file. Fields count by their stored names.
 func (k *Key) Digest() uint64 {
 	d := xxhash.New()
 	for field, value := range reflect.ValueOf(*k).Fields() {
 		if !value.IsZero() {
-			_, _ = d.WriteString(field.Name)                 // never fails
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			_, _ = d.WriteString(name)                       // never fails
 			_ = json.NewEncoder(d).Encode(value.Interface()) // plain values always marshal
 		}
 	}

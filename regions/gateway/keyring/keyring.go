@@ -60,47 +60,47 @@ var idPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile
 type Key struct {
 	// ID names the key in logs and metrics and is the part of the token that is not
 	// secret: at most 32 of a-z, 0-9 and inner hyphens.
-	ID string
+	ID string `json:"ID"`
 	// Hash is the keyed hash of the secret.
-	Hash [HashSize]byte
+	Hash [HashSize]byte `json:"Hash"`
 	// Unpeppered means that Hash is keyed with no pepper, so that an operator can make the key without that secret. The
 	// key's own secret is too long to be guessed from its hash.
-	Unpeppered bool
+	Unpeppered bool `json:"Unpeppered"`
 	// Imported means that Hash is the plain SHA-256 hash of a whole token that another system has issued.
-	Imported bool `json:",omitempty"`
+	Imported bool `json:"Imported,omitempty"`
 	// FromFile marks an operator's settings for a key of the keys file. They lapse when the file no longer has that ID
 	// and Hash, so that removing or replacing the key there still revokes it.
-	FromFile bool
+	FromFile bool `json:"FromFile"`
 	// Previous is the secret from before the last rotation, if that has a grace period.
-	Previous Secret
+	Previous Secret `json:"Previous"`
 	// Models lists the models that the key may use. Empty means all.
-	Models []regions.ModelName
+	Models []regions.ModelName `json:"Models"`
 	// Regions lists the regions that may serve the key, for example for data residency. Empty
 	// means all.
-	Regions []regions.ID
+	Regions []regions.ID `json:"Regions"`
 	// Geographies restricts the key to regions that have one of these labels. Empty means all.
-	Geographies []string
+	Geographies []string `json:"Geographies"`
 	// Providers names the hosted providers that may serve the key when the fleet cannot. Empty means none.
-	Providers []string
+	Providers []string `json:"Providers"`
 	// Rate is the sustained limit in requests per second; 0 means unlimited. Burst is the bucket
 	// size; 0 means one second's worth.
-	Rate  float64
-	Burst int
+	Rate  float64 `json:"Rate"`
+	Burst int     `json:"Burst"`
 	// Limits apply to the key's requests across the whole fleet, whereas Rate applies at each agent.
-	Limits quota.Limits
+	Limits quota.Limits `json:"Limits"`
 	// Team names the team whose limits also apply, if any. The key is refused while there is no such team.
-	Team string `json:",omitempty"`
+	Team string `json:"Team,omitempty"`
 	// UserFrom lets the key's requests name their users: "body" for the API's own user field, or "header:NAME".
-	UserFrom string `json:",omitempty"`
+	UserFrom string `json:"UserFrom,omitempty"`
 	// UserLimits apply to each of those users, in addition to Limits.
-	UserLimits quota.Limits `json:",omitzero"`
+	UserLimits quota.Limits `json:"UserLimits,omitzero"`
 	// Class is the queue priority of the key's requests. A request may ask for a lower priority,
 	// but not for a higher one.
-	Class regions.Class
+	Class regions.Class `json:"Class"`
 	// Expires is the time from which the key is refused. The zero value means never.
-	Expires time.Time
+	Expires time.Time `json:"Expires"`
 	// Disabled suspends the key. A release without this setting cannot read such a key, and so refuses it too.
-	Disabled bool `json:",omitempty"`
+	Disabled bool `json:"Disabled,omitempty"`
 }
 
 // Allows reports whether the key may use a model. A nil key may use all.

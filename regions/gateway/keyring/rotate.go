@@ -5,18 +5,18 @@ import "time"
 // Secret is a key's previous secret, which is accepted for a while after a rotation.
 type Secret struct {
 	// Hash, Unpeppered and Imported are as in [Key].
-	Hash       [HashSize]byte
-	Unpeppered bool
-	Imported   bool `json:",omitempty"`
+	Hash       [HashSize]byte `json:"Hash"`
+	Unpeppered bool           `json:"Unpeppered"`
+	Imported   bool           `json:"Imported,omitempty"`
 	// Until is the time from which the secret is refused.
-	Until time.Time
+	Until time.Time `json:"Until"`
 }
 
 // Grace is the record with which a fleet learns a key's previous secret.
 type Grace struct {
 	// Successor is the hash of the secret that replaces it. The record lapses when the key has another.
-	Successor [HashSize]byte
-	Secret    Secret
+	Successor [HashSize]byte `json:"Successor"`
+	Secret    Secret         `json:"Secret"`
 }
 
 // SecretUntil returns the key's secret as one that ends at the given time. For the zero time, it returns none.

@@ -20,30 +20,30 @@ import (
 // a route never leads to another route.
 type Route struct {
 	// Name is the name that clients send. It may also be the name of a model.
-	Name regions.ModelName
+	Name regions.ModelName `json:"Name"`
 	// Host is the route's DNS label. If it is empty, the label is derived from Name.
-	Host string
+	Host string `json:"Host"`
 	// Targets share the requests in proportion to their weights.
-	Targets []Target
+	Targets []Target `json:"Targets"`
 	// SplitBy selects which requests stay on the same target.
-	SplitBy Unit
+	SplitBy Unit `json:"SplitBy"`
 	// Fallback, if not empty, serves the requests that the chosen target cannot take.
-	Fallback regions.ModelName
+	Fallback regions.ModelName `json:"Fallback"`
 	// FallbackWait is how long a request may wait for a slot of the chosen target before it goes to
 	// Fallback. Zero leaves the queue timeout unchanged.
-	FallbackWait time.Duration
+	FallbackWait time.Duration `json:"FallbackWait"`
 	// Synonym means that Name is another spelling of the only target. A key that lists either may send both.
-	Synonym bool
+	Synonym bool `json:"Synonym"`
 }
 
 // Target is a model that serves a share of a route's requests.
 type Target struct {
-	Model regions.ModelName
+	Model regions.ModelName `json:"Model"`
 	// Version is a Triton model version. Zero leaves the choice to the client or to Triton.
-	Version int
+	Version int `json:"Version"`
 	// Weight is the target's relative share. A target of weight zero gets no new requests, but still
 	// serves the sequences and stored responses that it holds.
-	Weight int
+	Weight int `json:"Weight"`
 }
 
 // Unit is the set of requests that a split keeps together.
