@@ -1,11 +1,8 @@
-//go:build !release_0cb4fc6 && !release_f35dc631 && !release_00985731 && !release_e9a2818f && !release_d98a3350 && !release_fc170710
-
 package compat
 
 import (
 	"crypto/sha256"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
@@ -18,21 +15,17 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetchange"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // importedToken is the token of the key "imported" in input/access.yaml.
 const importedToken = "sk-imported-sample"
 
-// releasesSince070 returns 0.7.0 and the later releases.
-func releasesSince070() []release {
-	return slices.DeleteFunc(releasesSince060(), func(r release) bool { return r == "fc170710" })
-}
-
 // TestAccessFormats checks access files, keys with imported hashes, and the totals of users.
 func TestAccessFormats(t *testing.T) {
-	bin := must(filepath.Abs(build(t)))
-	for _, r := range releasesSince070() {
+	bin := regionstest.Binary(t)
+	for _, r := range releasesSince(v070) {
 		r.checkFormat(t, "access-files", readAccessFiles)
 		r.checkFormat(t, "gateway-imports", func(t *testing.T, f *facts) { readGatewayImports(t, f, bin) })
 		r.checkFormat(t, "fleet-imports", readFleetImports)
@@ -40,13 +33,7 @@ func TestAccessFormats(t *testing.T) {
 	}
 }
 
-// TestWriteFixturesOfAccessFormats needs the certificates of TestWriteFixtures, which the regenerate script runs first.
-func TestWriteFixturesOfAccessFormats(t *testing.T) {
-	if !*writeFixtures {
-		t.Skip("run by the regenerate script")
-	}
-	bin := build(t)
-	t.Chdir(releases()[0].files())
+func writeAccessFormats(t *testing.T, bin string) {
 	writeGatewayImports(t, bin)
 	writeFleetImports(t)
 	writeUserTotals(t)

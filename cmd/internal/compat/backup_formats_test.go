@@ -1,5 +1,3 @@
-//go:build !release_0cb4fc6 && !release_f35dc631 && !release_00985731
-
 package compat
 
 import (
@@ -17,28 +15,20 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // TestBackupFormats checks the formats that appeared in 0.4.0: backups, and the records of rotated keys.
 func TestBackupFormats(t *testing.T) {
-	bin := must(filepath.Abs(build(t)))
-	for _, r := range releases() {
-		if r == "0cb4fc6" || r == "f35dc631" || r == "00985731" {
-			continue
-		}
+	bin := regionstest.Binary(t)
+	for _, r := range releasesSince(v040) {
 		r.checkFormat(t, "rotation", readRotation)
 		r.checkFormat(t, "fleet-backup", readFleetBackup)
 		r.checkFormat(t, "gateway-backup", func(t *testing.T, f *facts) { readGatewayBackup(t, f, bin) })
 	}
 }
 
-// TestWriteFixturesOfBackupFormats needs the certificates of TestWriteFixtures, which the regenerate script runs first.
-func TestWriteFixturesOfBackupFormats(t *testing.T) {
-	if !*writeFixtures {
-		t.Skip("run by the regenerate script")
-	}
-	bin := build(t)
-	t.Chdir(releases()[0].files())
+func writeBackupFormats(t *testing.T, bin string) {
 	rotation := []gossip.Change{{Kind: gossip.GraceChange, Name: "team"}, {Kind: gossip.KeyChange, Name: "revoked", Remove: true}}
 	check(rotation[0].SetRecord(*sample[keyring.Grace]()))
 	storeChanges(t, "rotation.json", "rotation.changes", rotation)

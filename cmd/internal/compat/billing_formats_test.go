@@ -1,5 +1,3 @@
-//go:build !release_0cb4fc6 && !release_f35dc631 && !release_00985731 && !release_e9a2818f
-
 package compat
 
 import (
@@ -7,7 +5,6 @@ import (
 	"log/slog"
 	"net/url"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,32 +14,21 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// releasesSince050 returns 0.5.0 and the later releases.
-func releasesSince050() []release {
-	earlier := []release{"0cb4fc6", "f35dc631", "00985731", "e9a2818f"}
-	return slices.DeleteFunc(releases(), func(r release) bool { return slices.Contains(earlier, r) })
-}
-
 // TestBillingFormats checks durable totals, teams and prices. Package regions/internal/tenants/accounts checks monthly counts.
 func TestBillingFormats(t *testing.T) {
-	bin := must(filepath.Abs(build(t)))
-	for _, r := range releasesSince050() {
+	bin := regionstest.Binary(t)
+	for _, r := range releasesSince(v050) {
 		r.checkFormat(t, "totals", readTotals)
 		r.checkFormat(t, "fleet-book", readFleetBook)
 		r.checkFormat(t, "gateway-book", func(t *testing.T, f *facts) { readGatewayBook(t, f, bin) })
 	}
 }
 
-// TestWriteFixturesOfBillingFormats needs the certificates of TestWriteFixtures, which the regenerate script runs first.
-func TestWriteFixturesOfBillingFormats(t *testing.T) {
-	if !*writeFixtures {
-		t.Skip("run by the regenerate script")
-	}
-	bin := build(t)
-	t.Chdir(releases()[0].files())
+func writeBillingFormats(t *testing.T, bin string) {
 	writeTotals(t)
 	writeFleetBook(t)
 	writeGatewayBook(t, bin)

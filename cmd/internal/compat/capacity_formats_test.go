@@ -1,11 +1,8 @@
-//go:build !release_0cb4fc6 && !release_f35dc631 && !release_00985731 && !release_e9a2818f && !release_d98a3350
-
 package compat
 
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -20,24 +17,15 @@ const (
 	proofsFile = "agent.state.capacity"
 )
 
-// releasesSince060 returns 0.6.0 and the later releases.
-func releasesSince060() []release {
-	return slices.DeleteFunc(releasesSince050(), func(r release) bool { return r == "d98a3350" })
-}
-
-// TestCapacityFormats checks a director's peaks and an agent's proven capacity.
+// TestCapacityFormats checks a director's peaks and an agent's proven capacity and cache sizes.
 func TestCapacityFormats(t *testing.T) {
-	for _, r := range releasesSince060() {
+	for _, r := range releasesSince(v060) {
 		r.checkFormat(t, "peaks", readPeaks)
 		r.checkFormat(t, "proven-capacity", readProofs)
 	}
 }
 
-func TestWriteFixturesOfCapacityFormats(t *testing.T) {
-	if !*writeFixtures {
-		t.Skip("run by the regenerate script")
-	}
-	t.Chdir(releases()[0].files())
+func writeCapacityFormats() {
 	writePeaks()
 	writeProofs()
 }
@@ -133,13 +121,16 @@ func restorePool(proofs []byte) *pool.Pool {
 	return p
 }
 
-// writeProofs stores a model's size, a pod at its limit, and one below it. The pool is given those sizes, because the load
-// that proves them depends on the release.
+// writeProofs stores a model's size, a pod at its limit, one below it, and the sizes of two caches. The pool is given those
+// sizes, because the load that proves them depends on the release.
 func writeProofs() {
 	p := restorePool([]byte(`{"version": 1, "proofs": [
 		{"model": "llama", "running": 24, "full": true},
 		{"model": "llama", "pod": "full", "running": 24, "full": true},
 		{"model": "llama", "pod": "roomy", "running": 10}
+	], "caches": [
+		{"model": "llama", "reported": 100000, "proven": 60000, "limit": 70000},
+		{"model": "llama", "reported": 0, "proven": 30000}
 	]}`))
 	fingerprint := regions.Fingerprint{Version: 3, ConfigHash: 1<<63 + 7}
 	p.Learn(written, "full", "llama", regions.Facts{Active: -1, Waiting: -1, Fingerprint: fingerprint})

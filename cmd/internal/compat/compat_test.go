@@ -21,25 +21,42 @@ const root = "../../.."
 // release is the commit of a release. It names a folder in testdata, which holds the release's baselines.
 type release string
 
+const (
+	v010 release = "0cb4fc6"
+	v020 release = "f35dc631"
+	v030 release = "00985731"
+	v040 release = "e9a2818f"
+	v050 release = "d98a3350"
+	v060 release = "fc170710"
+	v070 release = "580ae146"
+	v080 release = "9fcabc99"
+)
+
+// releases lists all releases, oldest first.
+var releases = []release{v010, v020, v030, v040, v050, v060, v070, v080}
+
+var latest = releases[len(releases)-1]
+
+// releasesSince returns first and the later releases.
+func releasesSince(first release) []release { return releases[slices.Index(releases, first):] }
+
+func TestEveryFolderIsARelease(t *testing.T) {
+	for _, e := range must(os.ReadDir("testdata")) {
+		if !slices.Contains(releases, release(e.Name())) {
+			t.Errorf("no test reads testdata/%s; add it to releases", e.Name())
+		}
+	}
+}
+
 // input returns the folder of the files that a user of the release could have written.
 func (r release) input() string { return filepath.Join("testdata", string(r), "input") }
 
 // files returns the folder of the files that the release's code wrote.
 func (r release) files() string { return filepath.Join("testdata", string(r), "files") }
 
-// releases returns all releases. While regenerate runs, there is only the one that it rewrites.
-func releases() (all []release) {
-	for _, e := range must(os.ReadDir("testdata")) {
-		if e.IsDir() {
-			all = append(all, release(e.Name()))
-		}
-	}
-	return all
-}
-
 var (
-	writeFixtures  = flag.Bool("write-fixtures", false, "write the fixture files (used by regenerate)")
-	writeBaselines = flag.Bool("write-baselines", false, "write the baselines (used by regenerate)")
+	writeFixtures  = flag.Bool("write-fixtures", false, "write the latest release's files (used by regenerate)")
+	writeBaselines = flag.Bool("write-baselines", false, "write the latest release's baselines (used by regenerate)")
 )
 
 // must returns v and panics on an error. The subtests started by baseline report
@@ -128,7 +145,7 @@ func (r release) baseline(t *testing.T, name string, observe func(*testing.T, *f
 		var got facts
 		observe(t, &got)
 		slices.Sort(got)
-		if *writeBaselines {
+		if *writeBaselines && r == latest {
 			writeFile(file, []byte(strings.Join(slices.Compact(got), "\n")+"\n"))
 			return
 		}
@@ -174,18 +191,4 @@ func run(t *testing.T, program string, args ...string) string {
 		t.Fatalf("%s: %v\n%s", cmd, err, &stderr)
 	}
 	return string(out)
-}
-
-// build returns the path of the rhumb command, which it builds unless "make test" already has. It
-// cannot use regionstest.Binary, because ./regenerate compiles this package in the tree of 0cb4fc6,
-// which lacks that helper.
-func build(t *testing.T) string {
-	t.Helper()
-	if prebuilt := os.Getenv("RHUMB_TEST_BINARY"); prebuilt != "" {
-		must(os.Stat(prebuilt)) // makes the binary an input of Go's test cache
-		return prebuilt
-	}
-	bin := filepath.Join(t.TempDir(), "rhumb")
-	run(t, "go", "build", "-ldflags=-s", "-o", bin, root+"/cmd/rhumb")
-	return bin
 }

@@ -1,5 +1,3 @@
-//go:build !release_0cb4fc6 && !release_f35dc631 && !release_00985731 && !release_e9a2818f && !release_d98a3350
-
 package compat
 
 import (
@@ -18,20 +16,14 @@ import (
 
 // TestCorrectionFormats checks the corrections of prices in each place that stores them.
 func TestCorrectionFormats(t *testing.T) {
-	for _, r := range releasesSince060() {
+	for _, r := range releasesSince(v060) {
 		r.checkFormat(t, "fleet-corrections", readFleetCorrections)
 		r.checkFormat(t, "gateway-corrections", readGatewayCorrections)
 		r.checkFormat(t, "corrected-totals", readCorrectedTotals)
 	}
 }
 
-// TestWriteFixturesOfCorrectionFormats needs the certificates of TestWriteFixtures, which the regenerate script runs first.
-func TestWriteFixturesOfCorrectionFormats(t *testing.T) {
-	if !*writeFixtures {
-		t.Skip("run by the regenerate script")
-	}
-	bin := build(t)
-	t.Chdir(releases()[0].files())
+func writeCorrectionFormats(t *testing.T, bin string) {
 	writeFleetCorrections(t)
 	writeGatewayCorrections(t, bin)
 	writeCorrectedTotals(t)

@@ -1,7 +1,6 @@
-// Package compat tests that the commands, settings, routes, metrics and stored
-// formats of every release still work. See cmd/internal/compat/README.md.
+// Package compat tests that the stored data of every release still opens, and that the commands, settings, routes and
+// metrics of the latest release still work. See cmd/internal/compat/README.md.
 //
 // Each test describes the current code as lines of text, and fails if a line that the same test produced
-// for a release is missing. Additional lines are allowed. The regenerate script runs the same tests in
-// each released commit, so they must compile there too.
+// for a release is missing. Additional lines are allowed.
 package compat

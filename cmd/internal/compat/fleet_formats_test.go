@@ -1,5 +1,3 @@
-//go:build !release_0cb4fc6 && !release_f35dc631
-
 package compat
 
 import (
@@ -36,11 +34,8 @@ import (
 
 // TestFleetFormats checks the formats that appeared in 0.3.0.
 func TestFleetFormats(t *testing.T) {
-	bin := must(filepath.Abs(build(t)))
-	for _, r := range releases() {
-		if r == "0cb4fc6" || r == "f35dc631" {
-			continue
-		}
+	bin := regionstest.Binary(t)
+	for _, r := range releasesSince(v030) {
 		r.checkFormat(t, "changes", readChanges)
 		r.checkFormat(t, "invitation", readInvitation)
 		r.checkFormat(t, "join", readJoin)
@@ -48,13 +43,7 @@ func TestFleetFormats(t *testing.T) {
 	}
 }
 
-// TestWriteFixturesOfFleetFormats needs the certificates of TestWriteFixtures, which the regenerate script runs first.
-func TestWriteFixturesOfFleetFormats(t *testing.T) {
-	if !*writeFixtures {
-		t.Skip("run by the regenerate script")
-	}
-	bin := build(t)
-	t.Chdir(releases()[0].files())
+func writeFleetFormats(t *testing.T, bin string) {
 	writeChanges(t)
 	writeJoin(t)
 	writeHome(t, bin)
@@ -111,16 +100,22 @@ func storeChanges(t *testing.T, batchFile, memberFile string, changes []gossip.C
 	for i := range changes {
 		changes[i].Follow(nil, "ns1", written)
 	}
-	batch := must(gossip.SignChanges(loadIdentity("ops"), changes...))
-	writeFile(batchFile, must(json.Marshal(batch)))
+	storeBatches(t, memberFile, func(n *gossip.Node) error {
+		batch := must(gossip.SignChanges(loadIdentity("ops"), changes...))
+		writeFile(batchFile, must(json.Marshal(batch)))
+		return n.SubmitChanges(&batch)
+	})
+}
 
+// storeBatches stores the file of a member to which submit has given changes.
+func storeBatches(t *testing.T, memberFile string, submit func(*gossip.Node) error) {
 	started := time.Now()
 	n := newChangeHolder(memberFile, func() time.Time { return written.Add(time.Since(started)) })
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()
 	<-n.CaughtUp()
-	err := n.SubmitChanges(&batch)
+	err := submit(n)
 	cancel()
 	check(<-ended)
 	check(err)
@@ -234,6 +229,12 @@ func readJoin(t *testing.T, f *facts) {
 // serveOnce runs rhumb serve in the current state directory until it has served one request with the token in a
 // file. It returns the status of a request without a key.
 func serveOnce(t *testing.T, bin, tokenFile string) (withoutKey int) {
+	whileServing(t, bin, tokenFile, func(address string) { withoutKey = complete(t, address, "") })
+	return withoutKey
+}
+
+// whileServing runs rhumb serve in the current state directory, and calls use once it has served the token in a file.
+func whileServing(t *testing.T, bin, tokenFile string, use func(address string)) {
 	opts := tritontest.DefaultOptions()
 	opts.Addr, opts.GRPCAddr, opts.OpenAIAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	opts.Models = []tritontest.Model{tritontest.DefaultModel("llama")}
@@ -248,21 +249,27 @@ func serveOnce(t *testing.T, bin, tokenFile string) (withoutKey int) {
 		check(cmd.Process.Signal(os.Interrupt))
 		check(cmd.Wait())
 	}()
-	send := func(token string) int {
-		body := strings.NewReader(`{"model":"llama","prompt":"a","max_tokens":1}`)
-		req := must(http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+address+"/v1/completions", body))
-		req.Header.Set("Authorization", "Bearer "+token)
-		req.Close = true
-		res, err := http.DefaultClient.Do(req)
-		if err != nil {
-			return 0
-		}
-		defer res.Body.Close()
-		return res.StatusCode
-	}
 	token := string(readFile(tokenFile))
-	regionstest.Eventually(t, timeout, func() bool { return send(token) == http.StatusOK }, "the key is served")
-	return send("")
+	regionstest.Eventually(t, timeout, func() bool { return complete(t, address, token) == http.StatusOK }, "the key is served")
+	use(address)
+}
+
+// complete returns the status of a request for a completion.
+func complete(t *testing.T, address, token string) int {
+	return statusOf(t, http.MethodPost, "http://"+address+"/v1/completions", token, `{"model":"llama","prompt":"a","max_tokens":1}`)
+}
+
+// statusOf returns the status of a request, or 0 if it fails.
+func statusOf(t *testing.T, method, url, token, body string) int {
+	req := must(http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body)))
+	req.Header.Set("Authorization", "Bearer "+token)
+	req.Close = true
+	res, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return 0
+	}
+	defer res.Body.Close()
+	return res.StatusCode
 }
 
 // writeHome stores a state directory after rhumb keys create and rhumb serve, with the context of a fleet.

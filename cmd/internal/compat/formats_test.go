@@ -41,7 +41,7 @@ func TestFormats(t *testing.T) {
 		"certificates": readCertificates, "keys": readKeys, "messages": readMessages, "state": readState,
 		"journal": readJournal, "replay": readReplay, "config": readConfig, "pods": readPods, "drill": readDrill,
 	} {
-		for _, r := range releases() {
+		for _, r := range releases {
 			r.checkFormat(t, name, read)
 		}
 	}

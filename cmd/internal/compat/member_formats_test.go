@@ -1,5 +1,3 @@
-//go:build !release_0cb4fc6 && !release_f35dc631 && !release_00985731 && !release_e9a2818f
-
 package compat
 
 import (
@@ -18,18 +16,13 @@ import (
 
 // TestMemberFormats checks rosters and the fleet's stage.
 func TestMemberFormats(t *testing.T) {
-	for _, r := range releasesSince050() {
+	for _, r := range releasesSince(v050) {
 		r.checkFormat(t, "roster", readRoster)
 		r.checkFormat(t, "stage", readStage)
 	}
 }
 
-// TestWriteFixturesOfMemberFormats needs the certificates of TestWriteFixtures, which the regenerate script runs first.
-func TestWriteFixturesOfMemberFormats(t *testing.T) {
-	if !*writeFixtures {
-		t.Skip("run by the regenerate script")
-	}
-	t.Chdir(releases()[0].files())
+func writeMemberFormats(t *testing.T) {
 	writeRoster(t)
 	writeFile("established.stage", fleetstage.New.Text())
 	check(fleetstage.Establish("established.stage"))

@@ -10,42 +10,25 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/repocheck"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestNames(t *testing.T) {
-	metrics := observeOnce(listMetrics)
-	for _, r := range releases() {
-		r.baseline(t, "config-keys", func(_ *testing.T, f *facts) { listKeys(f, "", reflect.TypeFor[config.Config]()) })
-		r.baseline(t, "metrics", metrics)
-		r.baseline(t, "make-targets", listMakeTargets)
-	}
+	latest.baseline(t, "config-keys", func(_ *testing.T, f *facts) { listKeys(f, "", reflect.TypeFor[config.Config]()) })
+	latest.baseline(t, "metrics", listMetrics)
 }
 
-func TestBinary(t *testing.T) {
-	bin := build(t)
+func TestCommands(t *testing.T) {
+	latest.baseline(t, "commands", func(t *testing.T, f *facts) { listCommands(t, f, regionstest.Binary(t), nil) })
+}
+
+func TestRoutes(t *testing.T) {
+	bin := regionstest.Binary(t)
 	daemons := startCluster(t, bin)
-	commands := observeOnce(func(t *testing.T, f *facts) { listCommands(t, f, bin, nil) })
-	for _, r := range releases() {
-		r.baseline(t, "commands", commands)
-		r.baseline(t, "routes", func(t *testing.T, f *facts) { daemons.requestRoutes(t, f, r.input()+"/requests.txt") })
-	}
-}
-
-// observeOnce caches an observation that is the same for every release.
-func observeOnce(observe func(*testing.T, *facts)) func(*testing.T, *facts) {
-	var observed facts
-	return func(t *testing.T, f *facts) {
-		if observed == nil {
-			observe(t, &observed)
-		}
-		*f = slices.Clone(observed)
-	}
-}
-
-func listMakeTargets(_ *testing.T, f *facts) {
-	for _, m := range regexp.MustCompile(`(?m)^([a-z][a-z0-9-]*):`).FindAllSubmatch(readFile(root+"/Makefile"), -1) {
-		f.addf("%s", m[1])
-	}
+	latest.baseline(t, "routes", func(t *testing.T, f *facts) {
+		daemons.requestRoutes(t, f, latest.input()+"/requests.txt")
+		requestOwnKey(t, f, bin)
+	})
 }
 
 func listKeys(f *facts, prefix string, typ reflect.Type) {

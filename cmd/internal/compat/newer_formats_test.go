@@ -1,5 +1,3 @@
-//go:build !release_0cb4fc6
-
 package compat
 
 import (
@@ -27,21 +25,14 @@ import (
 
 // TestNewerFormats checks the formats that the first release does not have.
 func TestNewerFormats(t *testing.T) {
-	for _, r := range releases() {
-		if r == "0cb4fc6" {
-			continue
-		}
+	for _, r := range releasesSince(v020) {
 		r.checkFormat(t, "init", readInitState)
 		r.checkFormat(t, "limits", readLimits)
 		r.checkFormat(t, "issuers", readIssuerKeys)
 	}
 }
 
-func TestWriteFixturesOfNewerFormats(t *testing.T) {
-	if !*writeFixtures {
-		t.Skip("run by the regenerate script")
-	}
-	t.Chdir(releases()[0].files())
+func writeNewerFormats(t *testing.T) {
 	writeInitState(t)
 	writeLimits(t)
 	writeIssuerKeys(t)

@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions/clients"
@@ -98,9 +100,7 @@ func startCluster(t *testing.T, bin string) *cluster {
 	c.await(t, "gateway", "/v2/health/ready")
 	c.await(t, "agent", "/healthz")
 	c.await(t, "director", "/healthz")
-	regionstest.Eventually(t, timeout, func() bool { // older directors have no such route
-		return !strings.HasPrefix(c.request("director", http.MethodGet, "/readyz", ""), "503")
-	}, "the director is ready")
+	c.await(t, "director", "/readyz")
 	for _, m := range opts.Models {
 		c.await(t, "gateway", "/v2/models/"+m.Name+"/ready")
 		c.await(t, "redirector", "/v1/route?model="+m.Name)
@@ -178,4 +178,14 @@ func (c *cluster) requestRoutes(t *testing.T, f *facts, requests string) {
 	w := httptest.NewRecorder()
 	clients.Handler(clients.New(written), clock).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/v1/clients?epoch=0&version=0", nil))
 	f.addf("gossip GET /v1/clients = %d", w.Code)
+}
+
+// requestOwnKey records the one route that exists only on a gateway with keys.
+func requestOwnKey(t *testing.T, f *facts, bin string) {
+	t.Setenv(home.Variable, t.TempDir())
+	token, tokenFile := strings.TrimSpace(run(t, bin, "keys", "create", "own")), filepath.Join(t.TempDir(), "token")
+	writeFile(tokenFile, []byte(token))
+	whileServing(t, bin, tokenFile, func(address string) {
+		f.addf("gateway GET /rhumb/key = %d", statusOf(t, http.MethodGet, "http://"+address+"/rhumb/key", token, ""))
+	})
 }

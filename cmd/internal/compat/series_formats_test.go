@@ -1,5 +1,3 @@
-//go:build !release_0cb4fc6 && !release_f35dc631 && !release_00985731 && !release_e9a2818f && !release_d98a3350 && !release_fc170710
-
 package compat
 
 import (
@@ -14,16 +12,12 @@ import (
 
 // TestSeriesFormats checks the series of TLS certificates that rhumb init issues.
 func TestSeriesFormats(t *testing.T) {
-	for _, r := range releasesSince070() {
+	for _, r := range releasesSince(v070) {
 		r.checkFormat(t, "certificate-series", readSeries)
 	}
 }
 
-func TestWriteFixturesOfSeriesFormats(t *testing.T) {
-	if !*writeFixtures {
-		t.Skip("run by the regenerate script")
-	}
-	t.Chdir(releases()[0].files())
+func writeSeriesFormats(t *testing.T) {
 	dir := t.TempDir()
 	must(scaffold.Run(dir, scaffold.Change{
 		Zone:      "example.test",

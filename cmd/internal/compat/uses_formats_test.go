@@ -1,5 +1,3 @@
-//go:build !release_0cb4fc6 && !release_f35dc631 && !release_00985731 && !release_e9a2818f && !release_d98a3350 && !release_fc170710
-
 package compat
 
 import (
@@ -14,16 +12,12 @@ import (
 
 // TestUsesFormats checks the record of what clients have used, as an agent sends it and as a director stores it.
 func TestUsesFormats(t *testing.T) {
-	for _, r := range releasesSince070() {
+	for _, r := range releasesSince(v070) {
 		r.checkFormat(t, "uses", readUses)
 	}
 }
 
-func TestWriteFixturesOfUsesFormats(t *testing.T) {
-	if !*writeFixtures {
-		t.Skip("run by the regenerate script")
-	}
-	t.Chdir(releases()[0].files())
+func writeUsesFormats() {
 	now := written.Add(-time.Hour)
 	var tally requirements.Tally
 	for i, need := range []requirements.Need{

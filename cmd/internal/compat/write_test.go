@@ -23,18 +23,18 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/override"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/voucher"
 )
 
-// TestWriteFixtures writes a file in every stored format. The regenerate script
-// runs it in the released commit.
+// TestWriteFixtures writes a file in every stored format, as the files of the latest release.
 func TestWriteFixtures(t *testing.T) {
 	if !*writeFixtures {
 		t.Skip("run by the regenerate script")
 	}
-	bin := build(t)
+	bin := regionstest.Binary(t)
 	drill := readFile(root + "/simulations/testdata/whole.yaml")
-	t.Chdir(releases()[0].files())
+	t.Chdir(latest.files())
 	writeFile("whole.yaml", drill)
 	writeCertificates(t)
 	writeKeys(t, bin)
@@ -42,6 +42,18 @@ func TestWriteFixtures(t *testing.T) {
 	writeState(t)
 	writeJournal(t)
 	writeReplay(t)
+	writeNewerFormats(t)
+	writeFleetFormats(t, bin)
+	writeBackupFormats(t, bin)
+	writeBillingFormats(t, bin)
+	writeMemberFormats(t)
+	writeCapacityFormats()
+	writeCorrectionFormats(t, bin)
+	writeAccessFormats(t, bin)
+	writeSeriesFormats(t)
+	writeUsesFormats()
+	writeWithdrawalFormats(t, bin)
+	writeDigestFormats()
 }
 
 var endpoint = must(regions.ParseEndpoint("https://gateway.test:8443", netip.MustParseAddr("192.0.2.1")))
@@ -54,8 +66,7 @@ func sample[T any]() *T {
 	return v
 }
 
-// constrainedFields holds sample values for the fields that accept only certain ones. It selects them by name,
-// because not every release has them.
+// constrainedFields holds sample values for the fields that accept only certain ones, by the name of the field.
 var constrainedFields = map[string]any{
 	"TicketKey":   slices.Repeat([]byte{7}, 32),
 	"ExtraPaths":  []string{"/v1/score"},
@@ -120,9 +131,7 @@ func writeCertificates(t *testing.T) {
 	ca := must(fleet.NewAuthority("compat", written, 12*month))
 	check(fleet.Save(ca, "fleet.pem", "fleet.key"))
 	grant := fleet.Grant{Endpoints: []regions.Endpoint{endpoint}, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}, MaxSlots: 500}
-	if labels := reflect.ValueOf(&grant).Elem().FieldByName("Geographies"); labels.IsValid() {
-		labels.Set(reflect.ValueOf(constrainedFields["Geographies"]))
-	}
+	grant.Geographies = []string{"europe"}
 	for _, r := range []fleet.Request{
 		{Role: fleet.RoleRegion, Name: "eu", Grant: grant},
 		{Role: fleet.RoleDirector, Name: "ns1"},
@@ -143,9 +152,7 @@ func writeKeys(t *testing.T, bin string) {
 	run(t, bin, "keygen", "gossip")
 	run(t, bin, "keygen", "pepper")
 	settings := sample[keyring.Key]()
-	if providers := reflect.ValueOf(settings).Elem().FieldByName("Providers"); providers.IsValid() {
-		providers.SetZero() // a key that is bound to regions can have none
-	}
+	settings.Providers = nil // a key that is bound to regions can have none
 	token, key, err := keyring.Make(must(config.ReadPepper("pepper")), *settings)
 	check(err)
 	check(keysfile.Append("keys.yaml", key))
@@ -170,10 +177,7 @@ func sampleControl() *wire.Control {
 	c.Basis.Figures[0].Region, c.Basis.Figures[0].Model = 1, 2
 	var counts []*wire.Times
 	for _, asked := range []*wire.Asked{c.Asked, c.Basis.Asked} {
-		counts = slices.Concat(counts, asked.Cells, asked.Mix)
-		if since060, ok := any(asked).(interface{ GetUses() []*wire.Times }); ok {
-			counts = append(counts, since060.GetUses()...)
-		}
+		counts = slices.Concat(counts, asked.Cells, asked.Mix, asked.Uses)
 	}
 	for _, x := range counts {
 		x.Model, x.Cell = 2, 1

@@ -11,8 +11,7 @@ import (
 
 var fixtureDir = flag.String("write-fixtures", "", "write the fixtures to this folder (used by cmd/internal/compat/regenerate)")
 
-// TestWriteFixtures stores a certificate that is issued at the start of virtual time. This file must also compile in
-// each release.
+// TestWriteFixtures stores a certificate that is issued at the start of virtual time.
 func TestWriteFixtures(t *testing.T) {
 	if *fixtureDir == "" {
 		t.Skip("run by cmd/internal/compat/regenerate")

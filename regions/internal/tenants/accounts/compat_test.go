@@ -38,7 +38,7 @@ func openCounts(dir string, now time.Time) (*keeper.Keeper, *Ledgers) {
 	return k, &Ledgers{Days: k.Ledger, Months: k.Months}
 }
 
-// TestWriteFixtures bills one request to the key and two to its team. This file must also compile in each release.
+// TestWriteFixtures bills one request to the key and two to its team.
 func TestWriteFixtures(t *testing.T) {
 	if *fixtureDir == "" {
 		t.Skip("run by cmd/internal/compat/regenerate")

@@ -25,7 +25,6 @@ var releasedRecord = usage.Record{
 var releasedSpill = usage.Record{Time: releasedRecord.Time, Outcome: usage.Served, SpilledFrom: "ap"}
 
 // TestWriteFixtures leaves one request only in the saved totals, and two records only in the current file.
-// This file must also compile in each release.
 func TestWriteFixtures(t *testing.T) {
 	if *fixtureDir == "" {
 		t.Skip("run by cmd/internal/compat/regenerate")
