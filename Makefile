@@ -408,8 +408,8 @@ bench-fleet: build ## measure an idle fleet's traffic, CPU time and disk space; 
 bench-apply: build ## time rhumb apply with 10,000 and 100,000 keys in three regions; ARGS=--help
 	$(WITH_HARNESS) python3 -m benchmarks.apply $(ARGS)
 
-# The commit of the previous release, 0.7.0. PREVIOUS names a binary to use instead.
-PREVIOUS_COMMIT := 580ae146
+# The commit of the previous release, 0.8.0. PREVIOUS names a binary to use instead.
+PREVIOUS_COMMIT := 9fcabc99
 PREVIOUS ?=
 
 SCORECARD := go test -count=1 -timeout 30m -v ./simulations/internal/scorecard
@@ -530,7 +530,7 @@ hunt: build ## fuzz drill scenarios in virtual time; FOR=1h ARGS="--seed 7 --wor
 # paths: with a shared one, the linter looks for nolint comments in another checkout, which may be gone.
 .PHONY: lint
 lint: ## check format, modules, vet and style
-	@unformatted=$$(gofmt -l */ .tools/apicheck); \
+	@unformatted=$$(gofmt -l */); \
 	if [ -n "$$unformatted" ]; then echo "not formatted, run make tidy:" $$unformatted; exit 1; fi
 	go mod tidy -diff
 	source .ci/tools/install.sh && install_linter 2.12.2
@@ -551,30 +551,19 @@ docs: ## regenerate docs/reference and the OpenAPI document from the code
 plot: ## draw docs/benchmarks.svg from the tables of docs/benchmarks.md
 	$(WITH_HARNESS) python3 -m benchmarks.plot
 
-APICHECK := .tools/bin/apicheck
-$(APICHECK): .tools/go.mod .tools/go.sum $(wildcard .tools/apicheck/*.go)
-	cd .tools && go build -o bin/apicheck ./apicheck
-
-# The part of make compat that make test does not include.
-.PHONY: compat-api
-compat-api: $(APICHECK)
-	go -C .tools test -count=1 -vet=off ./apicheck
-	$(APICHECK) -added cmd/internal/compat/added.txt cmd/internal/compat/testdata/*/api.gz
-
 .PHONY: compat
-compat: compat-api ## check compatibility with every release
+compat: ## check the stored data of every release, and the latest one's commands, settings, routes and metrics
 	go test -count=1 ./cmd/internal/compat
 	go test -count=1 -run '^TestReleased' ./regions/gateway ./regions/internal/tenants/usagefile ./regions/internal/tenants/accounts ./cmd/internal/daemon/autotls
 
 .PHONY: tidy
-tidy: ## format the code and tidy the modules
-	gofmt -w */ .tools/apicheck
+tidy: ## format the code and tidy the module
+	gofmt -w */
 	go mod tidy
-	cd .tools && go mod tidy
 
 .PHONY: check
 check: CI = true
-check: lint compat-api test race ## run all checks of the Go code
+check: lint test race ## run all checks of the Go code
 
 BASE ?= main
 
