@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -43,6 +44,9 @@ Prints "FILE: ok (agent)" on success. Otherwise prints every error with its line
 and a remedy, and exits with 2. Warns of likely mistakes and upcoming problems,
 such as a CNAME without its final dot or a certificate that expires soon.
 
+It also fails if a gateway would not start because other machines could use it
+without a key, or because it has nowhere to keep usage. Run it before an upgrade.
+
 If a daemon on this machine runs with FILE, also says whether it needs a restart
 to apply the edits, warns of models that it leaves out, and fails if its saved
 keys or routes do not load.`,
@@ -56,7 +60,7 @@ keys or routes do not load.`,
 			if len(backends) > 0 {
 				src.Set = append(src.Set, "agent.backends="+strings.Join(backends, ","))
 			}
-			cfg, err := loadAsDaemon(v.File, src)
+			cfg, account, err := loadAsDaemon(v.File, src)
 			if err != nil {
 				return v.reportErrors(cmd, err)
 			}
@@ -67,6 +71,10 @@ keys or routes do not load.`,
 			if p := v.Running; p != nil && p.StateError != "" {
 				v.OK = false
 				return v.reportErrors(cmd, fmt.Errorf("%s is valid, but the running rhumb %s can neither reload nor restart: %s", v.File, p.Command, p.StateError))
+			}
+			if err := v.checkStart(cfg, keyRule(cmd), len(backends) > 0, !src.SkipFiles && account == ""); err != nil {
+				v.OK = false
+				return v.reportErrors(cmd, fmt.Errorf("%s: %w", v.File, err))
 			}
 			if p := v.Running; p != nil && p.LeftOut != "" && !v.warnsOf(p.LeftOut) {
 				v.Warnings = append(v.Warnings, config.Problem{Source: v.File, What: "in the running rhumb " + p.Command + ", " + p.LeftOut, Remedy: roster.ExcessRemedy})
@@ -82,19 +90,49 @@ keys or routes do not load.`,
 	cmd.Flags().StringArrayVar(&backends, "backend", nil, "a `URL` that rhumb serve gets with this flag; can be repeated")
 	cmd.Flags().BoolVar(&prints, "print", false, "also print the settings that apply, with defaults and overrides")
 	cmd.Flags().BoolVar(&src.SkipFiles, "skip-files", false, "do not read the files that the configuration references")
+	cmd.Flags().Bool(requireKeysFlag, false, "the value of this flag with which the daemon runs")
 	return cmd
 }
 
-// loadAsDaemon loads a configuration with the rights of the daemon that would read it.
-func loadAsDaemon(file string, src config.Source) (cfg *config.Config, err error) {
-	account, err := home.AsReaderOf(file, func() (err error) {
+// checkStart applies the rules by which a gateway refuses to start, or to replace a running one. hasBackends means that
+// --backend was given, and isOwner that the daemon would have this user's state directory.
+func (v checkResult) checkStart(cfg *config.Config, rule home.KeyRule, hasBackends, isOwner bool) error {
+	if cfg.Agent == nil {
+		return nil
+	}
+	hasKeys := home.ServeHasKeys()
+	isServe := cfg.IsStandalone() && (hasBackends || hasKeys || filepath.Base(v.File) == "serve.yaml")
+	if p := v.Running; p != nil {
+		isServe = p.Command == home.Serve
+		if p.RequireKeys != nil && rule == home.KeysOnceCreated {
+			rule = home.KeysIfFound
+			if *p.RequireKeys {
+				rule = home.KeysAlways
+			}
+		}
+	}
+	if isServe {
+		if address := cfg.Agent.Auth.Unguarded(cfg.Agent.Listen); address != "" && v.Running != nil && rule == home.KeysOnceCreated && !hasKeys {
+			return daemon.ErrWouldClose(address)
+		}
+		return nil
+	}
+	if err := daemon.CheckAgentKeys(cfg, rule); err != nil || !isOwner {
+		return err
+	}
+	return daemon.CheckAgentUsage(cfg, v.File)
+}
+
+// loadAsDaemon loads a configuration with the rights of the daemon that would read it. account is set if those are another user's.
+func loadAsDaemon(file string, src config.Source) (cfg *config.Config, account string, err error) {
+	account, err = home.AsReaderOf(file, func() (err error) {
 		cfg, err = config.Load(file, src)
 		return err
 	})
 	if err != nil && account != "" {
-		return nil, fmt.Errorf("%w\nchecked as the user %s, who runs the service", err, account)
+		return nil, account, fmt.Errorf("%w\nchecked as the user %s, who runs the service", err, account)
 	}
-	return cfg, err
+	return cfg, account, err
 }
 
 // checkResult is the output of rhumb check config.
@@ -269,6 +307,7 @@ func setDelegationTarget(o *delegation.Options, file, parent string, args []stri
 
 // addDelegationRegions fetches the regions' endpoints from a director and adds them to o.
 func addDelegationRegions(cmd *cobra.Command, o *delegation.Options, daemon *adminclient.Options) error {
+	useLocalToken(daemon)
 	c, err := adminclient.New(*daemon)
 	if err != nil {
 		return err

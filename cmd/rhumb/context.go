@@ -28,6 +28,7 @@ func applyContext(cmd *cobra.Command, o *adminclient.Options) (origin string, er
 	if namesAdmin(cmd) {
 		all, err = slices.DeleteFunc(all, func(c home.KnownContext) bool { return !slices.Contains(c.Admin, o.Address) }), nil
 	}
+	defer useLocalToken(o)
 	if err != nil || len(all) == 0 {
 		return "", err
 	}
@@ -44,6 +45,18 @@ func applyContext(cmd *cobra.Command, o *adminclient.Options) (origin string, er
 		_ = fleet.Value.Set(cmp.Or(fleet.Value.String(), stored.Fleet))
 	}
 	return origin, nil
+}
+
+// useLocalToken gives o the generated token of the daemon at its address, unless it has a token.
+func useLocalToken(o *adminclient.Options) {
+	if o.Token != "" || o.TokenFile != "" {
+		return
+	}
+	numeric := strings.Replace(o.Address, "localhost:", "127.0.0.1:", 1)
+	hostPort := strings.TrimPrefix(strings.TrimPrefix(strings.TrimSuffix(numeric, "/"), "http://"), "https://")
+	if o.TokenFile = home.FindToken(hostPort); o.TokenFile != "" && !strings.HasPrefix(numeric, "https://") {
+		o.Address = numeric // only an address is known to be local
+	}
 }
 
 // firstListening returns the first admin address that accepts a connection, so that commands work while a director is

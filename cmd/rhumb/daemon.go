@@ -8,11 +8,11 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 )
 
 func newAgent() *cobra.Command {
-	var requireKeys bool
-	cmd := newDaemon("agent", func() daemon.PrepareFunc { return daemon.Agent(requireKeys) })
+	cmd := newDaemon("agent", func(cmd *cobra.Command) daemon.PrepareFunc { return daemon.Agent(keyRule(cmd)) })
 	cmd.PreRun = func(*cobra.Command, []string) { limitHeapGrowth() }
 	cmd.Short = "Run the agent of a region"
 	cmd.Long = `Run the agent of a region. It discovers and probes inference pods, proxies
@@ -20,18 +20,30 @@ client requests to them and reports the region's status to the directors.
 
 SIGTERM drains the agent; a second SIGTERM stops it immediately. SIGHUP or a
 file change reloads the configuration.` + settingsHelp
-	addRequireKeys(cmd, &requireKeys)
+	addRequireKeys(cmd)
 	return cmd
 }
 
 const requireKeysFlag = "require-keys"
 
-func addRequireKeys(cmd *cobra.Command, value *bool) {
-	cmd.Flags().BoolVar(value, requireKeysFlag, false, "refuse a configuration with which the gateway would serve clients without an API key")
+func addRequireKeys(cmd *cobra.Command) {
+	cmd.Flags().Bool(requireKeysFlag, false, "require API keys on loopback too; =false lets a gateway without keys serve other machines")
+}
+
+// keyRule returns what --require-keys says.
+func keyRule(cmd *cobra.Command) home.KeyRule {
+	switch isRequired, _ := cmd.Flags().GetBool(requireKeysFlag); {
+	case isRequired:
+		return home.KeysAlways
+	case cmd.Flags().Changed(requireKeysFlag):
+		return home.KeysIfFound
+	default:
+		return home.KeysOnceCreated
+	}
 }
 
 func newDirector() *cobra.Command {
-	cmd := newDaemon("director", daemon.Director)
+	cmd := newDaemon("director", func(*cobra.Command) daemon.PrepareFunc { return daemon.Director() })
 	cmd.Short = "Run a director, which routes clients by DNS and HTTP redirect"
 	cmd.Long = `Run a director. It receives region status, plans traffic and routes clients by
 DNS and HTTP redirect.
@@ -55,14 +67,14 @@ Variables and --set also work without a file. Separate list items with commas. A
 misspelled RHUMB_ variable is an error.`
 
 // newDaemon returns a command that runs a daemon. It calls role once the flags are parsed.
-func newDaemon(name string, role func() daemon.PrepareFunc) *cobra.Command {
+func newDaemon(name string, role func(*cobra.Command) daemon.PrepareFunc) *cobra.Command {
 	var file string
 	src := config.Source{Environ: os.Environ()}
 	cmd := &cobra.Command{
 		Use: name, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			queueStreams(cmd)
-			serve, err := role()(cmd.ErrOrStderr(), file, src)
+			serve, err := role(cmd)(cmd.ErrOrStderr(), file, src)
 			if err != nil {
 				return badInput{withoutFileHint(err, file)}
 			}

@@ -20,7 +20,6 @@ import (
 )
 
 func newRun() *cobra.Command {
-	var requireKeys bool
 	cmd := &cobra.Command{
 		Use:   "run [DIRECTORY]",
 		Short: "Run this machine's agent and director",
@@ -46,19 +45,19 @@ both.`,
 			if err := home.TakeOverUsage(cmd.ErrOrStderr(), dir); err != nil {
 				return err
 			}
-			return runMember(cmd, dir, requireKeys)
+			return runMember(cmd, dir)
 		},
 	}
-	addRequireKeys(cmd, &requireKeys)
+	addRequireKeys(cmd)
 	return cmd
 }
 
 // runMember starts neither daemon unless both can bind their ports, and stops both if one fails.
-func runMember(cmd *cobra.Command, dir string, requireKeys bool) error {
+func runMember(cmd *cobra.Command, dir string) error {
 	queueStreams(cmd)
 	limitHeapGrowth()
 	var daemons []func(context.Context) error
-	prepareDirector, prepareAgent := daemon.SharedPort(requireKeys)
+	prepareDirector, prepareAgent := daemon.SharedPort(keyRule(cmd))
 	for _, d := range []struct {
 		name, otherPrefix string
 		prepare           daemon.PrepareFunc

@@ -31,7 +31,6 @@ type serveFlags struct {
 	listen, admin string
 	keyFile       string // the backends' key
 	keysFile      string // the clients' keys
-	requireKeys   bool
 	tls           config.TLS
 	cacheAware    bool
 	cacheOverflow string
@@ -47,9 +46,9 @@ func newServe() *cobra.Command {
 backends' models, waits for one to be ready, and prints the dashboard's address
 and a request to try. Backends may start later.
 
-Clients need an API key from the moment that rhumb keys create has made one. Keys,
-routes and usage records are kept in the state directory, which is $RHUMB_HOME or
-~/.local/state/rhumb.
+Clients need an API key if other machines can reach the gateway, and otherwise once
+rhumb keys create has made one. Keys, routes, usage records and the admin token are
+kept in the state directory, which is $RHUMB_HOME or ~/.local/state/rhumb.
 
 --config takes an agent's settings, such as agent.backends, providers and timeouts.
 Variables such as RHUMB_ADMIN_TOKEN_FILE give settings too, with or without a file.
@@ -59,7 +58,7 @@ SIGTERM or Ctrl-C lets running requests finish, and a second signal stops the ga
 immediately. For an upgrade use rhumb restart, which refuses no client.`,
 		Example: `  rhumb serve --backend http://localhost:8080,http://localhost:8081
   rhumb serve --backend http://gpu-1:8000 --listen :443 --tls-cert cert.pem --tls-key key.pem
-  rhumb serve --config serve.yaml --require-keys`,
+  rhumb serve --config serve.yaml`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
@@ -69,7 +68,7 @@ immediately. For an upgrade use rhumb restart, which refuses no client.`,
 	flags.StringVar(&f.listen, "listen", defaultServeAddr, "`address` for clients")
 	flags.StringVar(&f.admin, "admin", defaultServeAdmin, "loopback `address` for the dashboard, metrics and admin API")
 	flags.StringVar(&f.keysFile, "keys", "", "`file` of API keys, with the file \"pepper\" beside it (default: in the state directory)")
-	flags.BoolVar(&f.requireKeys, requireKeysFlag, false, "refuse clients without an API key even if there are no keys; =false also serves them if the keys are lost")
+	addRequireKeys(cmd)
 	flags.StringVar(&f.tls.CertFile, "tls-cert", "", "PEM certificate `file`, which enables HTTPS")
 	flags.StringVar(&f.tls.KeyFile, "tls-key", "", "PEM `file` with the certificate's private key")
 	flags.StringVar(&f.keyFile, "backend-key-file", "", "`file` with the API key that is sent to every backend")
@@ -119,17 +118,6 @@ func checkBackendFlags(backends []string) error {
 	return nil
 }
 
-func (f *serveFlags) keyRule(cmd *cobra.Command) home.KeyRule {
-	switch {
-	case f.requireKeys:
-		return home.KeysAlways
-	case cmd.Flags().Changed(requireKeysFlag):
-		return home.KeysIfFound
-	default:
-		return home.KeysOnceCreated
-	}
-}
-
 func (f *serveFlags) run(cmd *cobra.Command) error {
 	src, err := f.source()
 	if err != nil {
@@ -138,9 +126,10 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("keys") && f.keysFile == "" {
 		return badInput{errors.New("--keys is empty; name a file, or leave the flag out")}
 	}
+	isWatched := isInteractive(cmd.OutOrStdout())
 	queueStreams(cmd)
 	limitHeapGrowth()
-	state := home.OpenServeState(f.keysFile, f.keyRule(cmd))
+	state := home.OpenServeState(f.keysFile, keyRule(cmd))
 	o := daemon.ServeOptions{
 		File: f.config, Source: src, KeysFile: f.keysFile, BackendKeyFile: f.keyFile, TLS: f.tls,
 		Origins: f.pages.origins, PageRule: f.pages.rule,
@@ -159,7 +148,8 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 	}
 	addr := s.Agent().Addrs()[0]
 	banner := newBanner(addr, s.AdminAddr(), &s.Initial, s.HasState())
-	cmd.PrintErr(listenNotice(addr, &s.Initial))
+	banner.signIn(s.Initial.Admin, s.TokenFile(), isWatched)
+	cmd.PrintErr(listenNotice(addr, &s.Initial, state.Keys))
 	g, ctx := errgroup.WithContext(cmd.Context())
 	ctx, stopped := context.WithCancel(ctx)
 	g.Go(func() error {

@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -23,6 +24,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/text/shell"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/admin"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
@@ -54,10 +56,13 @@ func clientURL(addr netip.AddrPort, c *tls.Config) string {
 	return "https://" + plain
 }
 
-// listenNotice returns the start-up message, with a warning if other machines can reach addr without a key or TLS.
-func listenNotice(addr netip.AddrPort, o *agent.Options) string {
+// listenNotice returns the start-up message, with a warning if no client has a key, or if other machines can reach
+// addr without a key or TLS.
+func listenNotice(addr netip.AddrPort, o *agent.Options, keysFile string) string {
 	text := fmt.Sprintf("Listening on %s. Waiting for a backend with a ready model.\n", addr)
 	switch {
+	case o.Keys != nil && len(o.Issuers) == 0 && len(slices.Collect(o.Keys.IDs())) == 0:
+		text += "Every client is refused, because there are no API keys in " + keysFile + ". Run rhumb keys create NAME, or start with --require-keys=false.\n"
 	case addr.Addr().IsLoopback():
 	case o.Keys == nil:
 		text += "Warning: there are no API keys, so anyone who can reach this address can use the backends. To require one, run rhumb keys create NAME.\n"
@@ -72,7 +77,7 @@ func announce(ctx context.Context, cmd *cobra.Command, a *agent.Agent, s serving
 	for {
 		if model, frontend, ok := a.Ready(); ok {
 			s.Model, s.Example = model, exampleRequest(s.URL, model, frontend)
-			if hasKeys() {
+			if s.hasKeys = hasKeys(); s.hasKeys {
 				s.Example += " \\\n" + `    -H "Authorization: Bearer $OPENAI_API_KEY"`
 			}
 			return show(cmd, s)
@@ -90,7 +95,10 @@ type serving struct {
 	Example   string            `json:"example"`
 	Dashboard string            `json:"dashboard"`
 
-	status string // the command that shows the gateway's status
+	TokenFile string `json:"token_file,omitempty"` // set if the link lacks the generated token
+
+	status  string // the command that shows the gateway's status
+	hasKeys bool
 }
 
 // newBanner describes a gateway. found means that admin commands find it in the state directory.
@@ -105,9 +113,25 @@ func newBanner(addr netip.AddrPort, adminAddr string, o *agent.Options, found bo
 	return s
 }
 
+// signIn adds a generated admin token to the dashboard's link if the output is a terminal. Any other output may be a log
+// that others read, so it only names the token's file.
+func (s *serving) signIn(o admin.Options, tokenFile string, isWatched bool) {
+	switch {
+	case !o.Generated:
+	case isWatched:
+		s.Dashboard += "/#token=" + url.QueryEscape(o.Token)
+	default:
+		s.TokenFile = tokenFile
+	}
+}
+
 // String returns the text form.
 func (s serving) String() string {
-	return fmt.Sprintf("Ready at %s. Try:\n\n  %s\n\nSee %s for the dashboard, or run %s.", s.URL, s.Example, s.Dashboard, s.status)
+	text := fmt.Sprintf("Ready at %s. Try:\n\n  %s\n\nSee %s for the dashboard, or run %s.", s.URL, s.Example, s.Dashboard, s.status)
+	if s.hasKeys && s.TokenFile != "" {
+		text += "\nThe dashboard's token is in " + s.TokenFile + "."
+	}
+	return text
 }
 
 // exampleRequest returns a shell command that sends a request to model. The model's name comes from a

@@ -206,7 +206,7 @@ func TestServeDoesNotOpenByAccident(t *testing.T) {
 	}
 	config := filepath.Join(dir, "agent.yaml")
 	writeText(t, config, `agent: {listen: ["127.0.0.1:8400"], backends: ["`+backend+`"]}`)
-	if code, _, errs := rhumb(t, "agent", "-c", config, "--require-keys"); code != exitUsage || !strings.Contains(errs, "agent.auth.mode is none") {
+	if code, _, errs := rhumb(t, "agent", "-c", config, "--require-keys"); code != exitUsage || !strings.Contains(errs, "agent.auth.mode is not keys") {
 		t.Errorf("an agent without keys: exit %d, %s", code, errs)
 	}
 }

@@ -25,9 +25,20 @@ func ms(m regions.Micros) float64        { return float64(m) / 1000 }
 func slots(m regions.MilliSlots) float64 { return float64(m) / 1000 }
 func degrees(d int32) float64            { return float64(d) / 1e6 }
 
+// isKeyless reports whether the fleet serves clients without keys. While no agent reports, what the director has stored decides.
+func (n *Node) isKeyless() bool {
+	reports := n.gossip.Snapshot().Reports
+	if len(reports) == 0 {
+		changes, _ := n.gossip.ChangeSet()
+		return changes.Len() == 0 && n.totals.IsEmpty()
+	}
+	return !slices.ContainsFunc(reports, func(r regions.Report) bool { return !r.Status.Access.Open })
+}
+
 func (n *Node) adminMux() *admin.Mux {
 	m := admin.NewMux(n.opts.Registry, n.Ready, n.log)
 	m.HandleProfiles()
+	m.OpenWhile(n.isKeyless)
 	operator.Mount(m, n.gossip)
 	n.mountDashboard(m)
 	for path, read := range n.accessReads() {

@@ -32,6 +32,8 @@ const (
 	// maxBody is the maximum request body size in bytes. The largest legitimate
 	// request is an override.
 	maxBody = 64 << 10
+
+	metricsPath = "/metrics"
 )
 
 // Handler handles an admin request and returns a value to encode as JSON. An
@@ -67,7 +69,9 @@ type Mux struct {
 	tls      *livetls.Config
 	tokens   atomic.Pointer[tokens]       // nil if no token is required
 	live     atomic.Pointer[func() error] // nil until SetLiveness
-	patterns *patterns                    // a pointer, so that Mux stays a comparable type
+	patterns patterns
+
+	isKeyless func() bool // nil until OpenWhile
 }
 
 // patterns lists the patterns that a [Mux] serves.
@@ -80,8 +84,8 @@ type patterns struct {
 // at /healthz (200, or 503 with the error). It has no token or TLS until
 // [Mux.Set].
 func NewMux(registry *prometheus.Registry, check func() error, log *slog.Logger) *Mux {
-	m := &Mux{mux: http.NewServeMux(), log: log, tls: livetls.New(nil), patterns: &patterns{}}
-	m.HandleHTTP("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry}))
+	m := &Mux{mux: http.NewServeMux(), log: log, tls: livetls.New(nil)}
+	m.HandleHTTP("GET "+metricsPath, promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry}))
 	// Kubelets send no token, and the response reveals only the daemon's health.
 	m.HandlePublic("GET /healthz", m.healthHandler(check))
 	return m
@@ -170,8 +174,8 @@ func (m *Mux) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	// Without a token, the Host header must be an IP address or localhost, which defeats DNS
 	// rebinding. With a token this check is skipped: the token already defeats rebinding, and TLS
-	// clients need to use host names.
-	if token == nil && !isIPOrLocalhost(r.Host) {
+	// clients need to use host names. A generated token counts only if the request carries it.
+	if (token == nil || token.generated && !token.isFull(r)) && !isIPOrLocalhost(r.Host) {
 		http.Error(w, "without a token, the admin API requires an IP address or localhost in the Host header", http.StatusForbidden)
 		return
 	}

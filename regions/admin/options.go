@@ -12,6 +12,9 @@ type Options struct {
 	// Token, if not empty, must be sent as "Authorization: Bearer TOKEN". Token
 	// and TLS can be reloaded.
 	Token string
+	// Generated means that the operator has not asked for Token. It is then not
+	// needed for /metrics, or while the condition of [Mux.OpenWhile] holds.
+	Generated bool
 	// ReadToken, if not empty, is a second token that allows only GET and HEAD
 	// requests. It requires Token, and can be reloaded.
 	ReadToken string

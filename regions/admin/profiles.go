@@ -25,7 +25,7 @@ func (m *Mux) HandleProfiles() {
 
 func (m *Mux) serveProfile(w http.ResponseWriter, r *http.Request) {
 	if !m.tokens.Load().isFull(r) {
-		http.Error(w, "profiles require the admin token; set admin.token_file, and send its token", http.StatusForbidden)
+		http.Error(w, "profiles require the admin token", http.StatusForbidden)
 		return
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")

@@ -8,8 +8,9 @@ import (
 
 // tokens holds the accepted bearer tokens.
 type tokens struct {
-	full     *regions.Token
-	readOnly *regions.Token // may be nil
+	full      *regions.Token
+	readOnly  *regions.Token // may be nil
+	generated bool
 }
 
 // newTokens returns nil if o requires no token.
@@ -17,7 +18,7 @@ func newTokens(o Options) *tokens {
 	if o.Token == "" {
 		return nil
 	}
-	return &tokens{full: regions.NewToken(o.Token), readOnly: regions.NewToken(o.ReadToken)}
+	return &tokens{full: regions.NewToken(o.Token), readOnly: regions.NewToken(o.ReadToken), generated: o.Generated}
 }
 
 // isFull reports whether r carries the admin token. t may be nil.
@@ -32,9 +33,15 @@ func (t *tokens) isReadOnly(r *http.Request) bool {
 
 func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
 
+// OpenWhile waives a generated token while isKeyless returns true. It must be called before the Mux starts to serve.
+func (m *Mux) OpenWhile(isKeyless func() bool) { m.isKeyless = isKeyless }
+
 // Allows reports whether r carries a token that is sufficient for its method, or no token is required. A handler that
 // streams its response calls it repeatedly, so that replacing a token also ends the streams opened with it.
 func (m *Mux) Allows(r *http.Request) bool {
 	t := m.tokens.Load()
-	return t == nil || t.isFull(r) || isRead(r) && t.isReadOnly(r)
+	if t == nil || t.isFull(r) || isRead(r) && t.isReadOnly(r) {
+		return true
+	}
+	return t.generated && (r.URL.Path == metricsPath || m.isKeyless != nil && m.isKeyless())
 }

@@ -117,6 +117,7 @@ func (a *Agent) adminMux() *admin.Mux {
 	a.watchdog.Register(a.opts.Registry)
 	m.HandleReadiness(a.checkReadiness)
 	m.HandleProfiles()
+	m.OpenWhile(func() bool { return a.access.Load().report.Open })
 	m.Handle("GET /api/v1/pods", func(*http.Request) (any, error) { return a.adminPods(), nil })
 	m.Handle("GET /api/v1/engines", func(*http.Request) (any, error) { return a.adminEngines(), nil })
 	m.Handle("GET /api/v1/models", func(*http.Request) (any, error) {

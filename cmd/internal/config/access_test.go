@@ -24,7 +24,7 @@ func TestAccessSettings(t *testing.T) {
 		"routes: [{name: a, split: [{model: llama, weight: 0}]}]":                            "no target has a weight",
 		"routes: [{name: a, split: [{model: llama, weight: 1}, {model: llama, weight: 1}]}]": "listed twice",
 		"routes: [{name: a, model: llama, split_by: user}]":                                  "split_by",
-		"auth: {issuers: [{name: corp, url: https://login.test, audience: a}]}":              "no effect with agent.auth.mode none",
+		"auth: {issuers: [{name: corp, url: https://login.test, audience: a}]}":              "no effect unless agent.auth.mode is keys",
 
 		issuers("audience: a, grants: [{claim: groups, value: ml, priority: high}, {rate: 1}]"): "",
 		issuers("subject_claim: email"):                                         "issuers[0].audience",

@@ -23,8 +23,8 @@ func (c *checker) corsOrigins(list []string) {
 
 func (c *checker) issuers(a *Auth) {
 	const path = "agent.auth.issuers"
-	if len(a.Issuers) > 0 && a.Mode == "none" {
-		c.fail(path, "has no effect with agent.auth.mode none", "write mode: keys, or remove this")
+	if len(a.Issuers) > 0 && a.isOff() {
+		c.fail(path, "has no effect unless agent.auth.mode is keys", "write mode: keys, or remove this")
 	}
 	a.IssuerCache = c.resolvePath(a.IssuerCache)
 	for n, i := range a.Issuers {

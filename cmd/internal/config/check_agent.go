@@ -293,14 +293,14 @@ func (c *checker) limits(l Limits) {
 	}
 }
 
-// auth checks gateway authentication. It rejects a keys file combined with mode "none", because the
+// auth checks gateway authentication. It rejects a keys file without mode "keys", because the
 // gateway would look protected while accepting every client.
 func (c *checker) auth(a *Auth) {
-	c.oneOf("agent.auth.mode", a.Mode, "none", "keys")
-	if a.Mode == "none" {
+	c.emptyOrOneOf("agent.auth.mode", a.Mode, "none", "keys")
+	if a.isOff() {
 		for _, x := range [...]struct{ path, file string }{{"agent.auth.keys_file", a.KeysFile}, {"agent.auth.pepper_file", a.PepperFile}} {
 			if x.file != "" {
-				c.fail(x.path, "has no effect with agent.auth.mode none", "write mode: keys, or remove this")
+				c.fail(x.path, "has no effect unless agent.auth.mode is keys", "write mode: keys, or remove this")
 			}
 		}
 		return

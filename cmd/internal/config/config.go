@@ -54,6 +54,7 @@ type loadedFiles struct {
 	geoCache *geoCache
 
 	standalone bool        // the file describes an agent outside any fleet
+	usageOff   bool        // agent.usage.file is off
 	advertised *netip.Addr // the address of a name in gossip.advertise, once resolved; shared with reloads
 }
 
@@ -93,7 +94,8 @@ type ACME struct {
 type Admin struct {
 	// Listen address. An address other than loopback requires a token and TLS.
 	Listen string `mapstructure:"listen" default:"127.0.0.1:8088"`
-	// File containing the bearer token.
+	// File containing the bearer token. Without it, the daemon generates a token in the state directory, and requires that
+	// for all but health checks and metrics once clients need keys.
 	TokenFile string `mapstructure:"token_file" reload:"live"`
 	// File containing a second token that can only read, for the dashboard and Prometheus. Requires `token_file`.
 	ReadTokenFile string `mapstructure:"read_token_file" reload:"live"`

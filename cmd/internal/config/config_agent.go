@@ -271,8 +271,9 @@ type Limits struct {
 
 // Auth configures client authentication at the gateway.
 type Auth struct {
-	// Either none, or keys to require an API key or a token from one of the issuers.
-	Mode string `mapstructure:"mode" default:"none" case:"lower"`
+	// keys requires an API key or a token from one of the issuers, and none serves everyone. Unset, the gateway serves
+	// clients without a key only if it listens on loopback alone.
+	Mode string `mapstructure:"mode" case:"lower"`
 	// API key hashes, from `rhumb keygen key`. Optional if there are issuers; `rhumb serve` then keeps its own keys.
 	KeysFile string `mapstructure:"keys_file"`
 	// Hashing secret, from `rhumb keygen pepper`. Outside a fleet, only `keys_file` needs it.

@@ -27,6 +27,11 @@ func (v Values) String() string {
 // have no default. It hides credentials in URLs. Other secrets are in files, so only their paths appear.
 func (c *Config) Effective() Values {
 	all := effectiveMapping(reflect.ValueOf(c).Elem())
+	if c.loaded.usageOff {
+		shown, agent := *c, *c.Agent
+		agent.Usage.File, shown.Agent = usageOff, &agent
+		all = effectiveMapping(reflect.ValueOf(shown))
+	}
 	if c.loaded.standalone {
 		delete(all, "gossip")
 	}

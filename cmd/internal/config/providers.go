@@ -61,9 +61,9 @@ const providersPath = "agent.providers"
 var wrappedCredential = regexp.MustCompile(`^(["'{]|(?i:(authorization: *)?bearer) |(export +)?[A-Za-z_]\w* *= *[^=])`)
 
 func (c *checker) providers(a *Agent) {
-	mayHaveKeys := a.Auth.Mode != "none" || len(a.Backends) > 0 // rhumb serve keeps them in its state directory
+	mayHaveKeys := !a.Auth.isOff() || len(a.Backends) > 0 // rhumb serve keeps them in its state directory
 	if len(a.Providers) > 0 && !mayHaveKeys {
-		c.fail(providersPath, "has no effect with agent.auth.mode none, since only keys that list a provider use it", "write mode: keys, or remove this")
+		c.fail(providersPath, "has no effect unless agent.auth.mode is keys, since only keys that list a provider use it", "write mode: keys, or remove this")
 	}
 	for i := range a.Providers {
 		at, p := index(providersPath, i), &a.Providers[i]

@@ -12,7 +12,7 @@ func TestProviderSettings(t *testing.T) {
 		{keys, valid + ", preset: azure, drop: [user], rename: [{name: seed, as: random_seed}]", ""},
 		{keys, valid + ", drop: [tools]", "providers[0].drop"},
 		{"backends: [http://gpu.test:8000]", valid, ""},
-		{"", valid, "no effect with agent.auth.mode none"},
+		{"", valid, "no effect unless agent.auth.mode is keys"},
 		{keys, valid + "}, {" + valid, "providers[1].name: \"a\" is already the name"},
 		{keys, valid + ", header: Api-Key", "providers[0].header"},
 		{keys, valid + ", geographies: [E U]", "providers[0].geographies"},

@@ -8,8 +8,8 @@ import (
 
 // Usage configures token counts and the file of request records.
 type Usage struct {
-	// JSON Lines file that gets a record of each request. Without it, an agent's totals start from zero when it
-	// restarts.
+	// JSON Lines file that gets a record of each request. Defaults to a file beside agent.state_file, or else in the state
+	// directory. With off, which suits a read-only container, the totals start from zero with each run.
 	File string `mapstructure:"file" file:"output"`
 	// Size at which the file is rotated.
 	MaxSize Size `mapstructure:"max_size" default:"64MiB"`
@@ -18,6 +18,12 @@ type Usage struct {
 	// Asks engines for the token counts of streams whose clients did not, and removes them from the responses.
 	AskEngine bool `mapstructure:"ask_engine" default:"true"`
 }
+
+// usageOff is the value of agent.usage.file that keeps usage only in memory.
+const usageOff = "off"
+
+// NeedsUsageFile reports whether the daemon has to choose the agent's usage file, because the operator has not.
+func (c *Config) NeedsUsageFile() bool { return c.Agent.Usage.File == "" && !c.loaded.usageOff }
 
 // Tracing configures OpenTelemetry traces.
 type Tracing struct {
@@ -29,6 +35,9 @@ type Tracing struct {
 
 // requestRecords checks the settings of the usage file and of traces.
 func (c *checker) requestRecords(a *Agent) {
+	if a.Usage.File == usageOff {
+		a.Usage.File, c.cfg.loaded.usageOff = "", true
+	}
 	c.outputFile("agent.usage.file", &a.Usage.File)
 	between(c, "agent.usage.max_size", a.Usage.MaxSize, 64<<10, 1<<30)
 	between(c, "agent.usage.max_files", a.Usage.MaxFiles, 0, 100_000)

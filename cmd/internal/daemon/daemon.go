@@ -1,6 +1,7 @@
 // Package daemon runs an agent, a director or the gateway of rhumb serve: it loads and reloads the configuration, keeps
 // certificates valid, and holds the state directory.
 //
+// doors.go decides who is served, and usage.go where an agent keeps its usage.
 // heap.go limits the memory that open streams hold. serve_state.go takes the state directory from a draining process.
 package daemon
 
@@ -48,6 +49,9 @@ type daemonEnv struct {
 	file    string                      // of the configuration
 	reload  func(context.Context) error // reads it again
 	gateway home.Gateway                // set for an agent outside any fleet
+
+	token, tokenFile string // the generated admin token, and where it is stored
+	usageFile        string // an agent's default one
 }
 
 // AdaptOptions gets a pointer to a daemon's options before they apply. A test replaces it to supply a network in memory.
@@ -56,6 +60,7 @@ var AdaptOptions = func(any) {}
 // role describes how to run one kind of daemon.
 type role[O any] struct {
 	name        string
+	keyRule     home.KeyRule // of an agent
 	options     func(*config.Config, *daemonEnv) (O, error)
 	start       func(O, *daemonEnv) (daemon[O], error)
 	credentials func(*config.Config, O) credentials

@@ -24,6 +24,8 @@ type Pending struct {
 	File string `json:"file"`
 	// Command is serve, agent or director.
 	Command string `json:"command"`
+	// RequireKeys is the value of its flag --require-keys, if that was given.
+	RequireKeys *bool `json:"require_keys,omitempty"`
 	// NeedRestart lists the changed settings that it cannot reload.
 	NeedRestart []string `json:"need_restart"`
 	// Error is why it cannot load the file.
@@ -38,6 +40,9 @@ func (r role[O]) mountPending(m *admin.Mux, w *reload.Watcher, log *slog.Logger,
 	m.Handle("GET "+pendingPath, func(*http.Request) (any, error) {
 		cfg, settings, err := w.NeedRestart()
 		p := Pending{File: absolute(file), Command: command, NeedRestart: append([]string{}, settings...)}
+		if r.keyRule != home.KeysOnceCreated {
+			p.RequireKeys = new(r.keyRule != home.KeysIfFound)
+		}
 		if err != nil {
 			p.Error = err.Error()
 		} else if r.stored != nil && cfg.Agent != nil {
@@ -89,6 +94,9 @@ func localAdmins(cfg *config.Config) (all []adminclient.Options) {
 		return all
 	}
 	own := adminclient.Options{Address: net.JoinHostPort(ip.String(), port), TokenFile: cfg.Admin.TokenFile, CAFile: cfg.Admin.TLS.CertFile}
+	if own.TokenFile == "" {
+		own.TokenFile = home.FindToken(own.Address)
+	}
 	if own.CAFile != "" {
 		own.Address = "https://" + own.Address
 	}

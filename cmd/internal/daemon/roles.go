@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"errors"
 	"net/http"
 	"time"
 
@@ -12,23 +11,30 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
-// Agent returns the function that prepares an agent. With requireKeys it refuses to serve clients without an API key.
-func Agent(requireKeys bool) PrepareFunc { return agentRole(requireKeys).prepare }
+// Agent returns the function that prepares an agent.
+func Agent(rule home.KeyRule) PrepareFunc { return agentRole(rule).prepare }
 
 // Director returns the function that prepares a director.
 func Director() PrepareFunc { return directorRole().prepare }
 
-func agentRole(requireKeys bool) role[agent.Options] {
+func agentRole(rule home.KeyRule) role[agent.Options] {
 	return role[agent.Options]{
-		name: "agent",
+		name: "agent", keyRule: rule,
 		options: func(cfg *config.Config, k *daemonEnv) (agent.Options, error) {
+			if err := CheckAgentKeys(cfg, rule); err != nil {
+				return agent.Options{}, err
+			}
 			o, err := agentOptions(cfg, k)
-			switch {
-			case err != nil:
-			case requireKeys && o.Keys == nil:
-				err = errors.New("agent.auth.mode is none, but --require-keys is given; set it to keys, or pass --require-keys=false")
-			case o.Standalone:
+			if err == nil {
+				err = k.keepUsage(cfg, &o)
+			}
+			if err != nil {
+				return o, err
+			}
+			tokenFile := k.protectAdmin(cfg, &o.Admin, home.TokenNameAt(cfg.Admin.Listen))
+			if o.Standalone {
 				k.gateway = describeAgent(cfg, k.file)
+				k.gateway.Usage, k.gateway.Limits, k.gateway.TokenFile = absolute(o.Usage.File), absolute(o.StateFile), tokenFile
 				err = routesfile.Apply(k.gateway.Routes, &o)
 			}
 			return o, err
@@ -60,6 +66,7 @@ func directorRole() role[node.Options] {
 				return o, err
 			}
 			o.Logger, o.Registry = k.log, k.registry
+			k.protectAdmin(cfg, &o.Admin, home.TokenNameAt(cfg.Admin.Listen))
 			return o, k.secureRedirector(cfg, &o)
 		},
 		start:       func(o node.Options, _ *daemonEnv) (daemon[node.Options], error) { return node.New(o) },
@@ -69,9 +76,9 @@ func directorRole() role[node.Options] {
 
 // SharedPort returns the functions that prepare a director and an agent. If the director is prepared first, the
 // agent's listeners serve its redirector too.
-func SharedPort(requireKeys bool) (prepareDirector, prepareAgent PrepareFunc) {
+func SharedPort(rule home.KeyRule) (prepareDirector, prepareAgent PrepareFunc) {
 	var intercept func(http.Handler) http.Handler
-	d, a := directorRole(), agentRole(requireKeys)
+	d, a := directorRole(), agentRole(rule)
 	d.start = func(o node.Options, _ *daemonEnv) (daemon[node.Options], error) {
 		n, err := node.New(o)
 		if err == nil {

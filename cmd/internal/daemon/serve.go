@@ -68,7 +68,7 @@ type Server struct {
 	serve    func(context.Context) error
 	env      *daemonEnv
 	process  *handover.Process
-	hasState bool // it has the state directory, or is next to have it
+	noState  error // why it neither has the state directory nor is next to have it
 	// nextLock is set while it waits for a draining process to leave the state directory.
 	nextLock atomic.Pointer[os.File]
 
@@ -93,7 +93,7 @@ func NewServer(ctx context.Context, o ServeOptions) (*Server, error) {
 	if err := s.claim(ctx); err != nil {
 		return nil, err
 	}
-	r := role[agent.Options]{name: "agent", start: s.start, credentials: agentCredentials, textLogger: o.TextLogger}
+	r := role[agent.Options]{name: "agent", keyRule: o.State.Rule(), start: s.start, credentials: agentCredentials, textLogger: o.TextLogger}
 	r.options = func(cfg *config.Config, k *daemonEnv) (agent.Options, error) { return s.options(ctx, cfg, k) }
 	r.watched = func(*config.Config, string) []string {
 		return []string{o.State.Keys, o.State.Pepper, o.State.Routes, o.BackendKeyFile, o.TLS.CertFile, o.TLS.KeyFile}
@@ -150,7 +150,10 @@ func (s *Server) Agent() *agent.Agent { return s.gateway.Agent }
 func (s *Server) AdminAddr() string { return s.adminListener.Addr().String() }
 
 // HasState reports whether the gateway has claimed the state directory, in which commands find it.
-func (s *Server) HasState() bool { return s.hasState }
+func (s *Server) HasState() bool { return s.noState == nil }
+
+// TokenFile returns the file of the admin token with which the gateway started, or "". Call it before Run.
+func (s *Server) TokenFile() string { return s.env.gateway.TokenFile }
 
 // HasKeys reports whether the gateway runs, and requires API keys.
 func (s *Server) HasKeys() bool { return s.gateway.Agent != nil && s.keyless.Load() == nil }
@@ -180,6 +183,9 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 	case cfg.Agent.Auth.KeysFile != "" && s.opts.KeysFile != "":
 		return o, errors.New("both --keys and agent.auth name the API keys; remove one")
 	}
+	if err := s.keepUsage(cfg, &o); err != nil {
+		return o, err
+	}
 	if s.adminListener == nil {
 		if s.adminListener, err = s.listenAdmin(ctx, cfg.Admin.Listen); err != nil {
 			return o, err
@@ -189,16 +195,17 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 	if err := s.applyFlags(&o); err != nil {
 		return o, err
 	}
-	if s.hasState {
-		o.Usage.File = cmp.Or(o.Usage.File, s.opts.State.Usage)
-		o.StateFile = cmp.Or(cfg.Agent.StateFile, s.opts.State.Limits)
-	}
 	g := s.opts.State.Gateway
 	g.Usage, g.Limits = absolute(o.Usage.File), absolute(o.StateFile)
-	g.Admin, g.TokenFile = plainAdmin(cfg, s.adminListener.Addr().String()), absolute(cfg.Admin.TokenFile)
+	g.Admin = plainAdmin(cfg, s.AdminAddr())
+	tokenName := home.TokenName
+	if g.Admin == "" || !s.HasState() { // commands then find it only by its address
+		tokenName = home.TokenNameAt(s.AdminAddr())
+	}
+	g.TokenFile = k.protectAdmin(cfg, &o.Admin, tokenName)
 	if auth := &cfg.Agent.Auth; auth.KeysFile != "" {
 		g.Keys, g.Pepper = absolute(auth.KeysFile), absolute(auth.PepperFile)
-	} else if err := s.addOwnKeys(&o); err != nil {
+	} else if err := s.addOwnKeys(&o, auth.Unguarded(o.Listen)); err != nil {
 		return o, err
 	}
 	if o.Keys == nil && s.HasKeys() {
@@ -215,11 +222,21 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 }
 
 // addOwnKeys puts the keys of the state directory or of --keys into o. A gateway with issuers need not have any.
-func (s *Server) addOwnKeys(o *agent.Options) (err error) {
+// One that listens at an unguarded address requires keys even before it has any.
+func (s *Server) addOwnKeys(o *agent.Options, unguarded string) (err error) {
 	if _, absent := os.Lstat(s.opts.State.Keys); len(o.Issuers) > 0 && s.opts.KeysFile == "" && errors.Is(absent, fs.ErrNotExist) {
 		return nil
 	}
-	o.Keys, err = s.opts.State.LoadKeys()
+	state := s.opts.State
+	o.Keys, err = state.LoadKeys()
+	if err != nil || o.Keys != nil || unguarded == "" || state.Rule() == home.KeysIfFound {
+		return err
+	}
+	if s.process.IsSuccessor() && s.gateway.Agent == nil {
+		return ErrWouldClose(unguarded)
+	}
+	state.RequireKeys()
+	o.Keys, err = state.LoadKeys()
 	return err
 }
 

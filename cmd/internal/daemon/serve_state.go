@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,9 +11,11 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
 // This file decides when rhumb serve has the state directory.
@@ -24,10 +27,12 @@ const (
 	retryInterval = 50 * time.Millisecond
 )
 
-// claim takes the state directory, or the next turn if a draining process has it. A second gateway runs without it.
+// claim takes the state directory, or the next turn if a draining process has it. Otherwise it notes why it has neither.
 func (s *Server) claim(ctx context.Context) error {
 	if s.process.IsSuccessor() {
-		s.hasState = s.process.HasLock()
+		if !s.process.HasLock() {
+			s.noState = errors.New("the running process has no state directory")
+		}
 		return nil
 	}
 	lock, err := s.opts.State.Lock()
@@ -37,12 +42,26 @@ func (s *Server) claim(ctx context.Context) error {
 		}
 		lock, err = s.opts.State.Lock() // it may have exited meanwhile
 	}
-	if err != nil {
-		fmt.Fprintf(s.opts.Stderr, "Warning: usage and daily limits start from zero with each run, because %v. Set $%s to another directory.\n", err, home.Variable)
-		return nil
+	if s.noState = err; err == nil {
+		s.process.SetLock(lock)
 	}
-	s.process.SetLock(lock)
-	s.hasState = true
+	return nil
+}
+
+// keepUsage gives o the files of the state directory, unless the operator has chosen others or none.
+func (s *Server) keepUsage(cfg *config.Config, o *agent.Options) error {
+	switch state := s.opts.State; {
+	case s.noState == nil:
+		if cfg.NeedsUsageFile() {
+			o.Usage.File = state.Usage
+		}
+		o.StateFile = cmp.Or(cfg.Agent.StateFile, state.Limits)
+	case !cfg.NeedsUsageFile():
+	case errors.Is(s.noState, home.ErrClaimed):
+		return fmt.Errorf("%w; for a second gateway, set $%s to another directory, and share the keys with --keys %s", s.noState, home.Variable, state.Keys)
+	default:
+		return errNoUsage(s.noState)
+	}
 	return nil
 }
 
@@ -69,7 +88,6 @@ func (s *Server) joinLine() error {
 		return err
 	}
 	s.nextLock.Store(lock)
-	s.hasState = true
 	fmt.Fprintln(s.opts.Stderr, "The previous rhumb serve is still finishing its requests. Usage is kept in memory until it has exited.")
 	return nil
 }

@@ -74,11 +74,10 @@ func newStandalone(a *agent.Agent, hasTLS bool, k *daemonEnv, reloadNow func(con
 	return s
 }
 
-// describeAgent returns how commands manage an agent outside any fleet, whose configuration is in file.
+// describeAgent returns the keys, routes and admin API of an agent outside any fleet, whose configuration is in file.
 func describeAgent(cfg *config.Config, file string) home.Gateway {
 	auth := &cfg.Agent.Auth
 	g := home.Gateway{Command: home.Agent, Keys: absolute(auth.KeysFile), Pepper: absolute(auth.PepperFile)}
-	g.Usage, g.Limits = absolute(cfg.Agent.Usage.File), absolute(cfg.Agent.CountsFile())
 	g.Dir, _ = home.Dir() // without one, claiming it fails
 	switch {
 	case cfg.Agent.StateFile != "":
@@ -86,7 +85,7 @@ func describeAgent(cfg *config.Config, file string) home.Gateway {
 	case g.Dir != "":
 		g.Routes = filepath.Join(g.Dir, fmt.Sprintf("routes-%08x.json", crc32.ChecksumIEEE([]byte(absolute(file)))))
 	}
-	g.Admin, g.TokenFile = plainAdmin(cfg, cfg.Admin.Listen), absolute(cfg.Admin.TokenFile)
+	g.Admin = plainAdmin(cfg, cfg.Admin.Listen)
 	return g
 }
 

@@ -141,7 +141,7 @@ func (c *Client) describeStatus(path string, status int, text []byte) string {
 	case status == http.StatusUnauthorized && c.token != "":
 		return c.base + " rejected the admin token; check --token-file, RHUMB_TOKEN_FILE and RHUMB_TOKEN"
 	case status == http.StatusUnauthorized:
-		return c.base + " requires an admin token; pass it with --token-file"
+		return c.base + " requires an admin token; run this command as the daemon's user, or pass --token-file"
 	case status == http.StatusNotFound:
 		return fmt.Sprintf("%s does not serve %s; is it a director's admin API?", c.base, path)
 	case status == http.StatusBadRequest && bytes.Contains(text, []byte("HTTPS server")): // matches the message of net/http

@@ -4,17 +4,18 @@ import (
 	"crypto/rand"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
-// KeyRule says when rhumb serve requires API keys.
+// KeyRule is the value of --require-keys. It says when rhumb serve requires API keys.
 type KeyRule uint8
 
 // The rules.
 const (
-	KeysOnceCreated KeyRule = iota // from the first key on; it does not start if it cannot tell
+	KeysOnceCreated KeyRule = iota // from the first key on, and beyond loopback; it does not start if it cannot tell
 	KeysAlways                     // also before the first key
 	KeysIfFound                    // only if it finds a keys file
 	keysInFile                     // the keys file must exist, because a flag has named it or it has been read
@@ -43,6 +44,12 @@ func OpenServeState(keysFile string, rule KeyRule) ServeState {
 	}
 	return s
 }
+
+// Rule returns the rule that applies now.
+func (s *ServeState) Rule() KeyRule { return s.rule }
+
+// RequireKeys makes the gateway refuse every client until it has a key.
+func (s *ServeState) RequireKeys() { s.rule = KeysAlways }
 
 // LoadKeys returns the API keys, or nil if the gateway is open to everyone.
 func (s *ServeState) LoadKeys() (*keyring.Ring, error) {
@@ -78,4 +85,9 @@ func (s *ServeState) Lock() (*os.File, error) {
 		return nil, s.unusable
 	}
 	return s.Gateway.Lock()
+}
+
+// ServeHasKeys reports whether rhumb serve has a keys file in a directory of [Searched], or has last run with one.
+func ServeHasKeys() bool {
+	return slices.ContainsFunc(Searched(), func(dir string) bool { return IsFile(InDir(Serve, dir).Keys) })
 }

@@ -13,6 +13,13 @@ export function saveToken(token: string | null): void {
   else sessionStorage.setItem(tokenKey, token);
 }
 
+// The link that rhumb serve prints carries the token in its fragment, which browsers never send. It is removed from the address at once.
+const linked = /^#token=(.+)$/.exec(location.hash)?.[1];
+if (linked) {
+  saveToken(decodeURIComponent(linked));
+  history.replaceState(null, "", location.pathname + location.search);
+}
+
 class StatusError extends Error {
   constructor(readonly status: number, message: string) {
     super(message);

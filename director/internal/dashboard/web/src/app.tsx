@@ -84,10 +84,11 @@ function SignIn({ onToken }: { onToken: (token: string) => void }) {
       <button class="primary">Sign in</button>
       <h2>Where to find the token</h2>
       <dl class="stack">
+        <div><dt>For rhumb serve</dt><dd><code>cat ~/.local/state/rhumb/admin.token</code></dd></div>
         <div><dt>On a machine that ran rhumb join</dt><dd><code>cat ~/.local/state/rhumb/member/admin.token</code></dd></div>
-        <div><dt>With the Debian package</dt><dd><code>sudo cat /var/lib/rhumb/member/admin.token</code></dd></div>
+        <div><dt>With the Debian package</dt><dd><code>sudo cat /var/lib/rhumb/admin.token</code> or <code>/var/lib/rhumb/member/admin.token</code></dd></div>
         <div><dt>For Kubernetes, where you ran rhumb init</dt><dd><code>cat fleet/keys/admin.token</code></dd></div>
-        <div><dt>With your own configuration, in the file named by</dt><dd><code>admin.read_token_file</code> or <code>admin.token_file</code></dd></div>
+        <div><dt>With your own configuration</dt><dd>The file of <code>admin.read_token_file</code> or <code>admin.token_file</code>, or else <code>~/.local/state/rhumb/admin-IP-PORT.token</code></dd></div>
       </dl>
     </form>
   );
