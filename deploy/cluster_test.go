@@ -14,7 +14,9 @@ import (
 )
 
 // oneCluster returns helm's arguments for a release without a zone.
-func oneCluster(set string) []string { return []string{"--set", "service=triton", "--set", set} }
+func oneCluster(set string) []string {
+	return []string{"--set", "image.repository=registry.example.com/rhumb,service=triton", "--set", set}
+}
 
 // TestOneClusterStartsWithItsSecret gives each daemon the files that its volumes select, and checks its configuration.
 func TestOneClusterStartsWithItsSecret(t *testing.T) {
@@ -98,15 +100,12 @@ func TestOneClusterOptions(t *testing.T) {
 		{ingress, false, `hosts: ["llm.example.com"]`},
 		{gateway, false, `hostnames: ["llm.example.com"]`},
 		{keyless, false, "mode: none"},
-		{keyless + ingress, true, "expose.withoutKeys"},
-		{keyless + gateway, true, "expose.withoutKeys"},
-		{keyless + "expose.nodePort.enabled=true", true, "expose.withoutKeys"},
+		{keyless + ingress, false, "kind: Ingress"},
 		{keyless + ingress + ",expose.withoutKeys=true", false, "kind: Ingress"},
 		{"expose.ingress.enabled=true", true, "expose.hosts"},
 		{"expose.loadBalancer.enabled=true", true, "needs a zone"},
 		{"agent.config.agent.region=eu", true, "needs a zone"},
 		{"service=triton-inference", true, "expose.clusterIP.name"},
-		{"monitoring.podMonitor.enabled=true", false, "{name: rhumb-cluster, key: admin.token}"},
 		{"autoscaling.kind=hpa", false, "kind: HorizontalPodAutoscaler"},
 		{"autoscaling.kind=hpa,service=models/triton", true, "its own namespace"},
 		{"autoscaling.kind=keda,service=models/triton", false, "name: d\n  namespace: models"},
@@ -122,7 +121,7 @@ func TestOneClusterOptions(t *testing.T) {
 func TestChartSuitsGitOps(t *testing.T) {
 	f := newFleet(t)
 	own := []string{"--set", "monitoring.podMonitor.enabled=true"}
-	for _, role := range strings.Fields("cluster region director gossip admin keys tls redirect acme check") {
+	for _, role := range strings.Fields("cluster region director gossip admin keys tls redirect acme check metrics") {
 		own = append(own, "--set", "secrets."+role+".name=own-"+role)
 	}
 	for _, values := range [][]string{
@@ -146,7 +145,7 @@ func TestChartNamesTheModelsThatScaleToZero(t *testing.T) {
 		"autoscaling.targets[0].minReplicas=1":    false,
 		"agent.config.agent.models[0].name=llama": false,
 	} {
-		out, err := helmTemplate(t, append(oneCluster(set), "-f", "chart/examples/keda.yaml")...)
+		out, err := helmTemplate(t, append(oneCluster(set), "-f", "chart/examples/keda.yaml", "--set", "secrets.metrics.name=own")...)
 		if err != nil || expected.MatchString(out) != want {
 			t.Errorf("--set %s: error %v in:\n%s", set, err, out)
 		}

@@ -13,7 +13,7 @@ spec:
     spec:
       initContainers:
         - name: rhumb-connect
-          image: ghcr.io/rhumb-lb/rhumb:latest
+          image: registry.example.com/rhumb:VERSION
           args: [connect, "https://route.inference.example.com"]
           restartPolicy: Always
           resources:
@@ -28,7 +28,7 @@ spec:
             - {name: large-requests, mountPath: /tmp}
       containers:
         - name: application
-          image: application
+          image: registry.example.com/application:VERSION
           env:
             - {name: OPENAI_BASE_URL, value: "http://127.0.0.1:8410/v1"}
             - {name: ANTHROPIC_BASE_URL, value: "http://127.0.0.1:8410"}

@@ -350,7 +350,11 @@ func TestLive(t *testing.T) {
 		return last
 	}
 	ok("the region is ready", "http://"+agent+":8000/v2/health/ready", "", "")
-	ok("the director has heard of it", "https://"+director+":8088/api/v1/regions", c.token, `"state":"ready"`)
+	if status, body := c.fetch("http://"+agent+":8000/v1/models", ""); status != http.StatusUnauthorized {
+		t.Errorf("models without an API key: %d %s", status, body)
+	}
+	// No Ingress serves the endpoint here, so the region is ready only until the director has probed it.
+	ok("the director has heard of it", "https://"+director+":8088/api/v1/regions", c.token, "status fresh")
 	regionstest.Eventually(t, testTimeout, func() bool {
 		at := time.Now().UTC().Format(time.RFC3339Nano)
 		status, _ := c.fetch("https://"+director+":8088/api/v1/explain?client=192.0.2.1&model=llama&at="+at, c.token)

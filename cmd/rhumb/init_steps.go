@@ -95,9 +95,13 @@ func (r initResult) copySteps(b *strings.Builder) {
 
 func (r initResult) helmSteps(b *strings.Builder) {
 	b.WriteString("Install each new cluster and upgrade each changed one, with its context name and any values files of your own:\n")
+	image := ""
+	if r.Spec.Image == "" {
+		image = " --set image.repository=REGISTRY/rhumb"
+	}
 	for _, name := range r.Spec.Releases() {
-		fmt.Fprintf(b, "  helm upgrade --install rhumb deploy/chart --kube-context %s -n %s --create-namespace -f %s -f %s\n",
-			name, r.Spec.Namespace, r.path(name+"/values.yaml"), r.path(name+"/secrets.yaml"))
+		fmt.Fprintf(b, "  helm upgrade --install rhumb deploy/chart --kube-context %s -n %s --create-namespace -f %s -f %s%s\n",
+			name, r.Spec.Namespace, r.path(name+"/values.yaml"), r.path(name+"/secrets.yaml"), image)
 	}
 	d := r.Spec.Directors[0]
 	cluster := cmp.Or(d.Region, d.Name)

@@ -8,7 +8,7 @@ service: ""
 zone: ""
 
 image:
-  repository: ghcr.io/rhumb-lb/rhumb
+  repository: ""   # required, because Rhumb has no public image: docs/install.md
   tag: ""   # defaults to the chart's appVersion
   pullPolicy: ""
   pullSecrets: []   # names of Secrets
@@ -43,6 +43,7 @@ secrets:
   redirect: {name: "", data: {}}           # tls.crt, tls.key for the redirector; defaults to the tls Secret
   acme: {name: rhumb-acme, data: {}}       # secret, dns.keys; used only with certManager.acme
   check: {name: rhumb-check, data: {}}     # key; used only with check.enabled
+  metrics: {name: "", data: {}}            # token, the read token for the PodMonitors; the name defaults to rhumb-metrics
 
 agent:
   enabled: true
@@ -51,7 +52,7 @@ agent:
   config:
     log: {format: json}
     agent:
-      auth: {mode: keys}
+      auth: {mode: keys}   # none serves everyone who can reach the gateway
       linger: 25s
       limits:
         body: 100MiB
@@ -62,7 +63,7 @@ agent:
   # volume survives a container's restart, but is deleted with the pod. Directors keep the totals for
   # the bill. To keep the records of single requests too, use a volume that all
   # agents share, such as {persistentVolumeClaim: {claimName: rhumb-usage}} with the access mode
-  # ReadWriteMany.
+  # ReadWriteMany. If disabled, an agent that crashes loses the usage that it has not yet reported.
   usage: {enabled: true, volume: {}}
   replicas: 2
   # Must exceed linger plus drain_timeout above.
@@ -122,8 +123,6 @@ director:
 expose:
   # Names for the Ingress, the Gateway and cert-manager, besides those of the zone.
   hosts: []
-  # Without a zone, allows exposing a gateway whose auth.mode is none.
-  withoutKeys: false
   clusterIP: {enabled: true, name: triton-inference, appProtocol: ""}
   nodePort: {enabled: false, port: 30800}
   loadBalancer:
@@ -167,6 +166,8 @@ networkPolicy:
 monitoring:
   # The namespace of Prometheus, which the NetworkPolicies admit to the admin and metrics ports.
   namespace: monitoring
+  # Prometheus gets a token that can only read. The chart derives it from the admin token if that is
+  # among the values, as in the secrets.yaml of rhumb init. Otherwise set secrets.metrics.
   podMonitor:
     enabled: false
     labels: {}   # to match the podMonitorSelector of your Prometheus

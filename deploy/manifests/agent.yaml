@@ -35,7 +35,9 @@ data:
       token_file: /etc/rhumb/admin/token
     agent:
       auth:
-        mode: none
+        keys_file: /etc/rhumb/keys/keys.yaml
+        mode: keys
+        pepper_file: /etc/rhumb/keys/pepper
       discovery:
       - models:
         - llama
@@ -132,7 +134,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: rhumb-agent}
       containers:
         - name: rhumb
-          image: ghcr.io/rhumb-lb/rhumb:latest
+          image: registry.example.com/rhumb:VERSION
           args: ["agent", "--config", "/etc/rhumb/config/agent.yaml"]
           env:
             - name: POD_IP
@@ -184,6 +186,7 @@ spec:
             - {name: admin, mountPath: /etc/rhumb/admin, readOnly: true}
             - {name: bodies, mountPath: /tmp}
             - {name: usage, mountPath: /var/lib/rhumb}
+            - {name: keys, mountPath: /etc/rhumb/keys, readOnly: true}
       volumes:
         # Holds request bodies above 1 MiB, up to 4 GiB in total.
         - name: bodies
@@ -198,3 +201,5 @@ spec:
           secret: {secretName: rhumb-gossip, defaultMode: 0440}
         - name: admin
           secret: {secretName: rhumb-admin, defaultMode: 0440}
+        - name: keys
+          secret: {secretName: rhumb-keys, defaultMode: 0440}

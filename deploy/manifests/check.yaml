@@ -33,7 +33,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: rhumb
-              image: ghcr.io/rhumb-lb/rhumb:latest
+              image: registry.example.com/rhumb:VERSION
               args:
                 - check
                 - regions

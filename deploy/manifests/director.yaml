@@ -133,7 +133,7 @@ spec:
             topologyKey: kubernetes.io/hostname
       containers:
         - name: rhumb
-          image: ghcr.io/rhumb-lb/rhumb:latest
+          image: registry.example.com/rhumb:VERSION
           args: ["director", "--config", "/etc/rhumb/config/director.yaml"]
           ports:
             - {name: dns, containerPort: 5300}

@@ -1,5 +1,7 @@
 # The Helm values from which make manifests renders deploy/manifests.
 zone: inference.example.com
+# A placeholder in a reserved domain, where nobody can publish an image.
+image: {repository: registry.example.com/rhumb, tag: VERSION}
 restartOnConfigChange: false
 secrets:
   redirect: {name: rhumb-redirect}
@@ -18,7 +20,6 @@ agent:
         - {name: llama}
       discovery:
         - {type: kubernetes, name: triton-llama, namespace: inference, models: [llama]}
-      auth: {mode: none}
 
 director:
   enabled: true

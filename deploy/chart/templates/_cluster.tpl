@@ -41,6 +41,10 @@ secret: {secretName: {{ $values.secrets.cluster.name }}, defaultMode: 0440, item
   {{ include "rhumb.secretVolume" (list . .Values.secrets.gossip.name "gossip.key") }}
 - name: admin
   {{ include "rhumb.secretVolume" (list . .Values.secrets.admin.name "admin.token=token" "admin.crt=tls.crt" "admin.key=tls.key") }}
+{{- if .Values.monitoring.podMonitor.enabled }}
+- name: metrics
+  secret: {secretName: {{ (include "rhumb.metricsSecret" . | fromYaml).name }}, defaultMode: 0440}
+{{- end }}
 {{- end }}
 
 {{- define "rhumb.validateCluster" -}}
@@ -68,9 +72,5 @@ secret: {secretName: {{ $values.secrets.cluster.name }}, defaultMode: 0440, item
 {{- $isProxied := or $expose.ingress.enabled $expose.gatewayAPI.enabled -}}
 {{- if and (or $isProxied .Values.certManager.enabled) (not $expose.hosts) -}}
   {{- fail "set expose.hosts to the names that clients use, such as {llm.example.com}" -}}
-{{- end -}}
-{{- $isExposed := or $isProxied $expose.nodePort.enabled -}}
-{{- if and $isExposed (not (include "rhumb.authenticates" .)) (not $expose.withoutKeys) -}}
-  {{- fail "anyone outside the cluster could use the models; set agent.config.agent.auth.mode to keys, or expose.withoutKeys to true" -}}
 {{- end -}}
 {{- end }}

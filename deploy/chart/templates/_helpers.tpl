@@ -1,7 +1,11 @@
 {{/* Templates that act as conditions return "true" or nothing. */}}
 
+{{- define "rhumb.authMode" -}}
+{{- (.Values.agent.config.agent.auth | default dict).mode | default "" | toString | lower -}}
+{{- end }}
+
 {{- define "rhumb.authenticates" -}}
-{{- if ne (dig "auth" "mode" "none" .Values.agent.config.agent | lower) "none" }}true{{ end -}}
+{{- if ne (include "rhumb.authMode" .) "none" }}true{{ end -}}
 {{- end }}
 
 {{- define "rhumb.usesACME" -}}
@@ -10,6 +14,25 @@
 
 {{- define "rhumb.directorSecret" -}}
 {{- .Values.secrets.director.name | default (print "rhumb-" .Values.director.name) -}}
+{{- end }}
+
+{{/*
+secrets.metrics with its defaults, as YAML. The default token is a hash of the admin token, so it is equal in every
+rendering, changes with that token, and does not reveal it. It must not displace a read token of the user's own.
+*/}}
+{{- define "rhumb.metricsSecret" -}}
+{{- $secrets := .Values.secrets -}}
+{{- $given := $secrets.metrics | default dict -}}
+{{- $data := $given.data -}}
+{{- if and .Values.monitoring.podMonitor.enabled (not $given.name) (not $data) -}}
+  {{- $admin := get ($secrets.admin.data | default dict) "token" | default (get ($secrets.cluster.data | default dict) "admin.token") -}}
+  {{- $own := or (.Values.agent.config.admin | default dict).read_token_file (.Values.director.config.admin | default dict).read_token_file -}}
+  {{- if or $own (not $admin) -}}
+    {{- fail "the PodMonitors need a read token; add --set secrets.metrics.data.token=$(openssl rand -hex 32), or set secrets.metrics.name to a Secret with the key token" -}}
+  {{- end -}}
+  {{- $data = dict "token" (print "rhumb read token " $admin | sha256sum) -}}
+{{- end -}}
+{{- dict "name" ($given.name | default "rhumb-metrics") "data" $data | toYaml -}}
 {{- end }}
 
 {{/* cert-manager gets a Secret of its own, so that it and Helm never write the same one. */}}

@@ -109,12 +109,18 @@ spec:
             {{- if $usage.enabled }}
             - name: RHUMB_AGENT_USAGE_FILE
               value: /var/lib/rhumb/usage-$(RHUMB_AGENT_NAME).jsonl
+            {{- else if not (or ($config.agent.usage | default dict).file (contains "RHUMB_AGENT_USAGE_FILE" (toJson $agent.extraEnv))) }}
+            - {name: RHUMB_AGENT_USAGE_FILE, value: "off"}
             {{- end }}
             # Changes to keys and routes survive a container's restart here. A new pod fetches them.
             - name: RHUMB_HOME
               value: /tmp
             - name: GOMEMLIMIT
               value: {{ quote $agent.goMemLimit }}
+            {{- if .Values.monitoring.podMonitor.enabled }}
+            {{- /* Not in the ConfigMap, which running pods without this volume read too. */}}
+            - {name: RHUMB_ADMIN_READ_TOKEN_FILE, value: /etc/rhumb/metrics/token}
+            {{- end }}
             {{- if .Values.trustedCAs }}
             - name: SSL_CERT_DIR
               value: /etc/ssl/certs:/etc/rhumb/trust
@@ -147,6 +153,9 @@ spec:
             - {name: fleet, mountPath: /etc/rhumb/fleet, readOnly: true}
             - {name: gossip, mountPath: /etc/rhumb/gossip, readOnly: true}
             - {name: admin, mountPath: /etc/rhumb/admin, readOnly: true}
+            {{- if .Values.monitoring.podMonitor.enabled }}
+            - {name: metrics, mountPath: /etc/rhumb/metrics, readOnly: true}
+            {{- end }}
             - {name: bodies, mountPath: /tmp}
             {{- if $usage.enabled }}
             - {name: usage, mountPath: /var/lib/rhumb}

@@ -57,7 +57,7 @@ spec:
         - name: rhumb
           {{- include "rhumb.image" . | nindent 10 }}
           args: ["director", "--config", "/etc/rhumb/config/director.yaml"]
-          {{- if or .Values.trustedCAs $director.extraEnv (not $public) }}
+          {{- if or .Values.trustedCAs .Values.monitoring.podMonitor.enabled $director.extraEnv (not $public) }}
           env:
             {{- if not $public }}
             # These are for the commands that kubectl exec runs.
@@ -65,6 +65,9 @@ spec:
             - {name: RHUMB_CA_FILE, value: /etc/rhumb/admin/tls.crt}
             - {name: RHUMB_TOKEN_FILE, value: /etc/rhumb/admin/token}
             - {name: RHUMB_OPERATOR, value: /etc/rhumb/fleet/operator}
+            {{- end }}
+            {{- if .Values.monitoring.podMonitor.enabled }}
+            - {name: RHUMB_ADMIN_READ_TOKEN_FILE, value: /etc/rhumb/metrics/token}
             {{- end }}
             {{- if .Values.trustedCAs }}
             - name: SSL_CERT_DIR
@@ -102,6 +105,9 @@ spec:
             - {name: fleet, mountPath: /etc/rhumb/fleet, readOnly: true}
             - {name: gossip, mountPath: /etc/rhumb/gossip, readOnly: true}
             - {name: admin, mountPath: /etc/rhumb/admin, readOnly: true}
+            {{- if .Values.monitoring.podMonitor.enabled }}
+            - {name: metrics, mountPath: /etc/rhumb/metrics, readOnly: true}
+            {{- end }}
             {{- if $public }}
             - {name: redirect, mountPath: /etc/rhumb/redirect, readOnly: true}
             {{- end }}

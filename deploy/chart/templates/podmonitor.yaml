@@ -24,7 +24,7 @@ spec:
       # Some metrics have a pod label of their own, which names an inference pod.
       honorLabels: true
       authorization:
-        credentials: {name: {{ $secret.name }}, key: {{ empty $.Values.zone | ternary "admin.token" "token" }}}
+        credentials: {name: {{ (include "rhumb.metricsSecret" $ | fromYaml).name }}, key: token}
       tlsConfig:
         serverName: {{ quote $monitor.serverName }}
         ca:

@@ -1,5 +1,5 @@
-{{- $unused := dict "acme" (not (include "rhumb.usesACME" .)) "tls" .Values.certManager.enabled "check" (not .Values.check.enabled) }}
-{{- range $role, $secret := .Values.secrets }}
+{{- $unused := dict "acme" (not (include "rhumb.usesACME" .)) "tls" .Values.certManager.enabled "check" (not .Values.check.enabled) "metrics" (not .Values.monitoring.podMonitor.enabled) }}
+{{- range $role, $secret := set (deepCopy .Values.secrets) "metrics" (include "rhumb.metricsSecret" . | fromYaml) }}
 {{- if and $secret.data (not (get $unused $role)) }}
 ---
 apiVersion: v1

@@ -3,6 +3,10 @@
 {{- $hint := "pass the values.yaml that rhumb init wrote for this cluster" -}}
 {{- if not .Values.zone }}{{ include "rhumb.validateCluster" . }}{{ end -}}
 {{- if not (or .Values.agent.enabled .Values.director.enabled) }}{{ fail "set agent.enabled, director.enabled or both" }}{{ end -}}
+{{- /* Up to 0.8.0 this name was the default, and --reuse-values keeps it. Whoever published it would get the members' keys. */ -}}
+{{- if has (.Values.image.repository | default "") (list "" "ghcr.io/rhumb-lb/rhumb") -}}
+  {{- fail "Rhumb has no public image; copy it to your registry (docs/install.md), and add --set image.repository=REGISTRY/rhumb" -}}
+{{- end -}}
 {{- if .Values.checkConfigKeys -}}
   {{- range list "agent" "director" -}}
     {{- $daemon := get $.Values . -}}
@@ -13,6 +17,9 @@
   {{- $agent := (include "rhumb.agentConfig" . | fromYaml).agent -}}
   {{- range list "region" "location" "endpoints" "discovery" -}}
     {{- if not (get $agent .) }}{{ fail (printf "agent.config.agent.%s is not set; %s" . $hint) }}{{ end -}}
+  {{- end -}}
+  {{- if not (has (include "rhumb.authMode" .) (list "keys" "none")) -}}
+    {{- fail "say whether clients need API keys; add --set agent.config.agent.auth.mode=keys, or to serve everyone, --set agent.config.agent.auth.mode=none" -}}
   {{- end -}}
   {{- if has .Values.service (list $expose.clusterIP.name (print .Release.Namespace "/" $expose.clusterIP.name)) -}}
     {{- fail (printf "the gateway's own Service is also named %s; set expose.clusterIP.name to another name" $expose.clusterIP.name) -}}

@@ -12,7 +12,7 @@ has_two_agents() {
 roll_out() {
   await is_ready
   start_load
-  helm upgrade rhumb "$release"/rhumb-*.tgz --reset-then-reuse-values \
+  helm upgrade rhumb "$release"/rhumb-*.tgz --reset-then-reuse-values --set image.repository=localhost/rhumb,image.tag= \
     --set agent.podAnnotations.step=rollout,director.podAnnotations.step=rollout
   await has_served $(($(count_served) + 10))
   stop_load
@@ -26,7 +26,7 @@ rhumb_in_pod() {
 
 step_chart_cluster() {
   use_namespace cluster
-  helm install rhumb "$release"/rhumb-*.tgz "${small_node[@]}" --set service=engine
+  helm install rhumb "$release"/rhumb-*.tgz "${small_node[@]}" --set image.repository=localhost/rhumb,service=engine
   url=http://$(kubectl get service triton-inference -o jsonpath='{.spec.clusterIP}'):8000
   key=$(rhumb_in_pod keys create alice)
   roll_out
@@ -35,9 +35,12 @@ step_chart_cluster() {
 }
 
 step_chart_fleet() {
+  local image
   use_namespace inference
   cat "$previous"/rhumb_*_image.tar | import_image
-  ./rhumb init --zone "$zone" --deploy helm --model llama,service=engine,port=9000 \
+  # The name of the image is that in its archive.
+  image=$(tar -xOf "$previous"/rhumb_*_image.tar index.json | jq -r '.manifests[0].annotations["org.opencontainers.image.ref.name"]')
+  ./rhumb init --zone "$zone" --deploy helm --image "$image" --model llama,service=engine,port=9000 \
     --region us-east,location=aws/us-east-1,address=198.51.100.10 --director ns1,address=198.51.100.1,region=us-east
   set_clock
   assign_address rhumb-ns1 198.51.100.1 &

@@ -91,6 +91,7 @@ func testFailover(t *testing.T, monitor prometheus, idle, busy, third *cluster) 
 // testPartialDemand evaluates the demand queries of both autoscalers. One of two agents cannot be scraped at first.
 func testPartialDemand(t *testing.T) {
 	const render = `helm template deploy/chart -n inference -f deploy/chart/examples/keda.yaml -s templates/$2.yaml \
+		--set image.repository=registry.example.com/rhumb,secrets.metrics.name=own \
 		--set service=triton,autoscaling.targets[0].minReplicas=1,autoscaling.kind=$1,autoscaling.ignoreLow=$3 > $1.yaml`
 	var adapter struct {
 		Rules struct {

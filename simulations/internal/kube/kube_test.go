@@ -211,13 +211,14 @@ func testQuiet(t *testing.T, monitor prometheus) {
 // testUpgrade puts the fleet on the first release and then upgrades it under load.
 func testUpgrade(t *testing.T, monitor prometheus) {
 	// The first release rejects a pod whose metrics are on its OpenAI port, and it has no /readyz or usage file.
-	sh(t, `for region in "${@:2}"; do
+	// It also rejects the variable with which the current chart turns that file off.
+	sh(t, `for region in "${@:3}"; do
 			kubectl --context $region -n inference patch service triton-llama -p '{"spec":{"ports":[{"port":8002,"targetPort":8002}]}}'
-			helm upgrade rhumb deploy/chart --kube-context $region -n inference --reset-then-reuse-values \
+			helm upgrade rhumb "$2" --kube-context $region -n inference --reset-then-reuse-values \
 				--set image.tag=$1,agent.readinessPath=/healthz,agent.usage.enabled=false
 		done
-		for region in "${@:2}"; do kubectl --context $region -n inference rollout status deployment,statefulset --timeout 5m; done`,
-		append([]string{released}, regions...)...)
+		for region in "${@:3}"; do kubectl --context $region -n inference rollout status deployment,statefulset --timeout 5m; done`,
+		append([]string{released, filepath.Join(*tools, "previous-chart")}, regions...)...)
 	awaitDaemons(t, monitor)
 	// The first release does not export this metric, so it shows which binary the daemons run.
 	monitor.await(t, time.Minute, `absent(`+memberExpiry+`)`)

@@ -26,7 +26,8 @@ class Release:
         pods = [{"name": "engine", "http": f"127.0.0.1:{POD_PORT}"}]
         discovery = f"--set-json=agent.config.agent.discovery={json.dumps([{'type': 'static', 'pods': pods}])}"
         helm = (TOOLS / "helm/bin/helm", "template", "rhumb", ROOT / "deploy/chart", "--namespace=inference")
-        self.objects = [o for o in yaml.safe_load_all(run(*helm, *flags, discovery)) if o]
+        image = "--set=image.repository=registry.example.com/rhumb"
+        self.objects = [o for o in yaml.safe_load_all(run(*helm, *flags, image, discovery)) if o]
         self.config_maps = {o["metadata"]["name"]: o["data"] for o in self.all("ConfigMap")}
         self.secrets = {
             o["metadata"]["name"]: {key: base64.b64decode(value).decode() for key, value in o["data"].items()}
