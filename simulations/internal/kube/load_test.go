@@ -54,7 +54,7 @@ func startLoad(t *testing.T, n, tokens int, hosts ...string) *load {
 		l.clients.Go(func() {
 			defer c.CloseIdleConnections()
 			for count := 0; ctx.Err() == nil; count++ {
-				region, err := generate(c, host, key, fmt.Sprintf("request %d of client %d", count, i), tokens)
+				region, err := generate(c, "https://"+host, key, fmt.Sprintf("request %d of client %d", count, i), tokens)
 				l.record(host, region, err)
 				if err != nil {
 					client.Pause(ctx, time.Second)
@@ -93,9 +93,9 @@ func (l *load) finish(t *testing.T, regions ...string) {
 
 // generate streams a completion and returns the region that served it. It compares the text with what a simulated pod
 // generates, so a stream that loses or repeats a token is an error.
-func generate(c *http.Client, host, key, prompt string, tokens int) (region string, err error) {
+func generate(c *http.Client, url, key, prompt string, tokens int) (region string, err error) {
 	body := fmt.Sprintf(`{"text_input":%q,"parameters":{"stream":true,"max_tokens":%d}}`, prompt, tokens)
-	req, err := http.NewRequest(http.MethodPost, "https://"+host+"/v2/models/"+model+"/generate_stream", strings.NewReader(body))
+	req, err := http.NewRequest(http.MethodPost, url+"/v2/models/"+model+"/generate_stream", strings.NewReader(body))
 	if err != nil {
 		return "", err
 	}
