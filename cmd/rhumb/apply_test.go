@@ -157,6 +157,61 @@ func TestKeyIsSuspendedAndRestored(t *testing.T) {
 	})
 }
 
+func TestApplyKeepsWhatACommandHasWithdrawn(t *testing.T) {
+	onBothStores(t, func(s storeSuite) {
+		token := s.expect("keys create alice", exitOK)
+		staysDisabled := func(file string) {
+			s.t.Helper()
+			s.applies(file, "", exitOK, "key alice stays disabled")
+			s.gets(http.StatusUnauthorized, token)
+		}
+		s.expect("keys disable alice", exitOK)
+		staysDisabled("keys: [{id: alice, rate: 50}]")
+		s.applies("keys: [{id: alice, disabled: true}]", "", exitOK)
+		staysDisabled("keys: [{id: alice}]")
+		s.applies("keys: []", "--prune", exitOK, "- key alice")
+		staysDisabled("keys: [{id: alice}]")
+		s.applies("keys: [{id: alice, disabled: false}]", "", exitOK, "this enables the disabled key alice")
+		s.gets(http.StatusOK, token)
+
+		s.applies("keys: [{id: alice, disabled: true}]", "", exitOK)
+		s.expect("keys disable alice", exitOK)
+		staysDisabled("keys: [{id: alice}]")
+		s.expect("keys enable alice", exitOK)
+
+		s.expect("keys expire alice 0s", exitOK)
+		s.applies("keys: [{id: alice, rate: 50}]", "", exitOK, "key alice stays expired")
+		s.gets(http.StatusUnauthorized, token)
+		s.applies("keys: [{id: alice, expires: 2099-01-01}]", "", exitOK)
+		s.gets(http.StatusOK, token)
+	})
+}
+
+func TestOlderFileDestroysNoKey(t *testing.T) {
+	const older = "teams: []\nkeys: [{id: search}]"
+	const newer = "teams: [{name: lab}]\nkeys: [{id: search}, {id: shop, team: lab}, {id: legacy, sha256: sk-legacy}]"
+	onBothStores(t, func(s storeSuite) {
+		s.applies(newer, "--prune", exitOK)
+		shop := s.expect("keys rotate shop", exitOK)
+		s.applies(older, "--prune", exitOK, "- key shop", "- team lab")
+		s.gets(http.StatusUnauthorized, shop, "sk-legacy")
+		s.applies(older, "--prune --dry-run -o json", exitOK, `{"changes":[],"dry_run"`)
+		s.expect("keys list", exitOK, "shop pruned")
+		if exported := s.expect("export", exitOK); strings.Contains(exported, "shop") {
+			s.t.Errorf("a pruned key is exported:\n%s", exported)
+		}
+		s.applies(newer, "--prune", exitOK, "+ key shop: restored after pruning")
+		s.gets(http.StatusOK, shop, "sk-legacy")
+
+		s.applies(older, "--prune", exitOK)
+		s.expect("keys enable legacy", exitOK)
+		s.expect("keys revoke shop", exitOK)
+		s.gets(http.StatusOK, "sk-legacy")
+		s.applies(newer, "--prune", exitFailed, "skipped as revoked: shop")
+		s.gets(http.StatusUnauthorized, shop)
+	})
+}
+
 func TestApplyReadsStandardInput(t *testing.T) {
 	for input, want := range map[string]string{"": "pass -i", "keys:\n- id: A": "standard input:2: keys[0].id", "keys: [{id: a}]": "<nil>"} {
 		if err := new(applier).read("-", strings.NewReader(input)); !strings.Contains(fmt.Sprint(err), want) {

@@ -12,8 +12,8 @@ import (
 func newKeysDisable(t *keyTarget) *cobra.Command {
 	return &cobra.Command{
 		Use: "disable ID", Aliases: []string{"suspend"}, Short: "Suspend an API key until it is enabled again", Args: cobra.ExactArgs(1),
-		Long: `Make agents refuse an API key, but keep its token and settings. If a file manages
-the key, also write disabled: true there, or the next rhumb apply enables the key.`,
+		Long: `Make agents refuse an API key, but keep its token and settings. The suspension lasts
+until rhumb keys enable, or until rhumb apply reads disabled: false.`,
 		Example: "  rhumb keys disable alice",
 		RunE:    t.withKeys(setDisabled(true, "disabled ")),
 	}
@@ -21,7 +21,7 @@ the key, also write disabled: true there, or the next rhumb apply enables the ke
 
 func newKeysEnable(t *keyTarget) *cobra.Command {
 	return &cobra.Command{
-		Use: "enable ID", Aliases: []string{"restore"}, Short: "Restore a disabled API key", Args: cobra.ExactArgs(1),
+		Use: "enable ID", Aliases: []string{"restore"}, Short: "Restore a disabled or pruned API key", Args: cobra.ExactArgs(1),
 		Example: "  rhumb keys enable alice",
 		RunE:    t.withKeys(setDisabled(false, "enabled ")),
 	}
@@ -29,7 +29,7 @@ func newKeysEnable(t *keyTarget) *cobra.Command {
 
 func setDisabled(disabled bool, result string) storeCommand {
 	return func(ctx context.Context, s store, args []string) error {
-		r, err := access.LimitKey(ctx, s, args[0], func(k *keyring.Key) { k.Disabled = disabled })
+		r, err := access.LimitKey(ctx, s, args[0], func(k *keyring.Key) { k.SetDisabled(disabled) })
 		if err != nil {
 			return err
 		}

@@ -84,7 +84,7 @@ func (p *Preview) checkKeys(ctx context.Context) ([]string, error) {
 	var keys []keyring.Key
 	var named keyring.Key
 	for _, e := range p.edits {
-		if k, isKey := e.Record.(keyring.Key); isKey {
+		if k, isKey := e.Record.(keyring.Key); isKey && !k.Pruned {
 			keys = append(keys, k)
 			named.Models = union(named.Models, k.Models)
 			named.Regions = union(named.Regions, k.Regions)

@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip"
@@ -38,6 +39,7 @@ func (e Edit) Change() (gossip.Change, error) {
 
 // Snapshot is all that a store held at one time.
 type Snapshot struct {
+	Time time.Time
 	// State has no hash for a key that is only in the agents' keys file.
 	State State
 	// Unreadable has the reason for each record that exists, but is not in State.
@@ -57,7 +59,7 @@ type Commit func(context.Context) (Receipt, error)
 
 // NewSnapshot returns a snapshot of a keys file.
 func NewSnapshot(file *keysfile.Version) *Snapshot {
-	s := &Snapshot{State: State{}, Unreadable: map[Ref]error{}, Used: file.Used()}
+	s := &Snapshot{Time: time.Now(), State: State{}, Unreadable: map[Ref]error{}, Used: file.Used()}
 	for _, k := range file.Keys {
 		s.State[KeyRef(k.ID)] = k
 	}

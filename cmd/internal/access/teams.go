@@ -135,11 +135,11 @@ func storedKeys(ctx context.Context, s Store) ([]keylist.Key, error) {
 	return keys, err
 }
 
-// keysByTeam returns the IDs in each team. Of several keys with one ID, the first counts.
+// keysByTeam returns the IDs in each team, except pruned ones. Of several keys with one ID, the first counts.
 func keysByTeam(keys []keylist.Key) map[string][]string {
 	byTeam, seen := map[string][]string{}, map[string]bool{}
 	for _, k := range keys {
-		if !seen[k.ID] {
+		if !seen[k.ID] && k.State != keylist.Pruned {
 			byTeam[k.Team] = append(byTeam[k.Team], k.ID)
 		}
 		seen[k.ID] = true

@@ -20,6 +20,9 @@ const maxListed = 20_000
 
 const disabled = "disabled"
 
+// Pruned is the state of a key that rhumb apply has removed, and can restore.
+const Pruned = "pruned"
+
 // List is the response to GET /api/v1/keys.
 type List struct {
 	Keys  []Key `json:"keys"`  // the first 20,000 by ID
@@ -32,7 +35,7 @@ type List struct {
 // Key holds the settings of an API key, without its hashes.
 type Key struct {
 	ID          string              `json:"id"`
-	State       string              `json:"state"` // active, disabled or expired; in a fleet also revoked or unreadable
+	State       string              `json:"state"` // active, disabled, pruned or expired; in a fleet also revoked or unreadable
 	Team        string              `json:"team,omitempty"`
 	Expires     time.Time           `json:"expires,omitzero"`
 	Models      []regions.ModelName `json:"models,omitempty"`
@@ -51,6 +54,8 @@ type Key struct {
 func Describe(k *keyring.Key, now time.Time) Key {
 	info := Key{ID: k.ID, Team: k.Team, State: "active", Expires: k.Expires, Models: k.Models, Regions: k.Regions, Geographies: k.Geographies, Providers: k.Providers, Priority: k.Class.String()}
 	switch {
+	case k.Pruned:
+		info.State = Pruned
 	case k.Disabled:
 		info.State = disabled
 	case k.Expired(now):
@@ -74,7 +79,8 @@ func Describe(k *keyring.Key, now time.Time) Key {
 func (info *Key) Settings() keyring.Key {
 	class, _ := regions.ParseClass(info.Priority) // Describe has written it
 	return keyring.Key{
-		ID: info.ID, Team: info.Team, Disabled: info.State == disabled, Expires: info.Expires, Class: class,
+		ID: info.ID, Team: info.Team, Expires: info.Expires, Class: class,
+		Disabled: info.State == disabled || info.State == Pruned, Pruned: info.State == Pruned,
 		Models: info.Models, Regions: info.Regions, Geographies: info.Geographies, Providers: info.Providers,
 		Rate: info.Limits["rate"], Burst: int(info.Limits["burst"]), Limits: limitsOf(info.Limits),
 		UserFrom: info.UserFrom, UserLimits: limitsOf(info.UserLimits),

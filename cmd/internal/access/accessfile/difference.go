@@ -9,12 +9,13 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
+	"github.com/rhumb-lb/rhumb/gossip"
 )
 
 // Action is what happens to a record.
 type Action string
 
-// The actions. Removing a key revokes it.
+// The actions. A removed key is refused, but kept for a later file that lists it.
 const (
 	Add    Action = "add"
 	Change Action = "change"
@@ -28,6 +29,8 @@ type Difference struct {
 	Settings []Setting `json:"settings,omitempty"`
 	// Error, if set, says why the difference cannot be applied, and the remedy.
 	Error string `json:"error,omitempty"`
+	// Note is set for a key that is restored, or that is removed for good.
+	Note string `json:"note,omitempty"`
 	// LastUsed is set for a key that is removed: a day in UTC, "never" as far as totals are kept, or "unknown".
 	LastUsed string `json:"last_used,omitempty"`
 }
@@ -48,6 +51,9 @@ func (d Difference) String() string {
 	if d.LastUsed != "" {
 		settings = append(settings, "last used "+d.LastUsed)
 	}
+	if d.Note != "" {
+		settings = append(settings, d.Note)
+	}
 	for _, s := range d.Settings {
 		if d.Action == Add {
 			settings = append(settings, s.Name+" "+s.To)
@@ -62,12 +68,16 @@ func (d Difference) String() string {
 // describe compares an edit with the record that it replaces, which may be nil.
 func describe(e access.Edit, old any) Difference {
 	d := Difference{Action: Change, Ref: e.Ref}
-	if e.Record == nil {
-		d.Action = Remove
-		return d
-	}
-	if old == nil {
+	switch {
+	case e.Record == nil && e.Kind == gossip.KeyChange:
+		return Difference{Action: Remove, Ref: e.Ref, Note: "revoked for good, because it is only in the agents' keys file"}
+	case !isPresent(e.Record):
+		return Difference{Action: Remove, Ref: e.Ref}
+	case old == nil:
 		d.Action = Add
+	case !isPresent(old):
+		d.Action = Add
+		d.Note = "restored after pruning"
 	}
 	from, to := settingsOf(e.Ref, old), settingsOf(e.Ref, e.Record)
 	either := maps.Clone(from)

@@ -22,7 +22,7 @@ func Format(state access.State) string {
 	for _, kind := range kinds {
 		var items []string
 		for _, ref := range refs {
-			if ref.Kind == kind {
+			if ref.Kind == kind && isPresent(state[ref]) {
 				items = append(items, formatItem(ref, state[ref]))
 			}
 		}
@@ -41,8 +41,17 @@ func sortedRefs[V any](all map[access.Ref]V) []access.Ref {
 	})
 }
 
-// formatItem returns a record as an item of its list, with the name first, or "" for nil.
+// isPresent reports whether a record exists as far as a file can tell, which a pruned key does not.
+func isPresent(record any) bool {
+	k, _ := record.(keyring.Key)
+	return record != nil && !k.Pruned
+}
+
+// formatItem returns a record as an item of its list, with the name first, or "" unless it is present.
 func formatItem(ref access.Ref, record any) string {
+	if !isPresent(record) {
+		return ""
+	}
 	var b strings.Builder
 	switch r := record.(type) {
 	case keyring.Key:

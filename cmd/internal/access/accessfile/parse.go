@@ -1,7 +1,8 @@
 // Package accessfile is the file of rhumb apply and rhumb export, which lists keys, teams, prices and routes. [Parse]
 // reads it, [Format] writes it, and [File.Plan] compares it with a store. The package performs no I/O.
 //
-// A plan revives no revoked key. It relies on the marks of package keysfile and, in a fleet, on package fleetchange.
+// A plan undoes its own suspensions and pruning, but revives no revoked key.
+// It relies on the marks of package keysfile and, in a fleet, on package fleetchange.
 package accessfile
 
 import (
@@ -204,6 +205,11 @@ func (p place) key(in *keysfile.Item) (string, any) {
 		if p.has(setting) {
 			p.fail(setting, "belongs in a gateway's keys file", "remove it; for the hash of another system's token, write sha256")
 			return in.ID, keyring.Key{}
+		}
+	}
+	for _, setting := range []string{"disabled_by_apply", "pruned"} {
+		if p.has(setting) {
+			p.fail(setting, "belongs in a gateway's keys file", "remove it")
 		}
 	}
 	p.refuseBlanks(reflect.ValueOf(*in))

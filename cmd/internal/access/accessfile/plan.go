@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
@@ -49,9 +50,11 @@ func (f *File) Plan(store *access.Snapshot, prune bool) (*Plan, error) {
 			p.holders[k.Hash] = k.ID
 		}
 		switch {
+		case !isPresent(store.State[ref]):
+			delete(p.after, ref)
 		case f.state[ref] != nil:
 		case prune && f.manages(ref.Kind):
-			p.Edits = append(p.Edits, access.Edit{Ref: ref})
+			p.Edits = append(p.Edits, removal(ref, store.State[ref]))
 			delete(p.after, ref)
 		default:
 			p.Unlisted = append(p.Unlisted, ref)
@@ -73,6 +76,19 @@ func (f *File) Plan(store *access.Snapshot, prune bool) (*Plan, error) {
 		p.checkPruned()
 	}
 	return &p.Plan, nil
+}
+
+// removal returns the edit that prunes a record. A key keeps its token, because the file may be older than the key. Without its
+// hash, it can only be revoked.
+func removal(ref access.Ref, record any) access.Edit {
+	k, _ := record.(keyring.Key)
+	if k.Hash == [keyring.HashSize]byte{} {
+		return access.Edit{Ref: ref}
+	}
+	k.DisabledByApply = k.DisabledByApply || !k.Disabled
+	k.Disabled = true
+	k.Pruned = true
+	return access.Edit{Ref: ref, Record: k}
 }
 
 // checkPruned notes the records that pruning has missed, because they are unknown or unreadable.
@@ -103,7 +119,7 @@ func Omissions(store *access.Snapshot) []string {
 func stageOf(e access.Edit) int {
 	stage := 2 * slices.Index(kinds, e.Kind)
 	switch {
-	case e.Record != nil:
+	case isPresent(e.Record):
 		return stage + 1
 	case e.Kind == gossip.TeamChange, e.Kind == gossip.PriceChange:
 		return 2 * len(kinds)
@@ -131,6 +147,8 @@ func (p *planner) set(ref access.Ref) {
 			p.Revoked = append(p.Revoked, k.ID)
 			return
 		}
+		p.keepSuspension(ref, &k)
+		p.keepExpiry(ref, &k)
 		record = k
 	}
 	if formatItem(ref, record) != formatItem(ref, p.store.State[ref]) {
@@ -148,8 +166,33 @@ func (p *planner) checkChangedKey(ref access.Ref, k *keyring.Key) {
 		p.at(ref).fail("", fmt.Sprintf("the %s can be kept or pruned from here, but not changed, because it is only in the agents' keys file", ref),
 			"run rhumb keys import fleet/keys/keys.yaml once, where rhumb init ran")
 	}
-	if old, _ := p.store.State[ref].(keyring.Key); old.Disabled && !k.Disabled {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("line %d: this enables the disabled %s; to prevent that, add disabled: true", p.file.Line(ref), ref))
+}
+
+func (p *planner) warn(ref access.Ref, text string) {
+	p.Warnings = append(p.Warnings, fmt.Sprintf("line %d: %s", p.file.Line(ref), text))
+}
+
+// keepSuspension leaves a key of the file disabled if a command has suspended it, unless the file says disabled: false.
+func (p *planner) keepSuspension(ref access.Ref, k *keyring.Key) {
+	old, _ := p.store.State[ref].(keyring.Key)
+	byCommand := old.Disabled && !old.DisabledByApply
+	switch {
+	case k.Disabled:
+		k.DisabledByApply = !byCommand
+	case byCommand && !p.at(ref).has("disabled"):
+		k.Disabled = true
+		p.warn(ref, fmt.Sprintf("the %s stays disabled; to enable it, run rhumb keys enable %s, or write disabled: false", ref, k.ID))
+	case byCommand, old.Disabled && !old.Pruned:
+		p.warn(ref, "this enables the disabled "+ref.String())
+	}
+}
+
+// keepExpiry leaves a key of the file expired, unless the file gives it another time.
+func (p *planner) keepExpiry(ref access.Ref, k *keyring.Key) {
+	old, _ := p.store.State[ref].(keyring.Key)
+	if hasExpired := !old.Expires.IsZero() && !p.store.Time.Before(old.Expires); hasExpired && k.Expires.IsZero() {
+		k.Expires = old.Expires
+		p.warn(ref, fmt.Sprintf("the %s stays expired since %s; to renew it, run rhumb keys expire %s never, or set expires", ref, k.Expires.Format(time.RFC3339), k.ID))
 	}
 }
 

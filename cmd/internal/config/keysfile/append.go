@@ -26,7 +26,14 @@ func Entry(k keyring.Key) string {
 	if previous := &k.Previous; !previous.Until.IsZero() {
 		fmt.Fprintf(&b, "  previous: {%s, until: %q}\n", hashSetting(previous.Hash, previous.Imported), previous.Until.Format(time.RFC3339))
 	}
-	return b.String() + Settings(k)
+	b.WriteString(Settings(k))
+	if k.DisabledByApply {
+		b.WriteString("  disabled_by_apply: true\n")
+	}
+	if k.Pruned {
+		b.WriteString("  pruned: true\n")
+	}
+	return b.String()
 }
 
 func hashSetting(hash [keyring.HashSize]byte, imported bool) string {
@@ -37,7 +44,7 @@ func hashSetting(hash [keyring.HashSize]byte, imported bool) string {
 	return fmt.Sprintf("%s: %q", name, hex.EncodeToString(hash[:]))
 }
 
-// Settings returns the lines of [Entry] that follow the ID and the hashes.
+// Settings returns the lines of [Entry] that an operator chooses.
 func Settings(k keyring.Key) string {
 	var b strings.Builder
 	if k.Disabled {
@@ -108,7 +115,7 @@ func Append(path string, k keyring.Key) error {
 	}
 	for _, have := range keys {
 		if have.ID == k.ID {
-			return fmt.Errorf("%s already has a key %q; choose another id, or remove that entry first", path, k.ID)
+			return fmt.Errorf("%s already has a key %q; choose another ID, or revoke that key first", path, k.ID)
 		}
 	}
 	data, err = extend(data, Entry(k))

@@ -99,7 +99,7 @@ func (r *Restore) lastRegion() (region string) {
 }
 
 // PrepareDeployment updates the files of a fleet that is deployed by Helm or by copying. Its members may start without
-// the changes, so the keys that those revoke or replace leave the keys file.
+// the changes, so the keys that those revoke, replace or suspend leave the keys file, or are suspended there.
 func PrepareDeployment(dir scaffold.Dir, changes []gossip.Change, now time.Time) error {
 	file := dir.Keys().APIKeys()
 	listed, err := keysfile.Load(file)
@@ -113,6 +113,15 @@ func PrepareDeployment(dir scaffold.Dir, changes []gossip.Change, now time.Time)
 		keepsSecret := !c.Remove && c.ReadRecord(&current) == nil && current.FromFile
 		if isListed && !keepsSecret {
 			outdated = append(outdated, c.Name)
+		}
+		if isListed && keepsSecret && current.Disabled {
+			err := keysfile.Update(file, c.Name, func(k *keyring.Key) error {
+				k.SetDisabled(true)
+				return nil
+			})
+			if err != nil {
+				return err
+			}
 		}
 	}
 	if err := keysfile.Remove(file, outdated...); err != nil {
