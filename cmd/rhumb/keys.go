@@ -72,7 +72,7 @@ To revoke the certificate of a member or an operator, use rhumb keygen revoke.`,
 				return err
 			}
 			result := "revoked " + args[0]
-			if r.File != "" {
+			if r.File != "" && !r.Pending {
 				result = fmt.Sprintf("removed %s from %s", args[0], s.keysName())
 			}
 			return s.reportKey(keyChange{Revoked: true, result: result}, &r)

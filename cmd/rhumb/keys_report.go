@@ -16,6 +16,8 @@ type keyChange struct {
 	Expires  time.Time        `json:"expires,omitzero"`
 	Delivery *access.Delivery `json:"fleet,omitempty"`
 	Applied  bool             `json:"applied,omitempty"` // a gateway outside any fleet has confirmed the change
+	// Pending is set if the keys file lacks the change until its disk has room.
+	Pending bool `json:"pending,omitempty"`
 
 	result string
 }
@@ -28,6 +30,7 @@ func (s store) reportKey(out keyChange, r *access.KeyResult) error {
 	s.cmd.PrintErr(terminalWarnings(r.Warnings))
 	out.ID, out.Expires = r.Key.ID, r.Key.Expires
 	out.Disabled = r.Key.Disabled
+	out.Pending = r.Pending
 	out.File, out.Delivery, out.Applied = s.keysName(), r.Delivery, r.Applied
 	out.result = withNotes(out.result, r.Notes) + s.keyNotes(r)
 	return errors.Join(show(s.cmd, out), r.Unconfirmed)
@@ -49,6 +52,9 @@ func (s store) reportToken(out apiKey, result string, r *access.KeyResult) error
 func (s store) keyNotes(r *access.KeyResult) string {
 	if r.Delivery != nil {
 		return "\n" + r.Delivery.KeyNotes()
+	}
+	if r.Pending && !r.Applied {
+		return ""
 	}
 	return s.target.note(r.Applied)
 }

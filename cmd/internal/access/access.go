@@ -50,6 +50,8 @@ type Receipt struct {
 	// Delivery is set by a fleet, and File otherwise.
 	Delivery *Delivery
 	File     string
+	// Pending is true if File lacks the change until its disk has room.
+	Pending bool
 	// Applied is true if a gateway outside any fleet has confirmed the change.
 	Applied bool
 	// Unconfirmed is set if a gateway should have applied the change by now, and has not.

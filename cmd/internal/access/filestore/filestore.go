@@ -27,6 +27,8 @@ import (
 // Store implements [access.Store].
 type Store struct {
 	KeysFile, PepperFile string
+	// CreatePepper writes PepperFile for the first key. By default, it gets a random one.
+	CreatePepper func() error
 	// RecordsFile has the format of package routesfile.
 	RecordsFile string
 	// Gateway is the admin API of the gateway that reads the files. Its address is empty if none is known.
@@ -73,7 +75,11 @@ func (s *Store) startPepper() error {
 	if !isAbsent(s.PepperFile) || !isAbsent(s.KeysFile) {
 		return nil
 	}
-	if err := SaveSecret(s.PepperFile, keyring.HashSize); isAbsent(s.PepperFile) { // another process may have been first
+	create := s.CreatePepper
+	if create == nil {
+		create = func() error { return SaveSecret(s.PepperFile, keyring.HashSize) }
+	}
+	if err := create(); isAbsent(s.PepperFile) { // another process may have been first
 		return err
 	}
 	return nil
@@ -85,13 +91,13 @@ func (s *Store) AddKey(_ context.Context, k keyring.Key) (access.Receipt, error)
 }
 
 // UpdateKey implements [access.Store].
-func (s *Store) UpdateKey(_ context.Context, id string, update func(*keyring.Key) error) (access.Receipt, error) {
-	return s.saved(s.KeysFile, keysfile.Update(s.KeysFile, id, update))
+func (s *Store) UpdateKey(ctx context.Context, id string, update func(*keyring.Key) error) (access.Receipt, error) {
+	return s.edited(ctx, id, keysfile.Update(s.KeysFile, id, update))
 }
 
 // RemoveKey implements [access.Store].
-func (s *Store) RemoveKey(_ context.Context, id string) (access.Receipt, error) {
-	return s.saved(s.KeysFile, keysfile.Remove(s.KeysFile, id))
+func (s *Store) RemoveKey(ctx context.Context, id string) (access.Receipt, error) {
+	return s.edited(ctx, id, keysfile.Remove(s.KeysFile, id))
 }
 
 // Records implements [access.Store].

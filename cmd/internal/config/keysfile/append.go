@@ -101,7 +101,7 @@ func Append(path string, k keyring.Key) error {
 		return err
 	}
 	defer unlock()
-	save := atomicfile.Replace
+	save := store
 	data, err := read(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -28,7 +28,7 @@ func ParseExpiry(text string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// Remove atomically removes keys from a keys file, which must have the first of them.
+// Remove atomically removes keys from a keys file, which must have the first of them. See also [ErrPending].
 func Remove(path string, ids ...string) error {
 	if len(ids) == 0 {
 		return nil
@@ -44,7 +44,7 @@ func Remove(path string, ids ...string) error {
 	})
 }
 
-// Update atomically changes the settings of a key in a keys file.
+// Update atomically changes the settings of a key in a keys file. See also [ErrPending].
 func Update(path, id string, change func(*keyring.Key) error) error {
 	var invalid error
 	err := edit(path, id, func(list *yaml.Node, keys []keyring.Key, i int) []keyring.Key {
@@ -130,13 +130,15 @@ func edit(path, id string, change func(list *yaml.Node, keys []keyring.Key, i in
 	if i < 0 {
 		return noSuchKey(path, id, keys)
 	}
+	var after []keyring.Key
 	data, err = revise(path, fmt.Sprintf("the key %q", id), data, keys, func(list *yaml.Node) ([]keyring.Key, error) {
-		return change(list, slices.Clone(keys), i), nil
+		after = change(list, slices.Clone(keys), i)
+		return after, nil
 	})
 	if err != nil {
 		return err
 	}
-	return atomicfile.Replace(path, data)
+	return leavePending(path, keys, after, i, store(path, data))
 }
 
 // revise returns the new text of a file that holds keys. change is as for [edit], and what names its subject.

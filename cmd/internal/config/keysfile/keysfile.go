@@ -76,7 +76,7 @@ func Load(path string) ([]keyring.Key, error) {
 	return parse(path, data)
 }
 
-// read returns the text of a keys file, or nil if the file is empty.
+// read returns the text of a keys file after its pending withdrawals, or nil if the file is empty.
 func read(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -85,11 +85,18 @@ func read(path string) ([]byte, error) {
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
+	pending, err := Pending(path) // first, because a writer removes them last
+	if err != nil {
+		return nil, err
+	}
 	text, err := userfile.Read(path, maxSize)
 	if errors.Is(err, userfile.ErrEmpty) {
 		return nil, nil
 	}
-	return text, err
+	if err != nil {
+		return nil, err
+	}
+	return withPending(path, text, pending)
 }
 
 // parse reads the contents of a file of API keys. The error is [strict.Problems].

@@ -36,6 +36,9 @@ func Open(path string) (*Version, error) {
 	return &Version{keys, path, text}, err
 }
 
+// Text returns the file's text.
+func (v *Version) Text() []byte { return v.text }
+
 // Used returns the file's marks.
 func (v *Version) Used() Marks {
 	marks := Marks{}
@@ -50,11 +53,16 @@ func (v *Version) Used() Marks {
 // Draft prepares a file in which the given keys replace those of the same ID, and a nil key removes one. save writes it
 // atomically, unless the file has changed since [Open].
 func (v *Version) Draft(changed map[string]*keyring.Key) (save func() error, err error) {
+	text, err := v.revised(changed)
+	return func() error { return v.replace(text) }, err
+}
+
+func (v *Version) revised(changed map[string]*keyring.Key) ([]byte, error) {
 	text, keys, err := v.withNew(changed)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", v.path, err)
 	}
-	text, err = revise(v.path, "some keys", text, keys, func(list *yaml.Node) (want []keyring.Key, err error) {
+	return revise(v.path, "some keys", text, keys, func(list *yaml.Node) (want []keyring.Key, err error) {
 		items := list.Content
 		list.Content = nil
 		for i, k := range keys {
@@ -74,7 +82,6 @@ func (v *Version) Draft(changed map[string]*keyring.Key) (save func() error, err
 		_, err = keyring.New(make([]byte, keyring.HashSize), want) // as the gateway will
 		return want, err
 	})
-	return func() error { return v.replace(text) }, err
 }
 
 // withNew returns the file's text and keys after appending the changed keys that it lacks.
@@ -112,5 +119,5 @@ func (v *Version) replace(text []byte) error {
 	case !bytes.Equal(now, v.text):
 		return fmt.Errorf("something else has just changed %s", v.path)
 	}
-	return atomicfile.Replace(v.path, text)
+	return store(v.path, text)
 }

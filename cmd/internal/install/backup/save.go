@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
 )
@@ -118,6 +119,9 @@ func lacks(from *home.Installation) (warnings []string) {
 		case f.Path == from.Usage && filepath.Dir(f.Path) != from.Dir:
 			warnings = append(warnings, f.Path+" is not included, because it does not exist")
 		}
+	}
+	if pending, _ := keysfile.Pending(from.Keys); len(pending) > 0 { // Check has read them
+		warnings = append(warnings, from.Keys+" lacks revocations or suspensions that were made on a full disk; make another backup once there is room")
 	}
 	if from.Kind == home.Fleet && from.Dir == "" {
 		warnings = append(warnings, "no usage is included, because this user cannot read a member's files on this machine")

@@ -1,0 +1,36 @@
+package filestore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/internal/status/keylist"
+)
+
+// edited returns the outcome of changing or removing one key, which on a full disk may be a pending withdrawal.
+func (s *Store) edited(ctx context.Context, id string, err error) (access.Receipt, error) {
+	if !errors.Is(err, keysfile.ErrPending) {
+		return s.saved(s.KeysFile, err)
+	}
+	r := access.Receipt{File: s.KeysFile, Pending: true}
+	r.Warnings = []string{fmt.Sprintf("the disk is full, so %s is not updated yet; the change is recorded beside it, also across restarts, "+
+		"and the gateway updates the file when there is room", s.KeysFile)}
+	if _, err := s.Confirm(); err != nil {
+		r.Unconfirmed = err
+	} else if r.Applied = s.refuses(ctx, id); !r.Applied {
+		r.Unconfirmed = fmt.Errorf("no gateway has confirmed that it refuses %s; restart any that reads %s, and do not copy that file before there is room", id, s.KeysFile)
+	}
+	return r, nil
+}
+
+// refuses asks the gateway about a key, because one of an earlier release confirms a reload without reading pending withdrawals.
+func (s *Store) refuses(ctx context.Context, id string) bool {
+	var inEffect keylist.List
+	err := s.Fetch(ctx, access.KeysPath+"?key="+url.QueryEscape(id), &inEffect)
+	return err == nil && !slices.ContainsFunc(inEffect.Keys, func(k keylist.Key) bool { return k.ID == id && !k.Settings().Disabled })
+}
