@@ -43,6 +43,7 @@ func saveBackup(cmd *cobra.Command, from *home.Installation, file string) error 
 	if err != nil {
 		return err
 	}
+	keepFromGit(cmd, file)
 	cmd.PrintErr(formatWarnings(saved.Warnings))
 	return show(cmd, saved)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/filestore"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/gossip"
@@ -53,7 +54,7 @@ func (k keyFiles) String() string {
 }
 
 // save writes NAME.pem and NAME.key to dir.
-func (k *keyFiles) save(p fleet.PEMs, dir, name string) error {
+func (k *keyFiles) save(cmd *cobra.Command, p fleet.PEMs, dir, name string) error {
 	k.Cert, k.Key = filepath.Join(dir, name+".pem"), filepath.Join(dir, name+".key")
 	if err := makeKeyDir(dir); err != nil {
 		return err
@@ -61,7 +62,15 @@ func (k *keyFiles) save(p fleet.PEMs, dir, name string) error {
 	if err := fleet.Save(p, k.Cert, k.Key); err != nil {
 		return badInput{err}
 	}
+	keepFromGit(cmd, k.Key)
 	return nil
+}
+
+// keepFromGit makes Git ignore a secret that a command has written; see [home.KeepFromGit].
+func keepFromGit(cmd *cobra.Command, secret string) {
+	if err := home.KeepFromGit(secret); err != nil {
+		cmd.PrintErrf("warning: %v\n", err)
+	}
 }
 
 // makeKeyDir creates an output directory if it does not exist. Only its owner can enter it, because
@@ -93,7 +102,7 @@ has not run yet.`,
 				return badInput{err}
 			}
 			k := keyFiles{Expires: authority.NotAfter(), Note: "Give the certificate to all members; keep the key offline."}
-			if err := k.save(authority, dir, "fleet"); err != nil {
+			if err := k.save(cmd, authority, dir, "fleet"); err != nil {
 				return err
 			}
 			if err := atomicfile.Write(fleetstage.Beside(k.Cert), fleetstage.New.Text()); err != nil {
@@ -149,7 +158,7 @@ func keygenMember(role fleet.Role) *cobra.Command {
 				return badInput{err}
 			}
 			k := keyFiles{Expires: id.Cert.NotAfter, Note: usageNote(role)}
-			if err := k.save(id, dir, args[0]); err != nil {
+			if err := k.save(cmd, id, dir, args[0]); err != nil {
 				return err
 			}
 			return show(cmd, k)
@@ -239,6 +248,7 @@ func keygenSecret(file string, size int, describe func(file string) fmt.Stringer
 		if err := filestore.SaveSecret(file, size); err != nil {
 			return err
 		}
+		keepFromGit(cmd, file)
 		return show(cmd, describe(file))
 	}
 	return cmd
@@ -311,6 +321,7 @@ every resolver can have learned it (docs/dns.md).`,
 			if err := fleet.WriteNew(made.File+".key", public); err != nil {
 				return badInput{errors.Join(err, os.Remove(made.File+".private"))}
 			}
+			keepFromGit(cmd, made.File+".private")
 			return show(cmd, made)
 		},
 	}

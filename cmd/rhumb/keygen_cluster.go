@@ -30,6 +30,7 @@ certificates last 100 years.`,
 			if err := f.writeFiles(); err != nil {
 				return err
 			}
+			keepFromGit(cmd, f.dir)
 			return show(cmd, clusterKeys{"wrote the keys to " + f.dir})
 		},
 	}

@@ -159,6 +159,7 @@ func (r *rotation) throughFile() (string, error) {
 	if err != nil {
 		return "", badInput{err}
 	}
+	keepFromGit(r.cmd, pending)
 	if _, listed := file.Find(next.ID()); !listed {
 		if file, err = file.Add(next); err != nil {
 			return "", badInput{fmt.Errorf("--key-file %s: %w; remove the unused keys from it", r.keyFile, err)}
