@@ -9,12 +9,25 @@ import (
 // SeedChanges gives a member that is not running the changes of a batch as its own state, so that it needs no peer to
 // start. It does nothing if the member has a file of changes.
 func (o *Options) SeedChanges(b *ChangeBatch, now time.Time) error {
+	return o.storeChanges(b, now, false)
+}
+
+// AddChanges is like [Options.SeedChanges], but adds the changes to any that the member has. Later ones prevail.
+func (o *Options) AddChanges(b *ChangeBatch, now time.Time) error {
+	return o.storeChanges(b, now, true)
+}
+
+func (o *Options) storeChanges(b *ChangeBatch, now time.Time, merges bool) error {
 	file := &changeset.File{Path: o.ChangesFile, Fleet: o.Roots.IDs()}
 	set, _, err := file.Load()
-	if err != nil || file.Found {
+	if err != nil || file.Found && !merges {
 		return err
 	}
-	entries, err := changeset.Verifier{Roots: o.Roots, Now: now}.Verify(b, set)
+	history := changeset.NoHistory
+	if merges { // they come from this machine's own disk, where they may have outlasted their signer's certificate
+		history = changeset.AllHistory
+	}
+	entries, err := changeset.Verifier{Roots: o.Roots, Now: now, History: history}.Verify(b, set)
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,7 @@ type initFlags struct {
 	fromServe, prometheus bool
 	certLifetime          time.Duration
 	invitations           inviteFlags
+	growth                *backup.Growth // set if a new fleet takes over a gateway
 }
 
 func newInit() *cobra.Command {
@@ -127,6 +128,7 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return badInput{err}
 	}
+	isNew := !scaffold.Dir(f.dir).HasFleet()
 	before, _ := scaffold.Load(f.dir) // a new fleet has no directors yet, and Run reports a damaged file
 	result, err := scaffold.Run(f.dir, f.change, time.Now())
 	if err != nil {
@@ -138,6 +140,16 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 	}
 	if err := f.saveContext(result.Spec.Deploy); err != nil {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("admin commands will need their flags: %v", err))
+	}
+	if f.growth != nil {
+		if err := f.growth.Begin(scaffold.Dir(f.dir)); err != nil {
+			result.Warnings = append(result.Warnings, fmt.Sprintf("repeat in the fleet any later change to rhumb %s: %v", f.growth.Command, err))
+		}
+	}
+	if !isNew {
+		if err := carryChanges(cmd, f.dir); err != nil {
+			return err
+		}
 	}
 	result.Warnings = append(result.Warnings, warnOfOlderDirectors(&before, &result.Spec)...)
 	out := initResult{Result: result, Dir: f.dir, inviting: f.invite}
@@ -180,18 +192,21 @@ func (f *initFlags) adoptGateway(cmd *cobra.Command) (note string, err error) {
 	g := home.FindGrown()
 	found := g != nil
 	byDefault := isNew && f.change.Deploy == scaffold.DeployJoin && !cmd.Flags().Changed("from-serve")
+	if !found && byDefault {
+		g = home.FindRunning() // it may get its first key before the fleet runs
+	}
 	switch {
 	case f.fromServe && !isNew:
 		return "", fmt.Errorf("--from-serve: %s already has a fleet; choose a new directory with --dir", f.dir)
 	case f.fromServe && !found:
 		return "", fmt.Errorf("--from-serve: found no keys or routes; run this with sudo, or with the gateway's $%s", home.Variable)
-	case byDefault && !found && isListening(cmd.Context(), defaultServeAdmin):
+	case byDefault && g == nil && isListening(cmd.Context(), defaultServeAdmin):
 		return "warning: found no keys of the gateway at " + defaultServeAdmin + "; to keep any, delete " + f.dir + " and run this with sudo\n", nil
-	case !found, !f.fromServe && !byDefault:
+	case g == nil, !f.fromServe && !byDefault:
 		return "", nil
 	}
 	err = g.AsOwner(func() (err error) {
-		f.change.Keys, err = backup.ReadGrown(g, time.Now())
+		f.change.Keys, f.growth, err = backup.ReadGrown(g, time.Now())
 		return err
 	})
 	if err != nil {

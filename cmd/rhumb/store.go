@@ -13,6 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/filestore"
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 // store is the fleet or the files that a command works on.
@@ -35,7 +37,19 @@ func (f *changeFlags) runOn(t target, do storeCommand, cmd *cobra.Command, args 
 		Gateway: adminclient.Options{Address: t.Admin, TokenFile: t.TokenFile},
 		Confirm: func() (bool, error) { return t.apply(cmd) },
 	}
-	return t.work(cmd, func() error { return do(cmd.Context(), store{files, cmd, t}, args) })
+	ofFleet := pepperOfGrownFleet(t) // before the command takes the rights of the gateway's owner
+	files.CreatePepper = func() error {
+		defer keepFromGit(cmd, t.Pepper)
+		if ofFleet != nil {
+			return fleet.WriteNew(t.Pepper, ofFleet)
+		}
+		return filestore.SaveSecret(t.Pepper, keyring.HashSize)
+	}
+	err := t.work(cmd, func() error { return do(cmd.Context(), store{files, cmd, t}, args) })
+	if makesChanges(cmd) { // even one that has failed may have saved some
+		err = errors.Join(err, carryChanges(cmd, ""))
+	}
+	return err
 }
 
 var theFleet = target{Installation: &home.Installation{Kind: home.Fleet}}

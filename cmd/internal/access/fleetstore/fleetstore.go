@@ -178,6 +178,15 @@ func (s *Store) Restore(ctx context.Context, changes []gossip.Change) (*access.D
 	return s.await(ctx, accepted), nil
 }
 
+// Merge is like [Store.Restore] for changes that need not be all, so the member goes on waiting for any others.
+func (s *Store) Merge(ctx context.Context, changes []gossip.Change) (*access.Delivery, error) {
+	accepted, err := s.submitInParts(ctx, restorePath, changes)
+	if err != nil {
+		return nil, err
+	}
+	return s.await(ctx, accepted), nil
+}
+
 func (s *Store) submit(ctx context.Context, path string, changes ...gossip.Change) (accepted operator.Coverage, err error) {
 	batch, err := gossip.SignChanges(s.Signer, changes...)
 	if err != nil {

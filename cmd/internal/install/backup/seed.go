@@ -1,9 +1,11 @@
 package backup
 
 import (
+	"path/filepath"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/gossip"
 )
 
@@ -21,17 +23,39 @@ func Restorable(c gossip.Change, validFrom time.Time) gossip.Change {
 
 // SeedMember gives a daemon of a machine that has just joined the changes that came with its invitation.
 func SeedMember(cfg *config.Config, seed *gossip.ChangeBatch) error {
+	return withGossip(cfg, func(o *gossip.Options, now time.Time) error { return o.SeedChanges(seed, now) })
+}
+
+// AddToMember adds changes, which may be nil, to those of the daemons in dir. They must not be running.
+func AddToMember(dir string, changes *gossip.ChangeBatch) error {
+	for _, daemon := range []string{"agent", "director"} {
+		file := filepath.Join(dir, daemon+".yaml")
+		if changes == nil || home.IsAbsent(file) {
+			continue
+		}
+		cfg, err := config.Load(file, config.Source{Environ: home.EnvironOf(daemon)})
+		if err != nil {
+			return err
+		}
+		if err := withGossip(cfg, func(o *gossip.Options, now time.Time) error { return o.AddChanges(changes, now) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func withGossip(cfg *config.Config, do func(*gossip.Options, time.Time) error) error {
 	now := time.Now()
 	if cfg.Agent != nil {
 		o, err := cfg.AgentOptions(now)
 		if err != nil {
 			return err
 		}
-		return o.Gossip.SeedChanges(seed, now)
+		return do(&o.Gossip, now)
 	}
 	o, err := cfg.DirectorOptions(now)
 	if err != nil {
 		return err
 	}
-	return o.Gossip.SeedChanges(seed, now)
+	return do(&o.Gossip, now)
 }

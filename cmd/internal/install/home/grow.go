@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
@@ -28,34 +29,57 @@ func FindGrown() *Installation {
 	return nil
 }
 
-// hasGrownInto reports whether the member in dir has the gateway's keys.
-func (g *Gateway) hasGrownInto(dir string) bool {
+// FindRunning returns a gateway that runs on this machine outside any fleet, or nil.
+func FindRunning() *Installation {
+	if all := running(); len(all) > 0 {
+		return all[0].installation()
+	}
+	return nil
+}
+
+// HasPepperOf reports whether a member or a fleet can verify the gateway's keys.
+func (g *Gateway) HasPepperOf(keys scaffold.Keys) bool {
 	own, _ := config.ReadPepper(g.Pepper)
-	member, _ := config.ReadPepper(scaffold.Keys(dir).Pepper())
+	member, _ := config.ReadPepper(keys.Pepper())
 	return own != nil && bytes.Equal(own, member)
 }
 
 // hasSuccessor reports whether a member with the gateway's keys has run in its state directory.
 func (g *Gateway) hasSuccessor() bool {
 	successor := &Installation{member: filepath.Join(g.Dir, MemberName)}
-	return g.hasGrownInto(successor.member) && len(successor.Paths(Records)) > 0
+	return g.HasPepperOf(scaffold.Keys(successor.member)) && len(successor.Paths(Records)) > 0
+}
+
+// StateOfMember returns the state directory of the member in dir, or "" if it has none.
+func StateOfMember(dir string) string {
+	if dir = absolute(dir); filepath.Base(dir) == MemberName {
+		return filepath.Dir(dir)
+	}
+	state, _ := Dir()
+	return state
+}
+
+// EnvironOf returns the variables that rhumb run gives to one of its daemons.
+func EnvironOf(daemon string) []string {
+	other := "RHUMB_AGENT_"
+	if daemon == "agent" {
+		other = "RHUMB_DIRECTOR_"
+	}
+	return slices.DeleteFunc(os.Environ(), func(variable string) bool { return strings.HasPrefix(variable, other) })
 }
 
 // TakeOverUsage moves the usage and counts of this machine's gateway to the member in dir, before the first start of one
 // that has the same keys.
 func TakeOverUsage(warnings io.Writer, dir string) error {
 	member := &Installation{member: absolute(dir)}
-	state, err := Dir()
-	if filepath.Base(member.member) == MemberName {
-		state, err = filepath.Dir(member.member), nil
-	}
-	if err != nil || IsAbsent(scaffold.Keys(dir).FleetCert()) {
-		return nil //nolint:nilerr // without a state directory, no gateway is known
+	state := StateOfMember(dir)
+	if state == "" || IsAbsent(scaffold.Keys(dir).FleetCert()) {
+		return nil
 	}
 	for _, g := range lastStartedFirst(gatewaysIn(state)) {
 		from, own := g.installation(), member.Paths(Records)
 		switch {
-		case !g.hasGrownInto(dir), len(from.Paths(Records)) == 0, slices.Contains(own, g.Usage):
+		case !g.HasPepperOf(scaffold.Keys(dir)), len(from.Paths(Records)) == 0, slices.Contains(own, g.Usage):
 		case from.Kind == Running, len(own) > 0:
 			fmt.Fprintf(warnings, "warning: the fleet lacks the usage of rhumb %s, which was not stopped before this member first ran; "+
 				"read %s with rhumb usage, and then move it away\n", g.Command, g.Usage)
