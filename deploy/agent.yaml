@@ -178,8 +178,7 @@ agent:
     # Health checks keep a serverless GPU running and billed. With true, idle pods get no requests.
     # let_sleep: false
 
-  # Token counts, and a record of each request. Put the file on a persistent volume, so that
-  # `rhumb usage` keeps this agent's totals across restarts.
+  # Token counts, and a record of each request. By default, the file is in the state directory.
   usage:
     file: /var/lib/rhumb/usage.jsonl
     # max_size: 64MiB      # the file is rotated at this size
@@ -194,7 +193,7 @@ agent:
   # How long a stopping agent keeps accepting requests while cached DNS answers expire.
   # linger: 25s
 
-  # Saves the keys' daily token counts. Only an agent without directors needs it.
+  # Saves the keys' counts. By default, they are kept beside the usage file.
   # state_file: /var/lib/rhumb/agent.state   (for example)
 
   # The gateway.
@@ -240,8 +239,7 @@ agent:
 
   # Client authentication. Generate the files with `rhumb keygen pepper` and `rhumb keygen key`.
   auth:
-    # mode: none           # none or keys
-    mode: keys
+    mode: keys             # none serves everyone
     keys_file: /etc/rhumb/keys.yaml
     pepper_file: /etc/rhumb/pepper
     # share_responses: false   # true lets any key use a stored response whose ID it knows

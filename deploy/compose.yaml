@@ -5,7 +5,9 @@
 #   docker compose up --detach
 #   docker compose exec rhumb rhumb status
 #
-# The gateway is at http://127.0.0.1:8400 and the dashboard at http://127.0.0.1:8488.
+# The gateway is at http://127.0.0.1:8400 and the dashboard at http://127.0.0.1:8488. To print the dashboard's token:
+#
+#   docker compose cp rhumb:/var/lib/rhumb/admin.token - | tar -xO
 name: rhumb
 
 services:

@@ -114,6 +114,7 @@ func TestPrometheusGetsOnlyTheReadToken(t *testing.T) {
 	}
 	for _, values := range [][]string{
 		oneCluster(monitored + "secrets.metrics=null"),
+		oneCluster(monitored + "secrets.metrics.data.token="),
 		f.values("us-east", "--set", monitored+"secrets.admin.data=null"),
 		f.values("us-east", "--set", monitored+"director.config.admin.read_token_file=/own/token"),
 	} {

@@ -1,6 +1,6 @@
 # Configuration of a gateway on one machine:
 #
-#   rhumb serve --config serve.yaml --require-keys
+#   rhumb serve --config serve.yaml
 #
 # It takes all settings of an agent outside a fleet; see docs/reference/config.md. Keys, routes and usage are kept in the
 # state directory. A change applies within three seconds, or at once on SIGHUP. Some settings, such as listen and

@@ -23,8 +23,8 @@ rendering, changes with that token, and does not reveal it. It must not displace
 {{- define "rhumb.metricsSecret" -}}
 {{- $secrets := .Values.secrets -}}
 {{- $given := $secrets.metrics | default dict -}}
-{{- $data := $given.data -}}
-{{- if and .Values.monitoring.podMonitor.enabled (not $given.name) (not $data) -}}
+{{- $data := $given.data | default dict -}}
+{{- if and .Values.monitoring.podMonitor.enabled (not $given.name) (not $data.token) -}}
   {{- $admin := get ($secrets.admin.data | default dict) "token" | default (get ($secrets.cluster.data | default dict) "admin.token") -}}
   {{- $own := or (.Values.agent.config.admin | default dict).read_token_file (.Values.director.config.admin | default dict).read_token_file -}}
   {{- if or $own (not $admin) -}}

@@ -22,7 +22,7 @@ type Spec struct {
 	// Serial is the zone's SOA serial. It increases whenever the name servers change.
 	Serial    uint32 `json:"serial"`
 	Namespace string `json:"namespace"`
-	// Image is REPOSITORY:TAG. Empty uses the chart's default.
+	// Image is REPOSITORY:TAG. If it is empty, the user names the image to Helm.
 	Image string `json:"image,omitempty"`
 	// Routed is set if directors can connect to agents. Otherwise agents use gossip.links.
 	Routed bool `json:"routed"`
