@@ -48,11 +48,15 @@ func (p *fleetPrices) current() *budget.Book {
 	return p.book
 }
 
+// countsLag allows for a lost report of an agent's counts, and for their handover to a new director.
+const countsLag = 5 * time.Second
+
 func (n *Node) newPriceKeeper() *repricing.Keeper {
 	prices := &fleetPrices{gossip: n.gossip, applied: new(gossip.ChangeSet), book: new(budget.Book)}
 	return &repricing.Keeper{
 		Totals: func() (*totals.Store, error) { return n.totals, nil },
-		Book:   prices.current, Months: n.counts.Months, Now: n.opts.Now,
+		Book:   prices.current, Now: n.opts.Now,
+		Days: n.counts.Ledger, Months: n.counts.Months, CountsLag: countsLag,
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 func (a *Agent) newPriceKeeper() *repricing.Keeper {
 	k := &repricing.Keeper{Totals: a.records.totals, Book: a.knownBook, Now: a.opts.Now}
 	if a.opts.Standalone {
+		k.Days = a.counts.Ledger
 		k.Months = a.counts.Months
 	}
 	return k

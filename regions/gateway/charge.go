@@ -52,6 +52,7 @@ func (g *Gateway) setCost(inbound *requestState, t tariff, rec *usage.Record) {
 	basis.KeyBudget = payer.Key.Limits.Budget > 0
 	basis.TeamBudget = payer.Team.Limits.Budget > 0
 	basis.UserBudget = payer.User.Limits.Budget > 0
+	basis.Counted = t.key != nil && g.accounts.CountsAll()
 	rec.Pricing = basis
 	rec.Cost = g.rounder.Cost(rec.Key, price, rec.Tokens)
 }

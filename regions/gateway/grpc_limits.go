@@ -12,7 +12,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/accounts"
 	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/transport/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
@@ -214,7 +213,7 @@ func (s *limitedStream) hold(check func() (wait time.Duration, no *refusal)) err
 			return nil
 		}
 		limit := maxHold
-		if no.reason == string(accounts.Reserved) {
+		if no.reason == string(quota.Reserved) {
 			limit = maxBudgetWait
 		}
 		if no.status != http.StatusTooManyRequests || time.Since(began)+wait > limit {

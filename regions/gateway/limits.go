@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// maxBudgetWait is how long a request waits for requests in progress that may use up a monthly limit, unless its client
+// maxBudgetWait is how long a request waits for requests in progress that may use up a daily or monthly limit, unless its client
 // sets a queue timeout. It covers a long generation, and is half of the SDKs' default timeout.
 const maxBudgetWait = 5 * time.Minute
 
@@ -59,7 +59,7 @@ func (g *Gateway) admitToAccounts(inbound *requestState, size quota.Size) (*acco
 		size = quota.Size{}
 	}
 	grant, d := g.accounts.Admit(g.opts.Now(), payer, size, price)
-	if isMonthly := d.Exceeded == accounts.Spent || d.Exceeded == accounts.Reserved; isMonthly && g.isFree(inbound, t) {
+	if mayBeBudget := d.Exceeded == accounts.Spent || d.Exceeded == quota.Reserved; mayBeBudget && g.isFree(inbound, t) {
 		grant, d = g.accounts.AdmitFree(g.opts.Now(), payer, size)
 	}
 	if grant == nil {
@@ -68,19 +68,19 @@ func (g *Gateway) admitToAccounts(inbound *requestState, size quota.Size) (*acco
 	return grant, d, nil
 }
 
-// awaitGrant sets inbound.grant if the request has limits. While requests in progress may use up a monthly limit, it waits for
+// awaitGrant sets inbound.grant if the request has limits. While requests in progress may use up a daily or monthly limit, it waits for
 // them: admitting could overspend, and refusing could turn away a key that has money left.
 func (g *Gateway) awaitGrant(ctx context.Context, inbound *requestState) (no *refusal) {
 	if !isLimited(inbound.key) {
 		return nil
 	}
-	g.awaitCounts(ctx, inbound)
+	g.awaitCounts(ctx, inbound, false)
 	var d accounts.Decision
 	size := g.sizeOf(inbound)
 	decide := func() bool {
 		inbound.book = &g.policy.Load().book
 		inbound.grant, d, no = g.admitToAccounts(inbound, size)
-		return d.Exceeded != accounts.Reserved
+		return d.Exceeded != quota.Reserved
 	}
 	if !decide() {
 		g.awaitBudget(ctx, inbound, d.By, decide)
@@ -111,8 +111,9 @@ func (g *Gateway) awaitBudget(ctx context.Context, inbound *requestState, a acco
 	inbound.rec.Queue += usage.Duration(waited)
 }
 
-// awaitCounts delays a request at a new gateway until the ledgers that it needs have the earlier counts.
-func (g *Gateway) awaitCounts(ctx context.Context, inbound *requestState) {
+// awaitCounts delays a request at a new gateway until the ledgers that it needs have the earlier counts. Unless it needs
+// all, its limits decide which.
+func (g *Gateway) awaitCounts(ctx context.Context, inbound *requestState, needsAll bool) {
 	wait := g.opts.LedgerWait - inbound.begun.Sub(g.started)
 	if wait <= 0 {
 		return
@@ -126,10 +127,10 @@ func (g *Gateway) awaitCounts(ctx context.Context, inbound *requestState) {
 		}
 	}
 	p := g.tariffOf(inbound).payer(inbound.user)
-	if p.Key.Limits.TokensPerDay > 0 || p.Team.Limits.TokensPerDay > 0 || p.User.Limits.TokensPerDay > 0 {
+	if needsAll || p.Key.Limits.TokensPerDay > 0 || p.Team.Limits.TokensPerDay > 0 || p.User.Limits.TokensPerDay > 0 {
 		await(g.opts.Ledger)
 	}
-	if p.Key.IsMonthly() || p.Team.IsMonthly() || p.User.IsMonthly() {
+	if needsAll || p.Key.IsMonthly() || p.Team.IsMonthly() || p.User.IsMonthly() {
 		await(g.opts.Months)
 	}
 }

@@ -16,7 +16,8 @@ const ownKeyPath = "/rhumb/key"
 // ownKey is the response at ownKeyPath. The use of the team's limits is left out, because it would show that of other keys.
 type ownKey struct {
 	keylist.Key
-	// Used has the fleet's count for each limit that the whole fleet shares. That for the budget is this month's spending.
+	// Used has the fleet's count for the day, the month and each other limit that the whole fleet shares. That for the budget is
+	// this month's spending.
 	Used       map[string]float64 `json:"used"`
 	TeamLimits map[string]float64 `json:"team_limits,omitempty"`
 }
@@ -33,7 +34,7 @@ func (g *Gateway) serveOwnKey(policy *accessPolicy, inbound *requestState, r *ht
 	if err := g.findKey(policy, inbound, r, takeTicket(r)); err != nil {
 		return err
 	}
-	g.awaitCounts(r.Context(), inbound)
+	g.awaitCounts(r.Context(), inbound, true)
 	inbound.Header().Set("Cache-Control", "no-store")
 	writeJSON(inbound, g.describeOwnKey(policy, inbound, g.opts.Now()))
 	return nil
@@ -46,7 +47,7 @@ func (g *Gateway) describeOwnKey(policy *accessPolicy, inbound *requestState, no
 		Used:       map[string]float64{},
 		TeamLimits: keylist.DescribeLimits(policy.book.Teams[key.Team].Limits),
 	}
-	for _, limit := range g.accounts.Used(now, accounts.Account{Name: key.ID, Limits: key.Limits}) {
+	for _, limit := range g.accounts.Counted(now, accounts.Account{Name: key.ID, Limits: key.Limits}) {
 		own.Used[limit.Name] = amountOf(limit)
 	}
 	return own

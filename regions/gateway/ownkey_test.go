@@ -20,7 +20,7 @@ func TestHolderReadsOnlyItsOwnKey(t *testing.T) {
 		expectResponse(t, generates(30).send(g, g.alice), http.StatusOK)
 		expectResponse(t, generates(7).send(g, g.bob), http.StatusOK)
 		const want = `{"id":"alice","state":"active","team":"research","priority":"normal","limits":{"budget":0.5,"requests_per_minute":1},` +
-			`"used":{"budget":0.3,"requests_per_minute":1},"team_limits":{"budget":9}}`
+			`"used":{"budget":0.3,"requests_per_minute":1,"tokens_per_day":30,"tokens_per_month":30},"team_limits":{"budget":9}}`
 		for range 2 { // at its limit, and without counting
 			if w := read(g.alice); strings.TrimSpace(w.Body.String()) != want || w.Header().Get("Cache-Control") != "no-store" {
 				t.Errorf("got %s\nwant %s", w.Body, want)

@@ -11,6 +11,8 @@ const (
 	Streams     Reason = "limit-streams"
 	Tokens      Reason = "limit-tokens"
 	DailyTokens Reason = "limit-daily-tokens"
+	// Reserved means that requests in progress may use up a daily or monthly limit. The caller may wait for them.
+	Reserved Reason = "limit-reserved"
 )
 
 // unknownWait is the retry delay when it depends on how requests in progress end.
@@ -47,6 +49,8 @@ type Grant struct {
 	maximum int64 // the most tokens that the request can use
 	pending bool  // the request's estimate is reserved, because Use has not been called
 	urgent  bool  // the key was close to a limit
+
+	onlyReserves bool // the grant is from [Ledger.Reserve]
 }
 
 // Admit is like [Ledger.AdmitSized] for a request that generates one text and states no limit for it.
@@ -58,20 +62,16 @@ func (l *Ledger) Admit(now time.Time, id string, limits Limits, promptBytes int)
 // it is within them. The grant is nil if the request is refused; otherwise the caller must call
 // [Grant.End]. A refused request is not counted.
 //
-// A request's tokens are known only when it ends, so a token limit makes two checks. Some tokens must be left
+// A request's tokens are known only when it ends, so a limit per minute makes two checks. Some tokens must be left
 // after those that the requests in progress are expected to use, which keeps a busy key close to its limit. And
 // if all of them use their maximum, the key must exceed the limit by no more than the limit, or than this
-// request's maximum if that is larger.
+// request's maximum if that is larger. A daily limit follows [CheckPeriod].
 func (l *Ledger) AdmitSized(now time.Time, id string, limits Limits, size Size) (*Grant, Decision) {
 	key := hash(id)
 	l.lock(now)
 	defer l.mu.Unlock()
-	var used load
-	var d Decision
-	if a := l.accounts[shardOf(key)].byKey[key]; a != nil {
-		used = l.sum(a)
-		d = l.check(now, a, limits, used, a.estimate.maximum(size))
-	}
+	a, used := l.loadOf(key)
+	d := l.check(now, a, limits, used, size)
 	var g *Grant
 	if d.Exceeded == "" {
 		c := l.counter(key, l.self)
@@ -88,16 +88,13 @@ func (l *Ledger) AdmitSized(now time.Time, id string, limits Limits, size Size) 
 	return g, d
 }
 
-// Used returns what the key with the given ID has used of each limit, without the tokens of requests in progress. The
-// ledger counts only what the key's limits need.
+// Used returns what the key with the given ID has used of each limit, without the tokens of requests in progress. Except
+// for the day's tokens, the ledger counts only what the key's limits need.
 func (l *Ledger) Used(now time.Time, id string) Limits {
 	key := hash(id)
 	l.lock(now)
 	defer l.mu.Unlock()
-	var u load
-	if a := l.accounts[shardOf(key)].byKey[key]; a != nil {
-		u = l.sum(a)
-	}
+	_, u := l.loadOf(key)
 	return Limits{RequestsPerMinute: u.requests, ConcurrentStreams: u.open, TokensPerMinute: u.tokens, TokensPerDay: u.today}
 }
 
@@ -106,8 +103,8 @@ func (l *Ledger) Allows(now time.Time, id string, limits Limits, size Size) bool
 	key := hash(id)
 	l.lock(now)
 	defer l.mu.Unlock()
-	a := l.accounts[shardOf(key)].byKey[key]
-	return a == nil || l.check(now, a, limits, l.sum(a), a.estimate.maximum(size)).Exceeded == ""
+	a, used := l.loadOf(key)
+	return l.check(now, a, limits, used, size).Exceeded == ""
 }
 
 func allowance(limit, used int64, reset time.Duration) Allowance {
@@ -122,25 +119,37 @@ func untilMidnight(now time.Time) time.Duration {
 // reached reports whether a limit is set and used up.
 func reached(limit, used int64) bool { return limit > 0 && used >= limit }
 
-// overcommitted reports whether a request with the given maximum could take a key too far beyond a limit,
+// CheckPeriod is the rule of all daily and monthly limits: a request may start if something is left after the most that the
+// requests in progress can use. Only the last request to be admitted can then exceed the limit. The result is usedUp,
+// [Reserved], or "" if the request may start.
+func CheckPeriod(limit, spent, reserved int64, usedUp Reason) Reason {
+	switch {
+	case reached(limit, spent):
+		return usedUp
+	case reached(limit, spent+reserved):
+		return Reserved
+	default:
+		return ""
+	}
+}
+
+// overcommitted reports whether a request with the given maximum could take a key too far beyond a limit per minute,
 // of which up to committed tokens are taken.
 func overcommitted(limit, committed, maximum int64) bool {
 	return reached(limit, committed) && committed+maximum > 2*limit
 }
 
 // check returns the limit that a key has reached, if any, and how long the key must wait.
-func (l *Ledger) check(now time.Time, a *account, limits Limits, used load, maximum int64) Decision {
+func (l *Ledger) check(now time.Time, a *account, limits Limits, used load, size Size) Decision {
 	var d Decision
 	refuse := func(why Reason, wait time.Duration) {
 		if wait > d.RetryAfter {
 			d.Exceeded, d.RetryAfter = why, wait
 		}
 	}
-	switch {
-	case reached(limits.TokensPerDay, used.today):
+	daily := CheckPeriod(limits.TokensPerDay, used.today, used.ceiling, DailyTokens)
+	if daily == DailyTokens {
 		refuse(DailyTokens, untilMidnight(now))
-	case reached(limits.TokensPerDay, used.today+used.reserved), overcommitted(limits.TokensPerDay, used.today+used.ceiling, maximum):
-		refuse(DailyTokens, unknownWait)
 	}
 	if reached(limits.RequestsPerMinute, used.requests) {
 		refuse(Requests, l.timeToExpire(a, used.requests-limits.RequestsPerMinute+1, func(s Slot) int64 { return s.Requests }))
@@ -152,11 +161,14 @@ func (l *Ledger) check(now time.Time, a *account, limits Limits, used load, maxi
 		}
 		refuse(Tokens, wait)
 	}
-	if overcommitted(limits.TokensPerMinute, used.tokens+used.ceiling, maximum) {
+	if overcommitted(limits.TokensPerMinute, used.tokens+used.ceiling, a.estimate.maximum(size)) {
 		refuse(Tokens, unknownWait)
 	}
 	if reached(limits.ConcurrentStreams, used.open) {
 		refuse(Streams, unknownWait)
+	}
+	if daily == Reserved { // last, so that no request waits that another limit refuses
+		refuse(Reserved, unknownWait)
 	}
 	return d
 }
@@ -183,6 +195,7 @@ func (l *Ledger) timeToExpire(a *account, amount int64, of func(Slot) int64) tim
 func (g *Grant) begin(used *load) {
 	l, c, limits := g.ledger, g.counter, g.limits
 	c.open++
+	l.outbox.open++
 	if limits.RequestsPerMinute > 0 || limits.TokensPerMinute > 0 {
 		s := c.slot(l.now)
 		c.raise(s, s.Requests+1, s.Tokens)
@@ -191,7 +204,7 @@ func (g *Grant) begin(used *load) {
 		used.clears = max(used.clears, s.At+window-l.now)
 		g.slot = s.At
 	}
-	if limits.countsTokens() {
+	if limits.TokensPerMinute > 0 || limits.TokensPerDay > 0 {
 		g.pending = true
 		g.reserve(1)
 	}
@@ -218,9 +231,6 @@ func (g *Grant) Use(now time.Time, tokens int64) {
 	if c == nil || tokens <= 0 {
 		return
 	}
-	if !g.pending && !g.limits.countsTokens() {
-		return
-	}
 	tokens = min(tokens, MaxCount)
 	l.lock(now)
 	defer l.mu.Unlock()
@@ -233,13 +243,15 @@ func (g *Grant) Use(now time.Time, tokens int64) {
 		}
 		g.reserve(-1)
 	}
-	l.count(c, g.limits, since, min(g.size.Input, tokens), tokens)
+	if !g.onlyReserves {
+		l.count(c, g.limits, since, min(g.size.Input, tokens), tokens)
+	}
 	l.changed(c, g.urgent)
 }
 
 // Charge counts tokens that a key has just used outside any grant.
 func (l *Ledger) Charge(now time.Time, id string, limits Limits, tokens int64) {
-	if tokens <= 0 || !limits.countsTokens() {
+	if tokens <= 0 {
 		return
 	}
 	key := hash(id)
@@ -249,8 +261,6 @@ func (l *Ledger) Charge(now time.Time, id string, limits Limits, tokens int64) {
 	l.count(c, limits, l.now, 0, min(tokens, MaxCount))
 	l.changed(c, false)
 }
-
-func (l Limits) countsTokens() bool { return l.TokensPerMinute > 0 || l.TokensPerDay > 0 }
 
 // outputStep is the resolution with which a request's output is spread over its duration. It bounds the slots that
 // one request changes.
@@ -277,9 +287,7 @@ func (l *Ledger) count(c *counter, limits Limits, since millis, input, tokens in
 			c.unsent |= s.bit()
 		}
 	}
-	if limits.TokensPerDay > 0 {
-		l.addToDay(c, tokens)
-	}
+	l.addToDay(c, tokens)
 }
 
 // addToDay adds to the count of the current period in one of this process's counters.
@@ -305,6 +313,7 @@ func (g *Grant) End(now time.Time) {
 		g.reserve(-1)
 	}
 	c.open--
+	l.outbox.open--
 	l.changed(c, g.urgent)
 	g.counter = nil
 }

@@ -1,6 +1,9 @@
 package quota
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 const (
 	second millis = 1000
@@ -101,6 +104,17 @@ type load struct {
 	open, reserved   int64
 	ceiling          int64
 	clears           millis // time until the last slot expires
+}
+
+// noAccount stands for a key without counters. It is never changed.
+var noAccount account
+
+// loadOf returns a key's account and its load, which includes what [Ledger.Backfill] has entered.
+func (l *Ledger) loadOf(key uint64) (*account, load) {
+	a := cmp.Or(l.accounts[shardOf(key)].byKey[key], &noAccount)
+	u := l.sum(a)
+	u.today += l.highestCount(key ^ backfillMask)
+	return a, u
 }
 
 // sum adds up a key's counters. Requests in progress at a peer count only while that peer is heard

@@ -15,6 +15,10 @@ const (
 	// requests have finished, the limit is twice their largest recent output, and at least minUnstatedLimit.
 	firstUnstatedLimit, minUnstatedLimit = 4096, 1024
 
+	// maxReservedOutput bounds the tokens that a choice reserves. Clients write huge values of max_tokens to mean "no
+	// limit", and one such request would otherwise make its whole team wait.
+	maxReservedOutput = 1 << 17
+
 	// estimateDecay makes the estimate follow about the last 128 requests.
 	estimateDecay = 1 - 1.0/128
 )
@@ -49,7 +53,7 @@ func (e *estimator) observeUnstated(output int64) {
 
 // maximum returns the most tokens that a request can use.
 func (e *estimator) maximum(s Size) int64 {
-	each := float64(s.Output)
+	each := float64(min(s.Output, maxReservedOutput))
 	switch {
 	case s.Output > 0:
 	case e.largest > 0:

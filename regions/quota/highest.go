@@ -15,12 +15,39 @@ func (l *Ledger) Raise(now time.Time, id string, amount int64) {
 	l.lock(now)
 	defer l.mu.Unlock()
 	for rest := amount / partsPerCount; rest > 0; rest -= MaxCount {
-		if count := min(rest, MaxCount); count > l.highestCount(key) {
-			c := l.counter(key, l.self)
-			l.raiseDay(c, l.today, count)
-			l.changed(c, true)
-		}
+		l.raiseHighest(key, min(rest, MaxCount))
 		key++
+	}
+}
+
+func (l *Ledger) raiseHighest(key uint64, count int64) {
+	if count > l.highestCount(key) {
+		c := l.counter(key, l.self)
+		l.raiseDay(c, l.today, count)
+		l.changed(c, true)
+	}
+}
+
+// backfillMask turns an account's key into that of its backfill.
+const backfillMask = 1 << 48
+
+// Backfill adds the usage that an account's count for the period lacks. billed is the account's usage according to the bill,
+// and doubtful is the part of it that may not have been counted. Any process may call it, any number of times, once the counts
+// for that bill have arrived.
+//
+// A crowded ledger takes it only if some of the doubtful usage was counted, which shows that the account has a limit.
+func (l *Ledger) Backfill(now time.Time, id string, billed, doubtful int64) {
+	key := hash(id)
+	l.lock(now)
+	defer l.mu.Unlock()
+	var counted int64
+	if a := l.accounts[shardOf(key)].byKey[key]; a != nil {
+		u := l.sum(a)
+		counted = min(u.today, MaxCount)*partsPerCount + u.parts
+	}
+	isLimited := billed-counted < doubtful
+	if l.stats.Evicted == 0 && (isLimited || !l.isCrowded()) { // other processes may still have what this one has evicted
+		l.raiseHighest(key^backfillMask, min(min(billed-counted, doubtful)/partsPerCount, MaxCount))
 	}
 }
 

@@ -17,8 +17,12 @@ const (
 	shards = 256
 
 	// maxCounters bounds the memory of a ledger. A counter exists for each pair of a key and a
-	// process that served it in the last minute or, if the key has a daily limit, since midnight.
+	// process that served it in the current period.
 	maxCounters = 1 << 19
+
+	// crowdedAt is the number of counters from which the remaining room is kept for accounts that have limits. It holds the
+	// tokens and costs of 100,000 keys.
+	crowdedAt = 250_000
 
 	// maxSources bounds the counters of one key, so that they all fit in one message. It allows a
 	// fleet of 200 agents to start eight times a day.
@@ -96,9 +100,12 @@ func (l *Ledger) Synced() <-chan struct{} { return l.synced }
 
 // hash shortens an ID of any length. It uses SHA-256 so that a client who can choose its ID cannot
 // pick one that shares another client's account.
-func hash(id string) uint64 {
-	var buf [160]byte // avoids an allocation for all but very long IDs
-	sum := sha256.Sum256(append(buf[:0], id...))
+func hash(idParts ...string) uint64 {
+	id := make([]byte, 0, 160) // avoids an allocation for all but very long IDs
+	for _, part := range idParts {
+		id = append(id, part...)
+	}
+	sum := sha256.Sum256(id)
 	return binary.BigEndian.Uint64(sum[:])
 }
 
@@ -126,6 +133,15 @@ func (l *Ledger) Stats() Stats {
 	stats.Fill = max(float64(stats.Counters)/maxCounters, float64(len(l.totals))/maxSources)
 	return stats
 }
+
+// IsCrowded reports whether the ledger should count only what limits need. A full one would forget accounts that have limits.
+func (l *Ledger) IsCrowded() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.isCrowded()
+}
+
+func (l *Ledger) isCrowded() bool { return l.stats.Counters >= crowdedAt }
 
 func shardOf(key uint64) int { return int(key >> 56) }
 
@@ -155,6 +171,10 @@ func (l *Ledger) counter(key, source uint64) *counter {
 	}
 	c := &counter{account: a, source: source, updated: l.now}
 	a.counters = append(a.counters, c)
+	if source == l.self { // every request looks for it
+		a.counters[len(a.counters)-1] = a.counters[0]
+		a.counters[0] = c
+	}
 	s.counters++
 	l.stats.Counters++
 	return c

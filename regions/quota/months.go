@@ -24,11 +24,7 @@ func (l *Ledger) Balance(now time.Time, id string) (spent, reserved int64) {
 	key := hash(id)
 	l.lock(now)
 	defer l.mu.Unlock()
-	a := l.accounts[shardOf(key)].byKey[key]
-	if a == nil {
-		return 0, 0
-	}
-	u := l.sum(a)
+	_, u := l.loadOf(key)
 	return min(u.today, MaxCount)*partsPerCount + u.parts, min(u.ceiling, MaxCount) * partsPerCount
 }
 
@@ -40,21 +36,25 @@ func (l *Ledger) Reserve(now time.Time, id string, limit int64, size Size, amoun
 	defer l.mu.Unlock()
 	c := l.counter(key, l.self)
 	amount := amountOf(size.Input, c.account.estimate.maximum(size)-size.Input)
-	g := &Grant{ledger: l, counter: c, at: l.now, size: size, pending: true, maximum: min((amount+partsPerCount-1)/partsPerCount, maxRequest)}
+	g := &Grant{ledger: l, counter: c, at: l.now, size: size, pending: true, onlyReserves: true, maximum: min((amount+partsPerCount-1)/partsPerCount, maxRequest)}
 	c.open++
+	l.outbox.open++
 	g.reserve(1)
-	u := l.sum(c.account)
+	_, u := l.loadOf(key)
 	g.urgent = u.today+2*u.ceiling >= limit/partsPerCount
 	l.changed(c, g.urgent)
 	return g
 }
 
 // Spend adds an amount to an account. What does not make up a whole count stays in this process until it does.
-func (l *Ledger) Spend(now time.Time, id string, amount int64) {
+func (l *Ledger) Spend(now time.Time, id string, amount int64) { l.SpendJoined(now, amount, id) }
+
+// SpendJoined is like [Ledger.Spend] for the ID that consists of the given parts. It saves the caller an allocation.
+func (l *Ledger) SpendJoined(now time.Time, amount int64, idParts ...string) {
 	if amount <= 0 {
 		return
 	}
-	key := hash(id)
+	key := hash(idParts...)
 	l.lock(now)
 	defer l.mu.Unlock()
 	c := l.counter(key, l.self)

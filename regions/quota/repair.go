@@ -19,7 +19,7 @@ const (
 // Ask requests counts that a ledger has missed. A ledger sends one when it first hears from a peer,
 // and when a report was lost.
 type Ask struct {
-	// ID increases with each Ask of a ledger.
+	// ID increases with each Ask of a ledger. Zero marks the greeting of a new ledger, which asks only for an empty report.
 	ID uint64
 	// Since selects the peer's own counters that were in a report after the one with this Seq. Zero
 	// selects all of them.
@@ -82,7 +82,7 @@ func (l *Ledger) nextAsk(p *peer, m *Message) *Ask {
 		if m.Page.Next == 0 {
 			p.ask, p.synced, p.have = nil, true, max(p.have, p.upTo)
 			if ask.Known != nil {
-				l.handover, p.handover = l.now, l.now+handoverEvery*int64(l.countAlive())
+				l.handover, p.handover = l.now, l.now+handoverEvery*int64(l.countPresent())
 				l.syncsAt = min(l.syncsAt, l.now+l.settle)
 			}
 			return nil
@@ -123,9 +123,9 @@ func (l *Ledger) checkSynced() {
 	close(l.synced)
 }
 
-func (l *Ledger) countAlive() (n int) {
+func (l *Ledger) countPresent() (n int) {
 	for _, p := range l.peers {
-		if p.alive(l.now) {
+		if p.isPresent(l.now) {
 			n++
 		}
 	}

@@ -20,6 +20,13 @@ const (
 	// have ended. It equals ten lost reports in a row.
 	silentAfter = 5 * second
 
+	// idleReportEvery is the time between reports once this process has had no requests for a minute. They let a peer
+	// that was cut off notice what it has missed.
+	idleReportEvery = 10 * second
+
+	// greetFor is how long a new ledger asks its peers for a report, so that it need not wait for their next one.
+	greetFor = 5 * second
+
 	// A report is split into at most maxPackets messages of packetBytes, which fit in a UDP packet with
 	// their signature. A larger report uses at most maxStreams messages of streamBytes, which are sent
 	// over TCP, and the remaining changes wait for the next report. That bounds the traffic to each peer.
@@ -34,7 +41,7 @@ const (
 	maxPeers = 8192
 )
 
-// Message is what ledgers send each other. With neither Ask nor Page, it is a report for all peers.
+// Message is what ledgers send each other. With neither Ask nor Page, it is a report.
 // A report without entries only shows that the sender is alive.
 type Message struct {
 	// Boot is the value that the sender passed to [New].
@@ -91,6 +98,18 @@ type outbox struct {
 	large  bool   // the last report did not fit in packets
 	sent   millis // time of the last report
 	seq    uint64
+
+	began     millis // when inUse was set
+	open      int    // this process's requests in progress
+	busyUntil millis // a minute after the last change
+	heartbeat millis // when an idle ledger's next report is due
+}
+
+func (o *outbox) use(now millis) {
+	if !o.inUse {
+		o.inUse = true
+		o.began = now
+	}
 }
 
 // changed queues one of this process's counters for the next report.
@@ -98,6 +117,7 @@ func (l *Ledger) changed(c *counter, urgent bool) {
 	c.updated = l.now
 	o := &l.outbox
 	o.urgent = o.urgent || urgent
+	o.busyUntil = l.now + window
 	if o.inUse && !c.queued && len(o.queue) < maxCounters {
 		c.queued = true
 		o.queue = append(o.queue, c)
@@ -109,18 +129,20 @@ func (l *Ledger) Due(now time.Time) bool {
 	l.lock(now)
 	defer l.mu.Unlock()
 	o := &l.outbox
-	o.inUse = true
+	o.use(l.now)
 	// Half a tick of slack keeps a timer that fires slightly early from delaying the report.
 	return o.urgent && !o.large || l.now-o.sent >= reportEvery-Tick.Milliseconds()/2
 }
 
-// Report returns the messages that tell all peers what has changed. An empty ledger returns none, so
-// a fleet without limits sends nothing.
+// Report returns the messages that tell all peers what has changed. An idle ledger rarely returns one, and
+// an empty one only greets its peers when it is new.
 func (l *Ledger) Report(now time.Time) []Message {
 	l.lock(now)
 	defer l.mu.Unlock()
 	o := &l.outbox
-	o.inUse, o.urgent, o.sent = true, false, l.now
+	o.use(l.now)
+	o.urgent = false
+	o.sent = l.now
 	var entries []Entry
 	total := 0
 	for _, c := range o.queue {
@@ -149,8 +171,17 @@ func (l *Ledger) Report(now time.Time) []Message {
 		o.queue = o.queue[n:]
 		out = append(out, m)
 	}
-	if len(out) == 0 && l.stats.Counters > 0 {
+	isDue := o.open > 0 || l.now < o.busyUntil || l.now >= o.heartbeat
+	if len(out) == 0 && l.stats.Counters > 0 && isDue {
 		out = append(out, l.message(now))
+	}
+	if len(out) > 0 {
+		o.heartbeat = l.now + idleReportEvery
+	}
+	if !l.isSynced && l.now-o.began < greetFor {
+		greeting := l.message(now)
+		greeting.Ask = new(Ask)
+		out = append(out, greeting)
 	}
 	return out
 }
@@ -180,6 +211,9 @@ type peer struct {
 
 func (p *peer) alive(now millis) bool { return now-p.heard <= silentAfter }
 
+// isPresent is like alive, but allows for a peer that is idle.
+func (p *peer) isPresent(now millis) bool { return now-p.heard <= idleReportEvery+silentAfter }
+
 var errTooManyPeers = errors.New("too many agents have reported limit counts")
 
 // Receive merges a message from the member with the given name, which the caller must have
@@ -196,7 +230,7 @@ func (l *Ledger) Receive(now time.Time, from string, m *Message) (*Message, erro
 	return reply, err
 }
 
-// merge applies a message. It returns the Ask to send back, if any, and whether m holds an Ask that
+// merge applies a message. It returns the message to send back, if any, and whether m holds an Ask that
 // has not been answered yet.
 func (l *Ledger) merge(now time.Time, source uint64, m *Message) (reply *Message, answer bool, err error) {
 	l.lock(now)
@@ -213,7 +247,13 @@ func (l *Ledger) merge(now time.Time, source uint64, m *Message) (reply *Message
 		l.peers[source] = p
 	}
 	if m.Clock > p.clock {
+		if !p.isPresent(l.now) { // it may have missed reports
+			l.outbox.heartbeat = l.now
+		}
 		p.clock, p.heard = m.Clock, l.now
+	}
+	if m.Ask != nil && m.Ask.ID == 0 && l.stats.Counters > 0 {
+		return new(l.message(now)), false, nil
 	}
 	if m.Ask != nil {
 		answer, p.answered = m.Ask.ID > p.answered, max(p.answered, m.Ask.ID)

@@ -16,19 +16,55 @@ type Account struct {
 	User   string // if it is set, Name is the key's
 }
 
-// ID returns the account's ID in the ledgers.
-func (a Account) ID() string {
-	if a.IsTeam {
-		return "\x00team " + a.Name // no key or token has such an ID
+// Measure is one of an account's counts. Its value ends the count's ID in a ledger.
+type Measure string
+
+// The measures. The first is kept in a daily ledger, and the others in a monthly one.
+const (
+	DayTokens   Measure = ""
+	MonthTokens Measure = "\x00tokens"
+	MonthCost   Measure = "\x00money" // as recorded, before corrections
+)
+
+// PartsPerToken converts tokens to the amounts of a ledger. Money needs no conversion.
+const PartsPerToken = 1000
+
+// Amount returns the one of its arguments that m counts, in the ledger's unit.
+func (m Measure) Amount(tokens int64, cost usage.Money) int64 {
+	if m == MonthCost {
+		return int64(cost)
 	}
-	if a.User != "" {
-		return "\x00user " + a.Name + " " + a.User
-	}
-	return a.Name
+	return min(tokens, quota.MaxCount) * PartsPerToken
 }
 
+func (a Account) idParts(m Measure) [5]string {
+	switch {
+	case a.IsTeam:
+		return [5]string{"\x00team ", a.Name, string(m)} // no key or token has such an ID
+	case a.User != "":
+		return [5]string{"\x00user ", a.Name, " ", a.User, string(m)}
+	default:
+		return [5]string{a.Name, string(m)}
+	}
+}
+
+// IDOf returns the ID of one of the account's counts.
+func (a Account) IDOf(m Measure) string {
+	p := a.idParts(m)
+	return p[0] + p[1] + p[2] + p[3] + p[4]
+}
+
+// ID returns the account's ID in a daily ledger.
+func (a Account) ID() string { return a.IDOf(DayTokens) }
+
 // MoneyID returns the ID under which a monthly ledger counts the account's recorded costs.
-func (a Account) MoneyID() string { return a.ID() + "\x00money" }
+func (a Account) MoneyID() string { return a.IDOf(MonthCost) }
+
+// Spend adds an amount to one of the account's counts.
+func (a Account) Spend(l *quota.Ledger, now time.Time, m Measure, amount int64) {
+	parts := a.idParts(m)
+	l.SpendJoined(now, amount, parts[:]...)
+}
 
 func (a Account) refundID() string { return a.ID() + "\x00refund" }
 

@@ -13,15 +13,20 @@ type Basis struct {
 	Found bool `json:"found,omitempty"`
 	// Correction is the number of the latest correction to those prices that the cost includes.
 	Correction int64 `json:"correction,omitempty"`
-	// KeyBudget, TeamBudget and UserBudget name the budgets toward which the cost was counted.
+	// KeyBudget, TeamBudget and UserBudget name the budgets that the request was under.
 	KeyBudget  bool `json:"key_budget,omitempty"`
 	TeamBudget bool `json:"team_budget,omitempty"`
 	UserBudget bool `json:"user_budget,omitempty"`
+	// Counted means that the usage is in all daily and monthly counts of its key and team. Otherwise it is only in those that
+	// had a limit, as in release 0.8.0 and earlier.
+	Counted bool `json:"counted,omitempty"`
 }
 
 // Lot describes usage that has one basis.
 type Lot struct {
 	Basis
+	// CachedEstimated means that its cached tokens are estimates.
+	CachedEstimated bool `json:"cached_estimated,omitempty"`
 	// First and Last are the days, in UTC, between which it lies.
 	First string `json:"first,omitempty"`
 	Last  string `json:"last,omitempty"`

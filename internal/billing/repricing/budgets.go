@@ -14,7 +14,8 @@ import (
 
 // spending is an account's usage in a month.
 type spending struct {
-	recorded usage.Money
+	recorded  usage.Money
+	hasBudget bool
 	budget.Adjustment
 }
 
@@ -27,30 +28,22 @@ func AdjustBudgets(store *totals.Store, months *quota.Ledger, clock func() time.
 	if !slices.ContainsFunc(terms.Corrections, isRecent) {
 		return
 	}
-	// Usage without a basis does not say whether it was counted, so it is taken to belong to any budget that has a count.
-	hasCount := func(a budget.Account) bool {
-		counted, _ := months.Balance(clock(), a.MoneyID())
-		return counted > 0
-	}
 	bill := budget.NewBill(terms)
 	all := map[budget.Account]*spending{}
 	month := usage.Query{Since: firstOfMonth(now, 0), Until: now.Format(time.DateOnly)}
 	store.Scan(month, nil, func(row *usage.Row, lot *pricing.Lot) { // reports name the gaps
 		change := bill.Add(row, lot).Adjustment
-		add := func(a budget.Account, wasCounted bool) {
-			s := all[a]
-			if !lot.IsRecorded() {
-				wasCounted = hasCount(a)
-			}
-			if !wasCounted {
+		add := func(a budget.Account, hasBudget bool) {
+			if a.Name == "" {
 				return
 			}
+			s := all[a]
 			if s == nil {
 				s = new(spending)
 				a.Name = strings.Clone(a.Name) // it is part of a whole sheet
 				all[a] = s
 			}
-			*s = spending{s.recorded.Plus(row.Cost), s.Plus(change)}
+			*s = spending{s.recorded.Plus(row.Cost), s.hasBudget || hasBudget, s.Plus(change)}
 		}
 		add(budget.Account{Name: row.Key}, lot.KeyBudget)
 		add(budget.Account{Name: row.Team, IsTeam: true}, lot.TeamBudget)
@@ -59,7 +52,7 @@ func AdjustBudgets(store *totals.Store, months *quota.Ledger, clock func() time.
 		}
 	})
 	for account, s := range all {
-		if later := clock().UTC(); later.Month() == now.Month() {
+		if later := clock().UTC(); later.Month() == now.Month() && (s.hasBudget || !months.IsCrowded()) {
 			account.Adjust(months, later, s.recorded, s.Adjustment)
 		}
 	}

@@ -2,7 +2,7 @@
 //
 // Records and totals keep their original costs, and reports apply the corrections as they read them. Budgets are counted
 // apart from the totals, so a daemon that has the totals of the whole installation enters the differences in the monthly
-// ledger, from where they reach all gateways.
+// ledger, from where they reach all gateways. It also enters the usage that the ledgers lack (backfill.go).
 package repricing
 
 import (
@@ -26,6 +26,8 @@ const (
 	// adjustInterval is how often it looks for usage that has arrived after its correction. It waits at least restFactor
 	// times as long as that took, since a month of 100,000 keys takes seconds to read.
 	adjustInterval, restFactor = 5 * time.Second, 100
+	// calmFactor lengthens that wait for the backfill while there is none.
+	calmFactor = 6
 )
 
 // Keeper keeps a daemon's totals and budgets in step with its prices. It is safe for concurrent use.
@@ -33,9 +35,11 @@ type Keeper struct {
 	Totals func() (*totals.Store, error)
 	// Book returns nil while the prices are not known. The terms that were saved with the totals then apply.
 	Book func() *budget.Book
-	// Months is nil if the totals are only a part of the installation's.
-	Months *quota.Ledger
-	Now    func() time.Time
+	// Days and Months are nil if the totals are only a part of the installation's.
+	Days, Months *quota.Ledger
+	// CountsLag is how much later than the totals the ledgers may learn of a request.
+	CountsLag time.Duration
+	Now       func() time.Time
 
 	mu       sync.Mutex
 	adjusted int       // the number of corrections at the latest adjustment
@@ -53,12 +57,36 @@ func (k *Keeper) Store() (*totals.Store, error) {
 
 // Run adjusts the budgets until ctx is canceled.
 func (k *Keeper) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	if k.Days != nil {
+		wg.Go(func() { k.backfill(ctx) })
+	}
 	for {
 		if store, err := k.Store(); err == nil { // reports show the error
 			k.adjust(store, false)
 		}
 		if !wakeup.Sleep(ctx, checkInterval) {
 			return nil
+		}
+	}
+}
+
+// backfill enters the usage that the ledgers lack until ctx is canceled.
+func (k *Keeper) backfill(ctx context.Context) {
+	for wait := time.Duration(0); wakeup.Sleep(ctx, wait); {
+		store, err := k.Totals()
+		if err != nil {
+			wait = checkInterval
+			continue
+		}
+		began := time.Now()
+		missing := FindBackfill(store, k.Now())
+		wait = max(adjustInterval, restFactor*time.Since(began))
+		if missing == nil {
+			wait *= calmFactor
+		} else if wakeup.Sleep(ctx, k.CountsLag) {
+			missing.Enter(k.Days, k.Months, k.Now)
 		}
 	}
 }

@@ -97,7 +97,7 @@ func (k *Keeper) Load() {
 func (k *Keeper) changes() uint64 { return k.Ledger.Stats().Changes + k.Months.Stats().Changes }
 
 // Run saves the counts whenever they have changed, and once more when ctx is canceled. It
-// creates no file unless a daily or monthly limit has been used. It always returns nil.
+// creates no file until something has been counted. It always returns nil.
 func (k *Keeper) Run(ctx context.Context) error {
 	if k.opts.Path == "" {
 		return nil

@@ -2,6 +2,8 @@
 //
 // Limits per minute and day are kept in one [quota.Ledger] and count the work that a request has caused. Monthly limits
 // are kept in another and count what its usage record says, so that they agree with the bill.
+//
+// The day and month of every key and team are counted even without a limit, so that a new one includes past use.
 package accounts
 
 import (
@@ -10,7 +12,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/regions/quota"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // Account is a key, a team or one user of a key, with its limits.
@@ -44,56 +45,46 @@ func (p Payer) HasBudget() bool {
 	return p.Key.Limits.Budget > 0 || p.Team.Limits.Budget > 0 || p.User.Limits.Budget > 0
 }
 
-// partsPerToken converts tokens to the amounts of a monthly ledger. Money needs no conversion.
-const partsPerToken = 1000
+// all returns the payer's accounts.
+func (p *Payer) all() [3]*Account { return [...]*Account{&p.Key, &p.Team, &p.User} }
 
-// monthlyLimit is an account's limit on tokens or on money.
+// monthlyLimit is an account's limit on tokens or on money. It need not be set.
 type monthlyLimit struct {
 	account Account
-	isMoney bool
+	budget.Measure
+}
+
+func (a Account) monthlyLimits() [2]monthlyLimit {
+	return [...]monthlyLimit{{a, budget.MonthCost}, {a, budget.MonthTokens}}
 }
 
 // monthlyLimits yields the monthly limits that are set.
-func (p Payer) monthlyLimits(yield func(monthlyLimit) bool) {
+func (p *Payer) monthlyLimits(yield func(monthlyLimit) bool) {
 	for _, a := range [...]*Account{&p.User, &p.Key, &p.Team} {
-		if a.Limits.Budget > 0 && !yield(monthlyLimit{*a, true}) {
-			return
-		}
-		if a.Limits.TokensPerMonth > 0 && !yield(monthlyLimit{*a, false}) {
-			return
+		for _, m := range a.monthlyLimits() {
+			if m.limit() > 0 && !yield(m) {
+				return
+			}
 		}
 	}
 }
 
-func (m monthlyLimit) id() string {
-	if m.isMoney {
-		return m.account.named().MoneyID()
-	}
-	return m.account.id() + "\x00tokens"
-}
+func (m monthlyLimit) id() string { return m.account.named().IDOf(m.Measure) }
 
 // balance is like [quota.Ledger.Balance], after any corrections of prices.
 func (m monthlyLimit) balance(months *quota.Ledger, now time.Time) (spent, reserved int64) {
-	if m.isMoney {
+	if m.Measure == budget.MonthCost {
 		return m.account.named().Balance(months, now)
 	}
 	return months.Balance(now, m.id())
 }
 
-// amount returns the one of its arguments that m counts, in the ledger's unit.
-func (m monthlyLimit) amount(tokens int64, cost usage.Money) int64 {
-	if m.isMoney {
-		return int64(cost)
-	}
-	return min(tokens, quota.MaxCount) * partsPerToken
-}
-
 func (m monthlyLimit) limit() int64 {
-	return m.amount(m.account.Limits.TokensPerMonth, m.account.Limits.Budget)
+	return m.Amount(m.account.Limits.TokensPerMonth, m.account.Limits.Budget)
 }
 
-func (m monthlyLimit) String() string {
-	if m.isMoney {
+func (m monthlyLimit) describe() string {
+	if m.Measure == budget.MonthCost {
 		return fmt.Sprintf("monthly budget of %v", m.account.Limits.Budget)
 	}
 	return fmt.Sprintf("monthly budget of %d tokens", m.account.Limits.TokensPerMonth)

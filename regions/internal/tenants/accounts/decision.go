@@ -8,13 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/quota"
 )
 
-// The reasons for which a monthly limit stops a request.
-const (
-	// Spent means that the limit is used up until the next month.
-	Spent quota.Reason = "limit-monthly"
-	// Reserved means that requests in progress may use up the limit. The caller should wait for them; see [Queues].
-	Reserved quota.Reason = "limit-reserved"
-)
+// Spent means that a monthly limit is used up until the next month.
+const Spent quota.Reason = "limit-monthly"
 
 // Decision is the result of [Ledgers.Admit]. Its allowances are those of the account with less left.
 type Decision struct {
@@ -46,24 +41,30 @@ func (m monthlyLimit) spent(now time.Time) Decision {
 	reopens := nextMonth(now)
 	return Decision{
 		Decision: quota.Decision{Exceeded: Spent, RetryAfter: reopens.Sub(now.Truncate(time.Second))}, By: m.account,
-		Text: fmt.Sprintf("%s has used its %v; it reopens on %s at 00:00 UTC", m.account.subject(), m, reopens.Format(time.DateOnly)),
+		Text: fmt.Sprintf("%s has used its %v; it reopens on %s at 00:00 UTC", m.account.subject(), m.describe(), reopens.Format(time.DateOnly)),
 	}
 }
 
-func (m monthlyLimit) reserved() Decision {
+// reserved describes a daily or monthly limit that requests in progress may use up. The caller should wait for them; see [Queues].
+func (a Account) reserved(limit string) Decision {
 	return Decision{
-		Decision: quota.Decision{Exceeded: Reserved, RetryAfter: time.Second}, By: m.account,
-		Text: fmt.Sprintf("%s has requests in progress whose max_tokens cover the rest of its %v; retry when they have ended", m.account.subject(), m),
+		Decision: quota.Decision{Exceeded: quota.Reserved, RetryAfter: time.Second}, By: a,
+		Text: fmt.Sprintf("%s has requests in progress whose max_tokens cover the rest of its %s; retry when they have ended", a.subject(), limit),
 	}
 }
 
 // overLimit describes a refusal by the daily ledger.
 func (a Account) overLimit(d quota.Decision) Decision {
+	if d.Exceeded == quota.Reserved {
+		waits := a.reserved("limit of " + describeLimit(a.Limits, quota.DailyTokens))
+		waits.Decision = d
+		return waits
+	}
 	subject, limit := "this API key", describeLimit(a.Limits, d.Exceeded)
 	if a.IsTeam || a.User != "" {
 		subject = a.subject()
 	}
-	if forTokens := d.Exceeded == quota.Tokens || d.Exceeded == quota.DailyTokens; forTokens && d.Tokens.Remaining > 0 {
+	if d.Exceeded == quota.Tokens && d.Tokens.Remaining > 0 {
 		limit += ", counting the max_tokens of its requests in progress"
 	}
 	return Decision{Decision: d, By: a, Text: fmt.Sprintf("%s has reached its limit of %s; retry in %v", subject, limit, d.RetryAfter)}

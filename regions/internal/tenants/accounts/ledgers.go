@@ -10,10 +10,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// maxReservedOutput bounds the tokens that a choice reserves of a monthly limit. Clients write huge values of max_tokens
-// to mean "no limit", and one such request would otherwise make its whole team wait.
-const maxReservedOutput = 1 << 17
-
 // Ledgers holds the counts of all accounts. It is safe for concurrent use.
 type Ledgers struct {
 	Days, Months *quota.Ledger
@@ -40,6 +36,9 @@ func (l *Ledgers) enroll(now time.Time, a *Account) {
 // Grant is an admitted request's share of its accounts. It is not safe for concurrent use.
 type Grant struct {
 	parts []*quota.Grant
+
+	ledgers   *Ledgers
+	unlimited [2]budget.Account // the key and the team, if no part counts their day
 }
 
 // Admit checks a request against all limits of its payer, and counts it only if it is within them. price is the highest
@@ -56,13 +55,18 @@ func (l *Ledgers) admit(now time.Time, p Payer, size quota.Size, price budget.Pr
 	if d.Exceeded != "" {
 		return nil, d
 	}
-	order := [...]*Account{&p.Key, &p.Team, &p.User}
+	order := p.all()
 	for i := 1; i < len(order); i++ {
 		if a := order[i]; a.hasShortLimits() && !l.Days.Allows(now, a.id(), a.Limits, size) {
 			order[0], order[i] = a, order[0] // so that it refuses before another counts
 		}
 	}
-	g := new(Grant)
+	g := &Grant{ledgers: l}
+	for i, a := range [...]*Account{&p.Key, &p.Team} {
+		if !a.hasShortLimits() {
+			g.unlimited[i] = a.named()
+		}
+	}
 	for _, a := range order {
 		if !a.hasShortLimits() {
 			continue
@@ -75,9 +79,8 @@ func (l *Ledgers) admit(now time.Time, p Payer, size quota.Size, price budget.Pr
 		g.parts = append(g.parts, part)
 		d.Requests, d.Tokens = tighter(d.Requests, verdict.Requests), tighter(d.Tokens, verdict.Tokens)
 	}
-	size.Output = min(size.Output, maxReservedOutput)
 	for m := range p.monthlyLimits {
-		most := func(input, output int64) int64 { return m.amount(input+output, price.Most(input, output)) }
+		most := func(input, output int64) int64 { return m.Amount(input+output, price.Most(input, output)) }
 		g.parts = append(g.parts, l.Months.Reserve(now, m.id(), m.limit(), size, most))
 	}
 	return g, d
@@ -94,26 +97,36 @@ func (l *Ledgers) AdmitFree(now time.Time, p Payer, size quota.Size) (*Grant, De
 	return g, d
 }
 
-// checkMonths stops a request unless each monthly limit has something left after the most that the requests in progress
-// can use. Only the last request to be admitted can then exceed it.
+// checkMonths applies [quota.CheckPeriod] to each monthly limit.
 func (l *Ledgers) checkMonths(now time.Time, p Payer) (d Decision) {
 	for m := range p.monthlyLimits {
-		switch spent, reserved := m.balance(l.Months, now); {
-		case spent >= m.limit():
+		spent, reserved := m.balance(l.Months, now)
+		switch why := quota.CheckPeriod(m.limit(), spent, reserved, Spent); {
+		case why == Spent:
 			return m.spent(now)
-		case spent+reserved >= m.limit() && d.Exceeded == "":
-			d = m.reserved()
+		case why == quota.Reserved && d.Exceeded == "":
+			d = m.account.reserved(m.describe())
 		}
 	}
 	return d
 }
 
-// Bill adds a record's tokens and cost to the payer's monthly limits. Call it before the request's reservation ends.
+// CountsAll reports whether the ledgers have room to count for keys and teams without limits.
+func (l *Ledgers) CountsAll() bool { return !l.Days.IsCrowded() && !l.Months.IsCrowded() }
+
+// Bill adds a record's tokens and cost to the payer's month. Call it before the request's reservation ends.
 func (l *Ledgers) Bill(now time.Time, p Payer, rec *usage.Record) {
+	if p == (Payer{}) || !nextMonth(rec.Time).After(now) { // a record that arrives late may be on last month's bill
+		return
+	}
 	l.enroll(now, &p.User)
-	for m := range p.monthlyLimits {
-		if nextMonth(rec.Time).After(now) { // a record that arrives late may be on last month's bill
-			l.Months.Spend(now, m.id(), m.amount(rec.Total(), rec.Cost))
+	hasRoom := !l.Months.IsCrowded()
+	for _, a := range p.all() {
+		isAlwaysCounted := hasRoom && a.Name != "" && a.User == "" // clients can invent any number of users
+		for _, m := range a.monthlyLimits() {
+			if isAlwaysCounted || m.limit() > 0 {
+				a.named().Spend(l.Months, now, m.Measure, m.Amount(rec.Total(), rec.Cost))
+			}
 		}
 	}
 }
@@ -123,26 +136,38 @@ func (l *Ledgers) Hold(now time.Time, p Payer, rec *usage.Record) *Grant {
 	l.enroll(now, &p.User)
 	g := new(Grant)
 	for m := range p.monthlyLimits {
-		amount := func(_, _ int64) int64 { return m.amount(rec.Total(), rec.Cost) }
+		amount := func(_, _ int64) int64 { return m.Amount(rec.Total(), rec.Cost) }
 		g.parts = append(g.parts, l.Months.Reserve(now, m.id(), m.limit(), quota.Size{}, amount))
 	}
 	return g
 }
 
-// Count adds tokens that no grant covers to the payer's limits per minute and day.
+// Count adds tokens that no grant covers to the payer's minute and day.
 func (l *Ledgers) Count(now time.Time, p Payer, tokens int64) {
 	l.enroll(now, &p.User)
-	for _, a := range [...]*Account{&p.Key, &p.Team, &p.User} {
+	for _, a := range p.all() {
 		if a.hasShortLimits() {
 			l.Days.Charge(now, a.id(), a.Limits, tokens)
+		} else {
+			l.countUnlimited(now, a.named(), tokens)
 		}
 	}
 }
 
-// Use adds the request's tokens to its limits per minute and day, and ends its reservations.
+// countUnlimited adds tokens to the day of a key or team that has no limit in the daily ledger.
+func (l *Ledgers) countUnlimited(now time.Time, a budget.Account, tokens int64) {
+	if a.Name != "" && a.User == "" && !l.Days.IsCrowded() {
+		a.Spend(l.Days, now, budget.DayTokens, budget.DayTokens.Amount(tokens, 0))
+	}
+}
+
+// Use adds the request's tokens to its minute and day, and ends its reservations.
 func (g *Grant) Use(now time.Time, tokens int64) {
 	for _, part := range g.parts {
 		part.Use(now, tokens)
+	}
+	for _, a := range g.unlimited {
+		g.ledgers.countUnlimited(now, a, tokens)
 	}
 }
 
@@ -155,13 +180,7 @@ func (g *Grant) End(now time.Time) {
 
 // Used returns the state of the limits that an account has, without its requests in progress.
 func (l *Ledgers) Used(now time.Time, a Account) []usage.Limit {
-	used := l.Days.Used(now, a.id())
-	return append(onlySet([]usage.Limit{
-		{Name: "requests_per_minute", Used: used.RequestsPerMinute, Limit: a.Limits.RequestsPerMinute},
-		{Name: "concurrent_streams", Used: used.ConcurrentStreams, Limit: a.Limits.ConcurrentStreams},
-		{Name: "tokens_per_minute", Used: used.TokensPerMinute, Limit: a.Limits.TokensPerMinute},
-		{Name: "tokens_per_day", Used: used.TokensPerDay, Limit: a.Limits.TokensPerDay},
-	}), l.UsedThisMonth(now, a)...)
+	return onlySet(slices.Concat(l.usedShortly(now, a), l.usedMonthly(now, a)))
 }
 
 // UsedThisMonth is like [Ledgers.Used] for the monthly limits alone.
@@ -169,12 +188,36 @@ func (l *Ledgers) UsedThisMonth(now time.Time, a Account) []usage.Limit {
 	if !a.IsMonthly() {
 		return nil
 	}
-	tokens, _ := monthlyLimit{account: a}.balance(l.Months, now)
-	cost, _ := monthlyLimit{account: a, isMoney: true}.balance(l.Months, now)
-	return onlySet([]usage.Limit{
-		{Name: "tokens_per_month", Used: tokens / partsPerToken, Limit: a.Limits.TokensPerMonth},
+	return onlySet(l.usedMonthly(now, a))
+}
+
+// Counted is like [Ledgers.Used], but includes the day and month of a key or team that has no limit on them.
+func (l *Ledgers) Counted(now time.Time, a Account) []usage.Limit {
+	if !l.CountsAll() {
+		return l.Used(now, a)
+	}
+	short := l.usedShortly(now, a)
+	day := short[len(short)-1]
+	return slices.Concat(onlySet(short[:len(short)-1]), []usage.Limit{day}, l.usedMonthly(now, a))
+}
+
+func (l *Ledgers) usedShortly(now time.Time, a Account) []usage.Limit {
+	used := l.Days.Used(now, a.id())
+	return []usage.Limit{
+		{Name: "requests_per_minute", Used: used.RequestsPerMinute, Limit: a.Limits.RequestsPerMinute},
+		{Name: "concurrent_streams", Used: used.ConcurrentStreams, Limit: a.Limits.ConcurrentStreams},
+		{Name: "tokens_per_minute", Used: used.TokensPerMinute, Limit: a.Limits.TokensPerMinute},
+		{Name: "tokens_per_day", Used: used.TokensPerDay, Limit: a.Limits.TokensPerDay},
+	}
+}
+
+func (l *Ledgers) usedMonthly(now time.Time, a Account) []usage.Limit {
+	tokens, _ := monthlyLimit{a, budget.MonthTokens}.balance(l.Months, now)
+	cost, _ := monthlyLimit{a, budget.MonthCost}.balance(l.Months, now)
+	return []usage.Limit{
+		{Name: "tokens_per_month", Used: tokens / budget.PartsPerToken, Limit: a.Limits.TokensPerMonth},
 		{Name: "budget", Used: cost, Limit: int64(a.Limits.Budget)},
-	})
+	}
 }
 
 func onlySet(limits []usage.Limit) []usage.Limit {

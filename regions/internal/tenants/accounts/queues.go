@@ -16,7 +16,7 @@ const (
 	retryEvery = 20 * time.Millisecond
 )
 
-// Queues holds the requests whose monthly limit is [Reserved]. The zero value is ready to use, and it is safe for
+// Queues holds the requests whose daily or monthly limit is [quota.Reserved]. The zero value is ready to use, and it is safe for
 // concurrent use.
 type Queues struct {
 	mu        sync.Mutex
