@@ -27,6 +27,8 @@ type Facts struct {
 	KV              Permille
 	// CacheTokens is how many tokens the pod says that its prefix cache holds, or 0 if it does not say.
 	CacheTokens int64
+	// CacheBlock is how many tokens that cache keeps together, or 0 if the pod does not say.
+	CacheBlock int64
 	// CacheQueries counts the prompt tokens that the engine has looked up in that cache, and CacheHits those that it has found.
 	CacheQueries, CacheHits uint64
 	// CacheOff means that the engine says that it keeps no prompts.

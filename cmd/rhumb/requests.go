@@ -263,7 +263,11 @@ func describeRequest(r *usage.Request) string {
 	add("Client", r.Client)
 	add("Trace", r.TraceID)
 	if r.Total() > 0 {
-		tokens := fmt.Sprintf("%d input (%d cached), %d output", r.Input, r.Cached, r.Output)
+		cached := fmt.Sprintf("%d cached", r.Cached)
+		if r.CachedEstimated {
+			cached = "about " + cached
+		}
+		tokens := fmt.Sprintf("%d input (%s), %d output", r.Input, cached, r.Output)
 		if r.Estimated {
 			tokens += ", estimated"
 		}

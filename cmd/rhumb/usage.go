@@ -165,6 +165,10 @@ func (t usageTable) cells(text func(string) string) [][]string {
 	if hasCost {
 		all[0] = append(all[0], "cost")
 	}
+	hasEstimatedCached := slices.ContainsFunc(t.Rows, func(r usage.Row) bool { return r.EstimatedCached > 0 })
+	if hasEstimatedCached { // last, so that the cost stays in its column
+		all[0] = append(all[0], "estimated_cached_tokens")
+	}
 	for _, r := range t.Rows {
 		var line []string
 		names := map[string]string{"month": r.Month, "day": r.Day, "team": r.Team, "key": r.Key, "user": r.User, "model": r.Model, "region": r.Region}
@@ -176,6 +180,9 @@ func (t usageTable) cells(text func(string) string) [][]string {
 		}
 		if hasCost {
 			line = append(line, r.Cost.String())
+		}
+		if hasEstimatedCached {
+			line = append(line, strconv.FormatInt(r.EstimatedCached, 10))
 		}
 		all = append(all, line)
 	}

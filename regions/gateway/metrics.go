@@ -141,6 +141,10 @@ func (m *metrics) countTokens(key, model string, t usage.Tokens) {
 	if t.Estimated {
 		source = "estimate"
 	}
+	if t.CachedEstimated {
+		m.counts.Get(tokenLabels{key, model, "estimate"})[1].Add(float64(t.Cached))
+		t.Cached = 0
+	}
 	counters := m.counts.Get(tokenLabels{key, model, source})
 	for i, n := range [...]int64{t.Input, t.Cached, t.Output} {
 		counters[i].Add(float64(n))

@@ -184,6 +184,9 @@ func (g *Gateway) logRequest(level slog.Level, inbound *requestState, r *http.Re
 		attrs = append(attrs, slog.Int64("input_tokens", rec.Input), slog.Int64("cached_tokens", rec.Cached),
 			slog.Int64("output_tokens", rec.Output), slog.Bool("estimated", rec.Estimated))
 	}
+	if rec.CachedEstimated {
+		attrs = append(attrs, slog.Bool("cached_estimated", true))
+	}
 	if rec.Skipped > 0 {
 		attrs = append(attrs, slog.Int("skipped", rec.Skipped))
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/routing/cachesize"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/balance"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/cachedtokens"
 	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 )
@@ -20,6 +21,7 @@ type cache struct {
 	meter     *cachesize.Meter // measures the cache's real size; nil until the engine reports on its cache
 	retention kvcache.Retention
 	recent    kvcache.RecentText
+	book      cachedtokens.Book
 	lastSent  time.Time     // when this agent last sent the pod a prompt
 	emptied   time.Time     // when the engine last started or loaded another version
 	match     kvcache.Match // scratch space for Claim

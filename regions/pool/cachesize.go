@@ -32,6 +32,7 @@ func (b *backend) applyCacheFacts(now time.Time, f *regions.Facts) {
 	c := &b.cache
 	c.reported = f.CacheTokens
 	c.isOff = f.CacheOff
+	b.countCachedTokens(now, f)
 	c.owner = b
 	if isLLM := f.CacheTokens > 0 || f.CacheHits > 0; isLLM && f.Engine != "" {
 		c.owner = b.pod.backends[slices.IndexFunc(b.pod.backends, b.sharesCacheWith)]

@@ -170,9 +170,11 @@ func (p *Pool) occupyLocked(now time.Time, b *backend, req *regions.Request, cac
 	l.claimedAt = now
 	l.size = sizeOf(req)
 	l.unseen = max(1, req.PromptBytes-cached)
+	var seen int
 	if req.Prefix == nil {
-		l.unseen = b.unseenBytes(req, &p.seen)
+		seen, l.unseen = b.unseenBytes(req, &p.seen)
 	}
+	l.quoteCachedTokens(now, req, seen)
 	b.expectPrompt(now, max(l.mostWork, req.PromptBytes))
 	return l
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/cachedtokens"
 	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
 	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
@@ -44,6 +45,8 @@ type Lease struct {
 	turn      *conversations.Turn // nil unless the model's ledger counts the request
 	rank      *rank               // the chosen rank of a data-parallel server, or nil
 	ranks     *ranks
+	quote     cachedtokens.Quote
+	entry     cachedtokens.Ticket
 
 	// These are set only for streams.
 	uncached  int  // prompt bytes that the pod must read
@@ -298,6 +301,7 @@ func (l *Lease) release(now time.Time, out regions.Outcome) bool {
 			b.endedUnstarted++
 		}
 		l.endPrefill()
+		b.cache.book.Close(l.entry, int64(out.PromptTokens), int64(out.CachedTokens))
 		if l.turn != nil {
 			b.model.ledger.End(now, l.turn, &out)
 		}

@@ -59,22 +59,23 @@ func (t *seenBlocks) record(holder uint64, blocks []uint64) int {
 // sent that text.
 const anyPod = 1 << 63
 
-// unseenBytes records that b's pod is sent req's prompt, and returns how many bytes of the prompt the pod has probably not
-// cached. It returns 0 if that is in doubt: the prompt begins like one that went to another pod, so another agent may have
+// unseenBytes records that b's pod is sent req's prompt, and returns how many bytes of the prompt the pod was sent before, and
+// how many it has probably not cached. The latter is 0 if that is in doubt: the prompt begins like one that went to another pod, so another agent may have
 // sent the same text to this pod too.
-func (b *backend) unseenBytes(req *regions.Request, tables *seenTables) int {
+func (b *backend) unseenBytes(req *regions.Request, tables *seenTables) (seen, unseen int) {
 	if len(req.Blocks) == 0 {
-		return max(1, req.PromptBytes)
+		return 0, max(1, req.PromptBytes)
 	}
 	m := b.model
 	if m.seen.table == nil {
 		m.seen = tables.next()
 	}
 	// The holder includes the count of outages, because a pod that has left rotation has probably lost its cache.
-	here := max(1, req.PromptBytes-m.seen.record(uint64(b.outages)<<32|uint64(b.pod.draw), req.Blocks))
+	seen = m.seen.record(uint64(b.outages)<<32|uint64(b.pod.draw), req.Blocks)
+	here := max(1, req.PromptBytes-seen)
 	anywhere := max(1, req.PromptBytes-m.seen.record(anyPod, req.Blocks))
 	if 2*here > 3*anywhere {
-		return 0
+		return seen, 0
 	}
-	return here
+	return seen, here
 }

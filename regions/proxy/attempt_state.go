@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/caches/cachedtokens"
 	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/internal/tenants/outage"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -59,10 +60,11 @@ type grpcState struct {
 
 // metering counts an attempt's tokens; see usage.go.
 type metering struct {
-	asksUsage bool         // the request asks for token counts that the client did not
-	tokens    meter.Meter  // counts the tokens of a response that is not streamed
-	opaque    meter.Opaque // measures a response whose format is unknown
-	message   []byte       // a response with tensors, kept to count its tokens
+	asksUsage bool               // the request asks for token counts that the client did not
+	tokens    meter.Meter        // counts the tokens of a response that is not streamed
+	opaque    meter.Opaque       // measures a response whose format is unknown
+	message   []byte             // a response with tensors, kept to count its tokens
+	quote     cachedtokens.Quote // see usage_cached.go
 }
 
 // copyState tracks an attempt's copies; see copy.go.

@@ -50,6 +50,7 @@ func (a *peerAttempt) prepare(out *http.Request) {
 	a.requestQueueing(out.Header)
 	x.shareCopy(out.Header)
 	a.askPeerForUsage(out.Header)
+	out.Header.Set(cachedHeader, "ask")
 	x.shareKill(out.Header)
 }
 
@@ -66,6 +67,7 @@ func (t peerTrace) GotConn(conn net.Conn, reused bool) {
 }
 
 func (a *peerAttempt) check(res *http.Response) error {
+	a.takeQuote(res.Header)
 	notStarted := res.Header.Get(NotStartedHeader)
 	reason := res.Header.Get(ReasonHeader)
 	willNeverServe := reason == pool.NoPort.String() || reason == stalledReason

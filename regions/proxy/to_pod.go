@@ -38,6 +38,7 @@ func newPodAttempt(x *exchange, at place.Place, body payload) *attempt {
 	}
 	a.init(a, retry.Pod, x, at, body)
 	a.seat.Pod = at.PodID()
+	a.metering.quote = at.Pod.CachedTokens()
 	a.sent = a.withOwnName(body)
 	traits := engine.Named(x.proxy.opts.Engine(at.PodID()))
 	a.router = traits.Router
@@ -178,6 +179,7 @@ func (a *podAttempt) editResponse(res *http.Response) {
 	})
 	a.reportLoad(res.Header)
 	x.shareEcho(res)
+	a.shareQuote(res.Header)
 	res.Header[RegionHeader] = []string{string(x.proxy.opts.Region)}
 	if x.proxy.opts.ExposePod {
 		res.Header.Set(PodHeader, string(a.place.PodID()))

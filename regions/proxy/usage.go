@@ -229,7 +229,7 @@ func withoutEstimate(t usage.Tokens) usage.Tokens {
 // corrects its estimates of caches. The counts of a resumed stream span several pods, and are left out.
 func (a *attempt) addCacheReport(out *regions.Outcome) {
 	x := a.x
-	if len(x.req.Prefix) == 0 || out.End != regions.EndServed || a.resuming || a != x.current {
+	if len(x.req.Prefix) == 0 && x.req.Frontend != regions.OpenAI || out.End != regions.EndServed || a.resuming || a != x.current {
 		return
 	}
 	t := x.reportedTokens()
@@ -297,7 +297,7 @@ func (x *exchange) fillRecord() {
 			wait.Unbilled = x.tokens().Total()
 		}
 	default:
-		rec.Tokens = x.tokens()
+		rec.Tokens = x.withCachedEstimate(x.tokens())
 		x.timeOnPod(gaveUp)
 	}
 }

@@ -131,6 +131,7 @@ func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 	if kv := w.modelMetricsLocked(name).KV; kv != nil {
 		perBlock := min(kv.PerBlock, maxReported)
 		f.CacheTokens = kv.PrefixTokens + min(kv.Max, maxBlocks)*perBlock
+		f.CacheBlock = kv.PrefixBlock
 		f.CacheOff = kv.PrefixOff
 		f.CacheQueries = kv.Queries
 		f.CacheHits = kv.Hits + uint64(kv.Reused)*uint64(perBlock)

@@ -63,6 +63,8 @@ type KVCache struct {
 	Queries, Hits uint64
 	// PrefixTokens is how many tokens of earlier prompts the engine says that it can keep. It is 0 for an engine that counts blocks.
 	PrefixTokens int64
+	// PrefixBlock is how many of those tokens it keeps together, or 0 if it does not say.
+	PrefixBlock int64
 	// PrefixOff means that the engine says that it keeps no earlier prompts.
 	PrefixOff bool
 }

@@ -17,8 +17,9 @@ type Tokens struct {
 	Input  int64 `json:"input_tokens"`
 	Cached int64 `json:"cached_tokens"`
 	Output int64 `json:"output_tokens"`
-	// Estimated is true if any of the counts was estimated because the engine did not report it.
-	Estimated bool `json:"estimated"`
+	// Estimated is true if Input or Output was estimated because the engine did not report it, and CachedEstimated if Cached was.
+	Estimated       bool `json:"estimated"`
+	CachedEstimated bool `json:"cached_estimated,omitempty"`
 }
 
 // Total returns the number of input and output tokens.
@@ -26,7 +27,7 @@ func (t Tokens) Total() int64 { return t.Input + t.Output }
 
 // Plus returns the sum of t and u.
 func (t Tokens) Plus(u Tokens) Tokens {
-	return Tokens{t.Input + u.Input, t.Cached + u.Cached, t.Output + u.Output, t.Estimated || u.Estimated}
+	return Tokens{t.Input + u.Input, t.Cached + u.Cached, t.Output + u.Output, t.Estimated || u.Estimated, t.CachedEstimated || u.CachedEstimated}
 }
 
 // Outcome says how a request ended.

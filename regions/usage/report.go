@@ -28,6 +28,8 @@ type Row struct {
 	Output   int64 `json:"output_tokens"`
 	// Estimated is the part of Input plus Output that comes from requests with estimated counts.
 	Estimated int64 `json:"estimated_tokens"`
+	// EstimatedCached is the part of Cached that engines did not report.
+	EstimatedCached int64 `json:"estimated_cached_tokens,omitempty"`
 	// Hosted is the part of Input plus Output that hosted providers served.
 	Hosted int64 `json:"provider_tokens,omitempty"`
 	Cost   Money `json:"cost,omitempty"`
@@ -44,6 +46,7 @@ func (r *Row) add(s Row) {
 	r.Cached = plus(r.Cached, s.Cached)
 	r.Output = plus(r.Output, s.Output)
 	r.Estimated = plus(r.Estimated, s.Estimated)
+	r.EstimatedCached = plus(r.EstimatedCached, s.EstimatedCached)
 	r.Hosted = plus(r.Hosted, s.Hosted)
 	r.Cost = r.Cost.Plus(s.Cost)
 }
@@ -69,6 +72,9 @@ func (r *Record) Row() (Row, bool) {
 	}
 	if r.Estimated {
 		row.Estimated = r.Total()
+	}
+	if r.CachedEstimated {
+		row.EstimatedCached = r.Cached
 	}
 	if r.Provider != "" {
 		row.Hosted = r.Total()

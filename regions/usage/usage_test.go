@@ -13,7 +13,7 @@ import (
 var noon = time.Date(2026, 3, 10, 12, 0, 0, 0, time.UTC)
 
 func served(daysAgo int, key string, output int64) *Record {
-	return &Record{Time: noon.AddDate(0, 0, -daysAgo), Key: key, Model: "m", Region: "eu", Pod: "p", Outcome: Served, Tokens: Tokens{10, 4, output, false}}
+	return &Record{Time: noon.AddDate(0, 0, -daysAgo), Key: key, Model: "m", Region: "eu", Pod: "p", Outcome: Served, Tokens: Tokens{Input: 10, Cached: 4, Output: output}}
 }
 
 func report(t *testing.T, l *Ledger, query string) Report {
@@ -30,7 +30,7 @@ func TestReport(t *testing.T) {
 	l := NewLedger("")
 	for _, r := range []*Record{
 		served(70, "a", 100), served(1, "a", 1), served(0, "b", 2), served(0, "a", 3),
-		{Time: noon, Key: "a", Model: "m", Region: "eu", Outcome: Open, Tokens: Tokens{1, 0, 1, true}},
+		{Time: noon, Key: "a", Model: "m", Region: "eu", Outcome: Open, Tokens: Tokens{Input: 1, Output: 1, Estimated: true}},
 		{Time: noon, Key: "a", Model: "made-up", Outcome: Refused},
 		{Time: noon, Key: "a", Model: "m", Pod: "p", Outcome: Served, SpilledFrom: "us"},
 	} {

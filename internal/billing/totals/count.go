@@ -37,7 +37,7 @@ func (c *counter) tableLocked(id sheetID) *table {
 
 func (c *counter) addLocked(run string, seq int64, row usage.Row, basis pricing.Basis) {
 	t := c.tableLocked(sheetID{run, period(row.Day)})
-	t.add(row, &pricing.Lot{Basis: basis})
+	t.add(row, &pricing.Lot{Basis: basis, CachedEstimated: row.EstimatedCached > 0})
 	t.through = max(t.through, seq)
 }
 

@@ -59,7 +59,12 @@ func (s *Store) Scan(q usage.Query, members []string, found func(*usage.Row, *pr
 			row = stored
 			row.Day = first
 			row.Region = cmp.Or(region, row.Region)
-			lot = pricing.Lot{Basis: storedLot.Basis, First: cmp.Or(storedLot.First, first), Last: cmp.Or(storedLot.Last, last)}
+			lot = *storedLot
+			lot.First = cmp.Or(lot.First, first)
+			lot.Last = cmp.Or(lot.Last, last)
+			if lot.CachedEstimated {
+				row.EstimatedCached = row.Cached
+			}
 			overflowed = overflowed || row.Key == otherKey
 			if needsUsers && row.User == enduser.Other && anyUser.Selects(&row) {
 				gaps = append(gaps, fmt.Sprintf("%s had too many users, so some of the key %s are counted under %s; the usage files name them", sh.Period, row.Key, enduser.Other))

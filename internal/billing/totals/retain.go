@@ -101,7 +101,10 @@ func (s *Store) sumDays(sheets []*sheet) (*table, error) {
 			return nil, err
 		}
 		t.each(func(row usage.Row, lot *pricing.Lot) {
-			sum.add(row, &pricing.Lot{Basis: lot.Basis, First: string(days[0].Period), Last: string(days[len(days)-1].Period)})
+			folded := *lot
+			folded.First = string(days[0].Period)
+			folded.Last = string(days[len(days)-1].Period)
+			sum.add(row, &folded)
 		})
 		sum.through = max(sum.through, t.through)
 	}

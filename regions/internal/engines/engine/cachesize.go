@@ -13,12 +13,14 @@ import (
 const (
 	minCacheTokens = 256
 	maxCacheTokens = 1 << 32
+	maxBlockTokens = 1 << 16
 )
 
 // cacheSize derives the size that a pod reports for its prefix cache. That is the first guess of package cachesize.
 type cacheSize struct {
 	total    float64
 	perUnit  float64 // tokens in a unit of total, if that is not one
+	block    int64   // tokens that are cached together
 	offloads bool    // prefixes are also kept outside the GPU
 	isOff    bool    // the engine says that it keeps no prefixes on the GPU
 	mayBeOff bool    // the engine does not say whether it keeps prefixes
@@ -44,6 +46,7 @@ func (c *cacheSize) add(m *Metrics, s *model.Sample) bool {
 
 // addVLLM records the CacheConfig of one data-parallel engine.
 func (c *cacheSize) addVLLM(config model.Metric) {
+	c.block = int64(min(countIn(config["block_size"]), maxBlockTokens))
 	switch {
 	case isSet(config["kv_offloading_size"]):
 		c.offloads = true

@@ -100,6 +100,8 @@ type Page struct {
 	RankLoads map[int]slots.Load
 	// CacheTokens is the reported size of the prefix caches of those replicas, or 0 if there is none.
 	CacheTokens int64
+	// CacheBlock is how many tokens those caches keep together, or 0 if the engine does not say.
+	CacheBlock int64
 	// CacheOff means that the engine says that it keeps no prompts, and has never reported a hit.
 	CacheOff bool
 	// Open is the number of requests for generation that the server holds, or 0 if it does not say.
@@ -177,6 +179,7 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 		page.Models[of] = g
 	}
 	page.CacheTokens = size.tokens(&m, page.Cache)
+	page.CacheBlock = size.block
 	page.CacheOff = size.keepsNothing(page.Cache)
 	if !isPipelined {
 		page.applyScheduled(scheduled)

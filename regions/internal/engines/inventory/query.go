@@ -71,6 +71,7 @@ func (inv *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Me
 		m := triton.ModelMetrics{Pending: -1, KV: &triton.KVCache{Fraction: g.KVCache}}
 		if e.Router == nil {
 			m.KV.PrefixTokens = gauges.CacheTokens
+			m.KV.PrefixBlock = gauges.CacheBlock
 			m.KV.PrefixOff = gauges.CacheOff
 			m.KV.Queries = gauges.Cache.Prompt
 			m.KV.Hits = gauges.Cache.Cached

@@ -38,6 +38,7 @@ func appendRecord(b []byte, r *usage.Record) []byte {
 	b = appendInt(b, `,"cached_tokens":`, r.Cached)
 	b = appendInt(b, `,"output_tokens":`, r.Output)
 	b = strconv.AppendBool(append(b, `,"estimated":`...), r.Estimated)
+	b = appendIf(b, `,"cached_estimated":true`, r.CachedEstimated)
 	if r.Cost != 0 {
 		b = append(append(b, `,"cost":`...), r.Cost.String()...)
 	}
@@ -71,6 +72,7 @@ func appendBasis(b []byte, basis pricing.Basis) []byte {
 	b = appendIf(b, `,"key_budget":true`, basis.KeyBudget)
 	b = appendIf(b, `,"team_budget":true`, basis.TeamBudget)
 	b = appendIf(b, `,"user_budget":true`, basis.UserBudget)
+	b = appendIf(b, `,"counted":true`, basis.Counted)
 	b[firstComma] = '{'
 	return append(b, '}')
 }
