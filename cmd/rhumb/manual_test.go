@@ -50,8 +50,10 @@ func TestManualExamplesKeepKeys(t *testing.T) {
 			gateway, stop := startServe(t, "--config", file, "--require-keys")
 
 			site.configure(examples[place])
-			adminToken := strings.TrimSpace(configtest.Secret("admin.token")) // in case the example has already set it
-			status := site.post(gateway.Dashboard+daemon.ReloadPath, adminToken, "{}")
+			status := site.post(gateway.Dashboard+daemon.ReloadPath, adminToken(t, gateway.Dashboard), "{}")
+			if status == http.StatusUnauthorized { // the example has already set its own token
+				status = site.post(gateway.Dashboard+daemon.ReloadPath, strings.TrimSpace(configtest.Secret("admin.token")), "{}")
+			}
 			if status != http.StatusOK && status != http.StatusUnprocessableEntity {
 				t.Fatalf("the reload got status %d", status)
 			}

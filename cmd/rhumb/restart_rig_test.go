@@ -29,6 +29,7 @@ type restartRig struct {
 	serving
 	t              *testing.T
 	binary, config string
+	listen         string
 	log            *os.File
 	notices        net.PacketConn
 	first          *exec.Cmd
@@ -40,7 +41,7 @@ func newRestartRig(t *testing.T) *restartRig {
 	failOn(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	t.Setenv(home.Variable, filepath.Join(dir, "state"))
-	r := &restartRig{t: t, binary: filepath.Join(dir, "rhumb"), config: filepath.Join(dir, "serve.yaml"), exited: make(chan struct{})}
+	r := &restartRig{t: t, listen: "127.0.0.1:0", binary: filepath.Join(dir, "rhumb"), config: filepath.Join(dir, "serve.yaml"), exited: make(chan struct{})}
 	r.log, err = os.Create(filepath.Join(dir, "log"))
 	failOn(t, err)
 	r.notices, err = new(net.ListenConfig).ListenPacket(t.Context(), "unixgram", filepath.Join(dir, "notify"))
@@ -83,7 +84,7 @@ func (r *restartRig) configure(settings string) {
 func (r *restartRig) start() {
 	output, stdout, err := os.Pipe()
 	failOn(r.t, err)
-	r.first = exec.CommandContext(r.t.Context(), r.binary, "serve", "-o", "json", "-c", r.config, "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0")
+	r.first = exec.CommandContext(r.t.Context(), r.binary, "serve", "-o", "json", "-c", r.config, "--listen", r.listen, "--admin", "127.0.0.1:0")
 	r.first.Env = append(os.Environ(), "NOTIFY_SOCKET="+r.notices.LocalAddr().String(), "GORACE=atexit_sleep_ms=0 halt_on_error=1")
 	r.first.Stdout, r.first.Stderr, r.first.SysProcAttr = stdout, r.log, &syscall.SysProcAttr{Setpgid: true}
 	failOn(r.t, errors.Join(r.first.Start(), stdout.Close()))

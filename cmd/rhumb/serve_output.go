@@ -119,7 +119,7 @@ func (s *serving) signIn(o admin.Options, tokenFile string, isWatched bool) {
 	switch {
 	case !o.Generated:
 	case isWatched:
-		s.Dashboard += "/#token=" + url.QueryEscape(o.Token)
+		s.Dashboard += "/#/?token=" + url.QueryEscape(o.Token)
 	default:
 		s.TokenFile = tokenFile
 	}

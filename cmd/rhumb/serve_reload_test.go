@@ -19,7 +19,7 @@ func serveFromFile(t *testing.T, settings string) (s serving, edit func(more str
 	write := func(more string) { failOn(t, os.WriteFile(file, []byte("agent: {"+settings+", "+more+"}"), 0o600)) }
 	write("")
 	s, _ = startServe(t, "--config", file)
-	c, err := adminclient.New(adminclient.Options{Address: s.Dashboard})
+	c, err := adminclient.New(adminclient.Options{Address: s.Dashboard, TokenFile: s.TokenFile})
 	failOn(t, err)
 	return s, func(more string) {
 		t.Helper()

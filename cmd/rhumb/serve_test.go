@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
@@ -64,7 +65,7 @@ func TestServePrintsAWorkingRequest(t *testing.T) {
 		"key":    {locked.URL, "--backend-key-file", key},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			t.Setenv(home.Variable, t.TempDir())
 			ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 			output, stdout := io.Pipe()
 			exit := make(chan int, 1)

@@ -191,6 +191,7 @@ func TestServeDoesNotOpenByAccident(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, home.KeysName)); err != nil || os.Symlink("absent", unmounted) != nil {
 		t.Fatal(err)
 	}
+	t.Setenv("RHUMB_AGENT_USAGE_FILE", "off")
 	for state, want := range map[string]string{dir: "has had API keys", filepath.Join(unmounted, "rhumb"): "cannot look for API keys", "": "$HOME is not set"} {
 		t.Setenv(home.Variable, state)
 		t.Setenv("XDG_STATE_HOME", "")

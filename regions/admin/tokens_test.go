@@ -45,3 +45,32 @@ func TestReadOnlyToken(t *testing.T) {
 		}
 	}
 }
+
+func TestGeneratedToken(t *testing.T) {
+	m := NewMux(prometheus.NewRegistry(), func() error { return nil }, slog.New(slog.DiscardHandler))
+	m.Handle("GET /api/x", func(*http.Request) (any, error) { return "ok", nil })
+	var isKeyless bool
+	m.OpenWhile(func() bool { return isKeyless })
+	for _, test := range []struct {
+		generated, isKeyless bool
+		url, token           string
+		want                 int
+	}{
+		{true, false, "http://127.0.0.1/api/x", "", 401},
+		{true, false, "http://127.0.0.1/metrics", "", 200},
+		{true, false, "http://127.0.0.1/metrics/../api/x", "", 401},
+		{true, false, "http://proxy.example/api/x", "full", 200},
+		{true, true, "http://127.0.0.1/api/x", "", 200},
+		{true, true, "http://rebound.example/api/x", "", 403},
+		{false, true, "http://127.0.0.1/api/x", "", 401},
+		{false, true, "http://127.0.0.1/metrics", "", 401},
+	} {
+		isKeyless = test.isKeyless
+		m.Set(Options{Token: "full", Generated: test.generated})
+		r, w := httptest.NewRequest(http.MethodGet, test.url, nil), httptest.NewRecorder()
+		r.Header.Set("Authorization", "Bearer "+test.token)
+		if m.ServeHTTP(w, r); w.Code != test.want {
+			t.Errorf("%+v: status %d", test, w.Code)
+		}
+	}
+}

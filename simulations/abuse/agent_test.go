@@ -71,7 +71,7 @@ func startAgent(t *testing.T, pod string, l limits) *agent {
 	}
 	// Package process does not report the exit status of a graceful stop, which is checked below.
 	cmd := exec.CommandContext(context.Background(), bin, "agent", "-c", file)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "RHUMB_HOME="+c.Home()), log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -25,7 +25,8 @@ type Process struct {
 	Name string
 	Bin  string
 	Args []string
-	Log  string // file to which stdout and stderr are appended
+	Env  []string // variables besides those of this process
+	Log  string   // file to which stdout and stderr are appended
 	// Failed is called after an unexpected exit. It must not be nil.
 	Failed func(*Stray)
 
@@ -72,7 +73,7 @@ func (p *Process) Start() error {
 	defer func() { _ = out.Close() }() // the child has its own descriptor
 	//nolint:noctx // the process outlives the caller and is stopped by signals
 	cmd := exec.Command(p.Bin, p.Args...)
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), p.Env...), out, out
 	// A separate process group keeps Ctrl-C from reaching the child, so the parent controls
 	// the shutdown order.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

@@ -37,6 +37,7 @@ agent:
   location: {lat: {{.Degrees .At.Lat}}, lon: {{.Degrees .At.Lon}}}
   endpoints: [{url: "http://{{.HTTP}}", addresses: [{{.HTTP.Addr}}]}]
   listen: ["{{.HTTP}}"]
+  auth: {mode: none}
   models:
 {{- range .Models}}
     - {name: {{.Name}}, slots: {{.Slots}}, profile: vllm, resume: {{if $.Resume}}on{{else}}off{{end}}}

@@ -39,6 +39,7 @@ agent:
   location: PLACE
   endpoints: [{url: "http://ADDRESS:8080", addresses: [ADDRESS]}]
   listen: ["ADDRESS:8080"]
+  auth: {mode: none}
   models: [{name: llama, slots: 1024}]
   discovery: [{type: static, pods: [{name: pod, http: "ADDRESS:8000", metrics: "ADDRESS:8002"}]}]
 `
@@ -63,7 +64,7 @@ type fleet struct {
 func (f fleet) start(site, name string, args ...string) {
 	f.t.Helper()
 	cmd := f.w.Command(site, f.bin, args...)
-	p := &process.Process{Name: name, Bin: cmd.Path, Args: cmd.Args[1:], Log: filepath.Join(f.dir, name+".log"), Failed: func(s *process.Stray) { f.t.Error(s) }}
+	p := &process.Process{Name: name, Bin: cmd.Path, Args: cmd.Args[1:], Env: []string{"RHUMB_HOME=" + f.dir}, Log: filepath.Join(f.dir, name+".log"), Failed: func(s *process.Stray) { f.t.Error(s) }}
 	if err := p.Start(); err != nil {
 		f.t.Fatal(err)
 	}

@@ -17,9 +17,6 @@ import (
 
 // This file chooses where an agent without agent.usage.file keeps its usage and its keys' counts.
 
-// offRemedy says how to run without keeping usage.
-const offRemedy = "To keep usage only in memory, set agent.usage.file or $RHUMB_AGENT_USAGE_FILE to off"
-
 // defaultUsageFile returns the usage file of the agent that file configures. The name keeps the agents of one state
 // directory apart, as the names of their routes and changes do.
 func defaultUsageFile(cfg *config.Config, file string) (string, error) {
@@ -32,7 +29,7 @@ func defaultUsageFile(cfg *config.Config, file string) (string, error) {
 	}
 	dir, err := home.Dir()
 	owner := crc32.ChecksumIEEE([]byte(absolute(cmp.Or(cfg.Fleet.CAFile, file))))
-	name := strings.ReplaceAll(fmt.Sprintf("usage-%s_%s-%08x.jsonl", a.Region, a.Name, owner), "/", "_")
+	name := strings.ReplaceAll(fmt.Sprintf("agent-%08x-%s_%s.jsonl", owner, a.Region, a.Name), "/", "_")
 	return filepath.Join(dir, name), err
 }
 
@@ -57,7 +54,8 @@ func CheckAgentUsage(cfg *config.Config, file string) error {
 }
 
 func errNoUsage(cause error) error {
-	return fmt.Errorf("the gateway would lose its usage when it restarts: %w; set $%s to a writable directory. %s", cause, home.Variable, offRemedy)
+	return fmt.Errorf("cannot keep usage across restarts in the state directory, which $%s selects: %w.\n"+
+		"To keep it only in memory, set agent.usage.file or $RHUMB_AGENT_USAGE_FILE to off", home.Variable, cause)
 }
 
 // keepUsage gives o its default files. It checks the disk only at the start, so that a failed one cannot hold up a reload.

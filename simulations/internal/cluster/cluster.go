@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"text/template"
 	"time"
@@ -69,14 +70,23 @@ func (c *Cluster) Daemon(role, name string) *process.Process {
 }
 
 // Process returns an unstarted process that logs to NAME.log and reports
-// unexpected exits to [Cluster.Exits].
+// unexpected exits to [Cluster.Exits]. Its state directory is that of [Cluster.Home].
 func (c *Cluster) Process(name, bin string, args ...string) *process.Process {
-	return &process.Process{Name: name, Bin: bin, Args: args, Log: c.Path(name + ".log"), Failed: func(s *process.Stray) {
+	return &process.Process{Name: name, Bin: bin, Args: args, Env: []string{"RHUMB_HOME=" + c.Home()}, Log: c.Path(name + ".log"), Failed: func(s *process.Stray) {
 		select {
 		case c.exits <- s:
 		default:
 		}
 	}}
+}
+
+// Home returns the state directory of the cluster's processes, which keeps their files out of the user's own.
+func (c *Cluster) Home() string { return c.Path("home") }
+
+// AdminToken returns the token that a daemon has generated for its admin API at an IPv4 address, or "".
+func (c *Cluster) AdminToken(address string) string {
+	token, _ := os.ReadFile(filepath.Join(c.Home(), "admin-"+strings.Replace(address, ":", "-", 1)+".token"))
+	return strings.TrimSpace(string(token))
 }
 
 // Exits returns the channel that receives unexpected exits.

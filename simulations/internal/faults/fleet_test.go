@@ -95,6 +95,7 @@ func startFleet(t *testing.T, s scenario) *fleet {
 		T: t, began: time.Now(), cluster: cluster.New(*binary, t.ArtifactDir()), tokens: map[string]string{},
 		daemons: map[string]*process.Process{}, pods: map[string]*tritontest.Pod{}, boundPrompts: map[string]*atomic.Int64{},
 	}
+	t.Setenv("RHUMB_HOME", f.cluster.Home())
 	f.openWAN()
 	f.writeKeys()
 	f.writeConfigs(s)
@@ -187,7 +188,11 @@ func (f *fleet) dialFrom(host string) requester.DialFunc {
 // get sends a GET request from a host. It returns the body of a 200 response, or else nil.
 func (f *fleet) get(host, target string) []byte {
 	fromHost := http.Client{Timeout: 2 * time.Second, Transport: &http.Transport{DialContext: f.dialFrom(host), DisableKeepAlives: true}}
-	res, err := fromHost.Get("http://" + target)
+	req, _ := http.NewRequest(http.MethodGet, "http://"+target, nil) // the targets are valid
+	if token := f.cluster.AdminToken(req.URL.Host); token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	res, err := fromHost.Do(req)
 	if err != nil {
 		return nil
 	}

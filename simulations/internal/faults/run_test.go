@@ -43,7 +43,6 @@ func TestFaults(t *testing.T) {
 	if len(chosen) == 0 {
 		t.Fatalf("no scenario of seed %d matches %q", *seed, *filter)
 	}
-	t.Setenv("RHUMB_HOME", t.TempDir())
 	t.Setenv("NO_PROXY", "*")   // the WAN has no route to a proxy
 	t.Setenv("GOMAXPROCS", "1") // or the idle threads of so many daemons take much of the machine
 	for _, s := range chosen {

@@ -124,8 +124,8 @@ func (f *fleet) write(name, format string, args ...any) {
 
 func startFleet(t *testing.T, regions ...*region) *fleet {
 	t.Helper()
-	t.Setenv("RHUMB_HOME", t.TempDir())
 	f := &fleet{T: t, cluster: cluster.New(*rhumb, t.TempDir()), regions: regions, tokens: map[string]string{}}
+	t.Setenv("RHUMB_HOME", f.cluster.Home())
 	f.must(f.cluster.GenerateKeys(t.Context(), []string{"ns1"}, nil))
 	f.run("keygen", "operator", "operator")
 	f.tokens["any"] = f.run("keys", "create", "any", "--keys", "keys.yaml")

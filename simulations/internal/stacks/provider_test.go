@@ -81,8 +81,8 @@ func TestProvider(t *testing.T) {
 
 func startFleetWithProvider(t *testing.T, providers string, regions ...*region) *fleet {
 	t.Helper()
-	t.Setenv("RHUMB_HOME", t.TempDir())
 	f := &fleet{T: t, cluster: cluster.New(*rhumb, t.TempDir()), regions: regions, tokens: map[string]string{}}
+	t.Setenv("RHUMB_HOME", f.cluster.Home())
 	f.must(f.cluster.GenerateKeys(t.Context(), []string{"ns1"}, nil))
 	f.run("keygen", "operator", "operator")
 	f.tokens["free"] = f.run("keys", "create", "free", "--keys", "keys.yaml")

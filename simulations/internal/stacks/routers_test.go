@@ -151,6 +151,19 @@ func (f *fleet) hasRefused(r *routedRegion) bool {
 
 var refusals = regexp.MustCompile(`(?m)^rhumb_pool_requests_total\{end="not.started".*\} [1-9]`)
 
+// getAdmin decodes a page of a daemon's admin API.
+func (f *fleet) getAdmin(address, path string, out any) error {
+	req, err := http.NewRequestWithContext(f.Context(), http.MethodGet, "http://"+address+path, nil)
+	f.must(err)
+	req.Header.Set("Authorization", "Bearer "+f.cluster.AdminToken(address))
+	res, err := direct.Do(req)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = res.Body.Close() }()
+	return json.NewDecoder(res.Body).Decode(out)
+}
+
 // awaitWorkers waits until a region's two frontends count as that many workers, and have no more than their slots.
 func (f *fleet) awaitWorkers(r *routedRegion, workers int) {
 	f.Helper()
@@ -160,8 +173,7 @@ func (f *fleet) awaitWorkers(r *routedRegion, workers int) {
 			Engine, State  string
 			Workers, Slots int
 		}
-		text, _ := get(f.Context(), "http://"+r.addr.String()+":8088/api/v1/pods")
-		if json.Unmarshal([]byte(text), &pods) != nil || len(pods) != 2 {
+		if f.getAdmin(r.addr.String()+":8088", "/api/v1/pods", &pods) != nil || len(pods) != 2 {
 			return false
 		}
 		slots := 0

@@ -6,9 +6,9 @@ Run it in a network namespace of its own, because the page uses default ports.
 import os
 import re
 import subprocess
-from urllib.parse import urljoin
+from urllib.parse import urljoin, urlsplit
 
-from harness.fleet import ROOT, TOOLS, Failure, Fleet, get_json, open_fleet
+from harness.fleet import ROOT, TOOLS, Failure, Fleet, admin_tokens, get_json, open_fleet
 from harness.pages import Step, Terminal, read_steps
 
 PAGE = ROOT / "docs/tutorial-one-machine.md"
@@ -46,9 +46,11 @@ def main() -> None:
         terminal = Terminal(fleet, "user")
         response = [terminal.run(step) for step in first][-1]
         tokens = find(r'"total_tokens":(\d+)', response)[1]
-        dashboard = find(r"<(http://[^>]*#/usage)>", page)[1]
+        # Without a terminal, rhumb serve names the token's file instead of adding the token to the link.
+        dashboard = find(r"See (http://[\d.:]*)", page)[1]
+        (token,) = admin_tokens(urlsplit(dashboard).netloc)
         fleet.wait_for(urljoin(dashboard, "/api/v1/usage"), lambda report: bool(report["rows"]))
-        find(f"1 request, {tokens} tokens.* alice smol ", rendered_text(fleet, dashboard))
+        find(f"1 request, {tokens} tokens.* alice smol ", rendered_text(fleet, f"{dashboard}/#/usage?token={token}"))
         print(f"Chromium shows 1 request and {tokens} tokens for alice")
         if problems := get_json(urljoin(dashboard, "/api/v1/overview"))["attention"]:
             raise Failure(f"the dashboard reports problems: {problems}")

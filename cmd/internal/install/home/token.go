@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
 	"github.com/rhumb-lb/rhumb/regions/userfile"
@@ -30,6 +31,10 @@ func OwnToken(name string) (token, file string, err error) {
 	dir, err := Create()
 	if err != nil {
 		return "", "", err
+	}
+	if lock, err := os.Open(dir); err == nil { // machines that share a home directory may start at once
+		defer func() { _ = lock.Close() }()
+		_ = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX) // some file systems have no locks
 	}
 	file = filepath.Join(dir, name)
 	token, err = userfile.ReadLine(file)

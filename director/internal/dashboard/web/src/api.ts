@@ -13,11 +13,11 @@ export function saveToken(token: string | null): void {
   else sessionStorage.setItem(tokenKey, token);
 }
 
-// The link that rhumb serve prints carries the token in its fragment, which browsers never send. It is removed from the address at once.
-const linked = /^#token=(.+)$/.exec(location.hash)?.[1];
-if (linked) {
-  saveToken(decodeURIComponent(linked));
-  history.replaceState(null, "", location.pathname + location.search);
+// The link that rhumb serve prints ends in #/?token=TOKEN. Browsers never send a fragment, and the token is removed from it at once.
+const [, linkedView, linkedToken] = /^(#\/[^?]*)\?token=([^&]+)$/.exec(location.hash) ?? [];
+if (linkedToken) {
+  saveToken(decodeURIComponent(linkedToken));
+  history.replaceState(null, "", linkedView);
 }
 
 class StatusError extends Error {

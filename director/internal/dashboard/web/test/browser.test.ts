@@ -36,7 +36,7 @@ async function openPage(fleet: Fleet): Promise<void> {
     problems.push(`dialog: ${dialog.message()}`);
     void dialog.dismiss();
   });
-  await page.goto(fleet.url);
+  await page.goto(fleet instanceof Standalone ? `${fleet.url}#/?token=${fleet.token}` : fleet.url);
 }
 
 /** Closes the browser before it stops the fleet. Otherwise the next test would be blamed for the broken event stream. */

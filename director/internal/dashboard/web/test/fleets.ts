@@ -31,7 +31,7 @@ process.on("exit", () => running.forEach((child) => child.kill("SIGKILL")));
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
 function start(args: string[], dir: string, env: Record<string, string> = {}): ChildProcess {
-  const child = spawn(rhumb, args, { cwd: dir, env: { TMPDIR: dir, ...env }, stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn(rhumb, args, { cwd: dir, env: { TMPDIR: dir, RHUMB_HOME: dir, ...env }, stdio: ["ignore", "pipe", "pipe"] });
   let log = "";
   child.stdout.resume();
   child.stderr.on("data", (chunk) => (log = (log + String(chunk)).slice(-4000)));
@@ -146,6 +146,7 @@ export class Standalone extends Fleet {
       if (!response.ok) throw new Error(await response.text());
     });
     await this.shell("rhumb routes set chat llama");
+    this.token = (await readFile(join(this.dir, "admin.token"), "utf8")).trim();
   }
 
   async sendAsAlice(model: string): Promise<Response> {
