@@ -10,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/regions/admin"
+	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/layout"
 )
@@ -81,9 +82,10 @@ func TestRestartDoesNotCloseAnOpenGateway(t *testing.T) {
 
 func TestPublicAgentNeedsKeysOrASetting(t *testing.T) {
 	t.Setenv(home.Variable, t.TempDir())
+	replaceDuring(t, &daemon.AdaptOptions, func(o any) { o.(*agent.Options).Listen = []string{"127.0.0.1:0"} }) // after the rule has seen the file
 	dir, adminAddr := t.TempDir(), layout.Random().AgentAdmin(0).String()
 	file := filepath.Join(dir, "agent.yaml")
-	settings := `{admin: {listen: "` + adminAddr + `"}, agent: {listen: [127.0.0.1:0, "0.0.0.0:0"], backends: [` + chatBackend(t) + `]`
+	settings := `{admin: {listen: "` + adminAddr + `"}, agent: {listen: [127.0.0.1:8400, ":8401"], backends: [` + chatBackend(t) + `]`
 	writeText(t, file, settings+"}}")
 	expectRefusal(t, lineToAdd, "agent", "-c", file)
 	expectRefusal(t, lineToAdd, "run", dir)
@@ -113,7 +115,7 @@ func TestFirstKeyClosesTheAdminAPI(t *testing.T) {
 	}
 	expectAnonymous(t, http.MethodPost, s.Dashboard+"/api/v1/drain", http.StatusUnauthorized)
 	for _, flags := range []string{"", "--admin " + s.Dashboard, "--admin " + strings.Replace(s.Dashboard, "http://127.0.0.1", "localhost", 1)} {
-		expectOutput(t, "requests --all "+flags, "alice")
+		expectOutput(t, "requests "+flags, "alice")
 	}
 	if info, err := os.Stat(s.TokenFile); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the token's file: %v, %v", info, err)
@@ -158,7 +160,9 @@ func TestAgentKeepsUsageOrRefuses(t *testing.T) {
 		expectOutput(t, "usage --since 2000-01-01", `alice +m +1 `)
 	})
 
-	t.Setenv(home.Variable, filepath.Join(dir, home.KeysName, "unusable"))
+	for _, variable := range []string{home.Variable, "XDG_STATE_HOME", "HOME"} {
+		t.Setenv(variable, "")
+	}
 	file := filepath.Join(dir, "agent.yaml")
 	expectRefusal(t, "RHUMB_AGENT_USAGE_FILE to off", "agent", "-c", file)
 	expectRefusal(t, "RHUMB_AGENT_USAGE_FILE to off", "check", "config", file)

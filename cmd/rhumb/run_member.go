@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -42,32 +41,32 @@ both.`,
 			if err != nil {
 				return badInput{err}
 			}
-			if err := home.TakeOverUsage(cmd.ErrOrStderr(), dir); err != nil {
+			started, err := takeOverGateway(cmd, dir)
+			if err != nil {
 				return err
 			}
-			return runMember(cmd, dir)
+			return runMember(cmd, dir, started)
 		},
 	}
 	addRequireKeys(cmd)
 	return cmd
 }
 
-// runMember starts neither daemon unless both can bind their ports, and stops both if one fails.
-func runMember(cmd *cobra.Command, dir string) error {
+// runMember starts neither daemon unless both can bind their ports, and stops both if one fails. It calls started once they can.
+func runMember(cmd *cobra.Command, dir string, started func() error) error {
 	queueStreams(cmd)
 	limitHeapGrowth()
 	var daemons []func(context.Context) error
 	prepareDirector, prepareAgent := daemon.SharedPort(keyRule(cmd))
 	for _, d := range []struct {
-		name, otherPrefix string
-		prepare           daemon.PrepareFunc
-	}{{"director", "RHUMB_AGENT_", prepareDirector}, {"agent", "RHUMB_DIRECTOR_", prepareAgent}} {
+		name    string
+		prepare daemon.PrepareFunc
+	}{{"director", prepareDirector}, {"agent", prepareAgent}} {
 		file := filepath.Join(dir, d.name+".yaml")
 		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		environ := slices.DeleteFunc(os.Environ(), func(variable string) bool { return strings.HasPrefix(variable, d.otherPrefix) })
-		serve, err := d.prepare(cmd.ErrOrStderr(), file, config.Source{Environ: environ})
+		serve, err := d.prepare(cmd.ErrOrStderr(), file, config.Source{Environ: home.EnvironOf(d.name)})
 		if errors.Is(err, syscall.EACCES) {
 			return badInput{fmt.Errorf("%w; ports below 1024 need root or the capability CAP_NET_BIND_SERVICE", err)}
 		} else if err != nil {
@@ -77,6 +76,9 @@ func runMember(cmd *cobra.Command, dir string) error {
 	}
 	if len(daemons) == 0 {
 		return badInput{fmt.Errorf("%s has no agent.yaml or director.yaml; run rhumb join first, as this user", dir)}
+	}
+	if err := started(); err != nil {
+		cmd.PrintErrf("warning: %v\n", err)
 	}
 	return runNested(cmd.Context(), daemons)
 }

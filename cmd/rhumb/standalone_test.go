@@ -236,9 +236,7 @@ func TestServeTakesSettingsFromEverySource(t *testing.T) {
 	expectToken := func(args ...string) {
 		s, stop := startServe(t, append(args, "--backend", chatBackend(t))...)
 		defer stop()
-		if text := fetchText(t, s.Dashboard+"/api/v1/overview"); strings.Contains(text, "standalone") {
-			t.Errorf("with %q, the admin API is open", args)
-		}
+		expectAnonymous(t, http.MethodGet, s.Dashboard+"/api/v1/overview", http.StatusUnauthorized)
 	}
 	expectToken("--config", file)
 	t.Setenv("RHUMB_ADMIN_TOKEN_FILE", token)

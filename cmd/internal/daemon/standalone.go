@@ -31,6 +31,7 @@ type standalone struct {
 	*agent.Agent
 	dashboard *node.Standalone
 	env       *daemonEnv
+	keysFile  string
 	announce  func(home.Gateway)
 	release   func() // frees the state directory after Run, unless it is nil
 }
@@ -62,7 +63,7 @@ func newStandalone(a *agent.Agent, hasTLS bool, k *daemonEnv, reloadNow func(con
 			return ReloadResult{}, nil
 		}
 	})
-	s := standalone{Agent: a, dashboard: node.NewStandalone(a.Admin(), a.Status), env: k, announce: announce}
+	s := standalone{Agent: a, dashboard: node.NewStandalone(a.Admin(), a.Status), env: k, keysFile: k.gateway.Keys, announce: announce}
 	s.dashboard.Backends = a.Backends
 	s.dashboard.StatusUpTo = a.StatusUpTo
 	s.dashboard.Logger = k.log
@@ -121,6 +122,7 @@ func (s standalone) Run(ctx context.Context) error {
 	defer sampler.Wait()
 	defer stop()
 	sampler.Go(func() { _ = s.dashboard.Run(sampling) }) // it never fails
+	sampler.Go(func() { saveWithdrawals(sampling, s.keysFile) })
 	return s.Agent.Run(ctx)
 }
 
