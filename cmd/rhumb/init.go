@@ -66,7 +66,7 @@ merged and deleted it. See deploy/README.md for the fields and files.`,
 	flags.StringArrayVar(&change.Remove, "remove", nil, "remove the region, director or model with this `name`; can be repeated")
 	flags.StringVar(&change.ACME, "acme", "", "get TLS certificates from the ACME directory at this `URL` and accept its terms, or off (default: a private CA)")
 	flags.StringVar(&change.ACMEEmail, "acme-email", "", "contact `address` for the ACME accounts")
-	flags.StringVar(&change.Image, "image", "", "container image, `REPOSITORY:TAG` (default: the chart's)")
+	flags.StringVar(&change.Image, "image", "", "container image for Helm, `REPOSITORY:TAG`")
 	flags.StringVar(&change.Namespace, "namespace", "", "Kubernetes `namespace` (default: inference)")
 	flags.BoolVar(&f.routed, "routed", false, "directors can connect to agents, so agents need no gossip.links")
 	flags.BoolVar(&f.usage, "usage", false, "agents write a record of each request to a usage file; a new fleet has this unless you give --usage=false")
