@@ -243,6 +243,8 @@ agent:
     keys_file: /etc/rhumb/keys.yaml
     pepper_file: /etc/rhumb/pepper
     # share_responses: false   # true lets any key use a stored response whose ID it knows
+    # share_caches: false      # true lets all tenants reuse each other's cached prompts
+    # share_sequences: false   # true passes Triton's sequence IDs on unchanged
     # issuer_cache: /var/lib/rhumb/issuers.state   (for example; lets the agent restart while an issuer is down)
     # issuers:                 # OpenID Connect providers whose tokens are accepted like API keys
     #   - name: corp

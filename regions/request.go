@@ -79,6 +79,10 @@ type Request struct {
 	User string
 	// Team is that key's team, if any.
 	Team string
+	// CacheSalt, if set, keeps the tenant's cached prompts apart in the engines that read it. HasCacheSalt reports that the body
+	// already has a salt of that tenant.
+	CacheSalt    string
+	HasCacheSalt bool
 	// Controls lists the names of engine controls, in lower case, that the client may send as headers.
 	Controls []string
 	// Same is the model fingerprint that the chosen pod must have. It is set when resuming a

@@ -57,7 +57,8 @@ func (a *Agent) newAccess(o *Options) *access {
 	x := &access{
 		policy: gateway.Policy{
 			TrustedProxies: o.TrustedProxies, ExtraPaths: o.ExtraPaths, Controls: o.Controls,
-			Tokens: a.tokens, Origins: o.Origins, ShareResponses: o.ShareResponses, Book: o.Book,
+			Tokens: a.tokens, Origins: o.Origins, Book: o.Book, HasIssuers: len(o.Issuers) > 0,
+			ShareResponses: o.ShareResponses, ShareCaches: o.ShareCaches, ShareSequences: o.ShareSequences,
 		},
 		configuredKeys: o.Keys, configuredRoutes: o.Routes,
 		subjectClaims: o.subjectClaims(),

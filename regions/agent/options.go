@@ -99,6 +99,8 @@ type Options struct {
 	IssuerCache string
 	// ShareResponses lets any key use a stored response whose ID it knows.
 	ShareResponses bool
+	// ShareCaches and ShareSequences let all tenants share the engines' prefix caches and Triton's sequences.
+	ShareCaches, ShareSequences bool
 	// Controls is [gateway.Policy.Controls].
 	Controls []string
 	// Origins are the web origins whose pages may call the gateway.

@@ -36,6 +36,7 @@ func (g *Gateway) read(policy *accessPolicy, inbound *requestState, r *http.Requ
 	_ = inbound.deadlines.SetWriteDeadline(time.Time{})
 	inbound.fields = policy.fieldsFor(inbound.key, inbound.class, inbound.route.frontend)
 	inbound.fields.Own = inbound.route.ownFields()
+	policy.tenancy.separate(inbound)
 	inbound.seekUser(r.Header)
 	var err error
 	if inbound.route.name == callStreamInfer {
@@ -47,6 +48,7 @@ func (g *Gateway) read(policy *accessPolicy, inbound *requestState, r *http.Requ
 		err = inbound.readBody(r, limits)
 	}
 	inbound.takeUserFromBody()
+	inbound.state.makeOwn(inbound.fields.Sequences)
 	_ = inbound.deadlines.SetWriteDeadline(time.Now().Add(localWriteTimeout))
 	if err == nil {
 		return g.defaultModel(inbound, r)
@@ -88,7 +90,7 @@ func (inbound *requestState) readBody(r *http.Request, limits client.Limits) err
 	inbound.promptBytes = int(body.Length())
 	switch {
 	case inbound.route.frontend == regions.GRPC:
-		return inbound.scanMessage(body)
+		return inbound.readMessage(r, body, limits)
 	case r.Method != http.MethodPost, inbound.route.response != "":
 		return nil
 	case inbound.route.name == routeAudio, inbound.route.name == routeExtra:
@@ -185,7 +187,8 @@ func (inbound *requestState) scanJSON(body *client.Body) error {
 	return nil
 }
 
-func (inbound *requestState) scanMessage(body *client.Body) error {
+// readMessage scans the message of a unary call, and leaves r with what the engine may get.
+func (inbound *requestState) readMessage(r *http.Request, body *client.Body, limits client.Limits) error {
 	m := peek.Messages{Field: inbound.state.messageField}
 	if _, err := body.WriteTo(&m); err != nil {
 		return err
@@ -196,7 +199,14 @@ func (inbound *requestState) scanMessage(body *client.Body) error {
 	inbound.route.model = regions.ModelName(m.Model)
 	inbound.measureMessage(body.Content, body.Length()-messagePrefix)
 	inbound.state.decodeMessage()
-	return nil
+	if inbound.state.sequence == "" || inbound.fields.Sequences.IsShared() {
+		return nil
+	}
+	_, err := inbound.replaceBody(r, limits, func(to io.Writer) error {
+		_, err := io.Copy(to, inbound.withOwnSequences(body.Content()))
+		return err
+	})
+	return err
 }
 
 // defaultModel chooses the model of a request that names none. Single-model

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -12,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
 
@@ -51,11 +53,17 @@ func (inbound *requestState) dropControls(r *http.Request, body *client.Body, li
 	if inbound.key != nil && !inbound.fields.Triton && header.Get(r.Header, "Content-Type") != "application/json" {
 		r.Header.Set("Content-Type", "application/json")
 	}
-	if !inbound.fields.Drops() {
+	if !inbound.fields.IsEdited() {
 		return nil
 	}
-	_, err := inbound.replaceBody(r, limits, func(to io.Writer) error { return inbound.fields.WriteKept(to, body) })
-	return err
+	edited, err := inbound.replaceBody(r, limits, func(to io.Writer) error { return inbound.fields.WriteEdited(to, body) })
+	if err != nil {
+		return err
+	}
+	if size, err := strconv.ParseInt(r.Header.Get(proxy.JSONSizeHeader), 10, 64); err == nil {
+		r.Header.Set(proxy.JSONSizeHeader, strconv.FormatInt(size+edited.Length()-body.Length(), 10))
+	}
+	return nil
 }
 
 // dropQueryFields removes the query parameters that some servers prefer to the body's fields. One that names another

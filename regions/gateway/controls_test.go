@@ -37,7 +37,7 @@ func TestControlsAreDropped(t *testing.T) {
 		{"any", `{"model":"v1","extra_body":{"model":null,"max_tokens":null}}`, `{"model":"v1","extra_body":{}}`},
 		{"any", `{"model":"v1","extra_body":"{\"model\":\"v2\"}"}`, `{"model":"v1"}`},
 		{"high", `{"model":"v1","priority":-5,"rid":"1"}`, `{"model":"v1","priority":-5}`},
-		{"any", `{"model":"v1","id_slot":1,"Top_K":1,"x":1,"x":2,"cache_salt":"a","metadata":{"rid":1,"Model":2}}`, ""},
+		{"any", `{"model":"v1","id_slot":1,"Top_K":1,"x":1,"x":2,"metadata":{"rid":1,"Model":2}}`, ""},
 	} {
 		if c.want == "" {
 			c.want = c.body

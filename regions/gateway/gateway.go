@@ -233,6 +233,10 @@ type Policy struct {
 	// ShareResponses lets any key use a stored response whose ID it knows. By default only the key that
 	// created the response can.
 	ShareResponses bool
+	// ShareCaches lets all tenants reuse each other's cached prompts, and ShareSequences lets them use each other's Triton sequences.
+	ShareCaches, ShareSequences bool
+	// HasIssuers reports that Tokens accepts any tokens, whose subjects are tenants too.
+	HasIssuers bool
 	// Origins are the web origins whose pages may call the gateway.
 	Origins cors.Origins
 	// Routes are the aliases, splits and fallbacks of model names. They must be valid.
@@ -257,6 +261,7 @@ type accessPolicy struct {
 	book           budget.Book
 	responses      *responseid.Sealer
 	shareResponses bool
+	tenancy        tenancy
 }
 
 // Gateway is the handler of a region's client port. It is safe for concurrent
@@ -316,6 +321,7 @@ func (g *Gateway) SetPolicy(p Policy) {
 	policy.routes = slices.Clone(p.Routes)
 	policy.responses = responseid.New(p.Keys.Secret("response IDs"))
 	policy.shareResponses = p.ShareResponses
+	policy.tenancy = newTenancy(&p)
 	if p.Keys != nil {
 		var before *keyring.Limiter
 		if old := g.policy.Load(); old != nil {
@@ -516,6 +522,10 @@ func (g *Gateway) request(inbound *requestState, r *http.Request) regions.Reques
 		Only:        inbound.key.Bound(),
 		Residency:   g.spillResidency(inbound),
 		OutOfReach:  !inbound.isSpilledIn() && g.isOutOfReach(inbound, inbound.route.model),
+	}
+	if inbound.takesSalt() {
+		req.CacheSalt = inbound.fields.Caches.Salt("")
+		req.HasCacheSalt = inbound.fields.HasSalt
 	}
 	g.setPrompt(&req, inbound, inbound.promptBytes, inbound.blocks)
 	return req

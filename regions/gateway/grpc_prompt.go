@@ -10,6 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/tenant"
 	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -36,21 +37,21 @@ func (g *Gateway) hashCall(inbound *requestState, r *http.Request) {
 		return
 	}
 	if inbound.stream == nil {
-		inbound.blocks = hashMessage(g.storedBody(r).Content())
+		inbound.blocks = hashMessage(g.storedBody(r).Content(), inbound.fields.Caches)
 		return
 	}
-	inbound.blocks = hashMessage(inbound.stream.firstMessage)
+	inbound.blocks = hashMessage(inbound.stream.firstMessage, inbound.fields.Caches)
 	inbound.rec.SetPrompt = func(req *regions.Request, later []byte) {
-		blocks := hashMessage(io.NewSectionReader(bytes.NewReader(later), 0, int64(len(later))))
+		blocks := hashMessage(io.NewSectionReader(bytes.NewReader(later), 0, int64(len(later))), inbound.fields.Caches)
 		g.setPrompt(req, inbound, len(later), blocks)
 	}
 }
 
 // hashMessage returns the hashes of the prompt in a ModelInferRequest, which includes its prefix. It returns nil for a
 // request that no cache should place.
-func hashMessage(message *io.SectionReader) []uint64 {
+func hashMessage(message *io.SectionReader, caches tenant.Secret) []uint64 {
 	size := max(0, message.Size()-messagePrefix)
-	settings := fields.Request{Triton: true}
+	settings := fields.Request{Triton: true, Caches: caches}
 	call := decodeCall(&settings, message, size)
 	if isInSequence(call) || resume.IsCancellation(call) {
 		return nil
@@ -66,7 +67,7 @@ func hashMessage(message *io.SectionReader) []uint64 {
 }
 
 func isInSequence(call *inferencepb.ModelInferRequest) bool {
-	id := call.GetParameters()["sequence_id"]
+	id := call.GetParameters()[tenant.SequenceParameter]
 	return id.GetInt64Param() != 0 || id.GetUint64Param() != 0 || id.GetStringParam() != ""
 }
 

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/tenant"
 	"github.com/rhumb-lb/rhumb/regions/prefix"
 	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
@@ -171,13 +172,13 @@ func FuzzHashMessage(f *testing.F) {
 		f.Add(encodeCall(f, callWith("llama", isRaw, tokensInput("input_ids", history[:130]))), isRaw)
 	}
 	f.Fuzz(func(t *testing.T, data []byte, isRaw bool) {
-		if hashed := prefix.Bytes(len(hashMessage(sectionOf(data)))); hashed > len(data) {
+		if hashed := prefix.Bytes(len(hashMessage(sectionOf(data), tenant.Secret{}))); hashed > len(data) {
 			t.Errorf("hashed %d of %d bytes", hashed, len(data))
 		}
 		var want prefix.Hasher
 		_, _ = want.Write(data)
 		message := encodeCall(t, callWith("llama", isRaw, stringInput("text_input", string(data))))
-		if got := hashMessage(sectionOf(message)); !slices.Equal(got, want.Blocks()) {
+		if got := hashMessage(sectionOf(message), tenant.Secret{}); !slices.Equal(got, want.Blocks()) {
 			t.Errorf("got %x, want %x", got, want.Blocks())
 		}
 	})

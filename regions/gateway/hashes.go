@@ -26,8 +26,9 @@ func (g *Gateway) hashesPromptsOf(model regions.ModelName) bool {
 
 // partition changes and returns the hashes of a prompt's blocks, so that prompts that the engine caches apart share none.
 func partition(blocks []uint64, settings *fields.Request) []uint64 {
+	value := settings.CachePartition()
 	for i := range blocks {
-		blocks[i] ^= settings.CachePartition
+		blocks[i] ^= value
 	}
 	return blocks
 }

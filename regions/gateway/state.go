@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/tenant"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
@@ -30,7 +31,7 @@ type stateFields struct {
 // set records one field or parameter of a request.
 func (f *stateFields) set(key, value string) {
 	switch key {
-	case "sequence_id":
+	case tenant.SequenceParameter:
 		f.sequence = value
 	case "sequence_start":
 		f.start = value == "true"
@@ -44,6 +45,16 @@ func (f *stateFields) set(key, value string) {
 		f.flex = value == "flex"
 	case "stop":
 		f.stop = value == "true"
+	}
+}
+
+// isInSequence reports whether the request names a sequence. Triton treats 0 as none.
+func (f *stateFields) isInSequence() bool { return f.sequence != "" && f.sequence != "0" }
+
+// makeOwn replaces the client's sequence ID with the one that the pod gets.
+func (f *stateFields) makeOwn(sequences tenant.Secret) {
+	if f.isInSequence() && !sequences.IsShared() {
+		f.sequence = strconv.FormatUint(sequences.Sequence(f.sequence), 10)
 	}
 }
 
@@ -126,7 +137,7 @@ func (f *stateFields) of(r route) regions.State {
 		return regions.State{Kind: regions.StateResponse, ID: f.previousResponse}
 	case r.frontend == regions.OpenAI, r.takesNoSlot():
 		return regions.State{}
-	case f.sequence != "" && f.sequence != "0": // Triton treats both values as "no sequence"
+	case f.isInSequence():
 		return regions.State{Kind: regions.StateSequence, ID: f.sequence, Creates: f.start}
 	case f.id != "":
 		return regions.State{Kind: regions.StateRequest, ID: f.id, Creates: !f.stop}

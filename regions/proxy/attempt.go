@@ -42,6 +42,7 @@ type attempt struct {
 	// The request.
 	sent           payload // the request's body
 	resuming       bool    // the attempt resumes an interrupted response
+	hasOwnCache    bool    // the pod keeps the tenant's prompts apart; see salt.go
 	terms          terms
 	wire           wireState
 	remoteWait     remoteWait

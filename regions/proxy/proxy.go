@@ -100,12 +100,13 @@ type Proxy struct {
 	emptyingSince time.Time
 	notices       map[regions.Seat]time.Time
 
-	dismissed context.Context //nolint:containedctx // ends at shutdown; see Dismiss
-	dismiss   context.CancelFunc
-	owners    *ownerTable
-	rejecters *lru.Cache[regions.Seat, time.Time] // when each pod last rejected the request for token counts
-	log       *slog.Logger
-	metrics   *metrics
+	dismissed    context.Context //nolint:containedctx // ends at shutdown; see Dismiss
+	dismiss      context.CancelFunc
+	owners       *ownerTable
+	rejecters    *lru.Cache[rejecter, time.Time] // when each last rejected its field
+	saltRejected sync.Once                       // logs the first pod that rejects a cache salt
+	log          *slog.Logger
+	metrics      *metrics
 
 	idleStreams    idleStreams
 	unacknowledged func(net.Conn) time.Duration // replaced in tests
@@ -125,8 +126,8 @@ func New(o Options) *Proxy {
 		metrics:   newMetrics(o.Registry),
 	}
 	p.dismissed, p.dismiss = context.WithCancel(context.Background())
-	p.owners, _ = lru.New[uint64, regions.PodID](maxOwners)         // fails only for a size below 1
-	p.rejecters, _ = lru.New[regions.Seat, time.Time](maxRejecters) // fails only for a size below 1
+	p.owners, _ = lru.New[uint64, regions.PodID](maxOwners)     // fails only for a size below 1
+	p.rejecters, _ = lru.New[rejecter, time.Time](maxRejecters) // fails only for a size below 1
 	p.places = place.Places{Pool: o.Pool, Spill: o.Spill, Guests: &p.spilledIn, Emptying: &p.emptying}
 	p.notices = map[regions.Seat]time.Time{}
 	p.unacknowledged = outage.Unacknowledged

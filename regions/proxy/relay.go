@@ -17,6 +17,7 @@ import (
 // [http.ErrAbortHandler].
 func (x *exchange) relay(res *http.Response) {
 	defer res.Body.Close()
+	x.reportOwnCache(res)
 	announced := 0
 	if _, streams := res.Body.(*stream); !x.beat.sentHead() {
 		announced = x.writeHead(res)

@@ -20,12 +20,13 @@ import (
 )
 
 // podAttempt is an attempt at a pod of this region. Its other files are keepalive.go, linger.go, podhealth.go,
-// podrefusal.go, podwait.go, rank.go, serveas.go and suspects.go.
+// podrefusal.go, podwait.go, rank.go, salt.go, serveas.go and suspects.go.
 type podAttempt struct {
 	attempt
 	router *engine.Router // nil unless the pod is another router's frontend
 
-	namesRank bool // see rank.go
+	namesRank bool          // see rank.go
+	salted    saltedPayload // the zero value unless a salt was added
 
 	detached bool          // the pod keeps working after a disconnect; see linger.go
 	finished chan struct{} // closed when such a pod's response has ended
@@ -41,6 +42,7 @@ func newPodAttempt(x *exchange, at place.Place, body payload) *attempt {
 	a.metering.quote = at.Pod.CachedTokens()
 	a.sent = a.withOwnName(body)
 	traits := engine.Named(x.proxy.opts.Engine(at.PodID()))
+	a.addSalt(&traits)
 	a.router = traits.Router
 	if a.router != nil {
 		a.kind = retry.Router
@@ -96,6 +98,10 @@ func (a *podAttempt) send(target link.Target, out *http.Request) (*http.Response
 	if err != nil && a.lostKeptConn() {
 		a.wire.resent = !a.nothingWritten()
 		res, err = a.roundTrip(target, a.repeat(out))
+	}
+	if err == nil && a.mayRejectSalt(res) {
+		_ = res.Body.Close()
+		res, err = a.repeatWithoutSalt(target, out)
 	}
 	if err == nil && a.mayRejectUsage(res) {
 		_ = res.Body.Close()
@@ -181,6 +187,9 @@ func (a *podAttempt) editResponse(res *http.Response) {
 	x.shareEcho(res)
 	a.shareQuote(res.Header)
 	res.Header[RegionHeader] = []string{string(x.proxy.opts.Region)}
+	if a.hasOwnCache && x.isSpilledIn() {
+		res.Header.Set(ownCacheHeader, "true")
+	}
 	if x.proxy.opts.ExposePod {
 		res.Header.Set(PodHeader, string(a.place.PodID()))
 	}

@@ -54,6 +54,7 @@ func (a *attempt) allowResend(out *http.Request) {
 func (a *attempt) repeat(out *http.Request) *http.Request {
 	again := *out
 	again.Body = a.openBody()
+	again.ContentLength = a.sent.Length()
 	return &again
 }
 

@@ -59,8 +59,14 @@ func (s *stream) shareUsage() {
 	}
 }
 
+// rejecter is a pod or provider that has rejected a field that the proxy added.
+type rejecter struct {
+	regions.Seat
+	salt, path string // set if the field was that cache salt, and empty for stream_options
+}
+
 const (
-	// maxRejecters bounds the number of pods that are remembered to reject stream_options.
+	// maxRejecters bounds the number of those that are remembered.
 	maxRejecters = 4096
 	// rejectionMemory is how long such a pod is not asked again. It may be upgraded in the meantime.
 	rejectionMemory = 10 * time.Minute
@@ -82,8 +88,8 @@ func (a *attempt) acceptsUsageOption() bool {
 }
 
 // usageSource returns the key under which the attempt's pod or provider is remembered to reject stream_options.
-func (a *attempt) usageSource() regions.Seat {
-	return regions.Seat{Pod: a.x.holder(a.place), Model: a.x.req.Model}
+func (a *attempt) usageSource() rejecter {
+	return rejecter{Seat: regions.Seat{Pod: a.x.holder(a.place), Model: a.x.req.Model}}
 }
 
 // askEngine fills in how the named engine is asked for token counts.
@@ -111,8 +117,11 @@ func askEngine(r *answer.UsageRequest, name string) {
 
 // mayRejectUsage reports whether res may be the pod's rejection of the option that askUsage added.
 func (a *attempt) mayRejectUsage(res *http.Response) bool {
-	isInvalid := res.StatusCode == http.StatusBadRequest || res.StatusCode == http.StatusUnprocessableEntity
-	return a.metering.asksUsage && isInvalid
+	return a.metering.asksUsage && isInvalidRequest(res)
+}
+
+func isInvalidRequest(res *http.Response) bool {
+	return res.StatusCode == http.StatusBadRequest || res.StatusCode == http.StatusUnprocessableEntity
 }
 
 // repeatWithoutUsage returns a rejected request without the added option, for the same destination. If the
@@ -120,9 +129,7 @@ func (a *attempt) mayRejectUsage(res *http.Response) bool {
 func (a *attempt) repeatWithoutUsage(out *http.Request) *http.Request {
 	a.metering.asksUsage = a.x.stream.openai.AskUsage(answer.UsageRequest{Shape: a.x.account.Shape})
 	a.first.Store(0)
-	again := a.repeat(out)
-	again.ContentLength = a.sent.Length()
-	return again
+	return a.repeat(out)
 }
 
 // noteUsageRejected remembers a destination that has accepted the request without the option.

@@ -28,7 +28,8 @@ const (
 	// maxEdited is how many bytes of a response are held to remove token counts from it.
 	maxEdited = 4 << 20
 
-	jsonSizeHeader = "Inference-Header-Content-Length"
+	// JSONSizeHeader gives the size of the JSON object in a message of Triton's HTTP API, if binary tensors follow it.
+	JSONSizeHeader = "Inference-Header-Content-Length"
 )
 
 // isForTextModel reports whether the request is an inference on a KServe port, for a model with a profile.
@@ -179,14 +180,14 @@ func (a *attempt) meterMessage() {
 
 // jsonSize returns the length of the JSON that precedes the binary data of an infer body, or 0.
 func jsonSize(h http.Header) int {
-	n, _ := strconv.Atoi(cmp.Or(header.Get(h, jsonSizeHeader), "0")) // an error would be allocated
+	n, _ := strconv.Atoi(cmp.Or(header.Get(h, JSONSizeHeader), "0")) // an error would be allocated
 	return n
 }
 
 // updateJSONSize replaces that length, if the message has one.
 func updateJSONSize(h http.Header, n int) {
 	if jsonSize(h) > 0 {
-		h.Set(jsonSizeHeader, strconv.Itoa(n))
+		h.Set(JSONSizeHeader, strconv.Itoa(n))
 	}
 }
 

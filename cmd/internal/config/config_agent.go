@@ -284,6 +284,10 @@ type Auth struct {
 	IssuerCache string `mapstructure:"issuer_cache"`
 	// Lets any key use a stored response whose ID it knows, instead of only the key that created it.
 	ShareResponses bool `mapstructure:"share_responses" default:"false"`
+	// Lets all tenants reuse each other's cached prompts. A tenant can then tell whether another has sent a text.
+	ShareCaches bool `mapstructure:"share_caches" default:"false"`
+	// Passes Triton's sequence IDs on unchanged, so that tenants that send the same ID share its sequence.
+	ShareSequences bool `mapstructure:"share_sequences" default:"false"`
 }
 
 // Upstream holds the credential and TLS settings for pods.

@@ -24,6 +24,8 @@ var splitUnits = map[string]modelroute.Unit{
 func (c *Config) applyAccess(o *agent.Options) {
 	auth := &c.Agent.Auth
 	o.Origins, o.IssuerCache, o.ShareResponses = c.CORSOrigins, auth.IssuerCache, auth.ShareResponses
+	o.ShareCaches = auth.ShareCaches
+	o.ShareSequences = auth.ShareSequences
 	for _, name := range c.Agent.AllowControls {
 		o.Controls = append(o.Controls, strings.ToLower(name))
 	}

@@ -1,6 +1,13 @@
 package fields
 
-import "github.com/cespare/xxhash/v2"
+import (
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+)
+
+// CachePartition returns a hash of the tenant and of the fields by which engines keep cached prompts apart, or 0 without any.
+func (r *Request) CachePartition() uint64 { return r.Caches.Partition() + r.partition }
 
 // partitionsCache reports whether an engine reuses a prompt only for requests with the same value of a field.
 func partitionsCache(name string, kind Kind) bool {
@@ -9,7 +16,7 @@ func partitionsCache(name string, kind Kind) bool {
 	if selectsAdapter {
 		return name != "lora_weights"
 	}
-	return name == "cache_salt" || name == "extra_key"
+	return name == engine.SaltField || name == "extra_key"
 }
 
 // addPartition adds a field to [Request.CachePartition]. The order of the fields does not matter.
@@ -17,10 +24,10 @@ func (in *object) addPartition(name string, value span) {
 	digest := xxhash.New()
 	_, _ = digest.WriteString(name)                        // never fails
 	_ = in.body.WriteRange(digest, value.start, value.end) // a body that cannot be read is not sent either
-	in.CachePartition += digest.Sum64()
+	in.partition += digest.Sum64()
 }
 
 // addInputPartition is like addPartition for an input or a parameter of a request to Triton.
 func (r *Request) addInputPartition(name, value string) {
-	r.CachePartition += xxhash.Sum64String(name + "=" + value)
+	r.partition += xxhash.Sum64String(name + "=" + value)
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/tenant"
 	"github.com/rhumb-lb/rhumb/regions/peek"
 )
 
@@ -21,12 +22,16 @@ type Request struct {
 	Allows func(name string, kind Kind) bool
 	// User, if it is set, receives the fields that name the user.
 	User *User
+	// Caches and Sequences are the secrets that make the request's cache salt and sequence ID the tenant's own.
+	Caches, Sequences tenant.Secret
+	// IsReplaced reports that another region has already replaced the client's salt.
+	IsReplaced bool
 
 	Samples, Candidates int
 	Background          bool
 	Adapters            []string
-	// CachePartition is a hash of the fields by which engines keep cached prompts apart, or 0 without any.
-	CachePartition uint64
+	// HasMembers reports that the engine gets a JSON object that is not empty, and HasSalt that the object has a cache_salt.
+	HasMembers, HasSalt bool
 	// BypassesCache means that the request tells llama.cpp to read its whole prompt.
 	BypassesCache bool
 	// Forbidden names a field that the client may not send, and that cannot be left out.
@@ -38,7 +43,8 @@ type Request struct {
 	unlimited bool     // a limit has a value such as -1
 	limits    []string // the names of those that are set
 	texts     []text
-	dropped   []span // in ascending order
+	edits     []edit // in ascending order
+	partition uint64 // a hash of the fields by which engines keep cached prompts apart
 }
 
 // MaxCount bounds the value of a field, so that products of them cannot overflow.

@@ -83,7 +83,7 @@ func FuzzEnginesReadTheSameRequest(f *testing.F) {
 			return
 		}
 		var sent bytes.Buffer
-		if err := ours.WriteKept(&sent, chunked(body)); err != nil {
+		if err := ours.WriteEdited(&sent, chunked(body)); err != nil {
 			t.Fatal(err)
 		}
 		kept, inPython := lastKeyWins(t, sent.Bytes())
@@ -161,7 +161,7 @@ func FuzzOllamaReadsTheSameRequest(f *testing.F) {
 		if Normalize(&normal, chunked(received), Ollama) != nil || ours.ScanJSON(chunked(normal.Bytes()), &o) != nil || !o.Enough() {
 			return
 		}
-		if err := ours.WriteKept(&sent, chunked(normal.Bytes())); err != nil {
+		if err := ours.WriteEdited(&sent, chunked(normal.Bytes())); err != nil {
 			t.Fatal(err)
 		}
 		theirs, ok := as[struct {

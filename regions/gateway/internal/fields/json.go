@@ -18,6 +18,12 @@ type Body interface {
 // span is a range of bytes in a body.
 type span struct{ start, end int64 }
 
+// edit replaces a range of a body.
+type edit struct {
+	span
+	with string
+}
+
 // text is a value that the model reads.
 type text struct {
 	span
@@ -37,6 +43,7 @@ const (
 func (r *Request) ScanJSON(body Body, o *peek.Object) error {
 	top := &object{Request: r, body: body, span: span{0, body.Length()}, own: r.Own}
 	err := top.scan(o)
+	r.HasMembers = top.kept
 	if top.unloads && !r.hasPrompt(body) {
 		r.Forbidden = keepAlive // without it, the request would load the model and report success
 	}
@@ -63,8 +70,8 @@ func (in *object) scan(o *peek.Object) error {
 }
 
 func (in *object) member(m peek.Member) (err error) {
-	if isFirst := in.depth == 0 && !in.kept && !in.Drops(); isFirst && m.Start > 1 && hasByteOrderMark(in.body) {
-		in.dropped = append(in.dropped, span{0, int64(len(byteOrderMark))}) // later readers need not expect one
+	if isFirst := in.depth == 0 && !in.kept && !in.IsEdited(); isFirst && m.Start > 1 && hasByteOrderMark(in.body) {
+		in.edits = append(in.edits, edit{span: span{0, int64(len(byteOrderMark))}}) // later readers need not expect one
 	}
 	var kind Kind
 	if in.Triton {
@@ -84,6 +91,9 @@ func (in *object) member(m peek.Member) (err error) {
 		return nil
 	}
 	in.kept = true
+	if err := in.makeOwn(m, value); err != nil {
+		return err
+	}
 	if m.First != 'n' && partitionsCache(m.Name, kind) {
 		in.addPartition(m.Name, value)
 	}
@@ -119,7 +129,7 @@ func (in *object) drops(m peek.Member, kind Kind) bool {
 	case Routing, Switch, Limit: // some servers put a nested field in the place of the outer one
 		return !in.Triton && in.depth > 0 && in.own[m.Name] == Ordinary && !in.allows(m.Name, Control)
 	default:
-		return false
+		return m.First == 'n' && in.isSalt(m) // the tenant's salt takes the place of a null
 	}
 }
 
@@ -131,7 +141,7 @@ func (in *object) drop(m peek.Member) {
 	} else if !m.Last {
 		cut.end++
 	}
-	in.dropped = append(in.dropped, cut)
+	in.edits = append(in.edits, edit{span: cut})
 }
 
 const byteOrderMark = "\uFEFF"
@@ -143,17 +153,23 @@ func hasByteOrderMark(body Body) bool {
 
 // setScalar records a value of at most limit bytes. As in Triton, a list of one value stands for that value.
 func (in *object) setScalar(name string, kind Kind, at span, limit int64) error {
+	raw, err := in.read(name, at, limit)
+	if value := strings.Trim(raw, "[] \t\r\n"); value != "" {
+		in.set(name, kind, unquote(value))
+	}
+	return err
+}
+
+// read returns the JSON text of a value of at most limit bytes.
+func (in *object) read(name string, at span, limit int64) (string, error) {
 	if at.end-at.start > limit {
-		return peek.BodyError(fmt.Sprintf("the value of %q is longer than %d bytes", name, limit))
+		return "", peek.BodyError(fmt.Sprintf("the value of %q is longer than %d bytes", name, limit))
 	}
 	var raw strings.Builder
 	if err := in.body.WriteRange(&raw, at.start, at.end); err != nil {
-		return err
+		return "", err
 	}
-	if value := strings.Trim(raw.String(), "[] \t\r\n"); value != "" {
-		in.set(name, kind, unquote(value))
-	}
-	return nil
+	return raw.String(), nil
 }
 
 // unquote returns the content of a JSON string, and any other text as it is.
@@ -175,17 +191,20 @@ func (r *Request) WriteText(w io.Writer, body Body, kind Kind) {
 	}
 }
 
-// Drops reports whether the body has fields that the engine must not get.
-func (r *Request) Drops() bool { return len(r.dropped) > 0 }
+// IsEdited reports whether the body has fields that the engine must not get as they are.
+func (r *Request) IsEdited() bool { return len(r.edits) > 0 }
 
-// WriteKept writes the body without those fields.
-func (r *Request) WriteKept(w io.Writer, body Body) error {
+// WriteEdited writes the body that the engine may get.
+func (r *Request) WriteEdited(w io.Writer, body Body) error {
 	var from int64
-	for _, cut := range r.dropped {
-		if err := body.WriteRange(w, from, cut.start); err != nil {
+	for _, e := range r.edits {
+		if err := body.WriteRange(w, from, e.start); err != nil {
 			return err
 		}
-		from = cut.end
+		if _, err := io.WriteString(w, e.with); err != nil {
+			return err
+		}
+		from = e.end
 	}
 	return body.WriteRange(w, from, body.Length())
 }

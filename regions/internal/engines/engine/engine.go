@@ -6,6 +6,7 @@ package engine
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
@@ -92,10 +93,20 @@ type Engine struct {
 	SendsFinishReasons bool
 	// LeavesUnfinished reports that a healthy engine ends a stream without its final event if the output repeats itself.
 	LeavesUnfinished bool
+	// Salted lists the beginnings of the paths on which the engine keeps cached prompts apart by [SaltField].
+	Salted []string
 	// NeedsMaxTokens reports that the engine ignores max_completion_tokens.
 	NeedsMaxTokens bool
 	// Usage is how a stream reports its token counts.
 	Usage Usage
+}
+
+// SaltField is the field of a request whose value divides an engine's prefix cache.
+const SaltField = "cache_salt"
+
+// ReadsSalt reports whether the engine reads [SaltField] in a request for path.
+func (e *Engine) ReadsSalt(path string) bool {
+	return slices.ContainsFunc(e.Salted, func(start string) bool { return strings.HasPrefix(path, start) })
 }
 
 // Usage is a way of reporting a stream's token counts.
@@ -160,6 +171,7 @@ var engines = []Engine{
 			RankLabel: "dp_rank", RanksPath: "/server_info",
 		},
 		AdapterSelector: ":",
+		Salted:          []string{"/v1/chat/completions", "/v1/completions", "/v1/messages", "/v1/responses", "/generate"},
 		Chat:            Generation{Continues: Always, Unlimited: true},
 		Completion:      Generation{Continues: Always},
 		Messages:        Generation{Continues: Never}, // it closes a final assistant message
@@ -178,6 +190,7 @@ var engines = []Engine{
 		Chat:       Generation{Continues: Never},
 		Completion: Generation{Continues: Always},
 		Usage:      UsageInAll,
+		Salted:     []string{"/v1/chat/completions"}, // its other routes refuse the field
 	},
 	{
 		Name: NIM, KnownByHealthPath: true, Wraps: true, HealthText: "ready",
@@ -265,6 +278,7 @@ var vllm = Engine{
 	Messages:   Generation{Continues: Never}, // it answers a final assistant message
 	Responses:  Generation{Continues: Always, Unlimited: true, HidesAborts: true},
 	Usage:      UsageContinuous,
+	Salted:     []string{"/"}, // a route that does not know a field ignores it
 }
 
 // fronting completes the row of a router that passes requests to its workers unchanged.
@@ -277,6 +291,7 @@ func (e Engine) fronting(worker Engine) Engine {
 	e.SendsEveryToken = worker.SendsEveryToken
 	e.SendsFinishReasons = worker.SendsFinishReasons
 	e.Usage = worker.Usage
+	e.Salted = worker.Salted
 	return e
 }
 

@@ -12,14 +12,19 @@ import (
 // even if each one is escaped as in "\u006d".
 const maxText = 2 + 255*6
 
-// Edit replaces the string value of a member.
+// maxValue is the size of the largest value that [Edit.ReplaceValue] gets.
+const maxValue = 8 << 10
+
+// Edit replaces the value of a member.
 type Edit struct {
 	// Parent is the top-level member whose object contains the member. If it is empty, the member
 	// itself is at the top level.
 	Parent string
 	Key    string
-	// Replace returns the new value.
+	// Replace returns the new value of a string.
 	Replace func(old string) string
+	// ReplaceValue, if it is set instead, returns the new JSON text of a value of any type.
+	ReplaceValue func(old []byte) []byte
 }
 
 // JSON is a writer that applies edits to the JSON objects written to it. Text between objects passes
@@ -33,32 +38,44 @@ type JSON struct {
 	inText, escaped bool
 	text            []byte // the latest string at depth 1 or 2, with its quotes; at most maxText+1 bytes
 	topKey          []byte // the key of the current top-level member
-	pending         *Edit  // the edit for the value that comes next or is being read
+	pending         *Edit  // the edit for the value that comes next
+	holding         *Edit  // the edit for the value that is being read
+	held            []byte // that value so far
+	heldDepth       int    // the depth around that value
 }
 
 // Write implements io.Writer.
 func (j *JSON) Write(p []byte) (int, error) {
-	done := 0 // bytes of p that were written or are held in j.text
+	done := 0 // bytes of p that were written or are held
 	for i, c := range p {
-		if !j.inText {
-			if j.structure(c); j.inText && j.pending != nil {
+		if j.holding != nil && j.endsHeld(c) {
+			if err := j.release(true); err != nil {
+				return done, err
+			}
+		}
+		if j.pending != nil && c > ' ' {
+			if c == '"' || j.pending.ReplaceValue != nil {
 				if _, err := j.To.Write(p[done:i]); err != nil {
 					return done, err
 				}
-				done = i + 1
+				j.holding = j.pending
+				j.heldDepth = j.depth
 			}
-			continue
+			j.pending = nil
 		}
-		if j.depth <= 2 && len(j.text) <= maxText {
-			j.text = append(j.text, c)
+		if j.inText {
+			j.readText(c)
+		} else {
+			j.structure(c)
 		}
-		j.inText, j.escaped = j.escaped || c != '"', !j.escaped && c == '\\'
-		if j.pending == nil {
+		if j.holding == nil {
 			continue
 		}
 		done = i + 1
-		if !j.inText || len(j.text) > maxText {
-			if err := j.release(); err != nil {
+		j.held = append(j.held, c)
+		isClosed := !j.inText && j.depth == j.heldDepth && (c == '"' || c == '}' || c == ']')
+		if isClosed || len(j.held) > maxValue || len(j.held) > maxText && j.holding.ReplaceValue == nil {
+			if err := j.release(isClosed); err != nil {
 				return done, err
 			}
 		}
@@ -67,22 +84,32 @@ func (j *JSON) Write(p []byte) (int, error) {
 	return done + n, err
 }
 
+// endsHeld reports whether c follows the end of a held number or literal.
+func (j *JSON) endsHeld(c byte) bool {
+	return !j.inText && j.depth == j.heldDepth && (c == ',' || c == '}' || c <= ' ')
+}
+
+// readText processes one byte after the opening quote of a string.
+func (j *JSON) readText(c byte) {
+	if j.depth <= 2 && len(j.text) <= maxText {
+		j.text = append(j.text, c)
+	}
+	j.inText = j.escaped || c != '"'
+	j.escaped = !j.escaped && c == '\\'
+}
+
 // structure processes one byte outside of strings.
 func (j *JSON) structure(c byte) {
 	switch {
 	case c == '{' || c == '[':
 		j.depth++
-		j.pending = nil
-	case j.depth == 0, c == ' ', c == '\t', c == '\r', c == '\n':
+	case j.depth == 0:
 	case c == '}' || c == ']':
 		j.depth--
-		j.pending = nil
 	case c == '"':
 		j.inText, j.text = true, append(j.text[:0], c)
-	case c == ':' && j.depth <= 2:
+	case c == ':' && j.depth <= 2 && j.holding == nil:
 		j.match()
-	default:
-		j.pending = nil
 	}
 }
 
@@ -92,7 +119,6 @@ func (j *JSON) match() {
 	if j.depth == 1 {
 		j.topKey = append(j.topKey[:0], key...)
 	}
-	j.pending = nil
 	for i := range j.Edits {
 		e := &j.Edits[i]
 		if string(key) == e.Key && (j.depth == 1 && e.Parent == "" || j.depth == 2 && e.Parent != "" && string(j.topKey) == e.Parent) {
@@ -102,12 +128,15 @@ func (j *JSON) match() {
 }
 
 // release writes the value that was held back: replaced if it is complete, and unchanged otherwise.
-func (j *JSON) release() error {
-	out := j.text
-	if old, ok := unquote(j.text); ok && !j.inText {
-		out, _ = json.Marshal(j.pending.Replace(string(old))) // a string always marshals
+func (j *JSON) release(isComplete bool) error {
+	out := j.held
+	if isComplete && j.holding.ReplaceValue != nil {
+		out = j.holding.ReplaceValue(j.held)
+	} else if old, ok := unquote(j.held); ok && isComplete {
+		out, _ = json.Marshal(j.holding.Replace(string(old))) // a string always marshals
 	}
-	j.pending = nil
+	j.holding = nil
+	j.held = j.held[:0]
 	_, err := j.To.Write(out)
 	return err
 }

@@ -15,6 +15,7 @@ import (
 
 const (
 	errNameNotFirst = peek.BodyError("a gRPC message for a routed model name must start with its model_name field")
+	errTooLong      = peek.BodyError("a gRPC message is too long")
 	errTruncated    = peek.BodyError("the gRPC call ended in the middle of a message")
 )
 
@@ -28,11 +29,23 @@ const prefixSize = 5
 // the first field. Protobuf libraries write fields in numerical order, which puts it there. Any other
 // message is an error, because passing it on would let it reach a model that the route does not name.
 func Messages(from io.Reader, old, model, version string) io.Reader {
-	m := &messages{from: from, old: appendField(nil, 1, old), fields: appendField(nil, 1, model)}
+	oldField := appendField(nil, 1, old)
+	fields := appendField(nil, 1, model)
 	if version != "" {
-		m.fields = appendField(m.fields, 2, version) // the client's own version comes later and so overrides this
+		fields = appendField(fields, 2, version) // the client's own version comes later and so overrides this
 	}
-	return m
+	return &messages{from: from, startSize: int64(len(oldField)), edit: func(start []byte) ([]byte, error) {
+		if !bytes.Equal(start, oldField) {
+			return nil, errNameNotFirst
+		}
+		return fields, nil
+	}}
+}
+
+// MessageStarts returns a reader of the uncompressed gRPC messages in from, in each of which edit has replaced the
+// first 16 KiB, or all of a shorter message.
+func MessageStarts(from io.Reader, edit func(start []byte) []byte) io.Reader {
+	return &messages{from: from, startSize: 16 << 10, edit: func(start []byte) ([]byte, error) { return edit(start), nil }}
 }
 
 func appendField(b []byte, number protowire.Number, value string) []byte {
@@ -40,10 +53,11 @@ func appendField(b []byte, number protowire.Number, value string) []byte {
 }
 
 type messages struct {
-	from        io.Reader
-	old, fields []byte // the encoded field to remove, and the encoded fields to insert
-	head        []byte // the unread part of the rewritten start of the current message
-	left        int64  // unread bytes of the current message after head
+	from      io.Reader
+	startSize int64 // the most bytes of a message that edit gets
+	edit      func(start []byte) ([]byte, error)
+	head      []byte // the unread part of the rewritten start of the current message
+	left      int64  // unread bytes of the current message after head
 }
 
 func (m *messages) Read(p []byte) (int, error) {
@@ -54,7 +68,9 @@ func (m *messages) Read(p []byte) (int, error) {
 	}
 	if len(m.head) > 0 {
 		n := copy(p, m.head)
-		m.head = m.head[n:]
+		if m.head = m.head[n:]; len(m.head) == 0 {
+			m.head = nil // a stream may now be idle for long
+		}
 		return n, nil
 	}
 	n, err := m.from.Read(p[:min(int64(len(p)), m.left)])
@@ -62,27 +78,31 @@ func (m *messages) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// next reads the header and the model name of the next message. It returns io.EOF after the last message.
+// next reads and edits the start of the next message. It returns io.EOF after the last message.
 func (m *messages) next() error {
-	head := make([]byte, prefixSize+len(m.old))
-	if _, err := io.ReadFull(m.from, head[:prefixSize]); errors.Is(err, io.ErrUnexpectedEOF) {
+	var prefix [prefixSize]byte
+	if _, err := io.ReadFull(m.from, prefix[:]); errors.Is(err, io.ErrUnexpectedEOF) {
 		return errTruncated
 	} else if err != nil {
 		return err
 	}
-	rest := int64(binary.BigEndian.Uint32(head[1:])) - int64(len(m.old))
-	if rest < 0 || rest+int64(len(m.fields)) > math.MaxUint32 {
-		return errNameNotFirst
-	}
-	switch _, err := io.ReadFull(m.from, head[prefixSize:]); {
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+	size := int64(binary.BigEndian.Uint32(prefix[1:]))
+	start := make([]byte, min(size, m.startSize))
+	if _, err := io.ReadFull(m.from, start); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return errTruncated
-	case err != nil:
+	} else if err != nil {
 		return err
-	case !bytes.Equal(head[prefixSize:], m.old):
-		return errNameNotFirst
 	}
-	binary.BigEndian.PutUint32(head[1:], uint32(rest)+uint32(len(m.fields)))
-	m.head, m.left = slices.Concat(head[:prefixSize], m.fields), rest
+	edited, err := m.edit(start)
+	if err != nil {
+		return err
+	}
+	rest := size - int64(len(start))
+	if rest+int64(len(edited)) > math.MaxUint32 {
+		return errTooLong
+	}
+	binary.BigEndian.PutUint32(prefix[1:], uint32(rest)+uint32(len(edited)))
+	m.head = slices.Concat(prefix[:], edited)
+	m.left = rest
 	return nil
 }

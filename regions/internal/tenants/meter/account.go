@@ -2,6 +2,7 @@ package meter
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -33,6 +34,9 @@ type Account struct {
 	// records the prompts of such messages that get no lease of their own. Any goroutine may use these two fields.
 	SetPrompt func(req *regions.Request, message []byte)
 	Prefixes  *prefix.Index
+
+	// HasOwnCache reports that the pod keeps the tenant's prompts apart from others'. Any goroutine may use it.
+	HasOwnCache atomic.Bool
 
 	// Permit, if not nil, is the right by which the request was accepted. Any goroutine may use it.
 	Permit Permit
