@@ -73,6 +73,7 @@ func processHost() string {
 }
 
 func startCluster(t *testing.T, bin string) *cluster {
+	t.Setenv(home.Variable, t.TempDir())
 	opts := tritontest.DefaultOptions()
 	opts.Addr, opts.GRPCAddr, opts.OpenAIAddr = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	unary := tritontest.DefaultModel("unary") // Only coupled models serve infer.
