@@ -31,6 +31,9 @@ type Decision struct {
 	Residency regions.Residency `json:",omitempty"`
 	// BoundModels holds the further restrictions of single models, if Model is [regions.Apex]. It must not be modified.
 	BoundModels map[regions.ModelName]regions.Residency `json:",omitempty"`
+	// HasBoundNames is set by the daemon if the zone has any. Gateways then confine a request for a region's own name, unless it
+	// carries [regions.OnlyParam].
+	HasBoundNames bool `json:"-"`
 }
 
 // Scope returns the prefix for which the decision is valid.

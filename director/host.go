@@ -11,11 +11,12 @@ import (
 type Host struct {
 	Label string            `json:"Label"` // "@" for the zone itself
 	Model regions.ModelName `json:"Model"` // [regions.Apex] for all models
-	// Only restricts clients to these regions even during failures, but does not restrict spillover. Empty allows
-	// all regions.
+	// Only restricts both clients and spillover to these regions, even during failures. Empty allows all.
 	Only []regions.ID `json:"Only"`
 	// Geographies restricts both clients and spillover to regions that have one of these labels. Empty allows all.
 	Geographies []string `json:"Geographies,omitempty"`
+	// CNAMEs are other host names and addresses that clients use for this one. They do not affect the plan.
+	CNAMEs []string `json:"CNAMEs,omitempty"`
 	// Policy selects regions while they have capacity. Nil routes by latency.
 	Policy *policy.Tree `json:"Policy"`
 	// Places is the number of regions in a DNS answer, for clients that try several addresses; 0 means 1. It does
@@ -26,14 +27,22 @@ type Host struct {
 }
 
 // Ruled reports whether h has a region restriction or a policy.
-func (h *Host) Ruled() bool { return len(h.Only) > 0 || len(h.Geographies) > 0 || h.Policy != nil }
+func (h *Host) Ruled() bool { return h.IsBound() || h.Policy != nil }
+
+// IsBound reports whether h has a region restriction.
+func (h *Host) IsBound() bool { return len(h.Only) > 0 || len(h.Geographies) > 0 }
+
+// ownResidency returns the restriction that h itself sets.
+func (h *Host) ownResidency() regions.Residency {
+	return regions.InAnyOf(h.Geographies).And(regions.InRegions(h.Only))
+}
 
 // Residency returns the restriction on requests for model m at h: its own, and that of the model's primary host among
 // all.
 func (h *Host) Residency(all []Host, m regions.ModelName) regions.Residency {
-	residency := regions.InAnyOf(h.Geographies)
+	residency := h.ownResidency()
 	if primary := primaryHost(all, m); primary != nil {
-		return residency.And(regions.InAnyOf(primary.Geographies))
+		return residency.And(primary.ownResidency())
 	}
 	return residency
 }
@@ -120,8 +129,8 @@ func (p *planner) finishTables(t *Table) {
 		if h.Speaks {
 			t.primaryHosts[h.Model] = h.Label
 		}
-		if h.Speaks && len(h.Geographies) > 0 {
-			t.boundModels[h.Model] = regions.InAnyOf(h.Geographies)
+		if h.Speaks && h.IsBound() {
+			t.boundModels[h.Model] = h.ownResidency()
 		}
 	}
 	t.Hash = t.hash()
@@ -135,9 +144,9 @@ func (p *planner) finishTables(t *Table) {
 
 // restrict marks regions outside h.Only or h.Geographies as absent.
 func (p *planner) restrict(h *Host, all []Supply) []Supply {
-	residency := regions.InAnyOf(h.Geographies)
+	residency := h.ownResidency()
 	for i := range all {
-		if len(h.Only) > 0 && !slices.Contains(h.Only, p.places[i].ID) || !residency.Allows(p.places[i].Geographies) {
+		if !residency.Allows(p.places[i].ID, p.places[i].Geographies) {
 			all[i].Tier = Absent // its load still counts toward the model's demand
 		}
 	}

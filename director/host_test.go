@@ -171,14 +171,15 @@ func TestHostKeepsToItsGeographies(t *testing.T) {
 	w.in.Hosts = []Host{
 		{Label: "llama", Model: "llama", Geographies: []string{"eu"}, Speaks: true},
 		{Label: "de", Geographies: []string{"de", "us"}},
+		{Label: "near", Model: "llama", Only: []regions.ID{"a", "b"}},
 	}
 	table := w.plan(epoch)
 	for label, want := range map[string]struct {
 		regions   int
 		residency regions.Residency
-	}{"llama": {2, "eu"}, "de": {1, "de,us;eu"}} {
+	}{"llama": {2, "eu"}, "de": {1, "de,us;eu"}, "near": {1, "@a,@b;eu"}} {
 		d, _ := Decide(table.At(label), "llama", client(0, 0))
-		if len(d.Candidates) != want.regions || d.Residency != want.residency || !d.Residency.Allows(d.Candidates[0].Geographies) {
+		if len(d.Candidates) != want.regions || d.Residency != want.residency || !d.Residency.Allows(d.Candidates[0].Region, d.Candidates[0].Geographies) {
 			t.Errorf("%s: got %+v", label, d)
 		}
 	}

@@ -59,6 +59,7 @@ func (s *Supply) keepsClients() bool { return s.Given >= s.Home }
 
 // isDirected reports whether an operator's pin, weight or rule decides where some of a model's clients go. A gateway cannot tell
 // which requests those are, so it must not move any merely to make it faster. Gateways enforce geographies themselves.
+// Those of release 0.8.0 do not enforce Only, and would move more of its requests if they were pooled.
 func (p *planner) isDirected(m regions.ModelName) bool {
 	hasRules := func(h Host) bool {
 		return (h.Model == m || h.Model == regions.Apex) && (len(h.Only) > 0 || h.Policy != nil)

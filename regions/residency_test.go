@@ -1,6 +1,7 @@
 package regions_test
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 	"time"
@@ -10,16 +11,23 @@ import (
 
 func TestRequestedResidency(t *testing.T) {
 	for _, c := range []struct {
-		header []string
-		query  string
-		want   regions.Residency
-		bad    bool
+		header, only []string
+		query        string
+		want         regions.Residency
+		bad          bool
 	}{
 		{query: "a=b&rhumb_geography_x=eu"},
 		{header: []string{" EU , ch"}, want: "eu,ch"},
 		{header: []string{"eu", "de", "eu"}, want: "eu;de"},
 		{header: []string{"eu"}, query: "x=1&rhumb_geography=eu%3Bde%2Cfr", want: "eu;de,fr"},
 		{query: "rhumb_geography=eu;de", want: "eu;de"},
+		{only: []string{"*"}},
+		{header: []string{"eu"}, only: []string{"Paris, bern"}, want: "eu;@paris,@bern"},
+		{only: []string{"*"}, query: "rhumb_only=paris%3Bparis%2Cbern", want: "@paris;@paris,@bern"},
+		{only: []string{"paris,*"}, bad: true},
+		{only: []string{""}, bad: true},
+		{only: []string{strings.Repeat("paris,", 1000) + "bern"}, bad: true},
+		{header: []string{"@paris"}, bad: true},
 		{header: []string{""}, bad: true},
 		{header: []string{"eu,"}, bad: true},
 		{header: []string{"e u"}, bad: true},
@@ -27,16 +35,47 @@ func TestRequestedResidency(t *testing.T) {
 		{query: "rhumb_geography", bad: true},
 		{query: "rhumb_geography=%zz", bad: true},
 	} {
-		if got, err := regions.RequestedResidency(c.header, c.query); got != c.want || (err != nil) != c.bad {
-			t.Errorf("%q, %q: got %q, %v; want %q", c.header, c.query, got, err, c.want)
+		header := map[string][]string{regions.GeographyHeader: c.header, regions.OnlyHeader: c.only}
+		got, namesRegions, err := regions.RequestedResidency(header, c.query)
+		if got != c.want || (err != nil) != c.bad || namesRegions != (c.only != nil && !c.bad) {
+			t.Errorf("%q, %q: got %q, %v, %v; want %q", header, c.query, string(got), namesRegions, err, string(c.want))
 		}
 	}
 }
 
 func TestResidencyAllows(t *testing.T) {
-	for residency, want := range map[regions.Residency]bool{"": true, "eu": true, "us,eu": true, "eu;de": true, "eu;fr": false, "e": false, ";": false} {
-		if got := residency.Allows([]string{"de", "eu"}); got != want {
+	for residency, want := range map[regions.Residency]bool{
+		"": true, "eu": true, "us,eu": true, "eu;de": true, "eu;fr": false, "e": false, ";": false,
+		"@paris,@berlin;eu": true, "@berlin;@paris": false, "@eu": false, "berlin": false,
+	} {
+		if got := residency.Allows("berlin", []string{"de", "eu"}); got != want {
 			t.Errorf("%q: got %v", string(residency), got)
+		}
+	}
+}
+
+func TestNoProviderIsAmongTheListedRegions(t *testing.T) {
+	for _, only := range []string{"eu", "eu,", ","} {
+		if regions.FromOnly(only).Allows("", []string{"eu"}) {
+			t.Errorf("%q allows a provider", only)
+		}
+	}
+}
+
+func TestResidencySplits(t *testing.T) {
+	const both regions.Residency = "@paris,@bern;eu,ch;@paris"
+	if both.Geographies() != "eu,ch" || regions.FromOnly(both.Only()) != "@paris,@bern;@paris" {
+		t.Errorf("got %q and %q", string(both.Geographies()), both.Only())
+	}
+	if got := both.Describe(); got != "the geography eu or ch and the region paris or bern and also paris" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestHostName(t *testing.T) {
+	for host, want := range map[string]string{" EU.example.test.:8443": "eu.example.test", "192.0.2.1:80": "192.0.2.1", "[2001:DB8::1]:80": "2001:db8::1", "": ""} {
+		if got := regions.HostName(host); got != want {
+			t.Errorf("%q: got %q", host, got)
 		}
 	}
 }
@@ -45,17 +84,19 @@ func TestResidencyAllows(t *testing.T) {
 func FuzzRequestedResidency(f *testing.F) {
 	f.Add("eu,us;de", "rhumb_geography=us", "de,eu,us")
 	f.Add("us", "", "us")
+	f.Add("us", "rhumb_only=paris,bern", "us")
 	f.Fuzz(func(t *testing.T, header, query, labels string) {
-		asked, err := regions.RequestedResidency([]string{header}, query)
+		asked, _, err := regions.RequestedResidency(map[string][]string{regions.GeographyHeader: {header}}, query)
 		if err != nil {
 			return
 		}
 		const key regions.Residency = "eu,ch"
 		region := strings.Split(labels, ",")
-		if got, want := key.And(asked).Allows(region), key.Allows(region) && asked.Allows(region); got != want {
+		if got, want := key.And(asked).Allows("paris", region), key.Allows("paris", region) && asked.Allows("paris", region); got != want {
 			t.Errorf("%q at %q: got %v", string(asked), region, got)
 		}
-		if again, err := regions.RequestedResidency([]string{string(asked)}, ""); again != asked || err != nil {
+		forwarded := map[string][]string{regions.GeographyHeader: {string(asked.Geographies())}, regions.OnlyHeader: {cmp.Or(asked.Only(), regions.AnyRegion)}}
+		if again, _, err := regions.RequestedResidency(forwarded, ""); again != asked || err != nil {
 			t.Errorf("%q became %q, %v", string(asked), string(again), err)
 		}
 	})

@@ -41,7 +41,7 @@ func (n *Node) handleChallenges(from *fleet.Cert, member string, all []gossip.DN
 	zone := challenges.Zone{Name: strings.TrimSuffix(n.answerer.zone, "."), Routed: func(host string, geographies []string) bool {
 		x, known := w.lookup(host)
 		planned := w.table.At(x.host).Services[x.model]
-		barred := planned != nil && !planned.Residency.Allows(geographies)
+		barred := planned != nil && !planned.Residency.Geographies().Allows("", geographies) // an agent asks for names whatever their only
 		return known && x.service != nil && !x.why && !barred
 	}}
 	if err := n.presented.Set(zone, from, member, all, at); err != nil {

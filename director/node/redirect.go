@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -165,6 +166,7 @@ func (a *answerer) Decide(label string, model regions.ModelName, client netip.Ad
 	a.decided.count(host, model, d.Client.Cell, 1)
 	a.recordDecision(w, host, &d)
 	d.Model = asked
+	d.HasBoundNames = w.hasBoundNames()
 	return d, nil
 }
 
@@ -184,7 +186,7 @@ func (a *answerer) IsOutOfReach(label string, model regions.ModelName, asked reg
 	return w.complete && w.directory.IsOutOfReach(w.directory.Canonical(model), nil, asked, geographies)
 }
 
-// isBound reports whether s exists and is restricted to geographies.
+// isBound reports whether s exists and is restricted to some regions.
 func isBound(s *director.Service) bool { return s != nil && s.Residency != "" }
 
 // rulesHost returns the host whose rules apply to a request for m at label. label is empty for hosts outside the
@@ -210,4 +212,14 @@ func (w *routingState) lookupHost(label string) (target, bool) {
 func (a *answerer) label(label string) (regions.ModelName, bool) {
 	m, ok := a.state.Load().labels.byLabel[label]
 	return m, ok
+}
+
+// cnameOf returns the label of the configured name that lists host among its CNAMEs.
+func (a *answerer) cnameOf(host string) (label string, ok bool) {
+	for _, h := range a.state.Load().settings.hosts {
+		if slices.Contains(h.CNAMEs, host) {
+			return h.Label, true
+		}
+	}
+	return "", false
 }

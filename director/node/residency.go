@@ -17,25 +17,69 @@ import (
 // Agents would otherwise keep a restriction that was removed while the director was down.
 const unboundEvery = 30 * time.Second
 
-// publishBoundHosts tells all agents which host names are bound to geographies, if that is due. It returns the time of
-// the latest publication, which was last before.
-func (n *Node) publishBoundHosts(w *routingState, last time.Time) time.Time {
-	now, zone := n.opts.Now(), strings.TrimSuffix(canonical(n.opts.Zone.Name), ".")
-	hosts := map[string]regions.Residency{}
+// listedBytes bounds the learned names in a director's list, which goes to every agent each second. It holds about 400.
+// Gateways confine the requests for a name that does not fit.
+const listedBytes = 16 << 10
+
+func (w *routingState) hasBoundNames() bool {
+	return slices.ContainsFunc(w.inputs.Hosts, func(h Host) bool { return h.IsBound() })
+}
+
+// boundHosts returns the restriction of each routed name and its CNAMEs, or nothing if no name is bound. The names of regions
+// are left out, because SRV records, redirects and proxies lead there from any name.
+func (w *routingState) boundHosts(zone string) wire.BoundHosts {
+	if !w.hasBoundNames() {
+		return wire.BoundHosts{}
+	}
+	fullName := func(label string) string { return strings.TrimPrefix(label+"."+zone, apexLabel+".") }
+	hosts := map[string]regions.Residency{zone: ""}
 	for _, h := range w.inputs.Hosts {
-		if residency := h.Residency(w.inputs.Hosts, h.Model); residency != "" {
-			hosts[strings.TrimPrefix(h.Label+"."+zone, apexLabel+".")] = residency
+		hosts[fullName(h.Label)] = h.Residency(w.inputs.Hosts, h.Model)
+	}
+	for _, h := range w.settings.hosts {
+		residency := hosts[fullName(h.Label)]
+		for _, host := range append([]string{fullName(h.Label)}, h.CNAMEs...) {
+			hosts[host] = hosts[host].And(residency)
 		}
 	}
-	inUse := len(hosts) > 0 || slices.ContainsFunc(w.table.Regions, func(p director.Place) bool { return p.Restricted })
+	var planned, followers []string
+	for _, learnt := range w.labels.learnt {
+		_, isPlanned := w.names[learnt.Label]
+		switch {
+		case w.settings.static[learnt.Label] != "": // the record may be a CNAME of a bound name
+		case isPlanned:
+			planned = append(planned, learnt.Label)
+		default:
+			followers = append(followers, learnt.Label)
+		}
+	}
+	room := listedBytes
+	for _, label := range slices.Concat(planned, followers) {
+		host := fullName(label)
+		if room -= len(host); room < 0 {
+			break
+		}
+		if _, isConfigured := hosts[host]; !isConfigured {
+			hosts[host] = ""
+		}
+	}
+	return wire.BoundHosts{Hosts: hosts, ListsUnbound: true}
+}
+
+// publishBoundHosts tells all agents the restrictions of host names, if that is due. It returns the time of
+// the latest publication, which was last before.
+func (n *Node) publishBoundHosts(w *routingState, last time.Time) time.Time {
+	now := n.opts.Now()
+	inUse := w.hasBoundNames() || slices.ContainsFunc(w.table.Regions, func(p director.Place) bool { return p.Restricted })
 	if !inUse && now.Sub(last) < unboundEvery {
 		return last
 	}
+	hosts := w.boundHosts(strings.TrimSuffix(canonical(n.opts.Zone.Name), "."))
 	err := n.gossip.Publish(gossip.Record{
 		Kind: wire.Kind_RECORD, Key: wire.BoundHostsKey, Payload: wire.EncodeBoundHosts(hosts), Audience: gossip.Audience{Role: gossip.RoleAgent},
 	})
 	if err != nil {
-		n.log.Error("failed to send the geographies of host names", "error", err)
+		n.log.Error("failed to send the restrictions of host names", "error", err)
 	}
 	return now
 }

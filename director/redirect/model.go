@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"mime"
-	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -80,10 +79,12 @@ const apex = "@"
 // label returns host's name relative to the zone, or "" for other hosts. A name of several labels counts only if
 // it is routed, since most such names, like those of regions, select no model.
 func (h *Handler) label(host string) string {
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
+	host = regions.HostName(host)
+	if h.opts.CNAMEs != nil {
+		if label, ok := h.opts.CNAMEs(host); ok {
+			return label
+		}
 	}
-	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	if host == h.zone {
 		return apex
 	}

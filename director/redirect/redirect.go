@@ -76,6 +76,8 @@ type Options struct {
 	Decider Decider
 	// Labels returns the model served under a label. If it is nil, the host never selects a model.
 	Labels func(label string) (regions.ModelName, bool)
+	// CNAMEs returns the label for which another host name stands. It may be nil.
+	CNAMEs func(host string) (label string, ok bool)
 	// Snapshot returns the agents' statuses, which advertise ticket keys and extra paths. It must be
 	// cheap. If it is nil, no tickets are issued and no extra paths are recognized.
 	Snapshot func() regions.Snapshot
@@ -219,7 +221,7 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request) outcome {
 	}
 	a := outcome{
 		status: http.StatusTemporaryRedirect, result: resultRedirected, namedBy: namedBy, decision: d.ID, model: model, region: first.Region,
-		location: base + h.withTicket(h.opts.Origins.AddOrigin(withResidency(t.escaped(), d.Residency), r), r, first.Region),
+		location: base + h.withTicket(h.opts.Origins.AddOrigin(withResidency(t.escaped(), &d), r), r, first.Region),
 		content:  redirection{first.Region, "repeat the request at the Location header's URL; if your client cannot follow redirects, " + h.useDNS()},
 	}
 	if d.AllLost {

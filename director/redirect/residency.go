@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// ErrResidency means that no region in the request's geographies has the model.
+// ErrResidency means that no region that the request's restriction allows has the model.
 var ErrResidency = errors.New("no region in the request's geography has the model")
 
 // residencyReason is the Rhumb-Reason and error code for ErrResidency.
@@ -22,10 +22,10 @@ const residencyReason = "residency"
 // badResidencyError reports a malformed restriction in a request.
 type badResidencyError struct{ error }
 
-// decide returns the Decider's decision, narrowed to the geographies that the request asks for. With
+// decide returns the Decider's decision, narrowed to the regions that the request asks for. With
 // [ErrBarred], the decision may hold the drained candidates.
 func (h *Handler) decide(r *http.Request, model regions.ModelName, client netip.Addr) (director.Decision, error) {
-	asked, err := regions.RequestedResidency(r.Header[regions.GeographyHeader], r.URL.RawQuery)
+	asked, _, err := regions.RequestedResidency(r.Header, r.URL.RawQuery)
 	if err != nil {
 		return director.Decision{}, badResidencyError{err}
 	}
@@ -36,7 +36,7 @@ func (h *Handler) decide(r *http.Request, model regions.ModelName, client netip.
 		return d, err
 	}
 	d.Residency = d.Residency.And(asked)
-	d.Candidates = slices.DeleteFunc(slices.Clone(d.Candidates), func(c director.Candidate) bool { return !asked.Allows(c.Geographies) })
+	d.Candidates = slices.DeleteFunc(slices.Clone(d.Candidates), func(c director.Candidate) bool { return !asked.Allows(c.Region, c.Geographies) })
 	if len(d.Candidates) == 0 {
 		return d, cmp.Or(err, ErrResidency)
 	}
@@ -60,18 +60,48 @@ func (h *Handler) isFinal(err error, r *http.Request, model regions.ModelName) b
 	if !ok || !errors.Is(err, ErrResidency) {
 		return false
 	}
-	asked, _ := regions.RequestedResidency(r.Header[regions.GeographyHeader], r.URL.RawQuery) // decide has checked it
+	asked, _, _ := regions.RequestedResidency(r.Header, r.URL.RawQuery) // decide has checked it
 	return judge.IsOutOfReach(h.label(r.Host), model, asked)
 }
 
-// withResidency returns uri with a restriction as a query parameter.
-func withResidency(uri string, residency regions.Residency) string {
-	if residency == "" {
+// withResidency returns uri with a decision's restriction as query parameters.
+func withResidency(uri string, d *director.Decision) string {
+	uri = withParam(uri, regions.GeographyParam, string(d.Residency.Geographies()))
+	return withParam(uri, regions.OnlyParam, onlyOf(d))
+}
+
+// onlyOf returns what a client must send as [regions.OnlyHeader], or "" if it need not send that.
+func onlyOf(d *director.Decision) string {
+	if d.HasBoundNames {
+		return cmp.Or(d.Residency.Only(), regions.AnyRegion)
+	}
+	return d.Residency.Only()
+}
+
+// withParam returns uri with a query parameter, unless its value is empty.
+func withParam(uri, name, value string) string {
+	if value == "" {
 		return uri
 	}
 	separator := "?"
 	if strings.Contains(uri, "?") {
 		separator = "&"
 	}
-	return uri + separator + regions.GeographyParam + "=" + url.QueryEscape(string(residency))
+	return uri + separator + name + "=" + url.QueryEscape(value)
+}
+
+// describeResidency adds a decision's restrictions to its ranking.
+func (out *ranking) describeResidency(d *director.Decision) {
+	out.Geography = d.Residency.Geographies()
+	out.Only = onlyOf(d)
+	out.BoundModels = map[regions.ModelName]regions.Residency{}
+	out.ModelsOnly = map[regions.ModelName]string{}
+	for model, residency := range d.BoundModels {
+		if geographies := residency.Geographies(); geographies != "" {
+			out.BoundModels[model] = geographies
+		}
+		if only := residency.Only(); only != "" {
+			out.ModelsOnly[model] = only
+		}
+	}
 }

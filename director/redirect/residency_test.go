@@ -37,6 +37,39 @@ func TestRedirectsKeepToGeographies(t *testing.T) {
 	}
 }
 
+func TestRedirectsCarryTheRegionsOfTheirName(t *testing.T) {
+	const path = "/v2/models/llama/generate"
+	paris := []director.Candidate{{Region: "paris", State: director.Ready, Endpoints: []regions.Endpoint{{Scheme: "http", Host: "paris", Port: 80}}}}
+	for _, c := range []struct {
+		decision     director.Decision
+		query, route string
+	}{
+		{director.Decision{}, "", `]}`},
+		{director.Decision{HasBoundNames: true}, "?rhumb_only=%2A", `],"only":"*"}`},
+		{director.Decision{HasBoundNames: true, Residency: "eu;@paris,@bern"}, "?rhumb_geography=eu&rhumb_only=paris%2Cbern", `],"geography":"eu","only":"paris,bern"}`},
+		{
+			director.Decision{HasBoundNames: true, BoundModels: map[regions.ModelName]regions.Residency{"a": "eu", "b": "@bern"}},
+			"?rhumb_only=%2A", `],"bound_models":{"a":"eu"},"only":"*","models_only":{"b":"bern"}}`,
+		},
+	} {
+		c.decision.Candidates = paris
+		addr := serve(t, options(&fakeDecider{choice: c.decision}))
+		if res, _ := ask(t, addr, post(path, "", "{}")); res.Header.Get("Location") != "http://paris:80"+path+c.query {
+			t.Errorf("got the location %s, want the query %q", res.Header.Get("Location"), c.query)
+		}
+		if _, body := ask(t, addr, "GET /v1/route HTTP/1.1\r\nHost: route.inference.test\r\n\r\n"); !strings.HasSuffix(strings.TrimSpace(body), c.route) {
+			t.Errorf("got the route %s, want it to end in %s", body, c.route)
+		}
+	}
+}
+
+func TestListedCNAMEHasTheRulesOfItsName(t *testing.T) {
+	h := Handler{zone: "inference.test", opts: Options{CNAMEs: func(host string) (string, bool) { return "chat-eu", host == "llm.example.test" }}}
+	if listed, other := h.label("LLM.example.test.:8443"), h.label("other.example.test"); listed != "chat-eu" || other != "" {
+		t.Errorf("got the labels %q and %q", listed, other)
+	}
+}
+
 // neverInUS is a Decider whose models are expected back in all other geographies.
 type neverInUS struct{ *fakeDecider }
 

@@ -35,6 +35,9 @@ type ranking struct {
 	// further restrictions of single models, if none was named.
 	Geography   regions.Residency                       `json:"geography,omitempty"`
 	BoundModels map[regions.ModelName]regions.Residency `json:"bound_models,omitempty"`
+	// Only and ModelsOnly are the same for Rhumb-Only.
+	Only       string                       `json:"only,omitempty"`
+	ModelsOnly map[regions.ModelName]string `json:"models_only,omitempty"`
 }
 
 // endpoint is a candidate region. Durations are in milliseconds.
@@ -126,8 +129,9 @@ const minRouteTTL = director.DefaultTTL
 func (h *Handler) ranked(d *director.Decision, namedBy string, withDrained bool) outcome {
 	out := ranking{
 		Decision: d.ID, Model: d.Model, Client: d.Client.Unit, Cell: d.Client.Cell, TTL: int64(max(d.TTL, minRouteTTL) / time.Second),
-		Endpoints: []endpoint{}, Geography: d.Residency, BoundModels: d.BoundModels,
+		Endpoints: []endpoint{},
 	}
+	out.describeResidency(d)
 	var errs []error
 	candidates, drained := splitDrained(d.Candidates)
 	if withDrained {

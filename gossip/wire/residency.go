@@ -3,29 +3,53 @@ package wire
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// BoundHostsKey is the key of the RECORD in which a director lists the host names that are bound to geographies.
+// BoundHostsKey is the key of the RECORD in which a director lists the restrictions of host names.
 const BoundHostsKey = "residency"
+
+// BoundHosts is the content of that record.
+type BoundHosts struct {
+	// Hosts holds the restrictions by [regions.HostName].
+	Hosts map[string]regions.Residency
+	// ListsUnbound means that Hosts also has the names without a restriction, so that any other name may be an alias of a
+	// bound one. Release 0.8.0 lists only the names that have geographies.
+	ListsUnbound bool
+}
 
 // boundHosts is the payload of that record, in JSON.
 type boundHosts struct {
-	Hosts map[string]regions.Residency `json:"hosts,omitempty"`
+	Hosts        map[string]regions.Residency `json:"hosts,omitempty"` // geographies
+	Only         map[string]string            `json:"only,omitempty"`
+	ListsUnbound bool                         `json:"lists_unbound,omitempty"`
 }
 
-// EncodeBoundHosts encodes the restrictions of host names, which are in lower case and have no final dot.
-func EncodeBoundHosts(hosts map[string]regions.Residency) []byte {
-	b, _ := json.Marshal(boundHosts{hosts}) // strings always marshal
+// EncodeBoundHosts encodes the restrictions of host names.
+func EncodeBoundHosts(list BoundHosts) []byte {
+	m := boundHosts{Hosts: map[string]regions.Residency{}, Only: map[string]string{}, ListsUnbound: list.ListsUnbound}
+	for host, residency := range list.Hosts {
+		m.Hosts[host] = residency.Geographies()
+		if only := residency.Only(); only != "" {
+			m.Only[host] = only
+		}
+	}
+	b, _ := json.Marshal(m) // strings always marshal
 	return b
 }
 
 // DecodeBoundHosts decodes the result of [EncodeBoundHosts]. A malformed restriction is kept, and allows no region.
-func DecodeBoundHosts(b []byte) (map[string]regions.Residency, error) {
+func DecodeBoundHosts(b []byte) (BoundHosts, error) {
 	var m boundHosts
 	if err := json.Unmarshal(b, &m); err != nil {
-		return nil, fmt.Errorf("decode the geographies of host names: %w", err)
+		return BoundHosts{}, fmt.Errorf("decode the restrictions of host names: %w", err)
 	}
-	return m.Hosts, nil
+	hosts := make(map[string]regions.Residency, len(m.Hosts))
+	maps.Copy(hosts, m.Hosts)
+	for host, only := range m.Only {
+		hosts[host] = hosts[host].And(regions.FromOnly(only))
+	}
+	return BoundHosts{Hosts: hosts, ListsUnbound: m.ListsUnbound}, nil
 }

@@ -23,7 +23,7 @@ func (p *forwarder) Forward(w http.ResponseWriter, r *http.Request, req regions.
 			r = r.WithContext(adapterpods.NewContext(r.Context(), p.agent.podsWith))
 		}
 	}
-	if len(req.Only) > 0 {
+	if len(req.Only) > 0 || req.Residency != "" {
 		p.agent.restricted.Store(true)
 	}
 	if req.Frontend == regions.GRPC && req.Streams {

@@ -15,19 +15,19 @@ import (
 // directorGone is how far a director's list may lag behind the newest before it is dropped. The newest never expires.
 const directorGone = 2 * time.Minute
 
-// boundHosts holds the host names that are bound to geographies. While directors disagree, all their restrictions apply.
+// boundHosts holds the restrictions of host names. While directors disagree, all their restrictions apply.
 type boundHosts struct {
 	byDirector map[string]hostList // used only by add
 	merged     atomic.Pointer[map[string]regions.Residency]
 }
 
 type hostList struct {
-	hosts map[string]regions.Residency
+	wire.BoundHosts
 	heard time.Time
 }
 
-// add replaces a director's list. Calls must not overlap.
-func (b *boundHosts) add(director string, list hostList) {
+// add replaces a director's list. region and geographies are the agent's own. Calls must not overlap.
+func (b *boundHosts) add(director string, list hostList, region regions.ID, geographies []string) {
 	if b.byDirector == nil {
 		b.byDirector = map[string]hostList{}
 	}
@@ -35,12 +35,28 @@ func (b *boundHosts) add(director string, list hostList) {
 	newest := slices.MaxFunc(slices.Collect(maps.Values(b.byDirector)), func(x, y hostList) int { return x.heard.Compare(y.heard) })
 	maps.DeleteFunc(b.byDirector, func(_ string, l hostList) bool { return newest.heard.Sub(l.heard) > directorGone })
 	merged := map[string]regions.Residency{}
+	listsUnbound := false
 	for _, name := range slices.Sorted(maps.Keys(b.byDirector)) {
-		for host, residency := range b.byDirector[name].hosts {
+		listsUnbound = listsUnbound || b.byDirector[name].ListsUnbound
+		for host, residency := range b.byDirector[name].Hosts {
 			merged[host] = merged[host].And(residency)
 		}
 	}
+	if listsUnbound {
+		merged[regions.UnlistedHost] = confinement(merged, region, geographies)
+	}
 	b.merged.Store(&merged)
+}
+
+// confinement returns the restriction on an unlisted host name in a region. It meets the restriction of every name that may
+// lead to that region, because the host may be an alias of any of them.
+func confinement(hosts map[string]regions.Residency, region regions.ID, geographies []string) (all regions.Residency) {
+	for _, residency := range slices.Compact(slices.Sorted(maps.Values(hosts))) {
+		if residency.Allows(region, geographies) {
+			all = all.And(residency)
+		}
+	}
+	return all
 }
 
 // get implements gateway.Options.BoundHosts.
@@ -61,7 +77,7 @@ func (a *Agent) handleBoundHosts(r gossip.Received) {
 		a.log.Warn("ignored a director's record", "from", r.Body.GetOrigin(), "error", err)
 		return
 	}
-	a.boundHosts.add(r.Body.GetOrigin(), hostList{hosts, r.Heard})
+	a.boundHosts.add(r.Body.GetOrigin(), hostList{hosts, r.Heard}, a.opts.Region, a.geographies(a.opts.Region))
 }
 
 // geographies returns a region's labels. The caller must not modify them.

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -24,9 +25,32 @@ func TestBoundHostsOfAllLiveDirectorsApply(t *testing.T) {
 		{"retired", time.Minute, "us", "de"},
 		{"ns2", 2 * time.Hour, "", ""},
 	} {
-		b.add(step.director, hostList{map[string]regions.Residency{"chat.test": step.bound}, time.Unix(0, 0).Add(step.at)})
+		b.add(step.director, hostList{wire.BoundHosts{Hosts: map[string]regions.Residency{"chat.test": step.bound}}, time.Unix(0, 0).Add(step.at)}, "berlin", nil)
 		if hosts, known := b.get(); !known || hosts["chat.test"] != step.want {
 			t.Errorf("step %d: got %v, want %q", i, hosts, step.want)
+		}
+	}
+}
+
+func TestUnlistedHostIsBoundLikeEveryNameThatLeadsHere(t *testing.T) {
+	hosts := map[string]regions.Residency{"chat.test": "", "eu.test": "eu", "also.eu.test": "eu", "near.test": "@berlin,@bern"}
+	for _, c := range []struct {
+		region       regions.ID
+		geographies  []string
+		listsUnbound bool
+		want         regions.Residency
+	}{
+		{"berlin", []string{"de", "eu"}, true, "@berlin,@bern;eu"},
+		{"paris", []string{"eu"}, true, "eu"},
+		{"bern", nil, true, "@berlin,@bern"},
+		{"ohio", []string{"us"}, true, ""},
+		{"berlin", []string{"eu"}, false, ""}, // the unbound names of release 0.8.0 would look unlisted
+	} {
+		var b boundHosts
+		b.add("ns1", hostList{BoundHosts: wire.BoundHosts{Hosts: hosts, ListsUnbound: c.listsUnbound}}, c.region, c.geographies)
+		b.add("old", hostList{BoundHosts: wire.BoundHosts{Hosts: map[string]regions.Residency{"eu.test": "eu"}}}, c.region, c.geographies)
+		if got, _ := b.get(); got[regions.UnlistedHost] != c.want || got["near.test"] != hosts["near.test"] {
+			t.Errorf("%s: got %v, want %q", c.region, got, string(c.want))
 		}
 	}
 }

@@ -18,7 +18,7 @@ const (
 	exposed = "X-Request-Id, Retry-After, X-Should-Retry, WWW-Authenticate, " +
 		"X-Ratelimit-Limit-Requests, X-Ratelimit-Remaining-Requests, X-Ratelimit-Reset-Requests, " +
 		"X-Ratelimit-Limit-Tokens, X-Ratelimit-Remaining-Tokens, X-Ratelimit-Reset-Tokens, " +
-		"Rhumb-Model, Rhumb-Region, Rhumb-Reason, Rhumb-Geography, Rhumb-Provider, *"
+		"Rhumb-Model, Rhumb-Region, Rhumb-Reason, Rhumb-Geography, Rhumb-Only, Rhumb-Provider, *"
 
 	// maxAge is how many seconds a browser may cache the response to a preflight request.
 	maxAge = "600"

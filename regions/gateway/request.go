@@ -57,6 +57,7 @@ type requestState struct {
 	refusalText      string   // what the client was told, if the gateway refused the request
 
 	residency    regions.Residency // of the host name, the key and the request
+	confinement  regions.Residency // applies because the host name is unlisted; see [Gateway.bindHost]
 	hostsUnknown bool              // the restrictions of host names have not been received
 
 	asked        regions.ModelName // the name that the client sent, if routing replaced it
@@ -103,7 +104,7 @@ func (w *recorder) start(status int) {
 	w.status = status
 	w.Header()[usage.IDHeader] = []string{w.id}
 	if w.enforced != "" {
-		w.Header()[regions.GeographyHeader] = []string{string(w.enforced)}
+		confirm(w.Header(), w.enforced)
 	}
 	if w.allowance != nil {
 		setAllowance(w.Header(), &w.allowance.Decision)

@@ -9,39 +9,57 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// residencyReason is the Rhumb-Reason for a request that has reached a region outside its geographies.
+// residencyReason is the Rhumb-Reason for a request that has reached a region that may not serve it.
 const residencyReason = "residency"
 
-// bindHost applies the restriction of the host name that the client used. X-Forwarded-Host counts whoever sent it,
-// since it can only narrow the restriction. It also covers spillover from an agent that knows no geographies.
+// bindHost applies the restriction of the host name that the client used, which for gRPC is its :authority.
+// X-Forwarded-Host counts whoever sent it, since a client can choose its Host as freely.
+//
+// A name that directors do not list, or an address, may be an alias of any bound name that leads to this region. The
+// TLS server name cannot rule that out, because clients share a connection among names.
 func (g *Gateway) bindHost(inbound *requestState, r *http.Request) {
 	hosts, known := g.opts.BoundHosts()
 	inbound.hostsUnknown = !known
 	if len(hosts) == 0 {
 		return
 	}
-	inbound.residency = hosts[hostName(r.Host)]
+	inbound.confinement = hosts[regions.UnlistedHost]
+	bind := func(host string) {
+		if residency, isListed := hosts[regions.HostName(host)]; isListed {
+			inbound.residency = inbound.residency.And(residency)
+			inbound.confinement = ""
+		}
+	}
+	bind(r.Host)
 	for _, list := range r.Header["X-Forwarded-Host"] {
 		for host := range strings.SplitSeq(list, ",") {
-			inbound.residency = inbound.residency.And(hosts[hostName(host)])
+			bind(host)
 		}
 	}
 }
 
-// hostName returns a host in lower case, without its port and final dot.
-func hostName(host string) string {
-	name, _, _ := strings.Cut(strings.TrimSpace(host), ":")
-	return strings.ToLower(strings.TrimSuffix(name, "."))
-}
-
-// bindRequest adds the restrictions of the key, the request and the region that spilled it over.
+// bindRequest adds the restrictions of the key, the request and the region that spilled it over. It confines a request
+// for an unlisted host, unless a director or another region has routed it.
 func (inbound *requestState) bindRequest(r *http.Request) error {
-	asked, err := regions.RequestedResidency(r.Header[regions.GeographyHeader], r.URL.RawQuery)
+	asked, namesRegions, err := regions.RequestedResidency(r.Header, r.URL.RawQuery)
 	if err != nil {
 		return badRequest(err.Error())
 	}
 	inbound.residency = inbound.residency.And(inbound.key.Residency()).And(asked).And(inbound.spilled.Residency)
+	if !namesRegions && !inbound.isSpilledIn() {
+		inbound.residency = inbound.residency.And(inbound.confinement)
+	}
 	return nil
+}
+
+// confirm adds a request's restriction to the headers of its response.
+func confirm(h http.Header, residency regions.Residency) {
+	if geographies := residency.Geographies(); geographies != "" {
+		h[regions.GeographyHeader] = []string{string(geographies)}
+	}
+	if only := residency.Only(); only != "" {
+		h[regions.OnlyHeader] = []string{only}
+	}
 }
 
 // checkResidency returns an error unless this region may serve the request. It reads none of the body.
@@ -52,11 +70,11 @@ func (g *Gateway) checkResidency(inbound *requestState, r *http.Request) error {
 	if err := inbound.bindRequest(r); err != nil || inbound.residency == "" {
 		return err
 	}
-	if !inbound.residency.Allows(g.opts.Geographies(g.opts.Region)) {
+	if !inbound.residency.Allows(g.opts.Region, g.opts.Geographies(g.opts.Region)) {
 		return &refusal{
 			status: http.StatusMisdirectedRequest, reason: residencyReason, notStarted: true,
-			text: "this request may be served only in the geography " + inbound.residency.String() +
-				", which does not include this region; use a host name of that geography, or rhumb connect",
+			text: "this request may be served only in " + inbound.residency.Describe() +
+				", which does not include this region; use a host name that leads there, or rhumb connect",
 		}
 	}
 	if !inbound.isSpilledIn() {

@@ -16,6 +16,7 @@ import (
 func TestResidency(t *testing.T) {
 	keys, tokens := ring(t, keyring.Key{ID: "any"}, keyring.Key{ID: "eu", Geographies: []string{"eu", "ch"}}, keyring.Key{ID: "us", Geographies: []string{"us"}})
 	const anyKey, euKey, usKey = 0, 1, 2
+	const confined = "eu;@berlin,@paris"
 	for _, c := range []struct {
 		name, host   string
 		key          int
@@ -37,6 +38,17 @@ func TestResidency(t *testing.T) {
 		{name: "spilled in", spilled: "eu", header: []string{"Rhumb-Spill", "t"}, status: 200, want: "eu"},
 		{name: "spilled in by mistake", spilled: "us", header: []string{"Rhumb-Spill", "t"}, status: 421},
 		{name: "spilled in by an earlier release", header: []string{"Rhumb-Spill", "t", "X-Forwarded-Host", "us.example.test"}, status: 421},
+		{name: "host with only", host: "near.example.test", status: 200, want: "@berlin,@paris"},
+		{name: "host with only other regions", host: "far.example.test", status: 421},
+		{name: "spilled in against only", header: []string{"Rhumb-Spill", "t", "X-Forwarded-Host", "far.example.test"}, status: 421},
+		{name: "redirected with only", host: "192.0.2.1", header: []string{"Rhumb-Only", "berlin"}, status: 200, want: "@berlin"},
+		{name: "header cannot widen only", host: "near.example.test", header: []string{"Rhumb-Only", "*"}, status: 200, want: "@berlin,@paris"},
+		{name: "unlisted name", host: "llm.other.test", status: 200, want: confined},
+		{name: "address", host: "[2001:db8::1]:8080", status: 200, want: confined},
+		{name: "geography does not lift the confinement", host: "192.0.2.1", header: []string{"Rhumb-Geography", "de"}, status: 200, want: "de;" + confined},
+		{name: "redirected from an unbound name", host: "192.0.2.1", header: []string{"Rhumb-Only", "*"}, status: 200},
+		{name: "unbound name behind a proxy", host: "192.0.2.1", header: []string{"X-Forwarded-Host", "example.com"}, status: 200},
+		{name: "spilled in at an address", host: "192.0.2.1", header: []string{"Rhumb-Spill", "t"}, status: 200},
 		{name: "before the hosts are known", unknownHosts: true, status: 200, want: "de;eu"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -45,7 +57,10 @@ func TestResidency(t *testing.T) {
 				Forward: to, Region: "berlin", Policy: gateway.Policy{Keys: keys},
 				Geographies: func(regions.ID) []string { return []string{"de", "eu"} },
 				BoundHosts: func() (map[string]regions.Residency, bool) {
-					return map[string]regions.Residency{"eu.example.test": "eu", "us.example.test": "us"}, !c.unknownHosts
+					return map[string]regions.Residency{
+						"example.com": "", "eu.example.test": "eu", "us.example.test": "us",
+						"near.example.test": "@berlin,@paris", "far.example.test": "@paris", regions.UnlistedHost: confined,
+					}, !c.unknownHosts
 				},
 				Guest: func(*http.Request, time.Time) (regions.Guest, error) {
 					return regions.Guest{From: "paris", Model: "llama", Key: "any", Residency: c.spilled}, nil
@@ -67,7 +82,8 @@ func TestResidency(t *testing.T) {
 			if c.status == 200 && to.reqs[0].Residency != c.want {
 				t.Errorf("forwarded with %q, want %q", to.reqs[0].Residency, c.want)
 			}
-			if got := w.Header().Get("Rhumb-Geography"); c.spilled == "" && !c.unknownHosts && got != string(c.want) {
+			got := regions.Residency(w.Header().Get("Rhumb-Geography")).And(regions.FromOnly(w.Header().Get("Rhumb-Only")))
+			if c.spilled == "" && !c.unknownHosts && got != c.want {
 				t.Errorf("the response confirms %q", got)
 			}
 		})

@@ -23,7 +23,7 @@ func (g *Gateway) countUse(inbound *requestState, rec *usage.Record) {
 	if entry == nil {
 		return
 	}
-	need := requirements.Need{Model: cmp.Or(entry.Base, entry.Name), Version: inbound.modelVersion(), Residency: inbound.residency}
+	need := requirements.Need{Model: cmp.Or(entry.Base, entry.Name), Version: inbound.modelVersion(), Residency: inbound.residency.Geographies()}
 	if entry.Base != "" {
 		need.Adapter = entry.Name
 	}

@@ -191,7 +191,7 @@ func (f errorResponse) write(w http.ResponseWriter, r *http.Request, x *exchange
 		f.text += fmt.Sprintf(" (this API key may be served only in the regions %v; GET /v1/models lists their models)", x.req.Only)
 	}
 	if mayBeTheCause := f.retry > 0 || lacksModel; x.req.Residency != "" && mayBeTheCause {
-		f.text += " (the request may be served only in the geography " + x.req.Residency.String() + ")"
+		f.text += " (the request may be served only in " + x.req.Residency.Describe() + ")"
 	}
 	shape.Error{Status: f.status, Text: f.text, Code: f.code()}.WriteFor(w, x.req.Frontend, r)
 }

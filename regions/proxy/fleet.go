@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -102,8 +103,10 @@ func (x *exchange) clientHeader() http.Header {
 			h[name] = values
 		}
 	}
-	if x.req.Residency != "" { // Residency includes the client's own geography, and that of the name by which the route was found
-		h.Set(regions.GeographyHeader, string(x.req.Residency))
+	// Residency includes the client's own restriction, and that of the name by which the route was found.
+	if geographies := x.req.Residency.Geographies(); geographies != "" {
+		h.Set(regions.GeographyHeader, string(geographies))
 	}
+	h.Set(regions.OnlyHeader, cmp.Or(x.req.Residency.Only(), regions.AnyRegion))
 	return h
 }

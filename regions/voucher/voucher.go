@@ -54,7 +54,8 @@ type Voucher struct {
 	// Same is the model fingerprint (version and configuration) that a pod must have to resume a
 	// response. The zero value accepts any.
 	Same regions.Fingerprint `json:"same,omitzero"`
-	// Residency is the request's restriction, which the target checks against its own certificate.
+	// Residency holds the request's geographies, which the target checks against its own certificate. A list of regions
+	// needs no second check, because the token names its target.
 	Residency regions.Residency `json:"residency,omitempty"`
 	// At is the issue time in Unix milliseconds.
 	At int64 `json:"at"`
@@ -76,7 +77,7 @@ const nonceSize = 12
 func Issue(by *fleet.Identity, to regions.ID, req regions.Request, now time.Time) string {
 	v := Voucher{
 		From: regions.ID(by.Cert.Name), To: to, Model: req.Model, Key: req.Key, Team: req.Team, User: req.User, Class: req.Class, Same: req.Same,
-		Residency: req.Residency, At: now.UnixMilli(), Nonce: make([]byte, nonceSize),
+		Residency: req.Residency.Geographies(), At: now.UnixMilli(), Nonce: make([]byte, nonceSize),
 	}
 	_, _ = rand.Read(v.Nonce)     // never fails
 	payload, _ := json.Marshal(v) // plain data always marshals

@@ -69,6 +69,15 @@ func TestVoucherIsSingleUse(t *testing.T) {
 	}
 }
 
+// A target of release 0.8.0 would take a region's name for a geography that it lacks.
+func TestVoucherCarriesOnlyGeographies(t *testing.T) {
+	a := authority(t)
+	token := voucher.Issue(identity(t, a, fleet.RoleRegion, "paris"), "bern", regions.Request{Model: "llama", Residency: "eu;@paris,@bern"}, epoch)
+	if v, err := voucher.NewChecker("bern", fleet.NewRoots(a)).Check(token, epoch); err != nil || v.Residency != "eu" {
+		t.Errorf("got %+v, %v", v, err)
+	}
+}
+
 func TestInvalidVouchers(t *testing.T) {
 	a, stranger := authority(t), authority(t)
 	us := identity(t, a, fleet.RoleRegion, "us-east")

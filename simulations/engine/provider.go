@@ -33,7 +33,7 @@ type resort struct {
 
 func (r *resort) choose() int {
 	return slices.IndexFunc(r.providers, func(p *provider) bool {
-		return r.residency.Allows(p.spec.Geographies) && (p.spec.Concurrency == 0 || p.running < p.spec.Concurrency)
+		return r.residency.Allows("", p.spec.Geographies) && (p.spec.Concurrency == 0 || p.running < p.spec.Concurrency)
 	})
 }
 

@@ -61,7 +61,7 @@ func (c *Config) GatewayHosts(geographies ...string) (hosts []string) {
 		}
 	}
 	for _, n := range c.Zone.Names {
-		if n.Name != "@" && regions.InAnyOf(n.Geographies).Allows(geographies) {
+		if n.Name != "@" && regions.InAnyOf(n.Geographies).Allows("", geographies) {
 			hosts = append(hosts, n.Name+"."+c.Zone.Name)
 		}
 	}

@@ -25,10 +25,6 @@ func (c *checker) rules(at string, z *Zone, n *ServiceName) {
 	if err := regions.CheckGeographies(n.Geographies); err != nil {
 		c.failWith(at+".geographies", err, "")
 	}
-	if len(n.Only) > 0 && len(n.Geographies) == 0 {
-		c.warn(at+".only", "does not restrict spillover, so other regions may serve this name's requests",
-			"for data residency, label the regions' certificates and set geographies, or bind the API keys")
-	}
 	if n.Answers != 0 || c.doc.Has(at+".answers") {
 		between(c, at+".answers", n.Answers, 1, node.MostPlaces)
 	}
@@ -40,6 +36,30 @@ func (c *checker) rules(at string, z *Zone, n *ServiceName) {
 	}
 	if err := policy.Check(z.policies(), n.Policy); err != nil {
 		c.fail(at+".policy", err.Error(), "fix zone.policies, or use another policy")
+	}
+}
+
+// cnames checks and normalizes the other names of the routed hosts.
+func (c *checker) cnames(z *Zone) {
+	paths := map[string]string{z.Name: "zone.name"}
+	for i, n := range z.Names {
+		paths[n.Name+"."+z.Name] = index("zone.names", i)
+	}
+	for i, n := range z.Names {
+		for j, host := range n.CNAMEs {
+			at := index(index("zone.names", i)+".cnames", j)
+			host = strings.ToLower(strings.TrimSuffix(host, "."))
+			if address, err := netip.ParseAddr(host); err == nil {
+				host = address.String()
+			} else if !isName(host) {
+				c.fail(at, fmt.Sprintf("%q is not a host name or an address", host), "write it in full and without a port, like llm.example.com")
+			}
+			if first, duplicate := paths[host]; duplicate {
+				c.fail(at, fmt.Sprintf("%q is already the name of %s", host, first), "keep one")
+			}
+			paths[host] = at
+			n.CNAMEs[j] = host
+		}
 	}
 }
 

@@ -140,5 +140,6 @@ func (c *checker) serviceNames(z *Zone) map[string]string {
 			c.modelName(at+".model", n.Model)
 		}
 	}
+	c.cnames(z)
 	return paths
 }

@@ -52,10 +52,12 @@ type ServiceName struct {
 	Model string `mapstructure:"model"`
 	// Routing policy, followed while regions have capacity. Empty routes by time to first token.
 	Policy string `mapstructure:"policy"`
-	// The only regions that clients may be sent to. Their requests may still spill over to others. Empty allows all.
+	// The only regions that may get the name's clients and serve their requests. Empty allows all.
 	Only []string `mapstructure:"only"`
 	// Geographies of the only regions that may get the name's clients and serve their requests. Empty allows all.
 	Geographies []string `mapstructure:"geographies"`
+	// Other host names or addresses that clients use for this name. Unlisted ones are bound like every name that allows the receiving region.
+	CNAMEs []string `mapstructure:"cnames"`
 	// Regions per A or AAAA answer, 1 (the default) to 4.
 	Answers int `mapstructure:"answers"`
 }

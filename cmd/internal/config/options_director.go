@@ -103,7 +103,7 @@ func (ns NameServer) host() string {
 func (z Zone) apply(o *node.Options) {
 	o.Zone, o.TTL = z.options(), z.TTL
 	for _, n := range z.Names {
-		h := node.Host{Label: n.Name, Model: regions.ModelName(n.Model), Places: n.Answers, Geographies: n.Geographies}
+		h := node.Host{Label: n.Name, Model: regions.ModelName(n.Model), Places: n.Answers, Geographies: n.Geographies, CNAMEs: n.CNAMEs}
 		h.Only = strict.Names[regions.ID](n.Only)
 		if n.Policy != "" {
 			h.Policy, _ = policy.Build(z.policies(), n.Policy) // already validated

@@ -64,7 +64,7 @@ func (p *Proxy) newRegion(id regions.ID) *region {
 // within reports whether a restriction allows the region.
 func (r *region) within(residency regions.Residency) bool {
 	labels := r.geographies.Load()
-	return residency == "" || labels != nil && residency.Allows(*labels)
+	return residency == "" || labels != nil && residency.Allows(r.id, *labels)
 }
 
 // isDown reports whether requests should avoid the region.

@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"testing"
@@ -12,12 +13,16 @@ func TestPromptGoesOnlyToItsGeographies(t *testing.T) {
 		route             map[string]any
 		old               bool   // the outside region is of an earlier release
 		want              string // the header that the region must get
+		only              string // likewise, unless it is *
 	}{
 		{name: "request", path: "/v1/completions?rhumb_geography=eu", want: "eu"},
 		{name: "request for an unknown path", path: "/score?rhumb_geography=eu", want: "eu"},
 		{name: "key", path: "/v1/completions", terms: "eu"},
 		{name: "key that the nearest region does not know", path: "/v1/completions", terms: "eu", old: true},
 		{name: "name", path: "/v1/completions", route: map[string]any{"geography": "eu"}, want: "eu"},
+		{name: "name with only", path: "/v1/completions", route: map[string]any{"only": "inside"}, only: "inside"},
+		{name: "request with only", path: "/v1/completions?rhumb_only=inside", route: map[string]any{"only": "*"}, only: "inside"},
+		{name: "model with only on the default route", path: "/v1/completions", route: map[string]any{"models_only": map[string]string{"llama": "inside"}}, only: "inside"},
 		{name: "model on the default route", path: "/v1/completions", route: map[string]any{"bound_models": map[string]string{"llama": "eu"}}, want: "eu"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -26,6 +31,8 @@ func TestPromptGoesOnlyToItsGeographies(t *testing.T) {
 					geography := r.Header.Get("Rhumb-Geography")
 					if r.URL.Path == termsPath {
 						geography = c.terms
+					} else if got := r.Header.Get("Rhumb-Only"); got != cmp.Or(c.only, "*") {
+						t.Errorf("the region got Rhumb-Only: %s", got)
 					}
 					fmt.Fprintf(w, `{"geography":%q}`, geography)
 				})

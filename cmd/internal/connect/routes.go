@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -37,6 +38,8 @@ type routeResponse struct {
 	TTL         int64                                   `json:"ttl"`
 	Geography   regions.Residency                       `json:"geography"`
 	BoundModels map[regions.ModelName]regions.Residency `json:"bound_models"`
+	Only        string                                  `json:"only"`
+	ModelsOnly  map[regions.ModelName]string            `json:"models_only"`
 	Endpoints   []struct {
 		Region      regions.ID   `json:"region"`
 		URL         string       `json:"url"`
@@ -120,7 +123,11 @@ const barredText = "every region is drained; retry later"
 // adopt records the endpoints of a ranking and returns its route. It skips regions that cannot be used, because the
 // others still serve.
 func (p *Proxy) adopt(ranking *routeResponse) (*route, error) {
-	r := &route{residency: ranking.Geography, boundModels: ranking.BoundModels}
+	r := &route{residency: ranking.Geography.And(regions.FromOnly(ranking.Only)), boundModels: map[regions.ModelName]regions.Residency{}}
+	maps.Copy(r.boundModels, ranking.BoundModels)
+	for model, only := range ranking.ModelsOnly {
+		r.boundModels[model] = r.boundModels[model].And(regions.FromOnly(only))
+	}
 	var skipped error
 	for _, e := range ranking.Endpoints {
 		endpoint, err := regions.ParseEndpoint(e.URL, e.Addresses...)

@@ -43,7 +43,7 @@ func (t *trip) Regions() []regions.ID {
 	return moveToEnd(t.candidates(t.terms.only), t.isDown)
 }
 
-// candidates returns the regions of [trip.ranked] that are in the request's geographies.
+// candidates returns the regions of [trip.ranked] that the request's residency allows.
 func (t *trip) candidates(only []regions.ID) []regions.ID {
 	if t.asksTerms {
 		// A region without geographies may be of an earlier release, which cannot tell that a key is bound to some.
@@ -135,7 +135,7 @@ func (t *trip) Lease(ctx context.Context, req regions.Request, wait bool) (place
 // explain returns the error for a request that none of candidates can take.
 func (t *trip) explain(candidates, only []regions.ID) error {
 	if len(candidates) == 0 && t.residency() != "" {
-		return fmt.Errorf("the route for model %q has no allowed region in the geography %s", t.model, t.residency())
+		return fmt.Errorf("the route for model %q has no allowed region in %s", t.model, t.residency().Describe())
 	}
 	if len(candidates) == 0 {
 		return fmt.Errorf("this API key is served in %v only, and the route for model %q has %v", only, t.model, t.route.ranked)

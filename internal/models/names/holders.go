@@ -18,7 +18,7 @@ func NewScope(only []regions.ID, residency regions.Residency, geographies func(r
 	}
 	return func(region regions.ID) bool {
 		isListed := len(only) == 0 || slices.Contains(only, region)
-		return isListed && residency.Allows(geographies(region))
+		return isListed && residency.Allows(region, geographies(region))
 	}
 }
 

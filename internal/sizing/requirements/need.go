@@ -116,7 +116,7 @@ func (f Fleet) Locate(r *Row) Use {
 	})
 	plain := strings.NewReplacer(",", "+", ";", "@") // needs no quotes in a shell
 	narrow(plain.Replace(string(r.Residency)), "in the geography "+mark.Name(r.Residency.String()), func(h names.Holder) bool {
-		return r.Residency.Allows(f.Snapshot.Region(h.Region).Geographies)
+		return r.Residency.Allows(h.Region, f.Snapshot.Region(h.Region).Geographies)
 	})
 	narrow("keys-in-"+plain.Replace(r.Only), "for keys that are bound to "+mark.Name(r.Only), func(h names.Holder) bool {
 		return r.Only == "" || slices.Contains(strings.Split(r.Only, ","), string(h.Region))

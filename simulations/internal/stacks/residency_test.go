@@ -30,8 +30,9 @@ type sender struct {
 }
 
 var senders = []sender{
-	{name: "key", key: "eu", url: "http://127.78.1.1:8080"},
-	{name: "header", key: "any", url: "http://127.78.1.1:8080", header: true},
+	{name: "key", key: "eu", url: "http://127.78.1.1:8080", host: zone},
+	{name: "header", key: "any", url: "http://127.78.1.1:8080", host: zone, header: true},
+	{name: "outside name", key: "any", url: "http://127.78.1.1:8080", host: "llm.outside.test"},
 	{name: "name in DNS", key: "any", host: "eu." + zone},
 	{name: "name at the redirector", key: "any", url: redirector, host: "eu." + zone},
 	{name: "header at the redirector", key: "any", url: redirector, header: true},
@@ -79,10 +80,10 @@ func TestResidency(t *testing.T) {
 	f.must(near.pod.Start(t.Context()))
 	f.phase("drain", 1, senders, func() { f.operate("drain", far.name, "--reason", "check", "--force") })
 	f.operate("undrain", far.name)
-	f.phase("region loss", 1, senders[2:], func() { f.must(near.agent.Kill()) })
+	f.phase("region loss", 1, senders[3:], func() { f.must(near.agent.Kill()) })
 
 	far.pod.Crash()
-	for _, s := range senders[2:] {
+	for _, s := range senders[3:] {
 		regionstest.Eventually(t, patience, func() bool {
 			got := f.send(t.Context(), s, marker)
 			return got.status == http.StatusServiceUnavailable && got.reason != ""
@@ -121,7 +122,7 @@ func (f *fleet) phase(name string, clients int, from []sender, fault func()) {
 	for range clients {
 		running.Go(func() {
 			for ; ctx.Err() == nil; client.Pause(ctx, 20*time.Millisecond) {
-				f.send(ctx, sender{key: "any", url: f.regions[0].url()}, plainPrompt)
+				f.send(ctx, sender{key: "any", url: f.regions[0].url(), host: zone}, plainPrompt)
 			}
 		})
 		for _, s := range from {

@@ -103,7 +103,7 @@ func Lists(s *Set, model regions.ModelName) bool {
 
 func (s *Set) allowed(names []string, residency regions.Residency) (all []*provider) {
 	for _, name := range names {
-		if p := (*s.byName.Load())[name]; p != nil && residency.Allows(p.Geographies) {
+		if p := (*s.byName.Load())[name]; p != nil && residency.Allows("", p.Geographies) {
 			all = append(all, p)
 		}
 	}

@@ -9,7 +9,7 @@ zone:
     - {name: b, policy: nobody}
     - {name: c, policy: round}
     - {name: d, answers: 5}
-    - {name: e, answers: 0}
+    - {name: e, answers: 0, cnames: [LLM.example.com., "::1", llm.example.com, "a:443", a.inference.example.com]}
     - {name: f, answers: 2, policy: near}
   policies:
     - {name: near, kind: latency, to: [{region: eu-west}, {region: us-east, price: 40ms}]}
