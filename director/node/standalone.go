@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
@@ -106,7 +107,8 @@ func (s *Standalone) assess(snapshot regions.Snapshot) *adminapi.Overview {
 	list := s.Backends()
 	s.recorder.SetWaits(list.Pressure)
 	hosted := list.Providers()
-	o := overview.Standalone(&s.regions(snapshot)[0], overview.Aliases(snapshot), &list, now, append(s.problems(), overview.Providers(hosted)...))
+	findings := slices.Concat(s.problems(), overview.Providers(hosted), overview.WeightsDiffer.Warnings(list.MixedWeights))
+	o := overview.Standalone(&s.regions(snapshot)[0], overview.Aliases(snapshot), &list, now, findings)
 	o.Gateway = s.Gateway
 	o.Providers, o.LeftOut = hosted, list.LeftOut
 	o.Members = []diagnostics.Member{{Name: o.Director, Role: "agent", Report: diagnostics.Of(s.Logger)}}

@@ -33,6 +33,7 @@ func (a *Agent) Backends() backends.List {
 	}
 	slices.SortStableFunc(all, backends.Compare)
 	list := backends.List{Backends: slices.CompactFunc(all, backends.Alike), LeftOut: a.leftOut(pods), Fields: a.fields.Names()}
+	list.MixedWeights = a.namesUnder(a.access.Load()).DifferingWeights(regions.Snapshot{})
 	report := a.proxy.Pressure()
 	access := a.access.Load()
 	report.SubjectClaims = access.subjectClaims

@@ -64,6 +64,7 @@ func (s *Spiller) Rooms(now time.Time, req *regions.Request) []conversations.Tar
 				ContextTokens:  m.ContextTokens,
 				HeldBack:       m.HeldBack,
 				NewcomerTokens: m.NewcomerTokens,
+				OtherWeights:   s.hasOtherWeightsLocked(t.Region, req),
 			})
 		}
 	}

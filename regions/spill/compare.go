@@ -27,6 +27,7 @@ func (s forwarder) Targets(now time.Time, req *regions.Request, into []soonest.R
 		target := s.describeLoadLocked(now, req, &t, i)
 		target.Helps = t.Helps && areCurrent && target.Pods > 0 && req.Class >= regions.ClassNormal && s.links[t.Region].works(now)
 		target.MayQueue = target.MayQueue && scope.holders.IsAble(t.Region)
+		target.OtherWeights = s.hasOtherWeightsLocked(t.Region, req)
 		if len(req.Prefix) > 0 {
 			match := s.opts.Prefixes.Find(now, holder(t.Region), req)
 			retention := s.retentionLocked(t.Region, req)
@@ -108,11 +109,12 @@ func (s forwarder) CountRequest(now time.Time, req *regions.Request, sample soon
 	}
 }
 
-// isLinkedLocked reports whether one of a request's targets has a working link.
+// isLinkedLocked reports whether one of a request's targets has a working link and the same weights. Without one, directors
+// must move the region's excess load by DNS.
 func (s *Spiller) isLinkedLocked(now time.Time, scope scope) bool {
 	row, _ := s.rowLocked(now, nameOf(scope.req))
 	for _, t := range scope.targets(&row) {
-		if s.links[t.Region].works(now) {
+		if s.links[t.Region].works(now) && !s.hasOtherWeightsLocked(t.Region, scope.req) {
 			return true
 		}
 	}
@@ -123,6 +125,7 @@ func (s *Spiller) isLinkedLocked(now time.Time, scope scope) bool {
 func (s forwarder) DescribeTraffic(now time.Time, models []regions.ModelStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	clear(s.otherWeights)
 	known := s.traffic
 	s.traffic = make(map[regions.ModelName]*soonest.Traffic, len(models))
 	for i := range models {

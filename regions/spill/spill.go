@@ -7,6 +7,7 @@
 //
 //   - targets.go: the targets that a request's geography and key allow.
 //   - compare.go: each target's load and caches, for package soonest.
+//   - weights.go: the targets that have other weights, and so get only what this region cannot serve.
 //   - forward.go: the region in whose queue a request waits if no local pod can serve it.
 //   - followers.go: the targets of an adapter or an idle model, which follows another model's plan.
 package spill
@@ -61,7 +62,8 @@ type Spiller struct {
 	index     int // this agent's index among the region's live agents
 	agents    int // number of live agents; 0 before Divide
 
-	traffic map[regions.ModelName]*soonest.Traffic // of the models in the agent's last status
+	traffic      map[regions.ModelName]*soonest.Traffic // of the models in the agent's last status
+	otherWeights map[target]bool                        // what has been compared since that status
 }
 
 type receivedRow struct {
@@ -83,6 +85,7 @@ func New(o Options) *Spiller {
 	return &Spiller{
 		opts: o, rows: map[regions.ModelName]receivedRow{}, failed: map[regions.ID]time.Time{},
 		usage: map[target]*usage{}, retention: map[target]*kvcache.Retention{}, links: map[regions.ID]link{},
+		otherWeights: map[target]bool{},
 	}
 }
 

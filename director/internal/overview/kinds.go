@@ -36,6 +36,7 @@ const (
 	DirectorDown
 	AccessDrift
 	Unenforced
+	WeightsDiffer
 	ZoneMistake
 	LookupFailing
 	CertificateDue
@@ -88,6 +89,7 @@ var kinds = [...]struct {
 	DirectorDown:     {"director-down", otherFindings, true},
 	AccessDrift:      {"access-drift", "rhumbaccessdiffers", true},
 	Unenforced:       {"geography", otherFindings, true},
+	WeightsDiffer:    {"weights", otherFindings, true},
 	ZoneMistake:      {"zone", otherFindings, true},
 	LookupFailing:    {"lookup", otherFindings, true},
 	CertificateDue:   {"certificate", "rhumbcertificateexpiring", true},

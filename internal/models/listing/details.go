@@ -44,6 +44,17 @@ func (d Details) Merge(other Details) Details {
 	}
 }
 
+// Bytes returns the size of the weights, or 0 if the entry does not say.
+func (d Details) Bytes() int64 {
+	var meta struct {
+		Size int64 `json:"size"`
+	}
+	if d.Meta != "" {
+		_ = json.Unmarshal([]byte(d.Meta), &meta) // a field of an unexpected type stays empty
+	}
+	return max(0, meta.Size)
+}
+
 // Context returns the tokens that one request may have, or 0 if the entry does not say.
 func (d Details) Context() int64 {
 	var meta struct {

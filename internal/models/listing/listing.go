@@ -34,6 +34,8 @@ type Model struct {
 	Versions []int64 `json:"versions,omitempty"`
 	Contexts []int64 `json:"contexts,omitempty"`
 	Details  Details `json:"details,omitzero"`
+	// Weights holds the distinct weights of the pods that name theirs.
+	Weights []Weights `json:"weights,omitempty"`
 	// NeedsMaxTokens means that an engine ignores max_completion_tokens.
 	NeedsMaxTokens bool `json:"needs_max_tokens,omitempty"`
 }
@@ -55,6 +57,7 @@ func (m Model) Merge(other Model) Model {
 		Versions:       union(m.Versions, other.Versions),
 		Contexts:       union(m.Contexts, other.Contexts),
 		Details:        m.Details.Merge(other.Details),
+		Weights:        mergeWeights(m.Weights, other.Weights),
 		NeedsMaxTokens: m.NeedsMaxTokens || other.NeedsMaxTokens,
 	}
 }

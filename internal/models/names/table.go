@@ -10,6 +10,7 @@
 //   - rights.go: what an API key may use.
 //   - holders.go: the regions that can serve a request.
 //   - reach.go: a request that is bound to regions which lack its model.
+//   - weights.go: regions that have different weights under one name.
 //   - serveas.go: the setting that renames a pod's model.
 //   - summary.go: the table in the admin API.
 package names

@@ -237,7 +237,7 @@ func TestRoomsCountTheTurnAndConversationsThatHaveJustBegun(t *testing.T) {
 	r := newRegion(Spill)
 	r.send(r.a, prompt(1, 100*k, 0))
 	r.a.Move(r.now, r.arrive(r.a, prompt(2, 50*k, 0)), "other")
-	advice := r.a.Advise(r.now, r.arrive(r.a, prompt(3, 40*k, 0)), []Target{{"other", 500 * k, 200 * k, 0, 0}})
+	advice := r.a.Advise(r.now, r.arrive(r.a, prompt(3, 40*k, 0)), []Target{{"other", 500 * k, 200 * k, 0, 0, false}})
 	tokens, home := RoomAtHome(&advice)
 	if there := RoomIn(&advice, "other"); tokens != 40*k || home.Used != 140*k || there.Size != 500*k || there.Used != 290*k {
 		t.Errorf("a turn of %v tokens finds %+v at home and %+v in the other region", tokens, home, there)
@@ -254,7 +254,7 @@ func TestNewcomersCountInBothRegions(t *testing.T) {
 	compare := func(conversation int) (here, there float64) {
 		status := regions.ModelStatus{Pods: regions.PodCounts{Ready: 1}}
 		other.a.Describe(&status)
-		target := Target{"other", status.CacheTokens, status.ContextTokens, 0, status.NewcomerTokens}
+		target := Target{"other", status.CacheTokens, status.ContextTokens, 0, status.NewcomerTokens, false}
 		turn := home.arrive(home.a, prompt(conversation, 50*k, 0))
 		advice := home.a.Advise(home.now, turn, []Target{target})
 		if len(advice.Avoided) > 0 {
@@ -274,7 +274,7 @@ func TestNewcomersCountInBothRegions(t *testing.T) {
 }
 
 func TestConversationsMoveToRoomAndStay(t *testing.T) {
-	targets := []Target{{"full", 1000 * k, 800 * k, 0, 0}, {"unknown", 0, 0, 0, 0}, {"roomy", 1000 * k, 700 * k, 0, 0}}
+	targets := []Target{{"full", 1000 * k, 800 * k, 0, 0, false}, {"unknown", 0, 0, 0, 0, false}, {"roomy", 1000 * k, 700 * k, 0, 0, false}}
 	r := newRegion(Spill)
 	expect := func(what string, l *Ledger, req *regions.Request, want Advice) *Turn {
 		turn := r.arrive(l, req)
@@ -295,6 +295,23 @@ func TestConversationsMoveToRoomAndStay(t *testing.T) {
 	expect("its next turn at the other agent", r.b, prompt(21, 103*k, 0), Advice{Avoided: full, Moved: "roomy"})
 }
 
+func TestConversationReturnsFromOtherWeightsOnceItHasRoom(t *testing.T) {
+	for _, c := range []struct {
+		otherWeights bool
+		residents    int
+		want         regions.ID
+	}{{false, 0, "other"}, {true, 0, ""}, {true, 10, "other"}} {
+		r := newRegion(Spill)
+		r.converse(c.residents, 0)
+		r.a.Move(r.now, r.arrive(r.a, prompt(50, 100*k, 0)), "other")
+		r.pass(time.Second)
+		next := r.arrive(r.a, prompt(50, 103*k, 0))
+		if got := r.a.Advise(r.now, next, []Target{{Region: "other", CacheTokens: 1000 * k, OtherWeights: c.otherWeights}}); got.Moved != c.want {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}
+
 func TestPopularDocumentOverflowsButDoesNotMove(t *testing.T) {
 	r := newRegion(Spill)
 	for i := range 8 {
@@ -302,7 +319,7 @@ func TestPopularDocumentOverflowsButDoesNotMove(t *testing.T) {
 	}
 	r.a.Move(r.now, r.arrive(r.a, prompt(8, 50*k+8, 50*k)), "other")
 	next := r.arrive(r.a, prompt(9, 50*k+9, 50*k))
-	if got := withoutRooms(r.a.Advise(r.now, next, []Target{{"other", 1000 * k, 0, 0, 0}})); !reflect.DeepEqual(got, Advice{}) {
+	if got := withoutRooms(r.a.Advise(r.now, next, []Target{{"other", 1000 * k, 0, 0, 0, false}})); !reflect.DeepEqual(got, Advice{}) {
 		t.Errorf("got %+v", got)
 	}
 }

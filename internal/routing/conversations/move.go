@@ -32,6 +32,8 @@ type Target struct {
 	HeldBack                   uint32
 	// NewcomerTokens is what the region's newcomers need. Agents up to 0.7.0 report none.
 	NewcomerTokens uint64
+	// OtherWeights means that the region has other weights than this one. A conversation then returns as soon as it has room here.
+	OtherWeights bool
 }
 
 // Advice says in which region a turn should run, judging by room in the caches. The zero value has no preference, and
@@ -94,7 +96,7 @@ func (l *Ledger) Advise(now time.Time, t *Turn, targets []Target) Advice {
 		used := needed + max(0, float64(to.NewcomerTokens)-float64(l.moving[name]))
 		advice.rooms = append(advice.rooms, targetRoom{to.Region, soonest.Room{Size: float64(to.CacheTokens), Used: used}})
 		switch {
-		case name == t.Region:
+		case name == t.Region && (isTight || !to.OtherWeights):
 			advice.Moved = to.Region
 		case to.CacheTokens == 0:
 		case keepsPlace, to.HeldBack > 0, needed > roomyShare*float64(to.CacheTokens):

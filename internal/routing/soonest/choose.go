@@ -18,6 +18,8 @@ type Request struct {
 	SharedUses float64
 	// MayQueue means that the request is about to join the back of the home region's queue, and may join another instead.
 	MayQueue bool
+	// IsHeld means that the home region's caches are full, so that the request must wait for room there.
+	IsHeld bool
 }
 
 // Region describes the home region or a target, as the request would find it.
@@ -46,6 +48,8 @@ type Region struct {
 	Helps bool
 	// Relieves means that the request has no room in the home region's caches, and has room in this region's.
 	Relieves bool
+	// OtherWeights means that the region would answer with other weights than the home region. No gain in speed is worth that.
+	OtherWeights bool
 	// Barred rules the region out for this request.
 	Barred bool
 }

@@ -21,6 +21,37 @@ func newScene() scene {
 	}
 }
 
+func TestOtherWeightsGetOnlyWhatTheCachesCannotHold(t *testing.T) {
+	overfill := func(s *scene) {
+		s.setConversation(nil)
+		s.setFills(1.1, 0.1)
+		s.target.Relieves = true
+	}
+	for name, c := range map[string]struct {
+		change func(*scene)
+		leaves bool
+	}{
+		"faster batch": {func(*scene) {}, false},
+		"cached there": {func(s *scene) { s.setConversation(&s.target) }, false},
+		"shorter wait": {func(s *scene) { s.home.Wait = 400 * ms }, false},
+		"tight caches": {overfill, false},
+		"full caches": {func(s *scene) {
+			overfill(s)
+			s.req.IsHeld = true
+		}, true},
+	} {
+		s := newScene()
+		c.change(&s)
+		if Choose(&s.req, &s.home, []Region{s.target}).Region == nil {
+			t.Errorf("%s: the request does not leave for the same weights", name)
+		}
+		s.target.OtherWeights = true
+		if leaves := Choose(&s.req, &s.home, []Region{s.target}).Region != nil; leaves != c.leaves {
+			t.Errorf("%s: leaves for other weights: %v", name, leaves)
+		}
+	}
+}
+
 func (s *scene) setRequests(home, target float64) { s.home.Requests, s.target.Requests = home, target }
 
 // setConversation makes the request a long conversation, whose history the given region has. That may be nil.

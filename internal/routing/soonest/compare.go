@@ -85,6 +85,8 @@ func (c *comparison) accepts(target *Region) bool {
 	switch {
 	case target.Barred:
 		return false
+	case target.OtherWeights: // full slots need no rule here, because the queue overflows to any region
+		return target.HasSlot && target.Relieves && c.req.IsHeld
 	case target.HasSlot:
 		return true
 	case !target.Helps, !target.MayQueue, !c.req.MayQueue, home.Wait == 0:

@@ -32,6 +32,8 @@ type List struct {
 	LeftOut  []LeftOut `json:"left_out,omitempty"`
 	Fields   []string  `json:"fields,omitempty"` // the names in clients' recent chat requests
 	Warnings []string  `json:"warnings,omitempty"`
+	// MixedWeights describes the models whose pods have different weights. Only a standalone gateway's own status reads it.
+	MixedWeights []string `json:"-"`
 	// Pressure has a report from each agent. Unreported says which agents' reports are missing, and why.
 	Pressure   []overload.Report `json:"pressure,omitempty"`
 	Unreported []string          `json:"unreported,omitempty"`

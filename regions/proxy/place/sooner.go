@@ -136,6 +136,7 @@ func (s *Search) describeRoom(now time.Time, req *soonest.Request, home *soonest
 		target.Barred = slices.Contains(advice.Avoided, target.ID)
 	}
 	if advice.Held {
+		req.IsHeld = true
 		home.Backlog = conversations.LongestHold
 	}
 }

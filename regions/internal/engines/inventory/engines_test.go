@@ -106,6 +106,21 @@ func TestSGLangInfoPath(t *testing.T) {
 	}
 }
 
+func TestCatalogNamesTheWeights(t *testing.T) {
+	for want, pod := range map[string]routes{
+		`["/a/m"]`:                {"/v1/models": `200 {"data":[{"id":"m","owned_by":"vllm","root":"/a/m"}]}`},
+		`["/b/m"]`:                {"/v1/models": sglangModels, "/model_info": `200 {"model_path":"/b/m","weight_version":"default"}`},
+		`["/b/m" in version "7"]`: {"/v1/models": sglangModels, "/model_info": `200 {"model_path":"/b/m","weight_version":"7"}`},
+		`["m.gguf" of 9 bytes]`:   {"/v1/models": `200 {"data":[{"id":"m","owned_by":"llamacpp","meta":{"size":9}}]}`, "/props": `200 {"model_path":"m.gguf"}`},
+		`[]`:                      {"/v1/models": `200 {"data":[{"id":"m"}]}`},
+	} {
+		c := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort}).Catalog(nil, &Catalog{})
+		if got := fmt.Sprint(c.Described["m"].Weights); got != want || c.Described["m:sql"].Weights != nil {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 // spellings returns the model that each short name of a catalog means.
 func spellings(c Catalog) map[regions.ModelName]regions.ModelName {
 	means := map[regions.ModelName]regions.ModelName{}

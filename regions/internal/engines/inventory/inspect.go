@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
@@ -36,6 +37,8 @@ type Server struct {
 	Unread int
 	// Slots is the number of sequences that the engine reports it can run, or 0.
 	Slots int
+	// weights is what the engine's description of itself says about them.
+	weights listing.Weights
 	// index is the repository index of a KServe pod.
 	index repository
 	// versions holds the loaded versions of its models.
@@ -185,6 +188,7 @@ func (inv *Inventory) inspect(ctx context.Context, last *state, settled bool) (S
 		return s, err
 	}
 	s.Slots = last.server.Slots
+	s.weights = last.server.weights
 	inv.markAdapters(ctx, last, &s)
 	router, err := inv.findRouter(ctx, &pod, &list, &last.server.Engine)
 	if err != nil {
@@ -212,6 +216,7 @@ func (inv *Inventory) addInfo(ctx context.Context, at netip.AddrPort, s Server) 
 	}
 	if err = unlessAbsent(err); err == nil {
 		s.Slots, s.sleeping = info.Slots, info.Sleeping
+		s.weights = weightsIn(info)
 	}
 	// A 401 means that the pod rejects the agent's key only if the agent sent one. If the agent has
 	// no credential, clients may be sending the pod's key themselves, so the pod can still serve

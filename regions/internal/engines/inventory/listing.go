@@ -45,11 +45,22 @@ func (c *Catalog) describe(server *Server, served engine.ByName, pod regions.Pod
 		} else if server.KServe {
 			found.Versions = []int64{listing.Unknown}
 		}
+		if path := cmp.Or(server.weights.Path, m.Details.Root); path != "" && m.Base == "" {
+			found.Weights = []listing.Weights{{Path: path, Version: server.weights.Version, Bytes: m.Details.Bytes()}}
+		}
 		if m.Name == name {
 			found.Short = server.Engine.ShortName(m)
 		}
 		c.Described[name] = c.Described[name].Merge(found)
 	}
+}
+
+// weightsIn returns the weights that an engine names in its description of itself.
+func weightsIn(info engine.Info) listing.Weights {
+	if info.Version == "default" { // SGLang was given no version
+		return listing.Weights{Path: info.Path}
+	}
+	return listing.Weights{Path: info.Path, Version: info.Version}
 }
 
 // apisOf returns [listing.Model.APIs] for a pod.
