@@ -218,6 +218,7 @@ func (n *Node) redirector(o *Options) (*redirect.Handler, error) {
 	to.Snapshot, to.DisableTickets, to.Now = n.gossip.Snapshot, o.DisableTickets, n.opts.Now
 	to.Origins = o.Origins
 	to.TrustedProxies, to.Token, to.Decider, to.Labels = o.TrustedProxies, o.Admin.Token, n.answerer, n.answerer.label
+	to.CNAMEs = n.answerer.cnameOf
 	to.Logger, to.Registry = n.opts.Logger.With("director", n.opts.Gossip.Name), n.opts.Registry
 	return redirect.New(to)
 }
