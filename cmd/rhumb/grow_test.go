@@ -4,12 +4,14 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
+	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 // whileGrowing runs a test with rhumb serve. The test calls join for rhumb init and join, and then switchOver for rhumb run.
@@ -106,5 +108,37 @@ func TestRevocationReachesAMemberThatRunsBesideTheGateway(t *testing.T) {
 		s.expect("keys revoke alice", exitOK, "applied by rhumb serve", "applied in us")
 		s.founded = time.Now()
 		s.gets(http.StatusUnauthorized, token)
+	})
+}
+
+func TestChangesAfterInitReachAMachineThatRanFirst(t *testing.T) {
+	whileGrowing(t, func(s storeSuite, _, _ func()) {
+		us, eu := s.machines[0], s.machines[1]
+		eu.director = "ns2"
+		leaked := s.expect("keys create leaked", exitOK)
+		s.admit("init --invite --zone inference.test"+us.initFlags()+eu.initFlags(), us, eu)
+		eu.daemon = s.spawn(eu, "run")
+		<-time.After(10 * time.Second)
+		s.expect("keys revoke leaked", exitOK)
+		next := s.expect("keys create next", exitOK)
+		s.stop(us)
+		s.founded = time.Now()
+		s.start(us)
+		<-time.After(time.Minute)
+		s.expectStatus(leaked, http.StatusUnauthorized, us, eu)
+		s.expectStatus(next, http.StatusOK, us, eu)
+	})
+}
+
+func TestChangesAfterInitReachTheFilesToDeploy(t *testing.T) {
+	whileGrowing(t, func(s storeSuite, _, _ func()) {
+		s.expect("keys create leaked", exitOK)
+		s.expect("init --deploy copy --from-serve --zone inference.test"+s.first().initFlags(), exitOK)
+		s.expect("keys revoke leaked", exitOK, "when you deploy")
+		s.expect("keys create next", exitOK)
+		keys, err := keysfile.Load(filepath.Join(home.DefaultFleetDir, "machines", s.first().region, home.KeysName))
+		if ids := mapSlice(keys, func(k keyring.Key) string { return k.ID }); err != nil || !slices.Equal(ids, []string{"default", "next"}) {
+			s.t.Errorf("got %v, %v", ids, err)
+		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 
 // saveWithdrawals writes to a keys file what a command could not, because the disk was full. It runs until ctx is canceled.
 func saveWithdrawals(ctx context.Context, keysFile string) {
-	for keysFile != "" && wakeup.Sleep(ctx, 5*time.Second) {
+	for wakeup.Sleep(ctx, 5*time.Second) {
 		_ = keysfile.SavePending(keysFile) // the withdrawals hold meanwhile
 	}
 }

@@ -23,7 +23,7 @@ func (s *Store) edited(ctx context.Context, id string, err error) (access.Receip
 	if _, err := s.Confirm(); err != nil {
 		r.Unconfirmed = err
 	} else if r.Applied = s.refuses(ctx, id); !r.Applied {
-		r.Unconfirmed = fmt.Errorf("no gateway has confirmed that it refuses %s; restart any that reads %s, and do not copy that file before there is room", id, s.KeysFile)
+		r.Unconfirmed = fmt.Errorf("no gateway has confirmed that it refuses %s; one of this release that reads %s does so within three seconds, but a copy of that file lacks the change", id, s.KeysFile)
 	}
 	return r, nil
 }

@@ -43,6 +43,9 @@ func pendingName(kind string, k *keyring.Key) string {
 
 // Pending returns the names of the withdrawals that a keys file lacks.
 func Pending(path string) (names []string, err error) {
+	if path == "" {
+		return nil, nil
+	}
 	dir, prefix := filepath.Split(pendingPrefix(path))
 	entries, err := os.ReadDir(filepath.Clean(dir))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {

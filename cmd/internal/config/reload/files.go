@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 )
 
@@ -135,6 +136,12 @@ func (m digestCache) of(path string) digest {
 	}
 	m[path] = cacheEntry{info, sha256.Sum256(text)}
 	return m[path].sum
+}
+
+// ofPending returns a digest of the withdrawals that a keys file lacks, because its disk is full. Any other file has none.
+func ofPending(path string) digest {
+	names, _ := keysfile.Pending(path) // loading the file reports the error
+	return sha256.Sum256([]byte(strings.Join(names, "\n")))
 }
 
 // contents returns the digests of c's reloadable or non-reloadable files, keyed by setting.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -199,9 +200,12 @@ func (w *Watcher) poll() digest {
 	all := []digest{file}
 	for _, f := range w.references.files {
 		all = append(all, w.digestCache.of(f.path))
+		if strings.HasSuffix(f.setting, "keys_file") {
+			all = append(all, ofPending(f.path))
+		}
 	}
 	for _, path := range w.others {
-		all = append(all, w.digestCache.of(path))
+		all = append(all, w.digestCache.of(path), ofPending(path))
 	}
 	return sum(all)
 }

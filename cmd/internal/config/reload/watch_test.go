@@ -53,6 +53,7 @@ func TestReloadAppliesChangesOnce(t *testing.T) {
 		"a record":                       {directorFile, func(r *rig) { r.edit("serial: 1", "serial: 2\n  static: [{name: www, type: A, value: 192.0.2.80}]") }, "zone.serial zone.static"},
 		"a comment":                      {directorFile, func(r *rig) { r.edit("zone:", "# ours\nzone:") }, "changed=[]"},
 		"API keys":                       {agentFile, func(r *rig) { r.Write("keys.yaml", strings.Replace(keysOf, "NAME", "two", 1)) }, "changed=\"[the content of agent.auth.keys_file]\""},
+		"a pending withdrawal":           {agentFile, func(r *rig) { r.Write(".keys.yaml.pending-revoked-one-0", "") }, "changed=[]"},
 		"the pepper":                     {agentFile, func(r *rig) { r.Write("pepper", configtest.Secret("other")) }, "the content of agent.auth.pepper_file"},
 		"the admin token":                {agentFile, func(r *rig) { r.Write("admin.token", "other\n") }, "the content of admin.token_file"},
 		"the gateway's certificate":      {agentFile, func(r *rig) { r.Server("gateway", 7, noon, noon.Add(300*configtest.Day)) }, "the content of agent.tls.cert_file the content of agent.tls.key_file"},
