@@ -14,9 +14,10 @@ from suites.vllm.documents import documents
 from suites.vllm.faults import FAULTS
 from suites.vllm.ranks import ranks
 from suites.vllm.region import Region
+from suites.vllm.tenants import tenants
 
 DIFFERENTIAL = "differential"
-CACHE_STEPS = {"documents": documents, "ranks": ranks}
+CACHE_STEPS = {"documents": documents, "ranks": ranks, "tenants": tenants}
 PACED_STEPS: dict[str, Callable[[Region], str | None]] = {
     step.__name__.replace("_", "-"): step for step in (*BENCHMARKS, *FAULTS)
 }
