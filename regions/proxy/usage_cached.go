@@ -37,7 +37,8 @@ func (x *exchange) withCachedEstimate(t usage.Tokens) usage.Tokens {
 	}
 	a := x.current
 	quote := a.metering.quote
-	if x.account.Outcome != usage.Served || a.resuming || t.Estimated {
+	lacksInput := t.Estimated && x.reportedTokens().Input == 0
+	if x.account.Outcome != usage.Served || a.resuming || lacksInput { // the pool gets no counts of such a request
 		quote = quote.WithoutCredit()
 	}
 	t.Cached = quote.Tokens(t.Input)

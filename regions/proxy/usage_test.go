@@ -41,6 +41,7 @@ func newRecordingRig(t *testing.T, name string, tune func(*proxy.Options), pods 
 	g.setFingerprints(len(pods))
 	o := gateway.DefaultOptions(g.proxy)
 	o.Record = func(r *usage.Record) { g.records <- *r }
+	o.HashPrompts = true
 	o.Generates = func(regions.ModelName) bool { return true }
 	o.Guest = func(*http.Request, time.Time) (regions.Guest, error) {
 		return regions.Guest{From: "here", Model: llama}, nil

@@ -70,3 +70,21 @@ func TestCorrectionOutlastsItsDays(t *testing.T) {
 	correct(1)
 	want(t, g.Store, "2026-01", "2026-01", 4, "")
 }
+
+func TestEstimatedCachedTokensStayMarked(t *testing.T) {
+	g := newGateway(t)
+	for _, isEstimate := range []bool{true, false} {
+		r := g.record()
+		r.Tokens = usage.Tokens{Input: 100, Cached: 60, CachedEstimated: isEstimate}
+		g.Add(r)
+	}
+	for range 2 { // the second time, only the month is kept
+		report, err := g.Report(usage.Query{Since: "2026-01-01", Until: "2026-01-31"})
+		must(t, err)
+		if len(report.Rows) != 1 || report.Rows[0].Cached != 120 || report.Rows[0].EstimatedCached != 60 || report.Rows[0].Estimated != 0 {
+			t.Errorf("on %v: %+v", g.time, report.Rows)
+		}
+		g.time = g.time.AddDate(0, 4, 0)
+		must(t, g.Maintain())
+	}
+}

@@ -71,3 +71,11 @@ func TestCacheIsOffOnlyIfNothingKeepsPrompts(t *testing.T) {
 		}
 	}
 }
+
+func TestBlockSizeOfVLLM(t *testing.T) {
+	for config, want := range map[string]int64{vllmBlocks: 16, `block_size="None"`: 0, `block_size="-16"`: 0} {
+		if got, err := Named(VLLM).Metrics.Parse([]byte(vllmCaches(2, config))); err != nil || got.CacheBlock != want {
+			t.Errorf("%s: got %d, %v; want %d", config, got.CacheBlock, err, want)
+		}
+	}
+}
