@@ -161,7 +161,7 @@ func (b *backend) admit(now time.Time, recovered bool, o *Options) {
 		// A recovered pod is a new process, so earlier failures do not count against it.
 		b.record.Forget()
 		b.pace = 0
-		b.cache = cache{emptied: b.cache.emptied}
+		b.cache = cache{emptied: b.cache.emptied, book: b.cache.book} // running requests are in the book
 		b.forgetLimits()
 		b.updateSlots(now, o)
 	}
