@@ -94,16 +94,13 @@ keys or routes do not load.`,
 	return cmd
 }
 
-// checkStart applies the rules by which a gateway refuses to start, or to replace a running one. hasBackends means that
+// checkStart applies the rules by which a daemon refuses to start, or to replace a running one. hasBackends means that
 // --backend was given, and isOwner that the daemon would have this user's state directory.
 func (v checkResult) checkStart(cfg *config.Config, rule home.KeyRule, hasBackends, isOwner bool) error {
-	if cfg.Agent == nil {
-		return nil
-	}
 	hasKeys := home.ServeHasKeys()
 	isServe := cfg.IsStandalone() && (hasBackends || hasKeys || filepath.Base(v.File) == "serve.yaml")
 	if p := v.Running; p != nil {
-		isServe = p.Command == home.Serve
+		isServe = cfg.IsStandalone() && p.Command == home.Serve
 		if p.RequireKeys != nil && rule == home.KeysOnceCreated {
 			rule = home.KeysIfFound
 			if *p.RequireKeys {
@@ -120,7 +117,7 @@ func (v checkResult) checkStart(cfg *config.Config, rule home.KeyRule, hasBacken
 	if err := daemon.CheckAgentKeys(cfg, rule); err != nil || !isOwner {
 		return err
 	}
-	return daemon.CheckAgentUsage(cfg, v.File)
+	return daemon.CheckUsage(cfg, v.File)
 }
 
 // loadAsDaemon loads a configuration with the rights of the daemon that would read it. account is set if those are another user's.

@@ -92,6 +92,8 @@ type Options struct {
 	RedirectTLS *tls.Config
 	// StateFile is the path of the persisted state; empty disables persistence.
 	StateFile string
+	// TotalsDir keeps the fleet's usage totals if there is no StateFile, beside which they are otherwise.
+	TotalsDir string
 	// Journal is the path of the decision journal, limited to JournalSize bytes; empty disables it.
 	Journal     string
 	JournalSize int64

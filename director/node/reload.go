@@ -139,7 +139,7 @@ func (n *Node) checkReloadable(o *Options) error {
 		"the dnstap collector": o.Tap != n.opts.Tap,
 		"the shadow settings":  !reflect.DeepEqual(o.Shadow, n.opts.Shadow),
 		"the resolvers":        !slices.Equal(o.Resolvers, n.opts.Resolvers),
-		"the state file":       o.StateFile != n.opts.StateFile,
+		"the state file":       o.StateFile != n.opts.StateFile || o.TotalsDir != n.opts.TotalsDir,
 		"the journal":          o.Journal != n.opts.Journal || o.JournalSize != n.opts.JournalSize,
 	} {
 		if differs {

@@ -22,7 +22,7 @@ import (
 
 // assembleUsage creates the collector of the fleet's totals. hasRun says whether the director has run before.
 func (n *Node) assembleUsage(hasRun bool, countFailure func()) {
-	dir := ""
+	dir := n.opts.TotalsDir
 	if n.opts.StateFile != "" {
 		dir = n.opts.StateFile + totals.DirectorSuffix
 	}

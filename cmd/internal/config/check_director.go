@@ -48,6 +48,9 @@ func (c *checker) director(d *Director) {
 	c.addresses("director.redirect.addresses", d.Redirect.Addresses)
 	c.tls("director.redirect.tls", &d.Redirect.TLS)
 	c.acme("director.redirect", &d.Redirect.ACME, d.Redirect.TLS)
+	if d.StateFile == off {
+		d.StateFile, c.cfg.loaded.stateOff = "", true
+	}
 	c.outputFile("director.state_file", &d.StateFile)
 	c.outputFile("director.journal.path", &d.Journal.Path)
 	between(c, "director.journal.size", d.Journal.Size, minJournal, maxJournal)

@@ -55,6 +55,7 @@ type loadedFiles struct {
 
 	standalone bool        // the file describes an agent outside any fleet
 	usageOff   bool        // agent.usage.file is off
+	stateOff   bool        // director.state_file is off
 	advertised *netip.Addr // the address of a name in gossip.advertise, once resolved; shared with reloads
 }
 

@@ -11,8 +11,8 @@ type Director struct {
 	DNS DNS `mapstructure:"dns"`
 	// The HTTP redirector.
 	Redirect Redirect `mapstructure:"redirect"`
-	// Optional file that preserves the last good state across restarts. The daily and monthly counts are saved
-	// beside it, with the suffix .limits.
+	// File that preserves the last good state across restarts, with the keys' counts and the usage totals beside it. Without
+	// it, only the totals are kept, in the state directory. With off, which suits a read-only container, they are not.
 	StateFile string `mapstructure:"state_file" file:"output"`
 	// Log of plan inputs and decisions, for `rhumb explain --at` and `--replay`.
 	Journal Journal `mapstructure:"journal"`

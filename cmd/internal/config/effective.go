@@ -28,9 +28,10 @@ func (v Values) String() string {
 func (c *Config) Effective() Values {
 	all := effectiveMapping(reflect.ValueOf(c).Elem())
 	if c.loaded.usageOff {
-		shown, agent := *c, *c.Agent
-		agent.Usage.File, shown.Agent = usageOff, &agent
-		all = effectiveMapping(reflect.ValueOf(shown))
+		all["agent"].(map[string]any)["usage"].(map[string]any)["file"] = off
+	}
+	if c.loaded.stateOff {
+		all["director"].(map[string]any)["state_file"] = off
 	}
 	if c.loaded.standalone {
 		delete(all, "gossip")

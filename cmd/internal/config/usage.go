@@ -19,11 +19,14 @@ type Usage struct {
 	AskEngine bool `mapstructure:"ask_engine" default:"true"`
 }
 
-// usageOff is the value of agent.usage.file that keeps usage only in memory.
-const usageOff = "off"
+// off is the value of agent.usage.file and director.state_file that keeps usage only in memory.
+const off = "off"
 
 // NeedsUsageFile reports whether the daemon has to choose the agent's usage file, because the operator has not.
 func (c *Config) NeedsUsageFile() bool { return c.Agent.Usage.File == "" && !c.loaded.usageOff }
+
+// NeedsTotalsDir is like [Config.NeedsUsageFile] for a director's totals.
+func (c *Config) NeedsTotalsDir() bool { return c.Director.StateFile == "" && !c.loaded.stateOff }
 
 // Tracing configures OpenTelemetry traces.
 type Tracing struct {
@@ -35,7 +38,7 @@ type Tracing struct {
 
 // requestRecords checks the settings of the usage file and of traces.
 func (c *checker) requestRecords(a *Agent) {
-	if a.Usage.File == usageOff {
+	if a.Usage.File == off {
 		a.Usage.File, c.cfg.loaded.usageOff = "", true
 	}
 	c.outputFile("agent.usage.file", &a.Usage.File)

@@ -1,7 +1,7 @@
 // Package daemon runs an agent, a director or the gateway of rhumb serve: it loads and reloads the configuration, keeps
 // certificates valid, and holds the state directory.
 //
-// doors.go decides who is served, and usage.go where an agent keeps its usage.
+// doors.go decides who is served, and usage.go where a daemon keeps its usage.
 // heap.go limits the memory that open streams hold. serve_state.go takes the state directory from a draining process.
 package daemon
 
@@ -51,7 +51,7 @@ type daemonEnv struct {
 	gateway home.Gateway                // set for an agent outside any fleet
 
 	token, tokenFile string // the generated admin token, and where it is stored
-	usageFile        string // an agent's default one
+	usagePath        string // the default usage file of an agent, or the totals of a director
 }
 
 // AdaptOptions gets a pointer to a daemon's options before they apply. A test replaces it to supply a network in memory.

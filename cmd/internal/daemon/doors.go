@@ -20,6 +20,9 @@ const openRemedy = "To serve everyone, start it with --require-keys=false, or ad
 // CheckAgentKeys returns an error if rhumb agent or rhumb run would serve clients without a key, and may not.
 func CheckAgentKeys(cfg *config.Config, rule home.KeyRule) error {
 	a := cfg.Agent
+	if a == nil {
+		return nil
+	}
 	switch address := a.Auth.Unguarded(a.Listen); {
 	case a.Auth.Mode == "keys", rule == home.KeysIfFound:
 		return nil

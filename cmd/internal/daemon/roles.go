@@ -62,6 +62,9 @@ func directorRole() role[node.Options] {
 		name: "director",
 		options: func(cfg *config.Config, k *daemonEnv) (node.Options, error) {
 			o, err := cfg.DirectorOptions(time.Now())
+			if err == nil {
+				err = k.keepTotals(cfg, &o)
+			}
 			if err != nil {
 				return o, err
 			}

@@ -60,7 +60,7 @@ func (s *Server) keepUsage(cfg *config.Config, o *agent.Options) error {
 	case errors.Is(s.noState, home.ErrClaimed):
 		return fmt.Errorf("%w; for a second gateway, set $%s to another directory, and share the keys with --keys %s", s.noState, home.Variable, state.Keys)
 	default:
-		return errNoUsage(s.noState)
+		return errNoUsage(s.noState, agentSetting)
 	}
 	return nil
 }

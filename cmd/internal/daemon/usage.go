@@ -12,10 +12,18 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
+	"github.com/rhumb-lb/rhumb/director/node"
+	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
-// This file chooses where an agent without agent.usage.file keeps its usage and its keys' counts.
+// This file chooses where a daemon keeps its usage if the operator has not.
+
+// The settings that choose another place, or none.
+const (
+	agentSetting    = "agent.usage.file or $RHUMB_AGENT_USAGE_FILE"
+	directorSetting = "director.state_file or $RHUMB_DIRECTOR_STATE_FILE"
+)
 
 // defaultUsageFile returns the usage file of the agent that file configures. The name keeps the agents of one state
 // directory apart, as the names of their routes and changes do.
@@ -33,46 +41,81 @@ func defaultUsageFile(cfg *config.Config, file string) (string, error) {
 	return filepath.Join(dir, name), err
 }
 
-// CheckAgentUsage returns an error if the agent that file configures has nowhere to keep its usage. It creates nothing.
-func CheckAgentUsage(cfg *config.Config, file string) error {
-	if !cfg.NeedsUsageFile() {
-		return nil
+// defaultTotalsDir is like [defaultUsageFile] for the totals of a director, whose certificate is its own.
+func defaultTotalsDir(cfg *config.Config) (string, error) {
+	dir, err := home.Dir()
+	owner := crc32.ChecksumIEEE([]byte(absolute(cfg.Fleet.CertFile)))
+	return filepath.Join(dir, fmt.Sprintf("director-%08x%s", owner, totals.DirectorSuffix)), err
+}
+
+// CheckUsage returns an error if a daemon that file configures has nowhere to keep its usage. It creates nothing.
+func CheckUsage(cfg *config.Config, file string) error {
+	if cfg.Agent != nil && cfg.NeedsUsageFile() {
+		if err := checkCreatable(defaultUsageFile(cfg, file)); err != nil {
+			return errNoUsage(err, agentSetting)
+		}
 	}
-	usage, err := defaultUsageFile(cfg, file)
+	if cfg.Director != nil && cfg.NeedsTotalsDir() {
+		return errNoUsage(checkCreatable(defaultTotalsDir(cfg)), directorSetting)
+	}
+	return nil
+}
+
+// checkCreatable returns err, or else an error if this user cannot create path with its parents.
+func checkCreatable(path string, err error) error {
 	if err != nil {
-		return errNoUsage(err)
+		return err
 	}
-	dir := filepath.Dir(usage)
+	dir := filepath.Dir(path)
 	for home.IsAbsent(dir) && dir != filepath.Dir(dir) {
 		dir = filepath.Dir(dir)
 	}
 	const writeAndSearch = 3 // W_OK and X_OK of access(2)
 	if err := syscall.Access(dir, writeAndSearch); err != nil {
-		return errNoUsage(fmt.Errorf("%s: %w", dir, err))
+		return fmt.Errorf("%s: %w", dir, err)
 	}
 	return nil
 }
 
-func errNoUsage(cause error) error {
+// errNoUsage adds the remedies to cause, unless that is nil.
+func errNoUsage(cause error, setting string) error {
+	if cause == nil {
+		return nil
+	}
 	return fmt.Errorf("cannot keep usage across restarts in the state directory, which $%s selects: %w.\n"+
-		"To keep it only in memory, set agent.usage.file or $RHUMB_AGENT_USAGE_FILE to off", home.Variable, cause)
+		"To keep it only in memory, set %s to off", home.Variable, cause, setting)
 }
 
-// keepUsage gives o its default files. It checks the disk only at the start, so that a failed one cannot hold up a reload.
+// prepareUsage remembers path as the daemon's place for usage, and creates its directory. It uses the disk only at the
+// start, so that a failed one cannot hold up a reload.
+func (k *daemonEnv) prepareUsage(path string, err error) error {
+	if k.usagePath != "" {
+		return nil
+	}
+	if err := checkCreatable(path, err); err != nil {
+		return err
+	}
+	k.usagePath = path
+	return os.MkdirAll(filepath.Dir(path), 0o700)
+}
+
+// keepUsage gives an agent its default files.
 func (k *daemonEnv) keepUsage(cfg *config.Config, o *agent.Options) error {
 	if !cfg.NeedsUsageFile() {
 		return nil
 	}
-	if k.usageFile == "" {
-		if err := CheckAgentUsage(cfg, k.file); err != nil {
-			return err
-		}
-		k.usageFile, _ = defaultUsageFile(cfg, k.file) // it has just succeeded
-		if err := os.MkdirAll(filepath.Dir(k.usageFile), 0o700); err != nil {
-			return errNoUsage(err)
-		}
+	err := k.prepareUsage(defaultUsageFile(cfg, k.file))
+	stored := config.Agent{StateFile: cfg.Agent.StateFile, Usage: config.Usage{File: k.usagePath}}
+	o.Usage.File, o.StateFile = k.usagePath, stored.CountsFile()
+	return errNoUsage(err, agentSetting)
+}
+
+// keepTotals gives a director its default directory.
+func (k *daemonEnv) keepTotals(cfg *config.Config, o *node.Options) error {
+	if !cfg.NeedsTotalsDir() {
+		return nil
 	}
-	stored := config.Agent{StateFile: cfg.Agent.StateFile, Usage: config.Usage{File: k.usageFile}}
-	o.Usage.File, o.StateFile = k.usageFile, stored.CountsFile()
-	return nil
+	err := k.prepareUsage(defaultTotalsDir(cfg))
+	o.TotalsDir = k.usagePath
+	return errNoUsage(err, directorSetting)
 }
