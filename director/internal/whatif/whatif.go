@@ -112,7 +112,7 @@ func leaderOf(t *director.Table, in *director.Inputs, m regions.ModelName) regio
 	return m
 }
 
-// WithHosts adds a model's hosts that restrict their regions, with their present shares. Gateways know only the
+// WithHosts adds a model's hosts that restrict their regions, with their present shares. Gateways count only the
 // geographies of hosts, so a host is left out if they have counted requests that need the same regions.
 func WithHosts(counted []requirements.Use, t *director.Table, in *director.Inputs, m regions.ModelName) []requirements.Use {
 	out := slices.Clip(counted) // so that append copies it
