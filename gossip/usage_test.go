@@ -39,8 +39,10 @@ func TestUsageOutlivesItsAgent(t *testing.T) {
 		d := w.add("ns1", func(o *gossip.Options) { director = withLedger(o) })
 		w.add("eu/a", func(o *gossip.Options) { first = withLedger(o) })
 		bystander := w.add("us/a", nil)
-		advance(15 * time.Second)
-		if n := w.sent("usage"); n != 0 {
+		advance(6 * time.Second)
+		greetings := w.sent("usage")
+		advance(30 * time.Second)
+		if n := w.sent("usage") - greetings; n != 0 {
 			t.Errorf("%v usage messages were sent before any key was used", n)
 		}
 		for i := range 3000 { // too many for packets

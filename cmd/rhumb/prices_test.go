@@ -39,7 +39,7 @@ func TestPricesAreCorrected(t *testing.T) {
 		s.expect(correct+" --dry-run", exitOK, "2000-01 research 4 1 0.002")
 		s.gets(http.StatusTooManyRequests, alice)
 		s.expect(correct, exitOK, "2000-01 research 4 1 0.002")
-		s.expect("status limits", exitOK, "0.001 of 1 ", "0.001 of 0.9 ") // the first request came before the budgets
+		s.expect("status limits", exitOK, "0.002 of 1 ", "0.002 of 0.9 ") // with the request that came before the budgets
 		s.gets(http.StatusOK, alice)
 		s.expect(correct, exitOK, "no recorded cost changes", "made before")
 		s.expect("prices set llama --input 1000 --output 1000", exitOK)
@@ -62,6 +62,6 @@ func TestPricesAreCorrected(t *testing.T) {
 		}
 		<-time.After(10 * time.Second)
 		s.expect("usage --by team", exitOK, "research 4 4 0 4 0 0.004")
-		s.expect("status limits", exitOK, "0.003 of 1 ")
+		s.expect("status limits", exitOK, "0.004 of 1 ")
 	})
 }

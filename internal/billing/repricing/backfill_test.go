@@ -1,16 +1,22 @@
 package repricing
 
 import (
+	"context"
 	"strconv"
 	"testing"
 	"time"
 
+	"go.uber.org/goleak"
+
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var (
 	now      = time.Date(2030, 1, 10, 12, 0, 0, 0, time.UTC)
@@ -105,4 +111,22 @@ func TestCrowdedLedgerBackfillsOnlyLimits(t *testing.T) {
 	FindBackfill(b.store, now).Enter(b.days, b.months, clock)
 	b.expect(t, alice, [...]int64{0, 730, 0})
 	b.expect(t, research, [...]int64{0, 0, 0})
+}
+
+func TestKeeperWaitsForTheCountsOfAnOlderAgent(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		b := newBooks()
+		b.bill(0, 30, false)
+		k := Keeper{
+			Totals: func() (*totals.Store, error) { return b.store, nil }, Book: func() *budget.Book { return nil },
+			Days: b.days, Months: b.months, CountsLag: 5 * time.Second, Now: clock,
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		time.AfterFunc(time.Second, func() { b.count(alice, budget.DayTokens, 30) })
+		if err := k.Run(ctx); err != nil {
+			t.Fatal(err)
+		}
+		b.expect(t, alice, [...]int64{30, 30, 30})
+	})
 }
