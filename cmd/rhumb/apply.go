@@ -38,7 +38,8 @@ gateway or fleet as rhumb teams.
 
 It checks the whole file and prints the differences before it changes anything.
 It succeeds only if the installation then matches the file. It is safe to repeat,
-never revives a revoked key, and keeps the suspensions of rhumb keys disable.`,
+never revives a revoked key, and enables a pruned or disabled key only if the
+file says disabled: false.`,
 		Example: "  rhumb apply access.yaml --dry-run\n  rhumb apply access.yaml --prune",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := a.read(args[0], cmd.InOrStdin()); err != nil { // before the command takes the rights of a gateway's owner
@@ -52,9 +53,9 @@ never revives a revoked key, and keeps the suspensions of rhumb keys disable.`,
 	a.wait = time.Minute // agents verify every change
 	cmd.Flag("wait").DefValue = a.wait.String()
 	cmd.Flags().BoolVar(&a.dryRun, "dry-run", false, "only check the file and print the differences")
-	cmd.Flags().BoolVar(&a.prune, "prune", false, "remove what the file's lists lack; a file that lists such a key again restores it")
+	cmd.Flags().BoolVar(&a.prune, "prune", false, "remove what the file's lists lack; rhumb keys enable restores such a key")
 	cmd.Flags().BoolVar(&a.showTokens, "show-tokens", false, "print the tokens of new keys; otherwise get them with rhumb keys rotate")
-	cmd.Flags().BoolVar(&a.skipRevoked, "skip-revoked", false, "only warn of listed keys and tokens that were revoked, and succeed")
+	cmd.Flags().BoolVar(&a.skipRevoked, "skip-revoked", false, "only warn of listed keys and tokens that were revoked or pruned, and succeed")
 	cmd.Flags().BoolVar(&a.force, "force", false, "apply even if no region has pods for a route's target")
 	return cmd
 }

@@ -152,12 +152,12 @@ func TestKeyIsSuspendedAndRestored(t *testing.T) {
 		s.gets(http.StatusOK, token)
 		s.applies("keys: [{id: alice, disabled: true}]", "", exitOK, "disabled (not set) -> true")
 		s.gets(http.StatusUnauthorized, token)
-		s.applies("keys: [{id: alice}]", "", exitOK, "this enables the disabled key alice")
+		s.applies("keys: [{id: alice, disabled: false}]", "", exitOK, "this enables the disabled key alice")
 		s.gets(http.StatusOK, token)
 	})
 }
 
-func TestApplyKeepsWhatACommandHasWithdrawn(t *testing.T) {
+func TestApplyKeepsSuspensionsAndExpiries(t *testing.T) {
 	onBothStores(t, func(s storeSuite) {
 		token := s.expect("keys create alice", exitOK)
 		staysDisabled := func(file string) {
@@ -169,13 +169,10 @@ func TestApplyKeepsWhatACommandHasWithdrawn(t *testing.T) {
 		staysDisabled("keys: [{id: alice, rate: 50}]")
 		s.applies("keys: [{id: alice, disabled: true}]", "", exitOK)
 		staysDisabled("keys: [{id: alice}]")
-		s.applies("keys: []", "--prune", exitOK, "- key alice")
-		staysDisabled("keys: [{id: alice}]")
 		s.applies("keys: [{id: alice, disabled: false}]", "", exitOK, "this enables the disabled key alice")
 		s.gets(http.StatusOK, token)
 
 		s.applies("keys: [{id: alice, disabled: true}]", "", exitOK)
-		s.expect("keys disable alice", exitOK)
 		staysDisabled("keys: [{id: alice}]")
 		s.expect("keys enable alice", exitOK)
 
@@ -187,7 +184,7 @@ func TestApplyKeepsWhatACommandHasWithdrawn(t *testing.T) {
 	})
 }
 
-func TestOlderFileDestroysNoKey(t *testing.T) {
+func TestRepeatedFileNeitherDestroysNorRevivesAKey(t *testing.T) {
 	const older = "teams: []\nkeys: [{id: search}]"
 	const newer = "teams: [{name: lab}]\nkeys: [{id: search}, {id: shop, team: lab}, {id: legacy, sha256: sk-legacy}]"
 	onBothStores(t, func(s storeSuite) {
@@ -200,14 +197,16 @@ func TestOlderFileDestroysNoKey(t *testing.T) {
 		if exported := s.expect("export", exitOK); strings.Contains(exported, "shop") {
 			s.t.Errorf("a pruned key is exported:\n%s", exported)
 		}
-		s.applies(newer, "--prune", exitOK, "+ key shop: restored after pruning")
+		s.applies(newer, "--prune", exitFailed, "it was pruned; to enable it, run rhumb keys enable shop")
+		s.gets(http.StatusUnauthorized, shop, "sk-legacy")
+
+		insistent := strings.Replace(newer, "id: shop,", "id: shop, disabled: false,", 1)
+		s.expect("keys enable legacy", exitOK)
+		s.applies(insistent, "--prune", exitOK, "+ key shop: restored after pruning")
 		s.gets(http.StatusOK, shop, "sk-legacy")
 
-		s.applies(older, "--prune", exitOK)
-		s.expect("keys enable legacy", exitOK)
 		s.expect("keys revoke shop", exitOK)
-		s.gets(http.StatusOK, "sk-legacy")
-		s.applies(newer, "--prune", exitFailed, "skipped as revoked: shop")
+		s.applies(insistent, "--prune", exitFailed, "skipped as revoked: shop")
 		s.gets(http.StatusUnauthorized, shop)
 	})
 }

@@ -41,15 +41,11 @@ func Weight(before, after *keyring.Key) (weight int64) {
 	return weight
 }
 
-// MergeKeys returns the record of a key that is in force: the prevailing one, but disabled if a concurrent one is. A
-// command's suspension outlasts one by rhumb apply.
+// MergeKeys returns the record of a key that is in force: the prevailing one, but disabled if a concurrent one is.
 func MergeKeys(prevailing, concurrent json.RawMessage) json.RawMessage {
-	var own, other struct{ Disabled, DisabledByApply bool }
+	var other struct{ Disabled bool }
 	if json.Unmarshal(concurrent, &other) != nil || !other.Disabled {
 		return prevailing
-	}
-	if json.Unmarshal(prevailing, &own) == nil && own.DisabledByApply && !other.DisabledByApply {
-		return withField(prevailing, "DisabledByApply", false)
 	}
 	return withField(prevailing, "Disabled", true)
 }

@@ -20,7 +20,7 @@ const maxListed = 20_000
 
 const disabled = "disabled"
 
-// Pruned is the state of a key that rhumb apply has removed, and can restore.
+// Pruned is the state of a key that rhumb apply has removed, and that an operator can enable.
 const Pruned = "pruned"
 
 // List is the response to GET /api/v1/keys.

@@ -101,16 +101,13 @@ type Key struct {
 	Expires time.Time `json:"Expires"`
 	// Disabled suspends the key. A release without this setting cannot read such a key, and so refuses it too.
 	Disabled bool `json:"Disabled,omitempty"`
-	// DisabledByApply means that only rhumb apply has suspended the key, so that another run may enable it.
-	DisabledByApply bool `json:"DisabledByApply,omitempty"`
-	// Pruned marks a disabled key that rhumb apply has removed. It is kept so that a file which lists it can restore it.
+	// Pruned marks a disabled key that rhumb apply has removed. It is kept so that an operator can enable it.
 	Pruned bool `json:"Pruned,omitempty"`
 }
 
-// SetDisabled suspends or enables the key as an operator's command does. No later rhumb apply ends such a suspension unasked.
+// SetDisabled suspends the key, or enables it even if it was pruned.
 func (k *Key) SetDisabled(disabled bool) {
 	k.Disabled = disabled
-	k.DisabledByApply = false
 	k.Pruned = k.Pruned && disabled
 }
 

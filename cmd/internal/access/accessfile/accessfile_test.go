@@ -49,7 +49,7 @@ func noteFields(v reflect.Value, path string, isSet map[string]bool) {
 
 // A field that the file lacked would be reset by every rhumb apply.
 func TestTheFileCarriesEveryField(t *testing.T) {
-	notSettings := []string{"key.Unpeppered", "key.FromFile", "key.Previous", "key.DisabledByApply", "key.Pruned", "route.Synonym"}
+	notSettings := []string{"key.Unpeppered", "key.FromFile", "key.Previous", "key.Pruned", "route.Synonym"}
 	state := mustParse(t, string(readSample(t))).state
 	isSet := map[string]bool{}
 	for ref, record := range state {

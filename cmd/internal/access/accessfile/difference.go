@@ -15,7 +15,7 @@ import (
 // Action is what happens to a record.
 type Action string
 
-// The actions. A removed key is refused, but kept for a later file that lists it.
+// The actions. A removed key is refused, but keeps its token, so that an operator can enable it.
 const (
 	Add    Action = "add"
 	Change Action = "change"

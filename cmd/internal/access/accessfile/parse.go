@@ -1,7 +1,7 @@
 // Package accessfile is the file of rhumb apply and rhumb export, which lists keys, teams, prices and routes. [Parse]
 // reads it, [Format] writes it, and [File.Plan] compares it with a store. The package performs no I/O.
 //
-// A plan undoes its own suspensions and pruning, but revives no revoked key.
+// A plan revives no revoked key, and a pruned or disabled one only if the file says so.
 // It relies on the marks of package keysfile and, in a fleet, on package fleetchange.
 package accessfile
 
@@ -207,10 +207,8 @@ func (p place) key(in *keysfile.Item) (string, any) {
 			return in.ID, keyring.Key{}
 		}
 	}
-	for _, setting := range []string{"disabled_by_apply", "pruned"} {
-		if p.has(setting) {
-			p.fail(setting, "belongs in a gateway's keys file", "remove it")
-		}
+	if p.has("pruned") {
+		p.fail("pruned", "belongs in a gateway's keys file", "remove it")
 	}
 	p.refuseBlanks(reflect.ValueOf(*in))
 	if in.SHA256 == "" {

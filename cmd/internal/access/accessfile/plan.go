@@ -85,7 +85,6 @@ func removal(ref access.Ref, record any) access.Edit {
 	if k.Hash == [keyring.HashSize]byte{} {
 		return access.Edit{Ref: ref}
 	}
-	k.DisabledByApply = k.DisabledByApply || !k.Disabled
 	k.Disabled = true
 	k.Pruned = true
 	return access.Edit{Ref: ref, Record: k}
@@ -172,19 +171,21 @@ func (p *planner) warn(ref access.Ref, text string) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf("line %d: %s", p.file.Line(ref), text))
 }
 
-// keepSuspension leaves a key of the file disabled if a command has suspended it, unless the file says disabled: false.
+// keepSuspension leaves a disabled key so, unless the file says disabled: false. An entry without that setting may be older than the
+// suspension.
 func (p *planner) keepSuspension(ref access.Ref, k *keyring.Key) {
-	old, _ := p.store.State[ref].(keyring.Key)
-	byCommand := old.Disabled && !old.DisabledByApply
-	switch {
-	case k.Disabled:
-		k.DisabledByApply = !byCommand
-	case byCommand && !p.at(ref).has("disabled"):
-		k.Disabled = true
-		p.warn(ref, fmt.Sprintf("the %s stays disabled; to enable it, run rhumb keys enable %s, or write disabled: false", ref, k.ID))
-	case byCommand, old.Disabled && !old.Pruned:
+	switch old, _ := p.store.State[ref].(keyring.Key); {
+	case !old.Disabled, k.Disabled:
+	case p.at(ref).has("disabled"):
 		p.warn(ref, "this enables the disabled "+ref.String())
+	default:
+		k.Disabled = true
+		p.warn(ref, fmt.Sprintf("the %s stays disabled; %s", ref, enableRemedy(k.ID)))
 	}
+}
+
+func enableRemedy(id string) string {
+	return fmt.Sprintf("to enable it, run rhumb keys enable %s, or write disabled: false", id)
 }
 
 // keepExpiry leaves a key of the file expired, unless the file gives it another time.
@@ -218,6 +219,9 @@ func (p *planner) chooseToken(k *keyring.Key) bool {
 	switch {
 	case !exists && p.store.Used[keysfile.MarkOfID(k.ID)]:
 		p.obstruct(Add, ref, "it was revoked; remove it from the file, or issue a new token with rhumb keys create "+k.ID)
+		return false
+	case old.Pruned && !p.at(ref).has("disabled"):
+		p.obstruct(Add, ref, "it was pruned; "+enableRemedy(k.ID))
 		return false
 	case !k.Imported, holder == k.ID:
 	case holder != "":

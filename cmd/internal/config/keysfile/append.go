@@ -27,9 +27,6 @@ func Entry(k keyring.Key) string {
 		fmt.Fprintf(&b, "  previous: {%s, until: %q}\n", hashSetting(previous.Hash, previous.Imported), previous.Until.Format(time.RFC3339))
 	}
 	b.WriteString(Settings(k))
-	if k.DisabledByApply {
-		b.WriteString("  disabled_by_apply: true\n")
-	}
 	if k.Pruned {
 		b.WriteString("  pruned: true\n")
 	}

@@ -50,9 +50,8 @@ type Item struct {
 	Expires string `mapstructure:"expires"`
 	// Disabled makes gateways refuse the key until the setting is removed.
 	Disabled bool `mapstructure:"disabled"`
-	// DisabledByApply and Pruned are written by rhumb apply; see [keyring.Key].
-	DisabledByApply bool `mapstructure:"disabled_by_apply"`
-	Pruned          bool `mapstructure:"pruned"`
+	// Pruned is written by rhumb apply; see [keyring.Key].
+	Pruned bool `mapstructure:"pruned"`
 	// Previous is the hash from before the last rotation, which is accepted until the given time.
 	Previous struct {
 		Hash   string `mapstructure:"hash"`
@@ -138,7 +137,7 @@ func (e *Item) Key() (k keyring.Key, setting string, err error) {
 		Models: strict.Names[regions.ModelName](e.Models), Regions: strict.Names[regions.ID](e.Regions),
 		Geographies: e.Geographies, Providers: e.Providers,
 		UserFrom: e.UserFrom, UserLimits: e.UserLimits.Quota(),
-		Disabled: e.Disabled || e.Pruned, DisabledByApply: e.Disabled && e.DisabledByApply, Pruned: e.Pruned,
+		Disabled: e.Disabled || e.Pruned, Pruned: e.Pruned,
 	}
 	if setting, err := e.readHashes(&k); err != nil {
 		return k, setting, err
