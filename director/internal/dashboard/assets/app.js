@@ -816,7 +816,7 @@ and \`records\` overflow when the daemon is short of CPU. The others drop messag
 | \`address\` | Check the load balancer at that [address](failures.md#addresses) |
 | \`billing\` | [Set or correct the price](prices.md), or raise the budget |
 | \`director-down\` | Start the director, or retire it |
-| \`geography\`, \`zone\`, \`lookup\`, \`member\`, \`rtts-ignored\`, \`model-retired\` | Follow the finding's text |
+| \`geography\`, \`weights\`, \`zone\`, \`lookup\`, \`member\`, \`rtts-ignored\`, \`model-retired\` | Follow the finding's text |
 | \`region-draining\`, \`recovering\`, \`override\` | None; see \`rhumb overrides\` |
 
 ## Outputs that fail
