@@ -6,7 +6,7 @@ import (
 )
 
 func TestWeightsAreAlikeWhereverTheyAreMounted(t *testing.T) {
-	const cached = "/root/.cache/huggingface/hub/models--meta-llama--Llama-3.1-8B/snapshots/"
+	const cached = "/cache/huggingface/hub/models--meta-llama--Llama-3.1-8B/snapshots/"
 	for _, c := range []struct {
 		a, b string
 		want bool
