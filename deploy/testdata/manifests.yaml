@@ -1,6 +1,6 @@
 # The Helm values from which make manifests renders deploy/manifests.
 zone: inference.example.com
-# A placeholder in a reserved domain, where nobody can publish an image.
+# A placeholder in a reserved domain, in which no image can be published.
 image: {repository: registry.example.com/rhumb, tag: VERSION}
 restartOnConfigChange: false
 secrets:

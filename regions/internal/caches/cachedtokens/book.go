@@ -141,7 +141,7 @@ func (b *Book) judge(now time.Time, p *Prompt) (kind, Quote) {
 	}
 }
 
-// nextEnd returns the end of the block that follows so many bytes.
+// nextEnd returns the end of the block that follows the given number of bytes.
 func nextEnd(bytes int) int {
 	return prefix.Bytes(sort.Search(math.MaxUint8, func(n int) bool { return prefix.Bytes(n) > bytes }))
 }

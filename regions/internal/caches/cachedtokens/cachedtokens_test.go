@@ -146,7 +146,7 @@ func (r *rig) expectWithin(t *testing.T, share float64) {
 	}
 }
 
-// documents asks rounds of questions on n documents, so many at once.
+// documents asks rounds of questions on n documents, several at once.
 func (r *rig) documents(n, rounds, atOnce int, pick func(i int) int) {
 	texts := make([][]string, n)
 	for i := range texts {

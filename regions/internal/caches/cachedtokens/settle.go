@@ -11,7 +11,7 @@ const (
 	maxReadings = 30
 	// lessonDecay makes a lesson follow about the last 32 requests of its kind.
 	lessonDecay = 1 - 1.0/32
-	// maxGrowth is the most that a counter is believed to grow between two readings.
+	// maxGrowth is the largest plausible growth of a counter between two readings.
 	maxGrowth = 1 << 40
 )
 
