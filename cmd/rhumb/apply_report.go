@@ -89,7 +89,7 @@ func (r *applyReport) String() string {
 		text = fmt.Sprintf("added %d, changed %d and removed %d", added, changed, removed)
 	}
 	if len(r.Revoked) > 0 {
-		text += "; skipped as revoked: " + access.SomeOf(r.Revoked)
+		text += "; skipped as revoked or pruned: " + access.SomeOf(r.Revoked)
 	}
 	if len(r.unrevealed) > 0 {
 		text += "\nGet the token of each new key with rhumb keys rotate ID: " + access.SomeOf(r.unrevealed)

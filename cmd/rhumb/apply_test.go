@@ -71,10 +71,10 @@ func TestApplyRevivesNoKey(t *testing.T) {
 		s.applies("keys: [{id: c, sha256: sk-next}]", "", exitOK, "~ key c: sha256")
 		staysSo := func() {
 			s.t.Helper()
-			s.applies(file, "", exitFailed, "skipped as revoked: a, own", "! key b: line 1: it keeps its present token", "rhumb keys create own")
+			s.applies(file, "", exitFailed, "skipped as revoked or pruned: a, own", "! key b: line 1: it keeps its present token", "rhumb keys create own")
 			s.applies(file, "--dry-run -o json", exitFailed, `{"changes":[{"action":"add","kind":"key","name":"a","error":`)
-			s.applies(file, "--skip-revoked", exitOK, "no changes; skipped as revoked: a, own", "key c: line 1: it keeps its present token")
-			s.applies("keys: [{id: x, sha256: sk-a}, {id: y, sha256: sk-b}, {id: c, sha256: sk-a}]", "", exitFailed, "skipped as revoked: x, y")
+			s.applies(file, "--skip-revoked", exitOK, "no changes; skipped as revoked or pruned: a, own", "key c: line 1: it keeps its present token")
+			s.applies("keys: [{id: x, sha256: sk-a}, {id: y, sha256: sk-b}, {id: c, sha256: sk-a}]", "", exitFailed, "skipped as revoked or pruned: x, y")
 			s.gets(http.StatusUnauthorized, "sk-a", "sk-b", "sk-c")
 			s.gets(http.StatusOK, rotated, "sk-next")
 		}
@@ -204,9 +204,12 @@ func TestRepeatedFileNeitherDestroysNorRevivesAKey(t *testing.T) {
 		s.expect("keys enable legacy", exitOK)
 		s.applies(insistent, "--prune", exitOK, "+ key shop: restored after pruning")
 		s.gets(http.StatusOK, shop, "sk-legacy")
+		s.applies(older, "--prune", exitOK)
+		s.expect("keys enable shop", exitUsage, "shop is enabled, but may still be refused", "lab")
+		s.expect("keys enable legacy", exitOK)
 
 		s.expect("keys revoke shop", exitOK)
-		s.applies(insistent, "--prune", exitFailed, "skipped as revoked: shop")
+		s.applies(insistent, "--prune", exitFailed, "skipped as revoked or pruned: shop")
 		s.gets(http.StatusUnauthorized, shop)
 	})
 }

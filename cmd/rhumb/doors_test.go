@@ -138,7 +138,7 @@ func TestServeKeepsUsageOrRefuses(t *testing.T) {
 	token := createKey(t, "alice")
 	startServe(t, "--backend", backend)
 	second := []string{"serve", "--backend", backend, "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0"}
-	expectRefusal(t, "--keys "+filepath.Join(dir, home.KeysName), second...)
+	expectRefusal(t, "set $RHUMB_HOME to another directory", second...)
 
 	t.Setenv(home.Variable, filepath.Join(dir, home.KeysName, "unusable"))
 	expectRefusal(t, "RHUMB_AGENT_USAGE_FILE to off", append(second, "--require-keys=false")...)

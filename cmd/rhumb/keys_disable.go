@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -32,6 +33,11 @@ func setDisabled(disabled bool, result string) storeCommand {
 		r, err := access.LimitKey(ctx, s, args[0], func(k *keyring.Key) { k.SetDisabled(disabled) })
 		if err != nil {
 			return err
+		}
+		if !disabled && r.Key.Team != "" { // pruning may have removed the team too
+			if _, err := access.CheckBudgets(ctx, s, r.Key); err != nil {
+				return fmt.Errorf("%s is enabled, but may still be refused: %w", args[0], err)
+			}
 		}
 		return s.reportKey(keyChange{result: result + args[0]}, &r)
 	}

@@ -60,9 +60,10 @@ func clientURL(addr netip.AddrPort, c *tls.Config) string {
 // addr without a key or TLS.
 func listenNotice(addr netip.AddrPort, o *agent.Options, keysFile string) string {
 	text := fmt.Sprintf("Listening on %s. Waiting for a backend with a ready model.\n", addr)
-	switch {
-	case o.Keys != nil && len(o.Issuers) == 0 && len(slices.Collect(o.Keys.IDs())) == 0:
+	if o.Keys != nil && len(o.Issuers) == 0 && len(slices.Collect(o.Keys.IDs())) == 0 {
 		text += "Every client is refused, because there are no API keys in " + keysFile + ". Run rhumb keys create NAME, or start with --require-keys=false.\n"
+	}
+	switch {
 	case addr.Addr().IsLoopback():
 	case o.Keys == nil:
 		text += "Warning: there are no API keys, so anyone who can reach this address can use the backends. To require one, run rhumb keys create NAME.\n"

@@ -91,10 +91,9 @@ func TestKeyOperations(t *testing.T) {
 func TestTeamAndPriceOperations(t *testing.T) {
 	onBothStores(t, func(s storeSuite) {
 		alice := s.expect("keys create alice", exitOK)
-		s.expect("teams set research --budget 3", exitOK, "have a price: llama;", "budget of 3 counts from now, 2000-01-01",
-			"on top of any count from an earlier limit this month", "again on 2000-02-01")
+		s.expect("teams set research --budget 3", exitOK, "have a price: llama;", "budget of 3 includes this month's use so far", "again on 2000-02-01")
 		s.expect("keys create bob --team reserch", exitUsage, "did you mean research?")
-		bob := s.expect("keys create bob --team research --tokens-per-month 200M", exitOK, "200000000 tokens a month counts from now")
+		bob := s.expect("keys create bob --team research --tokens-per-month 200M", exitOK, "200000000 tokens a month includes this month's use")
 		s.gets(http.StatusForbidden, bob)
 		s.expect("prices set llama --input 1", exitUsage, "needs both")
 		s.expect("prices set lama --input 0 --output 0", exitOK, "did you mean llama?", "0 (free)")
@@ -110,7 +109,7 @@ func TestTeamAndPriceOperations(t *testing.T) {
 		s.expect("keys limit alice --team none", exitOK, "has left the team research")
 		s.gets(http.StatusOK, alice)
 		s.expect("teams set research --tokens-per-day 5M", exitOK, "budget=3,tokens_per_day=5000000")
-		s.expect("teams set research --budget 4", exitOK, "keeps this month's count")
+		s.expect("teams set research --budget 4", exitOK, "budget of 4 includes this month's use")
 		s.gets(http.StatusOK, bob)
 
 		hasSurvived := func() {

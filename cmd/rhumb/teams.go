@@ -26,8 +26,8 @@ func newTeamsSet(f *changeFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set TEAM", Short: "Create a team, or change its limits", Args: cobra.ExactArgs(1),
 		Long: `Create a team, or change the limits that the flags name and keep the others. A new
-limit counts from now, but removing one and setting it again does not reset its
-count. Add keys with --team in rhumb keys create or limit.`,
+daily or monthly limit includes what the team has already used in that period.
+Add keys with --team in rhumb keys create or limit.`,
 		Example: "  rhumb teams set research --budget 500 --tokens-per-minute 2M\n  rhumb teams set research --budget none",
 		RunE: f.withRecords(func(ctx context.Context, s store, args []string) error {
 			if args[0] == noValue {

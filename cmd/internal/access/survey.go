@@ -200,18 +200,13 @@ func SomeOf[Name ~string](names []Name) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(shown, ", "), len(names)-most)
 }
 
-// countingNotes says from when each monthly limit that has been set or changed counts.
+// countingNotes gives the period of each monthly limit that has been set or changed.
 func countingNotes(before, after quota.Limits, now time.Time) (notes []string) {
 	now = now.UTC()
 	reopens := time.Date(now.Year(), now.Month()+1, 1, 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
 	note := func(limit string, before, after int64) {
-		switch {
-		case after == 0, after == before:
-		case before == 0:
-			notes = append(notes, fmt.Sprintf("%s counts from now, %s, on top of any count from an earlier limit this month, and starts again on %s",
-				limit, now.Format("2006-01-02 15:04 MST"), reopens))
-		default:
-			notes = append(notes, fmt.Sprintf("%s keeps this month's count, and starts again on %s", limit, reopens))
+		if after != 0 && after != before {
+			notes = append(notes, fmt.Sprintf("%s includes this month's use so far, and starts again on %s", limit, reopens))
 		}
 	}
 	note(fmt.Sprintf("the budget of %v", after.Budget), int64(before.Budget), int64(after.Budget))

@@ -58,7 +58,7 @@ func (s *Server) keepUsage(cfg *config.Config, o *agent.Options) error {
 		o.StateFile = cmp.Or(cfg.Agent.StateFile, state.Limits)
 	case !cfg.NeedsUsageFile():
 	case errors.Is(s.noState, home.ErrClaimed):
-		return fmt.Errorf("%w; for a second gateway, set $%s to another directory, and share the keys with --keys %s", s.noState, home.Variable, state.Keys)
+		return fmt.Errorf("%w; add the backends to that gateway, or set $%s to another directory for a gateway with its own keys and bill", s.noState, home.Variable)
 	default:
 		return errNoUsage(s.noState, agentSetting)
 	}
