@@ -123,6 +123,7 @@ func (f *fleet) rhumb(host, args string) string {
 	inSite := f.wan.Command(host, *binary, strings.Fields(args)...)
 	cmd := exec.CommandContext(f.Context(), inSite.Path, inSite.Args[1:]...)
 	cmd.Dir, cmd.Stderr = f.cluster.Path(""), &stderr
+	cmd.Env = append(os.Environ(), "RHUMB_HOME="+f.cluster.Home())
 	out, err := cmd.Output()
 	if err != nil {
 		f.Errorf("rhumb %s: %v: %s%s", args, err, out, &stderr)

@@ -95,7 +95,6 @@ func startFleet(t *testing.T, s scenario) *fleet {
 		T: t, began: time.Now(), cluster: cluster.New(*binary, t.ArtifactDir()), tokens: map[string]string{},
 		daemons: map[string]*process.Process{}, pods: map[string]*tritontest.Pod{}, boundPrompts: map[string]*atomic.Int64{},
 	}
-	t.Setenv("RHUMB_HOME", f.cluster.Home())
 	f.openWAN()
 	f.writeKeys()
 	f.writeConfigs(s)
