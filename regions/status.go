@@ -174,12 +174,14 @@ type ModelStatus struct {
 	// stall them. It is [Whole] while they do, and falls to zero as the region recovers. It is one less than
 	// Whole while the pods are only silent, and may be busy.
 	Failing Permille `json:"Failing,omitempty"`
+	// Crashed means that no pod takes requests, and that one has just died without notice. Agents up to 0.8.0 never set it.
+	Crashed bool `json:"Crashed,omitempty"`
 	// Curve is the TTFT by prompt size. It changes only when the pods' speed clearly has.
 	Curve TTFTCurve `json:"Curve,omitzero"`
 	// UsualTTFT is set while the pods are slower than they used to be. It is the mean TTFT that the prompts of
 	// Curve had before.
 	UsualTTFT Micros `json:"UsualTTFT,omitempty"`
-	// AliasOf is the model whose pods the status of a route describes. Plans do not depend on it.
+	// AliasOf is the model whose pods the status of a route describes.
 	AliasOf ModelName `json:"AliasOf,omitempty"`
 	// LowInFlight and LowQueued are the parts of InFlight and Queued that have low priority, and move no clients.
 	LowInFlight uint32 `json:"LowInFlight,omitempty"`

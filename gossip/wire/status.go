@@ -240,7 +240,7 @@ func encodeModel(s *regions.ModelStatus) *Model {
 		CacheQueries: s.CacheQueries, CacheHits: s.CacheHits,
 		CacheTokens: s.CacheTokens, ContextTokens: s.ContextTokens, HeldBack: s.HeldBack, HoldsBack: s.HoldsBack,
 		CacheUnproven: s.CacheUnproven, ProvenCache: s.ProvenCache, NewcomerTokens: s.NewcomerTokens,
-		Portable: s.Portable, Converses: s.Converses,
+		Portable: s.Portable, Converses: s.Converses, Crashed: s.Crashed,
 		Host: s.Host, Failing: uint32(s.Failing), Curve: encodeCurve(&s.Curve), UsualTtft: uint64(max(0, s.UsualTTFT)),
 	}
 }
@@ -263,7 +263,7 @@ func decodeModel(m *Model) regions.ModelStatus {
 		CacheTokens: min(m.GetCacheTokens(), maxTokens), ContextTokens: min(m.GetContextTokens(), maxTokens),
 		HeldBack: min(m.GetHeldBack(), MaxRequests), HoldsBack: m.GetHoldsBack(),
 		CacheUnproven: m.GetCacheUnproven(), ProvenCache: min(m.GetProvenCache(), maxTokens),
-		Portable: m.GetPortable(), Converses: m.GetConverses(),
+		Portable: m.GetPortable(), Converses: m.GetConverses(), Crashed: m.GetCrashed(),
 		Wait: regions.Micros(m.GetWait()), TTFT: regions.Micros(m.GetTtft()), Residence: regions.Micros(m.GetResidence()),
 		Arrivals: m.GetArrivals(), Completions: m.GetCompletions(), Failures: m.GetFailures(),
 		SpilledIn: m.GetSpilledIn(), SpilledInFailures: m.GetSpilledInFailures(),

@@ -804,6 +804,7 @@ type Model struct {
 	SpilledInFailures uint64                 `protobuf:"varint,42,opt,name=spilled_in_failures,json=spilledInFailures,proto3" json:"spilled_in_failures,omitempty"` // the part of failures that other regions sent
 	LowContextTokens  uint64                 `protobuf:"varint,43,opt,name=low_context_tokens,json=lowContextTokens,proto3" json:"low_context_tokens,omitempty"`    // the part of context_tokens that has low priority
 	NewcomerTokens    uint64                 `protobuf:"varint,44,opt,name=newcomer_tokens,json=newcomerTokens,proto3" json:"newcomer_tokens,omitempty"`            // what long prompts that may begin a conversation need; not part of context_tokens
+	Crashed           bool                   `protobuf:"varint,45,opt,name=crashed,proto3" json:"crashed,omitempty"`                                                // no pod takes requests, and one has just died without notice
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1144,6 +1145,13 @@ func (x *Model) GetNewcomerTokens() uint64 {
 		return x.NewcomerTokens
 	}
 	return 0
+}
+
+func (x *Model) GetCrashed() bool {
+	if x != nil {
+		return x.Crashed
+	}
+	return false
 }
 
 // Digest is the payload of DIGEST: a summary that lets members detect a missed status. Its
@@ -2462,7 +2470,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xd0\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xea\n" +
 	"\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
@@ -2516,7 +2524,8 @@ const file_wire_proto_rawDesc = "" +
 	"spilled_in\x18) \x01(\x04R\tspilledIn\x12.\n" +
 	"\x13spilled_in_failures\x18* \x01(\x04R\x11spilledInFailures\x12,\n" +
 	"\x12low_context_tokens\x18+ \x01(\x04R\x10lowContextTokens\x12'\n" +
-	"\x0fnewcomer_tokens\x18, \x01(\x04R\x0enewcomerTokensB\x05\n" +
+	"\x0fnewcomer_tokens\x18, \x01(\x04R\x0enewcomerTokens\x12\x18\n" +
+	"\acrashed\x18- \x01(\bR\acrashedB\x05\n" +
 	"\x03_kv\"\xd0\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +
