@@ -87,13 +87,14 @@ groups:
           do: "Run rhumb status against each director, and check the network path from those that report a problem."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbregiondegraded
       - alert: RhumbNoPods
-        # A model that has no pods at all and no demand was scaled to zero on purpose. The second part
-        # finds agents that list no models and have discovered no pod from which to learn any.
+        # A model that has no pods at all and no demand was scaled to zero on purpose; 0.001 is the trace
+        # of a past request. The second part finds agents that list no models and have discovered no pod
+        # from which to learn any.
         expr: >-
           (max by (region, model) (rhumb_agent_pods{state=~"ready|warming"}) == 0
             and (max by (region, model) (rhumb_agent_pods) > 0
               or max by (region, model) (rhumb_scale_demand_slots
-                * on (job, instance) group_left (region) max by (job, instance, region) (rhumb_agent_info)) > 0)
+                * on (job, instance) group_left (region) max by (job, instance, region) (rhumb_agent_info)) > 0.001)
           or
           (max by (region) (rhumb_agent_info) unless on (region) rhumb_agent_pods))
           unless on (region) region:rhumb_agent_draining:max == 1

@@ -24,7 +24,7 @@ func checkFailoverPodsMetric(m *members) {
 
 	row := regions.SpillRow{Source: "us-east", Model: "llama", Lifetime: time.Minute, Table: 1}
 	m.sends(s, row)
-	s.waitForDemand(0)
+	s.waitForDemand(inUse)
 	if !absent() {
 		t.Error("the metric has a value although the director sent no figure")
 	}

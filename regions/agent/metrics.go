@@ -16,13 +16,14 @@ var demandDesc = prometheus.NewDesc(
 	"rhumb_scale_demand_slots",
 	"Slots that this region needs: its running, queued and recently rejected requests, plus the load that "+
 		"goes to other regions for lack of pods here. A request counts as more than one slot if pods become full before all their "+
-		"configured slots are in use. Divide by slots per pod to get the pods needed. Absent while unknown.",
+		"configured slots are in use. Divide by slots per pod to get the pods needed. At least 0.001 for 5 minutes after a request. Absent while unknown.",
 	[]string{"model"}, nil,
 )
 
 var demandPodsDesc = prometheus.NewDesc(
 	"rhumb_scale_demand_pods",
-	"Pods that this region's demand would fill, at the pods' measured capacity; 0.5 for any demand before the first pod. Absent while unknown.",
+	"Pods that this region's demand would fill, at the pods' measured capacity; 0.5 for any demand before the first pod. "+
+		"At least 0.001 for 5 minutes after a request. Absent while unknown.",
 	[]string{"model"}, nil,
 )
 

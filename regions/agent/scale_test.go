@@ -37,6 +37,9 @@ func demands(t *testing.T, registry *prometheus.Registry) map[string]float64 {
 	return out
 }
 
+// inUse is the demand for a model that has no request now, but has had one or may have.
+const inUse = 0.001
+
 // waitForDemand waits until a site's demand for llama is as given.
 func (s *site) waitForDemand(slots float64) {
 	s.t.Helper()
@@ -70,14 +73,14 @@ func TestDemandOfARegion(t *testing.T) {
 			}
 		}
 	}
-	us.waitForDemand(0)
-	eu.waitForDemand(0)
+	us.waitForDemand(inUse)
+	eu.waitForDemand(inUse)
 	endEU := open(eu, 4)
 	endUS := open(us, 3)
 	us.waitForDemand(3)
 	eu.waitForDemand(4)
 	endUS()
-	us.waitForDemand(0)
+	us.waitForDemand(inUse)
 
 	for _, p := range us.pods {
 		p.Crash()
@@ -98,13 +101,13 @@ func TestDemandOfARegion(t *testing.T) {
 		t.Errorf("%d requests in eu-west, want 4 of its own and 5 of us-east", busy)
 	}
 	endUS()
-	us.waitForDemand(0)
+	us.waitForDemand(inUse)
 	eu.waitForDemand(4)
 	row.Diverted = regions.Slots(6)
 	m.sends(us, row)
 	us.waitForDemand(6)
 	endEU()
-	eu.waitForDemand(0)
+	eu.waitForDemand(inUse)
 	if in := eu.proxy.SpilledIn(); len(in) != 0 {
 		t.Errorf("counted as from elsewhere to the end: %v", in)
 	}
@@ -193,7 +196,7 @@ func TestDemandIncludesQueuedRequests(t *testing.T) {
 	s.waitForDemand(3)
 	leave()
 	clients.Wait()
-	s.waitForDemand(0)
+	s.waitForDemand(inUse)
 }
 
 // TestDemandWithoutPods checks that queued and refused requests count as demand
@@ -235,7 +238,37 @@ func TestDemandWithoutPods(t *testing.T) {
 	clients.Wait()
 	s.waitForDemand(2)
 	skipped.Store(int64(admit.RefusedFor))
+	s.waitForDemand(inUse)
+	skipped.Add(int64(scale.InUseFor))
 	s.waitForDemand(0)
+}
+
+// A short request is over before the agent next counts its requests. Health checks, the agent's or a client's, are no use.
+func TestShortRequestKeepsDemandAboveZero(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	o, pods := m.options("us-east", "llama")
+	var skipped atomic.Int64
+	o.Now = func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
+	s := m.start(o, pods)
+	s.waitForDemand(inUse)
+	skipped.Add(int64(scale.InUseFor))
+	s.waitForDemand(0)
+	demandAfter := func(method, path, body string) float64 {
+		t.Helper()
+		if res, text, err := s.do(method, s.url(path), body); err != nil || res.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %v %s", path, err, text)
+		}
+		ended := o.Now()
+		regionstest.Eventually(t, testTimeout, func() bool { return s.facts.Load().At.After(ended) }, "the agent counts again")
+		return demands(t, o.Registry)["llama"]
+	}
+	if got := demandAfter(http.MethodGet, "/v2/models/llama/ready", ""); got != 0 {
+		t.Errorf("a demand of %v after a health check", got)
+	}
+	if got := demandAfter(http.MethodPost, "/v2/models/llama/generate", unaryPrompt("q", 1)); got == 0 {
+		t.Error("no demand after a request")
+	}
 }
 
 // An agent that starts without pods knows their model only from the directors.
@@ -258,5 +291,5 @@ func TestDemandForAModelThatLeftBeforeTheAgentStarted(t *testing.T) {
 	})
 	s.waitForDemand(1)
 	leave()
-	regionstest.Eventually(t, testTimeout, func() bool { return len(demands(t, s.opts.Registry)) == 0 }, "the demand ends")
+	s.waitForDemand(inUse)
 }

@@ -68,6 +68,7 @@ func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traf
 			podCache: podCache, failoverContexts: failoverContexts,
 		})
 	}
+	f.noteUse(models, t.Previous)
 	return f
 }
 

@@ -35,6 +35,8 @@ type Facts struct {
 	// new agent would mistake missing data for zero demand.
 	Complete bool
 	Models   []Model
+
+	started time.Time // the time of the agent's first snapshot
 }
 
 // Model holds one agent's request counts for one model.
@@ -66,6 +68,9 @@ type Model struct {
 	HasFailover bool
 
 	backlog backlog
+	use     use
+	// mayBeInUse means that the model may have had a request shortly before the agent started.
+	mayBeInUse bool
 	// contexts is the slots of the pods in [Traffic.ContextPods], and lowContexts the part of low priority.
 	contexts, lowContexts regions.MilliSlots
 	// largestPod is the most that a pod has counted for since its size was last known.
@@ -88,7 +93,7 @@ type Slots struct {
 // scales down again.
 //
 // A backlog counts as the slots that clear it in two minutes. The demand is at least the slots of the pods whose caches
-// hold the active conversations.
+// hold the active conversations, and is above zero for [InUseFor] after any request.
 //
 // A request normally counts as one slot. If pods become full before all their configured slots are
 // in use, it counts as proportionally more, so that dividing by the configured slots still gives
@@ -105,7 +110,7 @@ func Demand(f *Facts, now time.Time) ([]Slots, error) {
 	}
 	out := make([]Slots, 0, len(f.Models))
 	for _, m := range f.Models {
-		out = append(out, Slots{m.Name, m.demand()})
+		out = append(out, Slots{m.Name, max(m.demand(), m.least())})
 	}
 	return out, nil
 }
@@ -120,13 +125,15 @@ func (m *Model) Pods() (float64, bool) {
 const firstPod = 0.5
 
 // PodsOrFirst is like [Model.Pods], but also has a result for a region that has not had a pod yet: zero
-// without demand, and otherwise enough to start one pod.
-func (m *Model) PodsOrFirst() float64 { return m.podsOrFirst(m.requests()) }
+// without demand, and otherwise enough to start one pod. Like [Demand], it is above zero while the model is in use.
+func (m *Model) PodsOrFirst() float64 {
+	return max(m.podsOrFirst(m.requests()), float64(m.least())/float64(regions.Slots(1)))
+}
 
 // LowPods returns the part of [Model.PodsOrFirst] that is due to requests of low priority.
 func (m *Model) LowPods() float64 {
 	others := m.requestsHere(int(m.Low)) + max(0, m.SpilledOut-m.LowSpilledOut, m.Diverted)
-	return m.PodsOrFirst() - m.podsOrFirst(max(others, m.contexts-m.lowContexts))
+	return m.podsOrFirst(m.requests()) - m.podsOrFirst(max(others, m.contexts-m.lowContexts))
 }
 
 // FailoverPods converts [Model.Failover] to pods as [Model.PodsOrFirst] does for demand. The result is at least the pods whose caches

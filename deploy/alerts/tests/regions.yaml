@@ -156,7 +156,7 @@ tests:
     input_series:
       - {series: 'rhumb_agent_info{job="a", instance="eu1", region="eu"}', values: '1x40'}
       - {series: 'rhumb_agent_pods{job="a", instance="eu1", region="eu", model="m", state="ready"}', values: '0x40'}
-      - {series: 'rhumb_scale_demand_slots{job="a", instance="eu1", model="m"}', values: '0x19 3x20'}
+      - {series: 'rhumb_scale_demand_slots{job="a", instance="eu1", model="m"}', values: '0x9 0.001x9 3x20'}
     promql_expr_test:
       - eval_time: 19m
         expr: *firing
