@@ -20,6 +20,8 @@ type Pod struct {
 	Models []PodModel
 	// Terminating pods finish their in-flight requests and get no new ones.
 	Terminating bool
+	// Unready pods fail their readiness probe in Kubernetes. They get requests only when the ready pods cannot take them.
+	Unready bool `json:",omitempty"`
 	// Host is the name to use in the Host header and for TLS. It may be empty.
 	Host string
 	// TLS requires TLS on all of the pod's ports.

@@ -106,7 +106,7 @@ func (p *Pool) Occupancy(now time.Time, name regions.ModelName) (requests, pods 
 		return 0, 0, 0
 	}
 	for _, b := range m.backends {
-		if b.open() > 0 {
+		if b.offered(now) > 0 {
 			requests += b.load(now) - b.sharedLoad(now)
 			pods += b.workers.scale(1)
 		}

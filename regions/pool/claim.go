@@ -240,6 +240,9 @@ func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *regions.Requ
 		p.describeCache(now, b, req, &c)
 		choice.add(b, &c)
 	}
+	if !trusted {
+		choice.dropStandbys(now)
+	}
 	return refusal, trusted
 }
 

@@ -158,6 +158,7 @@ func (p *Pool) tickHealthLocked(now time.Time, m *model, passed time.Duration) {
 			}
 		}
 	}
+	m.noteReady()
 	if h.silent != h.stalled() {
 		h.silent = !h.silent
 		m.speed.forget() // waits for a stalled pod say nothing about its speed

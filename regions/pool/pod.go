@@ -46,6 +46,7 @@ type backend struct {
 	// backend is kept until its last request ends.
 	listed      bool
 	terminating bool           // as reported by discovery
+	unready     bool           // as reported by discovery; see standby.go
 	suspect     bool           // the pod may have failed, so others are preferred; set by SetSuspect
 	resting     bool           // the backend is idle, and most ticks skip it; see rest.go
 	delivering  bool           // as of the last tick, the pod has output although its checks fail
@@ -125,6 +126,7 @@ type model struct {
 	versions    map[int64]bool // the versions that any backend has
 	awake       bool           // the next tick visits the model, which is in Pool.awake
 	hasRouters  bool           // one of the backends is or was a router with workers
+	hasReady    bool           // a pod that is not marked unready is in rotation, and has not stalled
 	connected   connected
 	senders     sender.Recent
 	parallel    int       // the most requests that a pod has been seen to run at once
@@ -245,8 +247,11 @@ func (p *pod) load(now time.Time) (sum int) {
 }
 
 // trusted reports whether the pod is free of suspicion: it is not marked as suspect, no request that it failed is being
-// retried, and it passes its health checks. Other pods get requests only when no trusted pod has a free slot.
-func (b *backend) trusted() bool { return !b.suspect && b.pendingRetries == 0 && b.probed.Pass() }
+// retried, it passes its health checks, and it does not stand by. Other pods get requests only when no trusted pod has a
+// free slot.
+func (b *backend) trusted() bool {
+	return !b.suspect && b.pendingRetries == 0 && b.probed.Pass() && !b.standsBy()
+}
 
 // claim counts a request that takes a slot.
 func (b *backend) claim() {
@@ -267,7 +272,7 @@ func (b *backend) idle() bool { return b.inFlight == 0 && b.slotless == 0 }
 // update syncs the pod's backends with spec and reports whether anything changed. Backends that are missing from spec get no
 // new requests, and are kept until their last request ends.
 func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regions.ModelName) *model) bool {
-	changed := p.spec != nil && p.spec.Terminating != spec.Terminating
+	changed := p.spec != nil && (p.spec.Terminating != spec.Terminating || p.spec.Unready != spec.Unready)
 	spec.Models = slices.Clone(spec.Models)
 	p.spec = &spec
 	p.id = spec.ID
@@ -277,7 +282,7 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 		kept[m.Name] = true
 	}
 	for _, b := range p.backends {
-		b.terminating = spec.Terminating
+		b.terminating, b.unready = spec.Terminating, spec.Unready
 		if b.listed && !kept[b.model.name] {
 			b.listed = false
 			changed = true
@@ -287,7 +292,7 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 		b := p.backend(m.Name)
 		of := find(m.Name)
 		if b == nil {
-			b = &backend{pod: p, group: new(engineGroup), model: of, terminating: spec.Terminating}
+			b = &backend{pod: p, group: new(engineGroup), model: of, terminating: spec.Terminating, unready: spec.Unready}
 			p.backends = append(p.backends, b)
 			p.byModel[m.Name] = b
 			b.model.addBackend(b)

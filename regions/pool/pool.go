@@ -61,6 +61,7 @@
 //   - loadcost.go: a model is loaded on another server. loaded.go tracks which models each server has in memory.
 //   - ranks.go: a rank of a data-parallel server is chosen.
 //   - reserve.go: requests of low priority leave slots free for others.
+//   - standby.go: a pod that Kubernetes marks unready gets only what the ready pods cannot take.
 //   - connected.go: a pod with an open connection wins a tie.
 //
 // Capacity:
@@ -206,6 +207,7 @@ func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
 	p.sweepLocked()
 	for _, m := range p.models {
 		changed = p.readmitExcessLocked(now, m) || changed
+		m.noteReady()
 		p.wakeModelLocked(m)
 	}
 	p.settleLocked(now, false)

@@ -53,9 +53,13 @@ func (m *model) status(now time.Time, queued int, o *Options) regions.ModelStatu
 			count(&out.Pods, v.State, 1)
 		default:
 			count(&out.Pods, v.State, uint16(b.workers.scale(1)))
-			out.Slots += regions.Slots(max(min(1, b.open()), b.open()-b.sharedLoad(now)))
-			if b.open() > 0 {
+			offered := b.offered(now)
+			out.Slots += regions.Slots(offered)
+			if offered > 0 {
 				proof := b.proof(now, o)
+				if b.standsBy() {
+					proof.Running = min(proof.Running, offered)
+				}
 				out.Proven += regions.Slots(proof.Running)
 				out.Unproven = out.Unproven || !proof.Full
 			}

@@ -11,7 +11,7 @@ import (
 // evidence returns the facts from which package verdict judges the backend's health. It leaves out the backend's load.
 func (b *backend) evidence() verdict.Evidence {
 	return verdict.Evidence{
-		Removed: !b.listed, Terminating: b.terminating,
+		Removed: !b.listed, Terminating: b.terminating, StandsBy: b.standsBy(),
 		Finding: b.probed.Finding, Delivering: b.delivering,
 		Requests: b.outlier.Pod(), Ejection: b.why,
 		RefusesIdle: b.refusesIdle,
@@ -40,7 +40,7 @@ func (b *backend) responsive() bool {
 // state returns whether the backend is ready, in slow start, ejected, draining or gone, from discovery, health checks and
 // the results of requests.
 func (b *backend) state() regions.PodState {
-	if b.listed && verdict.Untroubled(b.terminating, b.probed.Finding) {
+	if b.listed && verdict.Untroubled(b.terminating || b.unready, b.probed.Finding) {
 		return b.outlier.Pod()
 	}
 	return b.judge(false).State
@@ -114,6 +114,7 @@ func (p *Pool) setChecks(now time.Time, id regions.PodID, name regions.ModelName
 	before := b.judge(false)
 	restarted = b.applyChecks(now, c, &p.options)
 	if p.readmitExcessLocked(now, b.model) || b.judge(false) != before {
+		b.model.noteReady()
 		p.notify()
 	}
 	return before.State, restarted

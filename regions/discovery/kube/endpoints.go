@@ -16,9 +16,8 @@ import (
 
 // podEndpoint is a pod as described by one endpoint of one slice.
 type podEndpoint struct {
-	pod   regions.Pod
-	v6    bool
-	ready bool
+	pod regions.Pod
+	v6  bool
 }
 
 // read converts sorted EndpointSlices to pods. The result left describes why any endpoints were
@@ -115,7 +114,8 @@ func (o *Options) endpoint(slice *discoveryv1.EndpointSlice, e *discoveryv1.Endp
 	}
 	c := e.Conditions
 	p.Terminating = value(c.Terminating, false)
-	return key, podEndpoint{pod: p, v6: addr.Is6(), ready: value(c.Ready, true)}, nil
+	p.Unready = !value(c.Serving, value(c.Ready, true)) // with publishNotReadyAddresses, Ready is always true
+	return key, podEndpoint{pod: p, v6: addr.Is6()}, nil
 }
 
 // merge combines two endpoints of one pod, whose slices may be updated at different times. The pod
@@ -126,7 +126,7 @@ func merge(a, b podEndpoint) podEndpoint {
 	if a.v6 && !b.v6 {
 		out = b
 	}
-	out.ready = a.ready || b.ready
+	out.pod.Unready = a.pod.Unready && b.pod.Unready
 	out.pod.Terminating = a.pod.Terminating || b.pod.Terminating
 	return out
 }
@@ -139,7 +139,7 @@ func unique(seen map[string]podEndpoint) []regions.Pod {
 		if s.pod.Terminating {
 			n += 2
 		}
-		if !s.ready {
+		if s.pod.Unready {
 			n++
 		}
 		return n

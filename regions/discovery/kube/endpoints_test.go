@@ -73,6 +73,8 @@ func formatPods(pods []regions.Pod) string {
 		text := strings.TrimPrefix(string(p.ID), "inference/")
 		if p.Terminating {
 			text += "(ends)"
+		} else if p.Unready {
+			text += "(unready)"
 		}
 		out = append(out, text)
 	}
@@ -107,11 +109,13 @@ func TestRead(t *testing.T) {
 		{what: "conditions", slices: []*discoveryv1.EndpointSlice{slice("1", v4,
 			testEndpoint("a", "10.0.0.1"), testEndpoint("b", "10.0.0.2", notReady), testEndpoint("c", "10.0.0.3", terminating), testEndpoint("d", "10.0.0.4", failing),
 			testEndpoint("e", "10.0.0.5", publishedTerminating), testEndpoint("f", "10.0.0.6", publishedNotReady))},
-			want: "inference/a 10.0.0.1:8000, inference/b 10.0.0.2:8000, inference/c 10.0.0.3:8000 ends, inference/d 10.0.0.4:8000 ends, inference/e 10.0.0.5:8000 ends, inference/f 10.0.0.6:8000"},
+			want: "inference/a 10.0.0.1:8000, inference/b 10.0.0.2:8000 unready, inference/c 10.0.0.3:8000 ends, inference/d 10.0.0.4:8000 ends, inference/e 10.0.0.5:8000 ends, inference/f 10.0.0.6:8000 unready"},
 		{what: "no conditions and no pod, as written by hand", slices: []*discoveryv1.EndpointSlice{slice("1", v4, bare("10.0.0.1"))},
 			want: "10.0.0.1:8000 10.0.0.1:8000"},
 		{what: "one pod in two slices, while it is moved", slices: []*discoveryv1.EndpointSlice{slice("1", v4, testEndpoint("a", "10.0.0.1", terminating)), slice("2", v4, testEndpoint("a", "10.0.0.1"))},
 			want: "inference/a 10.0.0.1:8000 ends"},
+		{what: "ready in one of two slices", slices: []*discoveryv1.EndpointSlice{slice("1", v4, testEndpoint("a", "10.0.0.1", notReady)), slice("2", v4, testEndpoint("a", "10.0.0.1"))},
+			want: "inference/a 10.0.0.1:8000"},
 		{what: "one pod of both families", slices: []*discoveryv1.EndpointSlice{slice("1", v6, testEndpoint("a", "fd00::1"), testEndpoint("b", "fd00::2")), slice("2", v4, testEndpoint("a", "10.0.0.1"))},
 			want: "inference/a 10.0.0.1:8000, inference/b [fd00::2]:8000"},
 		{what: "the same, IPv6", family: "ip6", slices: []*discoveryv1.EndpointSlice{slice("1", v6, testEndpoint("a", "fd00::1"), testEndpoint("b", "fd00::2")), slice("2", v4, testEndpoint("a", "10.0.0.1"))},
@@ -121,7 +125,7 @@ func TestRead(t *testing.T) {
 		{what: "an address that went to another pod", slices: []*discoveryv1.EndpointSlice{slice("1", v4, testEndpoint("a", "10.0.0.1", terminating)), slice("2", v4, testEndpoint("b", "10.0.0.1"))},
 			want: "inference/b 10.0.0.1:8000"},
 		{what: "a pod of a StatefulSet, before and after", slices: []*discoveryv1.EndpointSlice{slice("1", v4, testEndpoint("a", "10.0.0.1", terminating)), slice("2", v4, reborn("a", "10.0.0.2", notReady))},
-			want: "inference/a 10.0.0.2:8000"},
+			want: "inference/a 10.0.0.2:8000 unready"},
 		{what: "names", slices: []*discoveryv1.EndpointSlice{slice("1", fqdn, bare("triton.example.com"))}},
 		{what: "no port of that name", slices: []*discoveryv1.EndpointSlice{without(slice("1", v4, testEndpoint("a", "10.0.0.1")), port("web", 8000), port("grpc", 8001))},
 			left: `no port named http for HTTP, only "grpc", "web"`},
@@ -153,6 +157,8 @@ func TestRead(t *testing.T) {
 			text := fmt.Sprintf("%s %s", p.ID, p.HTTP)
 			if p.Terminating {
 				text += " ends"
+			} else if p.Unready {
+				text += " unready"
 			}
 			if c.ports != nil {
 				for name, at := range map[string]netip.AddrPort{"grpc": p.GRPC, "openai": p.OpenAI, "metrics": p.Metrics} {

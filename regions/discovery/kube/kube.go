@@ -84,9 +84,9 @@ func DefaultOptions(service string) Options {
 // Source is a [discovery.Source] for the pods of a Service. A pod's ID is
 // namespace/name, which is the same across agents and restarts.
 //
-// A terminating pod is reported as such until it leaves the slices. Kubernetes
-// readiness is ignored: agents probe each model faster than the kubelet does,
-// and an unresponsive kubelet or node must not remove working pods.
+// A terminating pod is reported as such until it leaves the slices. So is an
+// unready pod, because an unresponsive kubelet or node must not remove working
+// pods.
 type Source struct {
 	*discovery.Journal
 	opts Options

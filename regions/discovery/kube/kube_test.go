@@ -151,17 +151,17 @@ func testWatch(t *testing.T, json bool) {
 		a.put(slice("s-1", v4, testEndpoint("a", "10.0.0.1", terminating), testEndpoint("b", "10.0.0.2")))
 		r.want("a pod ends", "a(ends) b c", 4, false)
 		a.put(slice("s-1", v4, testEndpoint("a", "10.0.0.1", terminating), testEndpoint("b", "10.0.0.2", notReady)))
-		r.want("a pod that is not ready stays", "a(ends) b c", 4, false)
+		r.want("a pod that is not ready stays", "a(ends) b(unready) c", 5, false)
 		a.put(slice("s-1", v4, testEndpoint("b", "10.0.0.2", notReady)))
-		r.want("the pod is gone", "b c", 5, false)
+		r.want("the pod is gone", "b(unready) c", 6, false)
 		a.do(func() {
 			a.broadcast(event{"BOOKMARK", &discoveryv1.EndpointSlice{ObjectMeta: metav1.ObjectMeta{ResourceVersion: "999"}}})
 		})
-		r.want("a bookmark", "b c", 5, false)
+		r.want("a bookmark", "b(unready) c", 6, false)
 		a.delete("s-2")
-		r.want("a slice is gone", "b", 6, false)
+		r.want("a slice is gone", "b(unready)", 7, false)
 		r.advance(time.Hour)
-		r.want("an hour in which nothing happens", "b", 6, false)
+		r.want("an hour in which nothing happens", "b(unready)", 7, false)
 		if a.lists < 11 || a.lists > 14 || r.healedCount() != "0" {
 			t.Errorf("%d lists in an hour, healed %s", a.lists, r.healedCount())
 		}

@@ -124,6 +124,9 @@ func (p *inferencePool) sliceOf(pod *corev1.Pod) *discoveryv1.EndpointSlice {
 		return slice
 	}
 	slice.Annotations = pod.Annotations
+	isReady := slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+	})
 	for _, ip := range pod.Status.PodIPs {
 		family := discoveryv1.AddressTypeIPv6
 		if addr, _ := netip.ParseAddr(ip.IP); addr.Is4() {
@@ -133,7 +136,7 @@ func (p *inferencePool) sliceOf(pod *corev1.Pod) *discoveryv1.EndpointSlice {
 			slice.AddressType = family
 			slice.Endpoints = []discoveryv1.Endpoint{{
 				Addresses:  []string{ip.IP},
-				Conditions: discoveryv1.EndpointConditions{Terminating: new(pod.DeletionTimestamp != nil)},
+				Conditions: discoveryv1.EndpointConditions{Serving: &isReady, Terminating: new(pod.DeletionTimestamp != nil)},
 			}}
 		}
 	}

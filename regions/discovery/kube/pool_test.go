@@ -15,6 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
+const readyJSON = `"conditions":[{"type":"Ready","status":"True"}],`
+
 func podJSON(name, app, metadata, status string) string {
 	return fmt.Sprintf(`{"apiVersion":"v1","kind":"Pod","metadata":{"name":%q,"namespace":"inference","labels":{"app":%q}%s},"status":{%s}}`, name, app, metadata, status)
 }
@@ -36,7 +38,7 @@ func (s *poolServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		items = podJSON("a", "old", "", `"podIPs":[{"ip":"fd00::1"},{"ip":"10.0.0.1"}]`) + "," + podJSON("pending", "old", "", "") + "," +
 			podJSON("failed", "old", "", `"phase":"Failed","podIPs":[{"ip":"10.0.0.9"}]`)
 	case "/api/v1/namespaces/inference/pods?app=new":
-		items = podJSON("b", "new", "", `"podIPs":[{"ip":"10.0.0.2"}]`)
+		items = podJSON("b", "new", "", readyJSON+`"podIPs":[{"ip":"10.0.0.2"}]`)
 	default:
 		http.NotFound(w, r)
 		return
@@ -78,6 +80,9 @@ func TestInferencePool(t *testing.T) {
 				var got []string
 				for _, p := range pods {
 					got = append(got, fmt.Sprint(p.ID, " ", p.HTTP, " ", p.Terminating))
+					if p.Unready {
+						got[len(got)-1] += " unready"
+					}
 				}
 				if strings.Join(got, "; ") != set {
 					t.Fatalf("%s: got %q, want %q", when, got, set)
@@ -91,8 +96,10 @@ func TestInferencePool(t *testing.T) {
 			api.pool.Store(pool)
 			api.poolEvents <- "{}"
 		}
-		want("at the start", "inference/a 10.0.0.1:8000 false")
-		api.podEvents <- podJSON("a", "old", `,"deletionTimestamp":"2030-01-01T00:00:00Z"`, `"podIPs":[{"ip":"10.0.0.1"}]`)
+		want("at the start", "inference/a 10.0.0.1:8000 false unready")
+		api.podEvents <- podJSON("a", "old", "", readyJSON+`"podIPs":[{"ip":"10.0.0.1"}]`)
+		want("once it is ready", "inference/a 10.0.0.1:8000 false")
+		api.podEvents <- podJSON("a", "old", `,"deletionTimestamp":"2030-01-01T00:00:00Z"`, readyJSON+`"podIPs":[{"ip":"10.0.0.1"}]`)
 		want("after a deletion", "inference/a 10.0.0.1:8000 true")
 		change("")
 		want("without the pool", "")
@@ -104,10 +111,10 @@ func TestInferencePool(t *testing.T) {
 			api.podEvents <- strings.Replace(pod, `"app"`, `"llm-d.ai/role":"`+role+`","app"`, 1)
 		}
 		relabel("decode", `"llm-d.ai/active-ports":"9000, 8001"`)
-		want("with one active port", b+"; inference/c/8001 10.0.0.3:8001 false")
+		want("with one active port", b+"; inference/c/8001 10.0.0.3:8001 false unready")
 		relabel("prefill", "")
 		want("as a prefill pod", b)
 		relabel("prefill-decode", `"inference.networking.k8s.io/active-ports":"8000"`)
-		want("with both roles and the older annotation", b+"; inference/c 10.0.0.3:8000 false")
+		want("with both roles and the older annotation", b+"; inference/c 10.0.0.3:8000 false unready")
 	})
 }

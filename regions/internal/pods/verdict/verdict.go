@@ -91,6 +91,8 @@ func (c *Checks) Delivering(lastOutput, now time.Time) bool {
 type Evidence struct {
 	// Removed and Terminating come from discovery.
 	Removed, Terminating bool
+	// StandsBy means that Kubernetes marks the pod unready, while the model has a ready pod that works.
+	StandsBy bool
 	// Finding comes from the health checks.
 	Finding Finding
 	// Delivering is the result of [Checks.Delivering].
@@ -129,6 +131,10 @@ func Of(e *Evidence) Verdict {
 		return out(Failing, regions.PodEjected, e.Ejection)
 	case e.Stalled:
 		return ofStall(e)
+	case e.StandsBy && checked.State.Takes():
+		checked.State, checked.Why = regions.PodWarming, "not ready in Kubernetes: it gets only the requests that the ready pods cannot take"
+	}
+	switch {
 	case e.RefusesIdle:
 		checked.Kind, checked.Why = Full, "it refuses requests although it is not known to hold any: it is broken, or has other clients"
 	case e.NoRoom:
@@ -138,8 +144,8 @@ func Of(e *Evidence) Verdict {
 }
 
 // Untroubled reports whether the state of a listed pod's verdict is simply [Evidence.Requests]. It spares a large pool
-// from gathering the evidence on most pods.
-func Untroubled(terminating bool, finding Finding) bool { return !terminating && finding == Passing }
+// from gathering the evidence on most pods. marked says that discovery has marked the pod as terminating or unready.
+func Untroubled(marked bool, finding Finding) bool { return !marked && finding == Passing }
 
 // ofStall returns the verdict on a pod that passes its checks and produces nothing.
 func ofStall(e *Evidence) Verdict {
