@@ -248,7 +248,7 @@ func echoBinarySequence(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(request.Parameters.ID)
 }
 
-// sequenceIDs returns what a pod gets for a key's sequence 1: over HTTP, in a unary call, and in two messages of a stream.
+// sequenceIDs returns what a pod gets for a key's sequence 1: over HTTP, in unary calls, and in two messages of a stream.
 func (s *site) sequenceIDs(key string) []string {
 	s.t.Helper()
 	const object = `{"inputs":[],"parameters":{"sequence_id": 1 ,"sequence_start":true}}`
@@ -266,6 +266,13 @@ func (s *site) sequenceIDs(key string) []string {
 		s.t.Fatal(err)
 	}
 	ids := []string{overHTTP, unary.GetId()}
+	for i := range 100 { // in a random order, so the ID is usually far from the start
+		call.Parameters[strconv.Itoa(i)] = &pb.InferParameter{ParameterChoice: &pb.InferParameter_StringParam{StringParam: strings.Repeat("x", 400<<(i%2*4))}}
+	}
+	if unary, err = s.grpcClient(nil).ModelInfer(metadata.AppendToOutgoingContext(s.t.Context(), "x-api-key", tokenOf(key)), call); err != nil {
+		s.t.Fatal(err)
+	}
+	ids = append(ids, unary.GetId())
 	stream := s.streamAs(tokenOf(key))
 	for range 2 {
 		if err := stream.Send(call); err != nil {

@@ -189,7 +189,7 @@ func (inbound *requestState) scanJSON(body *client.Body) error {
 
 // readMessage scans the message of a unary call, and leaves r with what the engine may get.
 func (inbound *requestState) readMessage(r *http.Request, body *client.Body, limits client.Limits) error {
-	m := peek.Messages{Field: inbound.state.messageField}
+	m := inbound.newMessageScanner()
 	if _, err := body.WriteTo(&m); err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func (inbound *requestState) readMessage(r *http.Request, body *client.Body, lim
 	inbound.route.model = regions.ModelName(m.Model)
 	inbound.measureMessage(body.Content, body.Length()-messagePrefix)
 	inbound.state.decodeMessage()
-	if inbound.state.sequence == "" || inbound.fields.Sequences.IsShared() {
+	if !inbound.state.mentionsSequence && !m.HasLargeParameter || inbound.fields.Sequences.IsShared() {
 		return nil
 	}
 	_, err := inbound.replaceBody(r, limits, func(to io.Writer) error {

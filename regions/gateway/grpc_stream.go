@@ -37,7 +37,7 @@ func (inbound *requestState) readStream(r *http.Request, limits client.Limits) e
 		_ = messages.Close()
 		first.Close()
 	}
-	scanner := &peek.Messages{Field: inbound.state.messageField}
+	scanner := new(inbound.newMessageScanner())
 	to := io.MultiWriter(scanner, first)
 	var prefix bytes.Buffer // compression flag and length
 	_, err := io.CopyN(to, io.TeeReader(messages, &prefix), messagePrefix)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/internal/tenant"
+	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
@@ -22,6 +23,7 @@ type stateFields struct {
 	start, noStore, stop           bool
 	flex                           bool // the request asks for OpenAI's tier for work that can wait
 	generatesTokens                bool // a gRPC message is for TensorRT-LLM's engine, which has no profile
+	mentionsSequence               bool // a parameter of a gRPC message may name a sequence, even if it is not decoded
 	// version is the model version in a gRPC message.
 	version string
 	// message collects the small fields of a ModelInferRequest.
@@ -65,8 +67,8 @@ const maxDecoded = 16 << 10
 
 // messageField collects one field of a ModelInferRequest for decodeMessage.
 func (f *stateFields) messageField(number int, content []byte) {
-	const parameters = 4
-	if len(f.message) < maxDecoded/2 || number <= parameters && len(f.message) < maxDecoded {
+	f.mentionsSequence = f.mentionsSequence || number == peek.ParametersField && bytes.Contains(content, []byte(tenant.SequenceParameter))
+	if len(f.message) < maxDecoded/2 || number <= peek.ParametersField && len(f.message) < maxDecoded {
 		f.message = protowire.AppendBytes(protowire.AppendTag(f.message, protowire.Number(number), protowire.BytesType), content)
 	}
 }

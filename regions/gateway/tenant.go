@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/internal/formats/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/peek"
 )
 
 // tenancy says which of the engines' state is kept apart for each tenant. A tenant is a team, or a key without a team.
@@ -81,12 +82,17 @@ func (r route) mayCountCacheHits() bool {
 	}
 }
 
+// newMessageScanner returns a scanner that rejects the gRPC messages in which withOwnSequences would miss an ID.
+func (inbound *requestState) newMessageScanner() peek.Messages {
+	return peek.Messages{Field: inbound.state.messageField, NeedsOrder: !inbound.fields.Sequences.IsShared()}
+}
+
 // withOwnSequences returns a reader of gRPC messages in which the tenant's sequence IDs have replaced the client's.
 func (inbound *requestState) withOwnSequences(messages io.Reader) io.Reader {
 	if inbound.fields.Sequences.IsShared() {
 		return messages
 	}
-	return rewrite.MessageStarts(messages, inbound.fields.Sequences.ReplaceSequence)
+	return rewrite.LeadingFields(messages, inbound.fields.Sequences.ReplaceSequence)
 }
 
 // hitHider removes the counts of cached tokens from a response, unless it came from the tenant's own cache. The proxy has

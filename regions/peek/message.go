@@ -13,12 +13,21 @@ const ErrCompressed = BodyError("compressed messages are not taken: send without
 const (
 	errNoMessage = BodyError("the gRPC message is not valid protobuf for this method")
 	errNameTwice = BodyError("the gRPC message sets model_name twice")
+	errLate      = BodyError("the gRPC message must have its parameters before its tensors, as protobuf libraries write it")
 	errNameLong  = BodyError("the model's name must have at most 255 bytes")
 	errOther     = BodyError("all messages of a gRPC call must name the same model, unless they are on a stream and begin with model_name")
 )
 
 // prefixSize is the length of a gRPC message header: a compression flag and a four-byte length.
 const prefixSize = 5
+
+// ParametersField is the number of the parameters in Triton's ModelInferRequest.
+const ParametersField = 4
+
+// IsLeading reports whether a field of a ModelInferRequest is one of those before its tensors.
+func IsLeading(number protowire.Number, wire protowire.Type) bool {
+	return number <= ParametersField && wire == protowire.BytesType
+}
 
 // maxField is the size of the largest field that is passed to [Messages.Field].
 const maxField = 512
@@ -34,6 +43,10 @@ type Messages struct {
 	// Field, if set, is called with the number and content of each other
 	// length-delimited field of at most 512 bytes. It must not retain the content.
 	Field func(number int, content []byte)
+	// NeedsOrder rejects a parameter that follows a field that is not leading.
+	NeedsOrder bool
+	// HasLargeParameter is true once a parameter was too large for Field.
+	HasLargeParameter bool
 
 	err error
 
@@ -48,6 +61,7 @@ type Messages struct {
 	text   []byte // content of the current field, if it is kept
 	want   uint64 // full length of the current field's content
 	named  bool   // field 1 was seen in this message
+	isLate bool   // this message's leading fields have ended
 }
 
 // fieldState is the scanner's state.
@@ -113,7 +127,7 @@ func (m *Messages) head(p []byte) int {
 		m.err = errNoMessage
 	}
 	m.have, m.left = 0, binary.BigEndian.Uint32(m.prefix[1:])
-	m.state, m.named, m.text = fieldTag, false, m.text[:0]
+	m.state, m.named, m.isLate, m.text = fieldTag, false, false, m.text[:0]
 	m.shift, m.number = 0, 0
 	m.settle()
 	return n
@@ -177,6 +191,8 @@ func (m *Messages) varint(c byte) error {
 		m.state, m.skip = fieldSkip, n
 		if m.Field != nil && n <= maxField {
 			m.state, m.want = fieldText, n
+		} else if m.field == ParametersField {
+			m.HasLargeParameter = true
 		}
 	case fieldName:
 		if n > maxName {
@@ -194,7 +210,11 @@ func (m *Messages) tag(n uint64) error {
 		return errNoMessage
 	}
 	m.field = int(field)
-	switch wire := protowire.Type(n & 7); {
+	wire := protowire.Type(n & 7)
+	m.isLate = m.isLate || !IsLeading(protowire.Number(field), wire)
+	switch {
+	case field == ParametersField && m.isLate && m.NeedsOrder:
+		return errLate
 	case field == 1 && wire != protowire.BytesType:
 		return errNoMessage
 	case field == 1 && m.named:

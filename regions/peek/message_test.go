@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -128,4 +129,21 @@ func FuzzMessages(f *testing.F) {
 			t.Fatalf("%x: %q, %v; by protowire %q, %v", message, m.Model, err, name, ok)
 		}
 	})
+}
+
+func TestParametersMustPrecedeTensors(t *testing.T) {
+	field := func(number protowire.Number, size int) []byte {
+		return protowire.AppendBytes(protowire.AppendTag(nil, number, protowire.BytesType), make([]byte, size))
+	}
+	early, late := framed(0, slices.Concat(field(1, 1), field(4, 513), field(5, 1))), framed(0, slices.Concat(field(1, 1), field(5, 1), field(4, 1)))
+	m := peek.Messages{NeedsOrder: true, Field: func(int, []byte) {}}
+	if _, err := m.Write(slices.Concat(early, early)); err != nil || !m.HasLargeParameter {
+		t.Errorf("messages in order: %v; large parameter: %v", err, m.HasLargeParameter)
+	}
+	if _, err := m.Write(late); err == nil || !strings.Contains(err.Error(), "before its tensors") {
+		t.Errorf("a late parameter: %v", err)
+	}
+	if _, err := new(peek.Messages).Write(late); err != nil {
+		t.Errorf("a late parameter where the order does not matter: %v", err)
+	}
 }

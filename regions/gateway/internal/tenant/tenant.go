@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/rhumb-lb/rhumb/regions/peek"
 	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
@@ -69,11 +70,8 @@ func (s Secret) SequenceJSON(value string) string {
 	return value
 }
 
-// ReplaceSequence returns the start of a ModelInferRequest with the tenant's ID for its sequence. Protobuf libraries write
-// parameters before tensors, so they are in the start. A client that hides its ID further back gains nothing, because
-// it does not know the IDs of other tenants.
+// ReplaceSequence returns the start of a ModelInferRequest with the tenant's ID for its sequence.
 func (s Secret) ReplaceSequence(start []byte) []byte {
-	const parametersField = 4
 	var edited []byte
 	copied := 0
 	for at := 0; at < len(start); {
@@ -81,7 +79,7 @@ func (s Secret) ReplaceSequence(start []byte) []byte {
 		if size < 0 {
 			break
 		}
-		if field := start[at : at+size]; number == parametersField && bytes.Contains(field, []byte(SequenceParameter)) {
+		if field := start[at : at+size]; number == peek.ParametersField && bytes.Contains(field, []byte(SequenceParameter)) {
 			edited = append(append(edited, start[copied:at]...), s.replaceParameter(field)...)
 			copied = at + size
 		}
