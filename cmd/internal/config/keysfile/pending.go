@@ -48,7 +48,7 @@ func Pending(path string) (names []string, err error) {
 	}
 	dir, prefix := filepath.Split(pendingPrefix(path))
 	entries, err := os.ReadDir(filepath.Clean(dir))
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // see hidesNames
 		return nil, nil
 	}
 	for _, entry := range entries {
@@ -114,6 +114,9 @@ func leavePending(path string, before, after []keyring.Key, index int, failure e
 		return failure
 	}
 	file := pendingPrefix(path) + pendingName(kind, &suspended)
+	if hidesNames(filepath.Dir(file)) {
+		return failure
+	}
 	// On most file systems, a link does not even need a free inode.
 	if os.WriteFile(file, nil, 0o600) != nil && os.Link(path, file) != nil {
 		return failure
@@ -122,6 +125,13 @@ func leavePending(path string, before, after []keyring.Key, index int, failure e
 		return failure
 	}
 	return ErrPending
+}
+
+// hidesNames reports whether someone may open the files in dir without being allowed to list them. Such a reader would miss a
+// pending withdrawal.
+func hidesNames(dir string) bool {
+	info, err := os.Stat(dir)
+	return err != nil || (info.Mode()&0o111<<2)&^info.Mode() != 0
 }
 
 // SavePending writes the pending withdrawals, if there are any, to a keys file.

@@ -63,3 +63,15 @@ func TestKeysAreWithdrawnOnAFullDisk(t *testing.T) {
 	}
 	expect(false, 0)
 }
+
+func TestWithdrawalIsNotLeftWhereAReaderWouldMissIt(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "keys.yaml")
+	if err := errors.Join(Append(path, keyring.Key{ID: "leaked", Hash: [keyring.HashSize]byte{1}}), os.Chmod(filepath.Dir(path), 0o710)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { replaceFile = atomicfile.Replace })
+	replaceFile = func(string, []byte) error { return syscall.ENOSPC }
+	if err := Remove(path, "leaked"); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("in a directory that the group cannot list: %v", err)
+	}
+}
