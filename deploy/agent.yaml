@@ -57,6 +57,9 @@ trusted_proxies: []
 # Web origins whose pages may call the gateway.
 # cors_origins: [https://app.example.com]   (for example; by default, none)
 
+# Gives HTTP/2 to every client that offers it, although such a client cannot leave a silent region.
+# prefer_http2: false
+
 agent:
   name: agent-1          # unique in its region
   region: eu-west        # a DNS label: eu-west.region.<zone>

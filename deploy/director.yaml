@@ -86,6 +86,9 @@ trusted_proxies: []
 # Web origins whose pages may call the redirector.
 # cors_origins: [https://app.example.com]   (for example; by default, none)
 
+# Gives HTTP/2 to every client that offers it, although such a client cannot leave a silent region.
+# prefer_http2: false
+
 director:
   dns:
     # The addresses that the parent zone delegates to; UDP and TCP.

@@ -142,7 +142,7 @@ func TestCutOffRedirectorClosesConnections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := newRedirectServer(handler, nil, r.log)
+	server := newRedirectServer(handler, nil, false, r.log)
 	server.yields = r.answers().yields
 	for _, step := range []struct{ reached, want string }{{"us-east ns2", ""}, {"", "close"}} {
 		r.reach(5, step.reached)

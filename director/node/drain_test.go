@@ -3,6 +3,7 @@ package node
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"io"
 	"log/slog"
 	"net"
@@ -15,7 +16,7 @@ import (
 // A client that has connected when the director stops gets its response, and a silent one cannot delay the stop forever.
 func TestRedirectorDrains(t *testing.T) {
 	t.Parallel()
-	f := newRedirectServer(nil, nil, slog.New(slog.DiscardHandler))
+	f := newRedirectServer(nil, nil, false, slog.New(slog.DiscardHandler))
 	f.server.Handler = http.RedirectHandler("http://eu-west.test", http.StatusTemporaryRedirect)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -53,5 +54,15 @@ func TestRedirectorDrains(t *testing.T) {
 	expire()
 	if _, err := conns[1].Read(make([]byte, 1)); err == nil {
 		t.Error("the silent connection received data; want it closed")
+	}
+}
+
+func TestRedirectorPrefersHTTP1(t *testing.T) {
+	for prefersHTTP2, want := range map[bool]string{false: "http/1.1", true: "h2"} {
+		f := newRedirectServer(nil, regionstest.Certificate(t, 1), prefersHTTP2, slog.New(slog.DiscardHandler))
+		config, err := f.server.TLSConfig.GetConfigForClient(&tls.ClientHelloInfo{ServerName: "route.example.com"})
+		if err != nil || len(config.NextProtos) != 2 || config.NextProtos[0] != want {
+			t.Errorf("prefer_http2: %v; got %v, %v", prefersHTTP2, config, err)
+		}
 	}
 }

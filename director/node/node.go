@@ -182,7 +182,7 @@ func (n *Node) assemble() error {
 		n.shadow = today.NewShadow(o.Shadow, func(turn int) (*today.Answers, error) { return n.sampleAnswers(label, turn) },
 			func(c *today.Cell) { n.fillCellRouting(label, c) }, n.log, o.Registry)
 	}
-	n.http = newRedirectServer(handler, o.RedirectTLS, n.log)
+	n.http = newRedirectServer(handler, o.RedirectTLS, o.PreferHTTP2, n.log)
 	n.http.yields = n.answerer.yields
 	n.http.limit(guard.New(guard.Options{Limits: o.redirectLimits(fileLimit()), Now: o.Now, Logger: n.log, Registry: o.Registry}))
 	if o.DNSOverHTTPS {

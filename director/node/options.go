@@ -101,6 +101,8 @@ type Options struct {
 	Admin admin.Options
 	// TrustedProxies are the peers whose X-Forwarded-For is accepted.
 	TrustedProxies []netip.Prefix
+	// PreferHTTP2 gives HTTP/2 to every client that offers it, also under names that fail over.
+	PreferHTTP2 bool
 	// ProxyProtocol are the peers whose connections to the redirector must begin with a PROXY protocol header.
 	ProxyProtocol []netip.Prefix
 	// Origins are the web origins whose pages may call the redirector.

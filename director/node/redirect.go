@@ -38,7 +38,7 @@ type redirectServer struct {
 
 // newRedirectServer serves HTTP/1.1 and HTTP/2, including prior-knowledge h2c. The redirect handler sets its own
 // deadlines for bodies.
-func newRedirectServer(h *redirect.Handler, c *tls.Config, log *slog.Logger) *redirectServer {
+func newRedirectServer(h *redirect.Handler, c *tls.Config, prefersHTTP2 bool, log *slog.Logger) *redirectServer {
 	f := &redirectServer{tls: livetls.New(c)}
 	f.handler.Store(h)
 	protocols := new(http.Protocols)
@@ -48,7 +48,7 @@ func newRedirectServer(h *redirect.Handler, c *tls.Config, log *slog.Logger) *re
 	f.server = &http.Server{
 		Protocols:         protocols,
 		Handler:           http.HandlerFunc(f.handle),
-		TLSConfig:         f.tls.Server("h2", "http/1.1"),
+		TLSConfig:         f.tls.HTTPServer(func(string) bool { return !prefersHTTP2 }),
 		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, WriteTimeout: 15 * time.Second,
 		IdleTimeout: 60 * time.Second, MaxHeaderBytes: 32 << 10,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),

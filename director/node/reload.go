@@ -132,15 +132,16 @@ func (n *Node) applyOptions(o *Options) error {
 func (n *Node) checkReloadable(o *Options) error {
 	names := n.opts.Gossip.Fixed(&o.Gossip)
 	for name, differs := range map[string]bool{
-		"the zone's name":      canonical(o.Zone.Name) != canonical(n.opts.Zone.Name),
-		"DNS listeners":        !slices.Equal(o.DNS, n.opts.DNS) || !slices.Equal(o.DNSOverTLS, n.opts.DNSOverTLS) || o.DNSOverHTTPS != n.opts.DNSOverHTTPS,
-		"redirect listeners":   !slices.Equal(o.Redirect, n.opts.Redirect),
-		"the admin listener":   o.Admin.Listen != n.opts.Admin.Listen,
-		"the dnstap collector": o.Tap != n.opts.Tap,
-		"the shadow settings":  !reflect.DeepEqual(o.Shadow, n.opts.Shadow),
-		"the resolvers":        !slices.Equal(o.Resolvers, n.opts.Resolvers),
-		"the state file":       o.StateFile != n.opts.StateFile || o.TotalsDir != n.opts.TotalsDir,
-		"the journal":          o.Journal != n.opts.Journal || o.JournalSize != n.opts.JournalSize,
+		"the zone's name":        canonical(o.Zone.Name) != canonical(n.opts.Zone.Name),
+		"DNS listeners":          !slices.Equal(o.DNS, n.opts.DNS) || !slices.Equal(o.DNSOverTLS, n.opts.DNSOverTLS) || o.DNSOverHTTPS != n.opts.DNSOverHTTPS,
+		"redirect listeners":     !slices.Equal(o.Redirect, n.opts.Redirect),
+		"the admin listener":     o.Admin.Listen != n.opts.Admin.Listen,
+		"the preferred protocol": o.PreferHTTP2 != n.opts.PreferHTTP2,
+		"the dnstap collector":   o.Tap != n.opts.Tap,
+		"the shadow settings":    !reflect.DeepEqual(o.Shadow, n.opts.Shadow),
+		"the resolvers":          !slices.Equal(o.Resolvers, n.opts.Resolvers),
+		"the state file":         o.StateFile != n.opts.StateFile || o.TotalsDir != n.opts.TotalsDir,
+		"the journal":            o.Journal != n.opts.Journal || o.JournalSize != n.opts.JournalSize,
 	} {
 		if differs {
 			names = append(names, name)

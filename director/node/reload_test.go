@@ -282,7 +282,7 @@ func TestReloadMovesNoMoreThanAllowed(t *testing.T) {
 func TestReloadKnowsEveryOption(t *testing.T) {
 	known := map[string]bool{}
 	for _, name := range strings.Fields(`Zone Cookies Rate Proxies UpdateKeys Hosts TTL Hold Moves Rollout RouteAddrs Location Scheme Port RedirectTLS DisableTickets Admin TrustedProxies ProxyProtocol Origins Why Geo Correct
-		DNS DNSOverTLS DNSOverHTTPS Tap Redirect Shadow StateFile TotalsDir Journal JournalSize Gossip Resolvers ProbeTLS Dial Now Logger Registry OnPlan Demo`) {
+		DNS DNSOverTLS DNSOverHTTPS Tap Redirect PreferHTTP2 Shadow StateFile TotalsDir Journal JournalSize Gossip Resolvers ProbeTLS Dial Now Logger Registry OnPlan Demo`) {
 		known[name] = true
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Options]()) {

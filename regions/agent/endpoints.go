@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
+	"strings"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
@@ -44,4 +46,11 @@ func (a *Agent) currentEndpoints() []regions.Endpoint {
 		a.publishedEndpoints.Store(next)
 	}
 	return *a.publishedEndpoints.Load()
+}
+
+// failsOver reports whether DNS may move a host name to another region. The names of the region's own endpoints, which other
+// regions and rhumb connect use, stay.
+func (a *Agent) failsOver(host string) bool {
+	isOwn := func(e regions.Endpoint) bool { return strings.EqualFold(strings.TrimSuffix(e.Host, "."), host) }
+	return !a.opts.Standalone && !slices.ContainsFunc(*a.configuredEndpoints.Load(), isOwn) && !slices.ContainsFunc(*a.publishedEndpoints.Load(), isOwn)
 }

@@ -74,7 +74,9 @@ type Options struct {
 	Admin admin.Options
 	// TrustedProxies are the networks whose X-Forwarded-For headers are trusted.
 	TrustedProxies []netip.Prefix
-	Limits         proxy.Limits
+	// PreferHTTP2 gives HTTP/2 to every client that offers it, also under names that fail over.
+	PreferHTTP2 bool
+	Limits      proxy.Limits
 	// Admit limits the queues in which requests wait for a slot.
 	Admit admit.Options
 	// LowShare is how full a pod may be for a request of low priority to start on it. Zero selects three quarters.

@@ -71,6 +71,45 @@ func TestProtocols(t *testing.T) {
 	}
 }
 
+func TestNamesThatFailOverPreferHTTP1(t *testing.T) {
+	t.Parallel()
+	pair, trust := webPair(t)
+	const own, moving = "eu-west.example.com", "llama.example.com"
+	both := []string{"h2", "http/1.1"}
+	for _, c := range []struct {
+		name, host string
+		offered    []string
+		change     func(*Options)
+		want       string
+	}{
+		{"a name that fails over", moving, both, func(*Options) {}, "http/1.1"},
+		{"gRPC", moving, []string{"h2"}, func(*Options) {}, "h2"},
+		{"the endpoint's name", strings.ToUpper(own), both, func(*Options) {}, "h2"},
+		{"an address", "127.0.0.1", both, func(*Options) {}, "h2"},
+		{"the setting", moving, both, func(o *Options) { o.PreferHTTP2 = true }, "h2"},
+		{"no fleet", moving, both, func(o *Options) { o.Standalone = true }, "h2"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			m := newMembers(t)
+			o, pods := m.options("eu-west", "llama")
+			o.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
+			o.Endpoints[0].Host = own
+			c.change(&o)
+			dialer := tls.Dialer{Config: trust.Clone()}
+			dialer.Config.ServerName, dialer.Config.NextProtos = c.host, c.offered
+			conn, err := dialer.DialContext(t.Context(), "tcp", m.start(o, pods).Addrs()[0].String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer func() { _ = conn.Close() }()
+			if got := conn.(*tls.Conn).ConnectionState().NegotiatedProtocol; got != c.want {
+				t.Errorf("negotiated %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
 // TestPlainHTTPOnTLSPort checks the error for plain HTTP on a TLS port.
 func TestPlainHTTPOnTLSPort(t *testing.T) {
 	t.Parallel()

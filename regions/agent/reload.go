@@ -110,6 +110,7 @@ func (a *Agent) checkReloadable(o *Options) error {
 		"the admin listener":         o.Admin.Listen != a.opts.Admin.Listen,
 		"standalone mode":            o.Standalone != a.opts.Standalone,
 		"request header limits":      o.Head != a.opts.Head,
+		"the preferred protocol":     o.PreferHTTP2 != a.opts.PreferHTTP2,
 		"the connect timeout":        o.Limits.Dial != a.opts.Limits.Dial,
 		"which pod ports use TLS":    (o.Upstream.TLS == nil) != (a.opts.Upstream.TLS == nil) || !slices.Equal(o.Upstream.TLSPorts, a.opts.Upstream.TLSPorts),
 		"the state file":             o.StateFile != a.opts.StateFile,

@@ -248,7 +248,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	a.guard = guard.New(guard.Options{Limits: o.connections(), Now: o.Now, Logger: parts, Registry: o.Registry})
 	a.guard.Attach(a.server.HTTP)
 	a.tls = livetls.New(o.serverTLS())
-	a.server.HTTP.TLSConfig = a.tls.Server("h2", "http/1.1")
+	a.server.HTTP.TLSConfig = a.tls.HTTPServer(func(name string) bool { return !o.PreferHTTP2 && a.failsOver(name) })
 }
 
 // handleRecord handles spillover plans, peer loads and bound host names received by gossip.

@@ -154,7 +154,7 @@ func TestRoutes(t *testing.T) {
 		{"POST", "/v1/responses/resp_1/cancel", 200, "POST /v1/responses/resp_1/cancel"},
 		{"PUT", "/v1/responses/resp_1", 405, notOpenAI},
 		{"GET", "/inference.GRPCInferenceService/ServerLive", 405, notAllowed},
-		{"POST", "/inference.GRPCInferenceService/ModelInfer", 505, `{"error":"gRPC needs HTTP/2"}`},
+		{"POST", "/inference.GRPCInferenceService/ModelInfer", 505, `{"error":"gRPC needs HTTP/2; with TLS, offer only h2, or ask the operator to set prefer_http2"}`},
 		{"POST", "/inference.GRPCInferenceService/RepositoryModelLoad", 404, notFound},
 		{"POST", "/v2/health/ready", 405, notAllowed},
 		{"PROPFIND", "/v2/models/llama/generate", 405, notAllowed},

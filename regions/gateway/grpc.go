@@ -44,7 +44,7 @@ func unimplemented() error {
 // notCall returns the error for a non-gRPC request to a gRPC path.
 func notCall(r *http.Request) error {
 	if r.ProtoMajor != 2 {
-		return &refusal{status: http.StatusHTTPVersionNotSupported, text: "gRPC needs HTTP/2", closeConn: true}
+		return &refusal{status: http.StatusHTTPVersionNotSupported, text: "gRPC needs HTTP/2; with TLS, offer only h2, or ask the operator to set prefer_http2", closeConn: true}
 	}
 	return &refusal{status: http.StatusUnsupportedMediaType, text: "gRPC calls must have Content-Type application/grpc"}
 }

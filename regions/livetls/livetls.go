@@ -60,3 +60,17 @@ func (l *Config) Server(protocols ...string) *tls.Config {
 		},
 	}
 }
+
+// HTTPServer is [Config.Server] for HTTP/1.1 and HTTP/2. A client that offers both gets HTTP/1.1 if it asks for a name that
+// fails over, because with HTTP/2 it would send all later requests into a dead connection, and never ask DNS again.
+func (l *Config) HTTPServer(failsOver func(serverName string) bool) *tls.Config {
+	config, http1First := l.Server("h2", "http/1.1"), l.Server("http/1.1", "h2").GetConfigForClient
+	http2First := config.GetConfigForClient
+	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		if hello.ServerName != "" && failsOver(hello.ServerName) {
+			return http1First(hello)
+		}
+		return http2First(hello)
+	}
+	return config
+}

@@ -39,6 +39,9 @@ type Config struct {
 	// Web origins whose pages may call the gateway or the redirector, like https://app.example.com or
 	// `https://*.example.com`. If it is empty, gateways allow local pages and desktop applications.
 	CORSOrigins []string `mapstructure:"cors_origins" reload:"live"`
+	// Whether every client that offers HTTP/2 gets it. By default, one that also offers HTTP/1.1 gets that under the names
+	// that fail over, because it would not leave a dead HTTP/2 connection.
+	PreferHTTP2 bool `mapstructure:"prefer_http2" default:"false"`
 	// Present only if the file configures a director.
 	Director *Director `mapstructure:"director"`
 	// Present only if the file configures an agent.

@@ -58,7 +58,7 @@ func (c *Config) DirectorOptions(now time.Time) (node.Options, error) {
 		return o, fmt.Errorf("zone.dnssec.key_dir: %w", err)
 	}
 	o.StateFile, o.TrustedProxies, o.ProxyProtocol = d.StateFile, c.TrustedProxies, c.ProxyProtocol
-	o.Resolvers, o.Origins = d.Resolvers, c.CORSOrigins
+	o.Resolvers, o.Origins, o.PreferHTTP2 = d.Resolvers, c.CORSOrigins, c.PreferHTTP2
 	o.Hold, o.Moves, o.Rollout, o.Journal, o.JournalSize = d.Hold, d.Moves, d.Rollout, d.Journal.Path, int64(d.Journal.Size)
 	o.Shadow = d.Shadow.options()
 	if err := d.DNS.apply(&o); err != nil {
