@@ -53,6 +53,8 @@ type health struct {
 
 	stallSeen   time.Time // when this agent last found a pod stalled
 	silenceSeen time.Time // when any agent of the region last found the model silent
+
+	deaths []Death // oldest first
 }
 
 // failures records the times of the first and the last of a pod's recent failures, and the run of the pod's process and

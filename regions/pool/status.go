@@ -27,6 +27,7 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 		status := m.status(now, max(0, queued[m.name]), &p.options)
 		p.ledgerLocked(now, m).Describe(&status)
 		status.Failing = m.health.withheld(now)
+		status.Crashed = m.hasCrashed(now, status.Pods)
 		status.Curve = m.speed.published
 		status.UsualTTFT = m.speed.usualTTFT()
 		if r := p.reserves[m.name]; p.Yields(regions.ClassLow) {

@@ -125,6 +125,7 @@ func (p *Pool) setChecks(now time.Time, id regions.PodID, name regions.ModelName
 // Checks that time out discard no state, since the pod may only be busy. If the pod has delivered output by the time that
 // it answers checks again, it is still the same process, and carries on without a slow start.
 func (b *backend) applyChecks(now time.Time, c verdict.Checks, o *Options) (restarted bool) {
+	b.noteDeath(now, c)
 	b.sampleOutput(now)
 	wasUp := b.outlier.Pod() != regions.PodGone
 	wasUnanswered := b.probed.Finding == verdict.Unanswered
