@@ -18,6 +18,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/handover"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/telemetry"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 )
@@ -67,6 +68,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	defer flushStreams(cmd)
 	stderr = cmd.ErrOrStderr() // a daemon has replaced it by a queue
 	if err != nil {
+		handover.StayDown(err)
 		defer noteIgnoredCredential(cmd, stderr)
 	}
 	var bad badInput

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -31,7 +30,7 @@ type restartRig struct {
 	binary, config string
 	listen         string
 	log            *os.File
-	notices        net.PacketConn
+	systemd        *fakeSystemd
 	first          *exec.Cmd
 	exited         chan struct{} // closed when all of the processes have
 }
@@ -44,13 +43,11 @@ func newRestartRig(t *testing.T) *restartRig {
 	r := &restartRig{t: t, listen: "127.0.0.1:0", binary: filepath.Join(dir, "rhumb"), config: filepath.Join(dir, "serve.yaml"), exited: make(chan struct{})}
 	r.log, err = os.Create(filepath.Join(dir, "log"))
 	failOn(t, err)
-	r.notices, err = new(net.ListenConfig).ListenPacket(t.Context(), "unixgram", filepath.Join(dir, "notify"))
-	failOn(t, err)
+	r.systemd = newFakeSystemd(t, filepath.Join(dir, "notify"))
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(r.logged())
 		}
-		_ = r.notices.Close()
 		_ = r.log.Close()
 	})
 	r.install("")
@@ -85,7 +82,7 @@ func (r *restartRig) start() {
 	output, stdout, err := os.Pipe()
 	failOn(r.t, err)
 	r.first = exec.CommandContext(r.t.Context(), r.binary, "serve", "-o", "json", "-c", r.config, "--listen", r.listen, "--admin", "127.0.0.1:0")
-	r.first.Env = append(os.Environ(), "NOTIFY_SOCKET="+r.notices.LocalAddr().String(), "GORACE=atexit_sleep_ms=0 halt_on_error=1")
+	r.first.Env = append(os.Environ(), r.systemd.environ()...)
 	r.first.Stdout, r.first.Stderr, r.first.SysProcAttr = stdout, r.log, &syscall.SysProcAttr{Setpgid: true}
 	failOn(r.t, errors.Join(r.first.Start(), stdout.Close()))
 	r.t.Cleanup(func() {
@@ -99,16 +96,7 @@ func (r *restartRig) start() {
 		_, _ = io.Copy(io.Discard, output)
 		close(r.exited)
 	}()
-	r.expectNotice("READY=1")
-}
-
-func (r *restartRig) expectNotice(want string) {
-	r.t.Helper()
-	got := make([]byte, 100)
-	_ = r.notices.SetReadDeadline(time.Now().Add(waitTimeout))
-	if n, _, err := r.notices.ReadFrom(got); string(got[:n]) != want {
-		r.t.Fatalf("systemd got %q, want %q: %v", got[:n], want, err)
-	}
+	r.systemd.expect("READY=1")
 }
 
 func (r *restartRig) restart() (result restarted) {
@@ -119,7 +107,7 @@ func (r *restartRig) restart() (result restarted) {
 	}
 	http.DefaultClient.CloseIdleConnections() // as the command's exit would
 	failOn(r.t, json.Unmarshal([]byte(out), &result))
-	r.expectNotice("MAINPID=" + strconv.Itoa(result.New.PID))
+	r.systemd.expect("MAINPID=" + strconv.Itoa(result.New.PID))
 	return result
 }
 

@@ -57,13 +57,17 @@ func runMember(cmd *cobra.Command, dir string, started func() error) error {
 	queueStreams(cmd)
 	limitHeapGrowth()
 	var daemons []func(context.Context) error
-	prepareDirector, prepareAgent := daemon.SharedPort(keyRule(cmd))
+	isMissing := func(file string) bool {
+		_, err := os.Stat(file)
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	prepareDirector, prepareAgent := daemon.SharedPort(keyRule(cmd), !isMissing(filepath.Join(dir, "agent.yaml")))
 	for _, d := range []struct {
 		name    string
 		prepare daemon.PrepareFunc
 	}{{"director", prepareDirector}, {"agent", prepareAgent}} {
 		file := filepath.Join(dir, d.name+".yaml")
-		if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		if isMissing(file) {
 			continue
 		}
 		serve, err := d.prepare(cmd.ErrOrStderr(), file, config.Source{Environ: home.EnvironOf(d.name)})

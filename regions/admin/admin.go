@@ -95,6 +95,14 @@ func NewMux(registry *prometheus.Registry, check func() error, log *slog.Logger)
 // With the query parameter live, they run no other check, which suits a liveness probe.
 func (m *Mux) SetLiveness(check func() error) { m.live.Store(&check) }
 
+// CheckLiveness runs the check that was set with [Mux.SetLiveness], if any.
+func (m *Mux) CheckLiveness() error {
+	if live := m.live.Load(); live != nil {
+		return (*live)()
+	}
+	return nil
+}
+
 // HandleReadiness serves the result of check at /readyz (200, or 503 with the
 // error). Like /healthz, it needs no token.
 func (m *Mux) HandleReadiness(check func() error) {
@@ -103,10 +111,7 @@ func (m *Mux) HandleReadiness(check func() error) {
 
 func (m *Mux) healthHandler(check func() error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		var err error
-		if live := m.live.Load(); live != nil {
-			err = (*live)()
-		}
+		err := m.CheckLiveness()
 		if err == nil && !r.URL.Query().Has("live") {
 			err = check()
 		}

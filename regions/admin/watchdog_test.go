@@ -45,5 +45,18 @@ func TestWatchdog(t *testing.T) {
 		if lines := strings.Count(log.String(), "\n"); lines != 1 {
 			t.Errorf("logged %d lines, want 1", lines)
 		}
+		if !strings.Contains(log.String(), "admin.TestWatchdog") {
+			t.Errorf("the log lacks the stacks: %s", &log)
+		}
 	})
+}
+
+func TestWatchdogLeavesAStarvedProcessAlone(t *testing.T) {
+	var w Watchdog
+	for range 600 {
+		w.tick(punctual, slog.New(slog.DiscardHandler))
+	}
+	if err := w.Check(); err != nil {
+		t.Error(err)
+	}
 }

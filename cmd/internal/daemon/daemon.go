@@ -23,6 +23,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/reload"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/autotls"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/expiry"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/handover"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/telemetry"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
@@ -64,6 +65,8 @@ type role[O any] struct {
 	options     func(*config.Config, *daemonEnv) (O, error)
 	start       func(O, *daemonEnv) (daemon[O], error)
 	credentials func(*config.Config, O) credentials
+	// process, if set, reports on the daemon to systemd.
+	process *handover.Process
 	// watched, if set, returns the files that options reads although the configuration does not name them.
 	watched func(cfg *config.Config, file string) []string
 	// stored, if set, returns the keys and routes among those.
@@ -116,6 +119,9 @@ func (r role[O]) prepare(logTo io.Writer, file string, src config.Source) (serve
 		ctx, stop := context.WithCancel(ctx)
 		g.Go(func() error {
 			defer stop()
+			if r.process != nil {
+				defer r.process.Supervise(ctx, d.Admin().CheckLiveness, k.log)()
+			}
 			return d.Run(ctx)
 		})
 		g.Go(func() error { return r.watch(ctx, w, d, k) })

@@ -6,8 +6,10 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/routesfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/handover"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/director/node"
+	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
@@ -18,8 +20,9 @@ func Agent(rule home.KeyRule) PrepareFunc { return agentRole(rule).prepare }
 func Director() PrepareFunc { return directorRole().prepare }
 
 func agentRole(rule home.KeyRule) role[agent.Options] {
+	process := handover.NewFirst()
 	return role[agent.Options]{
-		name: "agent", keyRule: rule,
+		name: "agent", keyRule: rule, process: process,
 		options: func(cfg *config.Config, k *daemonEnv) (agent.Options, error) {
 			if err := CheckAgentKeys(cfg, rule); err != nil {
 				return agent.Options{}, err
@@ -39,13 +42,29 @@ func agentRole(rule home.KeyRule) role[agent.Options] {
 			}
 			return o, err
 		},
-		start:       newAgentDaemon,
+		start: func(o agent.Options, k *daemonEnv) (daemon[agent.Options], error) {
+			listenThrough(process, &o)
+			return newAgentDaemon(o, k)
+		},
 		credentials: agentCredentials,
 		watched:     func(cfg *config.Config, file string) []string { return []string{describeAgent(cfg, file).Routes} },
 		stored: func(cfg *config.Config, file string) home.Gateway {
 			return home.Gateway{Routes: describeAgent(cfg, file).Routes}
 		},
 	}
+}
+
+// listenThrough makes a gateway take over the sockets of the previous process, and leave its own to the next.
+func listenThrough(process *handover.Process, o *agent.Options) {
+	if o.ListenStream == nil {
+		o.ListenStream = hostnet.Listen
+	}
+	keep := o.Listen
+	if o.TLS == nil && !o.Standalone {
+		// Without a handshake that times out, a client would wait here although another region could serve it.
+		keep = nil
+	}
+	o.ListenStream = process.ListenGateway(o.ListenStream, keep)
 }
 
 func agentOptions(cfg *config.Config, k *daemonEnv) (agent.Options, error) {
@@ -78,10 +97,13 @@ func directorRole() role[node.Options] {
 }
 
 // SharedPort returns the functions that prepare a director and an agent. If the director is prepared first, the
-// agent's listeners serve its redirector too.
-func SharedPort(rule home.KeyRule) (prepareDirector, prepareAgent PrepareFunc) {
+// agent's listeners serve its redirector too. Without an agent, the director reports to systemd.
+func SharedPort(rule home.KeyRule, hasAgent bool) (prepareDirector, prepareAgent PrepareFunc) {
 	var intercept func(http.Handler) http.Handler
 	d, a := directorRole(), agentRole(rule)
+	if !hasAgent {
+		d.process = a.process
+	}
 	d.start = func(o node.Options, _ *daemonEnv) (daemon[node.Options], error) {
 		n, err := node.New(o)
 		if err == nil {

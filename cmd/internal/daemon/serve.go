@@ -93,7 +93,7 @@ func NewServer(ctx context.Context, o ServeOptions) (*Server, error) {
 	if err := s.claim(ctx); err != nil {
 		return nil, err
 	}
-	r := role[agent.Options]{name: "agent", keyRule: o.State.Rule(), start: s.start, credentials: agentCredentials, textLogger: o.TextLogger}
+	r := role[agent.Options]{name: "agent", keyRule: o.State.Rule(), process: process, start: s.start, credentials: agentCredentials, textLogger: o.TextLogger}
 	r.options = func(cfg *config.Config, k *daemonEnv) (agent.Options, error) { return s.options(ctx, cfg, k) }
 	r.watched = func(*config.Config, string) []string {
 		return []string{o.State.Keys, o.State.Pepper, o.State.Routes, o.BackendKeyFile, o.TLS.CertFile, o.TLS.KeyFile}
@@ -283,10 +283,7 @@ func (s *Server) listenAdmin(ctx context.Context, configured string) (net.Listen
 // start creates the agent and binds its gateway.
 func (s *Server) start(o agent.Options, k *daemonEnv) (daemon[agent.Options], error) {
 	o.Intercept = func(gateway http.Handler) http.Handler { return localonly.Guard(gateway, s.keyless.Load, o.Logger) }
-	if o.ListenStream == nil {
-		o.ListenStream = hostnet.Listen
-	}
-	o.ListenStream = s.process.ListenGateway(o.ListenStream)
+	listenThrough(s.process, &o)
 	o.Standby = s.process.IsSuccessor() || s.isInLine()
 	a, err := agent.New(o)
 	if cause, ok := errors.AsType[*net.OpError](err); ok {

@@ -1,5 +1,8 @@
-// Package handover replaces the process of rhumb serve without refusing a connection, cutting a stream or losing a count.
+// Package handover passes a gateway's sockets from one process to the next, so that no connection is refused.
 //
+// Under systemd, the sockets outlive a crash (store.go), and a watchdog ends a frozen process (systemd.go).
+//
+// rhumb serve can also replace its own process, without cutting a stream or losing a count.
 // The old process (restart.go) starts the executable with its listening sockets and its lock on the state directory, and
 // directs the new one (successor.go):
 //
@@ -22,7 +25,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	systemd "github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/internal/process/overlap"
@@ -65,16 +67,19 @@ type Host struct {
 	CloseAdmin, Stop, Kill func()
 }
 
-// Process is this process's part in restarts. Create it with [New].
+// Process is this process's part in restarts. Create it with [New] or [NewFirst].
 type Process struct {
 	executable string
 	host       Host
 	previous   *link         // nil unless a restart has started this process
 	turn       chan struct{} // closed when it may accept connections
+	main       chan struct{} // closed when systemd takes it for the service's main process
 	finished   chan struct{} // closed after its last request
+	systemd    notifier
 	adminConns atomic.Int64
 
 	hasAllRecords atomic.Bool // the previous process has said goodbye
+	becomingMain  sync.Once
 
 	restarting sync.Mutex     // held during Restart
 	retiring   errgroup.Group // runs once it is replaced
@@ -87,22 +92,30 @@ type Process struct {
 	lock      *os.File // on the state directory, or nil
 }
 
+// NewFirst returns a process that does not take over from a running one.
+func NewFirst() *Process {
+	p := &Process{
+		executable: executable(), listeners: map[string]*listener{},
+		turn: make(chan struct{}), main: make(chan struct{}), finished: make(chan struct{}),
+	}
+	close(p.turn)
+	close(p.main)
+	return p
+}
+
 // New takes what a previous process has passed on, if there is one. The caller must call Close.
 func New() (*Process, error) {
-	p := &Process{
-		executable: executable(), inherited: inheritFiles(), listeners: map[string]*listener{},
-		turn: make(chan struct{}), finished: make(chan struct{}),
-	}
+	p := NewFirst()
+	p.inherited = inheritFiles()
 	file := p.takeInherited(linkName)
 	if file == nil {
-		close(p.turn)
 		return p, nil
 	}
 	conn, err := toConn(file)
 	if err != nil {
 		return nil, fmt.Errorf("connect to the previous process: %w; unset $%s", err, filesVariable)
 	}
-	p.previous = newLink(conn, os.Getppid())
+	p.previous, p.turn, p.main = newLink(conn, os.Getppid()), make(chan struct{}), make(chan struct{})
 	p.phase, p.other, p.lock = starting, p.previous, p.takeInherited(lockName)
 	return p, nil
 }
@@ -151,15 +164,13 @@ func (p *Process) enter(next phase, other *link) {
 	p.phase, p.other = next, other
 }
 
-// Start reports to the previous process, or else to systemd. Call it once the ports are bound. ctx ends when the host's
+// Start reports to the previous process, if there is one. Call it once the ports are bound. ctx ends when the host's
 // shutdown begins.
 func (p *Process) Start(ctx context.Context, host Host) {
 	p.host = host
 	closeAll(p.inherited) // the sockets of addresses that are no longer configured
 	if p.previous != nil {
 		p.succeed(ctx)
-	} else if _, err := systemd.SdNotify(false, systemd.SdNotifyReady); err != nil {
-		host.Log.Warn("failed to tell systemd that the gateway has started", "error", err)
 	}
 }
 

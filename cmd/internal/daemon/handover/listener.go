@@ -1,22 +1,33 @@
 package handover
 
 import (
+	"cmp"
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 )
+
+// gatewayPrefix precedes the address in the name of a gateway's socket.
+const gatewayPrefix = "gateway "
 
 // listener is a socket that two processes may have open. Before and after this process's turn, Accept blocks: the
 // server must not notice, because it would drop the connections that have not sent a request yet.
 type listener struct {
 	net.Listener
+	name  string
 	turn  <-chan struct{} // closed when this process may accept
 	conns *atomic.Int64   // counts open connections, unless it is nil
 
 	left             atomic.Bool
 	parked, closed   chan struct{}
 	parking, closing sync.Once
+
+	keeper   *notifier       // nil unless systemd should keep the socket
+	stopping <-chan struct{} // closed when a graceful shutdown begins
+	storing  sync.Mutex
+	isStored bool // guarded by storing
 }
 
 func (l *listener) Accept() (net.Conn, error) {
@@ -48,7 +59,10 @@ func (l *listener) leave() {
 }
 
 func (l *listener) Close() error {
-	l.closing.Do(func() { close(l.closed) })
+	l.closing.Do(func() {
+		close(l.closed)
+		l.leaveStore()
+	})
 	if l.left.Load() {
 		return nil
 	}
@@ -69,19 +83,24 @@ func (c *countedConn) Close() error {
 type ListenFunc = func(ctx context.Context, network, address string) (net.Listener, error)
 
 // ListenGateway returns a function that takes the previous process's socket for an address, or else calls bind.
-func (p *Process) ListenGateway(bind ListenFunc) ListenFunc { return p.listen("gateway ", bind, nil) }
+// The sockets of the addresses in keep outlive a crash under systemd.
+func (p *Process) ListenGateway(bind ListenFunc, keep []string) ListenFunc {
+	releaseStored(keep)
+	return p.listen(gatewayPrefix, bind, keep, nil)
+}
 
 // ListenAdmin is like [Process.ListenGateway] for the admin API.
 func (p *Process) ListenAdmin(bind ListenFunc) ListenFunc {
-	return p.listen("admin ", bind, &p.adminConns)
+	return p.listen("admin ", bind, nil, &p.adminConns)
 }
 
-func (p *Process) listen(purpose string, bind ListenFunc, conns *atomic.Int64) ListenFunc {
+func (p *Process) listen(purpose string, bind ListenFunc, keep []string, conns *atomic.Int64) ListenFunc {
 	return func(ctx context.Context, network, address string) (socket net.Listener, err error) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		name := purpose + address
-		if file := p.takeInherited(name); file != nil {
+		kept := takeStored(name)
+		if file := cmp.Or(kept, p.takeInherited(name)); file != nil {
 			socket, err = net.FileListener(file)
 			_ = file.Close()
 		} else {
@@ -90,7 +109,13 @@ func (p *Process) listen(purpose string, bind ListenFunc, conns *atomic.Int64) L
 		if err != nil {
 			return nil, err
 		}
-		l := &listener{Listener: socket, turn: p.turn, conns: conns, parked: make(chan struct{}), closed: make(chan struct{})}
+		l := &listener{
+			Listener: socket, name: name, turn: p.turn, conns: conns, isStored: kept != nil,
+			parked: make(chan struct{}), closed: make(chan struct{}),
+		}
+		if isSupervised() && slices.Contains(keep, address) {
+			l.keeper = &p.systemd
+		}
 		p.listeners[name] = l
 		return l, nil
 	}

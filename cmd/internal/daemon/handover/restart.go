@@ -11,8 +11,6 @@ import (
 	"strconv"
 	"time"
 
-	systemd "github.com/coreos/go-systemd/v22/daemon"
-
 	"github.com/rhumb-lb/rhumb/internal/process/overlap"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -44,9 +42,6 @@ type Identity struct {
 	PID     int    `json:"pid"`
 	Version string `json:"version"`
 }
-
-// isSupervised reports whether a service manager can be told of a new process.
-func isSupervised() bool { return os.Getenv("NOTIFY_SOCKET") != "" }
 
 // checkParent returns an error if whatever has started a process would take its exit for the end of the gateway.
 func checkParent(pid int, supervised, detach bool) error {
@@ -125,7 +120,7 @@ func (p *Process) handOver(ctx context.Context, next *link) (*Result, error) {
 	if err := next.call(ctx, callAccept, nil, nil); err != nil {
 		return nil, err
 	}
-	if _, err := systemd.SdNotify(false, "MAINPID="+strconv.Itoa(next.pid)); err != nil {
+	if err := p.passOn(strconv.Itoa(next.pid)); err != nil {
 		return nil, fmt.Errorf("systemd cannot be told of it: %w", err)
 	}
 	return result, nil

@@ -45,10 +45,17 @@ func inheritFiles() map[string]*os.File {
 	if names == "" {
 		return nil
 	}
+	return openFiles(strings.Split(names, ","), "")
+}
+
+// openFiles takes the names of all inherited files in order, and returns those whose names have a prefix.
+func openFiles(names []string, prefix string) map[string]*os.File {
 	files := map[string]*os.File{}
-	for i, name := range strings.Split(names, ",") {
-		syscall.CloseOnExec(firstFile + i)
-		files[name] = os.NewFile(uintptr(firstFile+i), name)
+	for i, name := range names {
+		if strings.HasPrefix(name, prefix) {
+			syscall.CloseOnExec(firstFile + i)
+			files[name] = os.NewFile(uintptr(firstFile+i), name)
+		}
 	}
 	return files
 }

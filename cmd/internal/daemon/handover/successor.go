@@ -16,6 +16,7 @@ func (p *Process) succeed(ctx context.Context) {
 	p.previous.tasks.Go(func() {
 		began := time.Now()
 		<-p.previous.done
+		p.noteHandover()
 		if !p.hasAllRecords.Load() {
 			p.host.Gateway.NoteLostRecords(began)
 		}
@@ -34,11 +35,20 @@ func (p *Process) succeed(ctx context.Context) {
 	})
 }
 
+// noteHandover is called for each update from the previous process, and at its exit. After callAccept, that process tells
+// systemd of this one before it does either.
+func (p *Process) noteHandover() {
+	if isClosed(p.turn) {
+		p.becomingMain.Do(func() { close(p.main) })
+	}
+}
+
 func (p *Process) answerPrevious(ctx context.Context, call string, body []byte) (result any, err error) {
 	switch call {
 	case callVersion:
 		result = p.host.Version
 	case callUpdate:
+		p.noteHandover()
 		var u overlap.Update
 		if err := json.Unmarshal(body, &u); err != nil {
 			return nil, err
