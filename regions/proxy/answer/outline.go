@@ -1,15 +1,14 @@
 package answer
 
 import (
-	"bufio"
 	"bytes"
 	"crypto/rand"
 	"encoding/json"
 	"io"
 	"slices"
-	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/formats/jsontext"
+	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
 )
 
 const (
@@ -43,16 +42,12 @@ type gap struct {
 	from, to    int64
 }
 
-// readers are large enough to make the system calls for a body in a file negligible.
-var readers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, 64<<10) }}
-
 // newOutline builds an outline in one pass over content. It leaves the validation of large values
 // to the pod.
 func newOutline(content *io.SectionReader) outline {
 	s := outliner{outline: outline{content: content}}
 	if content.Size() > maxInline {
-		s.in = readers.Get().(*bufio.Reader)
-		s.in.Reset(io.NewSectionReader(content, 0, content.Size()))
+		s.in = spool.Parts{Content: content, End: content.Size()}
 		s.members(func(name string) {
 			if name == "parameters" && s.peek() == '{' {
 				s.members(s.elide)
@@ -60,8 +55,7 @@ func newOutline(content *io.SectionReader) outline {
 				s.elide(name)
 			}
 		})
-		s.in.Reset(nil)
-		readers.Put(s.in)
+		s.in.Close()
 	}
 	if s.copyTo(content.Size()); s.failed {
 		return outline{}
@@ -90,26 +84,38 @@ func (o outline) expand(text []byte) (io.Reader, int64) {
 // outliner builds an outline by scanning JSON in constant memory.
 type outliner struct {
 	outline
-	in     *bufio.Reader
+	in     spool.Parts
+	unread []byte // of the current part
 	at     int64  // offset of the next byte
 	copied int64  // offset up to which text is complete
 	short  []byte // beginning of the latest string
 	failed bool
 }
 
-func (s *outliner) next() byte {
-	c, err := s.in.ReadByte()
-	s.failed = s.failed || err != nil
-	s.at++
+// hasMore reports whether a byte follows. Otherwise the scan has failed.
+func (s *outliner) hasMore() bool {
+	if len(s.unread) == 0 && !s.failed {
+		var err error
+		s.unread, err = s.in.Next()
+		s.failed = err != nil
+	}
+	return !s.failed
+}
+
+func (s *outliner) skip(n int) { s.unread, s.at = s.unread[n:], s.at+int64(n) }
+
+func (s *outliner) next() (c byte) {
+	if s.hasMore() {
+		c = s.unread[0]
+		s.skip(1)
+	}
 	return c
 }
 
 // peek skips white space and returns the next byte without consuming it.
 func (s *outliner) peek() byte {
-	for !s.failed {
-		if c := s.next(); c > ' ' {
-			_ = s.in.UnreadByte() // a byte was just read
-			s.at--
+	for ; s.hasMore(); s.skip(1) {
+		if c := s.unread[0]; c > ' ' {
 			return c
 		}
 	}
@@ -126,11 +132,9 @@ func (s *outliner) skipString() {
 	s.short = append(s.short[:0], '"')
 	for escaped := false; !s.failed; {
 		if !escaped {
-			buffered, _ := s.in.Peek(s.in.Buffered())
-			n := jsontext.StringRun(buffered)
-			s.short = append(s.short, buffered[:min(n, 128-len(s.short))]...)
-			_, _ = s.in.Discard(n) // the bytes are in the buffer
-			s.at += int64(n)
+			n := jsontext.StringRun(s.unread)
+			s.short = append(s.short, s.unread[:min(n, 128-len(s.short))]...)
+			s.skip(n)
 		}
 		c := s.next()
 		if len(s.short) < 128 {

@@ -49,33 +49,57 @@ func (v *view) close() {
 // copySize is how much of a file is read at once. It fits the CPU's cache, and makes the system calls negligible.
 const copySize = 128 << 10
 
-// WriteRange writes the bytes of content from start up to end to w. It does not copy them if content is the
-// [Buffer.Reader] of a buffer in memory.
-func WriteRange(w io.Writer, content *io.SectionReader, start, end int64) error {
-	if end > content.Size() {
-		return io.ErrUnexpectedEOF
+// Parts reads the bytes of Content from Start up to End. It does not copy them if Content is the [Buffer.Reader] of a
+// buffer in memory. Call Close when done.
+type Parts struct {
+	Content    *io.SectionReader
+	Start, End int64
+	held       *block
+}
+
+// Next returns the next part, which is valid until the next call of a method. It returns io.EOF after the last one.
+func (p *Parts) Next() (part []byte, err error) {
+	switch {
+	case p.End > p.Content.Size():
+		return nil, io.ErrUnexpectedEOF
+	case p.Start >= p.End:
+		return nil, io.EOF
 	}
-	outer, offset, _ := content.Outer()
+	outer, offset, _ := p.Content.Outer()
 	if v, ok := outer.(*view); ok {
-		data, held, err := v.hold()
-		if err != nil {
-			return err
+		if part, p.held, err = v.hold(); err != nil {
+			return nil, err
 		}
-		defer held.release()
-		_, err = w.Write(data[offset+start : offset+end])
-		return err
+		part, p.Start = part[offset+p.Start:offset+p.End], p.End
+		return part, nil
 	}
-	scratch := newBlock(int(min(end-start, copySize)))
-	defer scratch.release()
-	for start < end {
-		part := scratch.bytes[:min(end-start, copySize)]
-		if n, err := content.ReadAt(part, start); n < len(part) {
+	size := min(p.End-p.Start, copySize)
+	if p.held == nil {
+		p.held = newBlock(int(size))
+	}
+	part = p.held.bytes[:size]
+	if n, err := p.Content.ReadAt(part, p.Start); n < len(part) {
+		return nil, err
+	}
+	p.Start += size
+	return part, nil
+}
+
+// Close releases the last part.
+func (p *Parts) Close() { p.held.release() }
+
+// WriteRange writes the [Parts] of content from start up to end to w.
+func WriteRange(w io.Writer, content *io.SectionReader, start, end int64) error {
+	parts := Parts{Content: content, Start: start, End: end}
+	defer parts.Close()
+	for parts.Start < end {
+		part, err := parts.Next()
+		if err != nil {
 			return err
 		}
 		if _, err := w.Write(part); err != nil {
 			return err
 		}
-		start += int64(len(part))
 	}
 	return nil
 }
