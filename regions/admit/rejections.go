@@ -1,6 +1,10 @@
 package admit
 
-import "time"
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
 
 // RefusedFor is how long a request rejected without waiting counts as demand in the region's status. It is about as long as
 // a served request holds its slot (1 to 60 s). A longer window would count a retrying client many times.
@@ -35,4 +39,15 @@ func (x *rejections) recent(now time.Time) int {
 		sum += n
 	}
 	return sum
+}
+
+// CountRefused counts a request that was not offered in [Admission.Refused]. The model must be known.
+func (a *Admission) CountRefused(m regions.ModelName) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ls := a.lines
+	if ls.byModel[m] == nil {
+		ls.byModel[m] = &queue{kinds: kindCounts{}, classes: ls.classesOf(m)}
+	}
+	*ls.byModel[m].rejected.step(a.opts.Now())++
 }

@@ -193,13 +193,15 @@ func TestRouteStatuses(t *testing.T) {
 		{Name: "chat", Targets: []modelroute.Target{{Model: "old", Weight: 1}, {Model: "new", Weight: 2}, {Model: "elsewhere", Weight: 3}}},
 		alias("absent", "elsewhere", "new"), alias("down", "down", "new"), alias("old", "new", ""), alias("retired", "new", ""),
 		alias("stranded", "nowhere", "new"),
+		{Name: "survives", Targets: []modelroute.Target{{Model: "down", Weight: 9}, {Model: "new"}, {Model: "old", Weight: 1}}},
+		{Name: "travels", Targets: []modelroute.Target{{Model: "retired", Weight: 9}, {Model: "old", Weight: 1}}},
 	}
 	table := names.Of("eu", listing.Model{Name: "down"}, listing.Model{Name: "new"}, listing.Model{Name: "old"}, listing.Model{Name: "elsewhere"})
 	var got []string
-	for _, m := range withAliases(table.WithRoutes(routes), &listing.Listing{}, models, &adapterStatuses{}) {
+	for _, m := range withAliases(table.WithRoutes(routes), &listing.Listing{}, models, &adapterStatuses{}, func(m regions.ModelName) bool { return m == "down" }) {
 		got = append(got, fmt.Sprint(m.Name, "=", m.PoolID, m.AliasOf))
 	}
-	if want := "chat=2new down=1 new=2 old=3 retired=2new stranded=2new"; strings.Join(got, " ") != want {
+	if want := "chat=2new down=1 new=2 old=3 retired=2new stranded=2new survives=3old travels=4retired"; strings.Join(got, " ") != want {
 		t.Errorf("got the pools %v, want %s", got, want)
 	}
 }

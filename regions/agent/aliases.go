@@ -18,15 +18,18 @@ import (
 // statusFinder returns the status of one of the region's models or adapters, or nil.
 type statusFinder func(regions.ModelName) *regions.ModelStatus
 
+// downTest reports whether no region has a pod for a model.
+type downTest func(regions.ModelName) bool
+
 // withAliases adds a status for each route and spelling, so that directors give it a DNS name and redirect its requests.
 // As for a LoRA adapter, the status describes the pods of another model and reports no requests of its own.
 // If a route is named after a model, the model keeps its own status while it has pods or is the main target.
-func withAliases(table *names.Table, own *listing.Listing, models []regions.ModelStatus, adapters *adapterStatuses) []regions.ModelStatus {
+func withAliases(table *names.Table, own *listing.Listing, models []regions.ModelStatus, adapters *adapterStatuses, isDown downTest) []regions.ModelStatus {
 	find := func(name regions.ModelName) *regions.ModelStatus {
 		adapter, _ := adapters.find(name)
 		return cmp.Or(roster.FindEntry(models, name), adapter)
 	}
-	targets := aliasTargets(table, own, find)
+	targets := aliasTargets(table, own, find, isDown)
 	if len(targets) == 0 {
 		return models
 	}
@@ -60,7 +63,7 @@ func withAliases(table *names.Table, own *listing.Listing, models []regions.Mode
 }
 
 // aliasTargets returns the status that each route and spelling stands for, which is nil if the region has none.
-func aliasTargets(table *names.Table, own *listing.Listing, find statusFinder) map[regions.ModelName]*regions.ModelStatus {
+func aliasTargets(table *names.Table, own *listing.Listing, find statusFinder, isDown downTest) map[regions.ModelName]*regions.ModelStatus {
 	targets := map[regions.ModelName]*regions.ModelStatus{}
 	for i := range own.Models {
 		if m := &own.Models[i]; m.Short != "" && table.Canonical(m.Short) == m.Name {
@@ -68,17 +71,26 @@ func aliasTargets(table *names.Table, own *listing.Listing, find statusFinder) m
 		}
 	}
 	for name, route := range table.Routes() {
-		targets[name] = cmp.Or(mainTarget(table, route, find), targets[name])
+		targets[name] = cmp.Or(mainTarget(table, route, find, isDown), targets[name])
 	}
 	return targets
 }
 
 // mainTarget returns the status of the target with the highest weight, or nil if the region lists no target.
 // The fallback counts only if no region does, so that directors prefer those that can serve the route without it.
-func mainTarget(table *names.Table, r *modelroute.Route, find statusFinder) (best *regions.ModelStatus) {
+// As for requests, a target that is down counts only if all are.
+func mainTarget(table *names.Table, r *modelroute.Route, find statusFinder, isDown downTest) *regions.ModelStatus {
 	if !slices.ContainsFunc(r.Targets, func(t modelroute.Target) bool { return table.Model(t.Model) != nil }) {
 		return find(r.Fallback)
 	}
+	best := heaviestListed(r, find)
+	if best == nil || best.Pods.Taking() > 0 || len(r.Targets) == 1 {
+		return best
+	}
+	return cmp.Or(heaviestListed(r.Only(func(t modelroute.Target) bool { return !isDown(t.Model) }), find), best)
+}
+
+func heaviestListed(r *modelroute.Route, find statusFinder) (best *regions.ModelStatus) {
 	weight := 0
 	for _, t := range r.Targets {
 		if m := find(t.Model); m != nil && t.Weight > weight {

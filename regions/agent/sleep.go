@@ -51,9 +51,10 @@ func (a *Agent) checkUnlessAsleep(ctx context.Context, pod regions.Pod, report f
 	a.sleepers.update(pod.ID, func(s sleeper) sleeper { return s.afterCheck(a.opts.Now(), passed.Load()) })
 }
 
-// hasQueued reports whether requests are queued that a pod might serve.
+// hasQueued reports whether requests that a pod might serve are queued, or were just turned away.
 func (a *Agent) hasQueued(pod *regions.Pod) bool {
-	isQueued := func(name regions.ModelName) bool { return a.proxy.WaitingFor(name) > 0 }
+	refused := a.proxy.Refused()
+	isQueued := func(name regions.ModelName) bool { return a.proxy.WaitingFor(name)+refused[name] > 0 }
 	if len(pod.Models) == 0 {
 		return slices.ContainsFunc(a.models(), isQueued)
 	}

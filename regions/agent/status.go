@@ -51,7 +51,7 @@ func (a *Agent) status(models []regions.ModelStatus) (regions.Status, *adapterSt
 		}
 	}
 	access, adapters := a.access.Load(), a.describeAdapters(current.adapterGroups, models)
-	models = withAliases(a.namesUnder(access), current.listing, models, adapters)
+	models = withAliases(a.namesUnder(access), current.listing, models, adapters, a.isDownEverywhere)
 	geographies := a.geographies(a.opts.Region)
 	return regions.Status{
 		Region: a.opts.Region, Location: a.opts.Location, Endpoints: a.currentEndpoints(), Models: models,

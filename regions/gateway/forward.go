@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway/internal/lanes"
 	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/internal/formats/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
@@ -36,10 +38,17 @@ type itinerary struct {
 	original *client.Body // nil for a gRPC stream
 	stream   *watchedBody
 	leg      leg
+
+	target    modelroute.Target // the route's target, also while the request is with the fallback
+	movesLeft int               // how many more times the request may go to another target
+	next      choice            // where it goes if the present leg fails; route is nil if that is undecided
 }
 
-// forward passes a request to the Forwarder. If the model cannot take the request and the request's
-// route has a fallback, it then passes the request on for that model. Hosted providers come last.
+// maxMoves bounds how often a request changes its target, since each has its own queue timeout.
+const maxMoves = 4
+
+// forward passes a request to the Forwarder. If the model cannot take the request, it then passes the request on for
+// the target that its route has by then, or else for the route's fallback. Hosted providers come last.
 func (g *Gateway) forward(policy *accessPolicy, inbound *requestState, r *http.Request) {
 	var req regions.Request
 	if it := g.plan(policy, inbound, r, &req); it != nil {
@@ -58,22 +67,20 @@ func (g *Gateway) plan(policy *accessPolicy, inbound *requestState, r *http.Requ
 	if inbound.route.name == routeChat && !inbound.route.isOllama() && g.opts.Fields != nil {
 		g.opts.Fields.Sample(inbound.begun, inbound.key.Label(), func() *io.SectionReader { return g.storedBody(r).Content() })
 	}
-	fallback := mayFallBack(inbound, *req) && g.affords(inbound, "", inbound.routing.route.Fallback)
-	inbound.resort = g.providersFor(inbound, req, fallback)
-	if fallback && inbound.resort == nil && g.isOutOfReach(inbound, inbound.routing.route.Fallback) {
-		fallback = false // the fallback's refusal would be final, although the chosen model may only be busy
-	}
+	g.countPassed(inbound, inbound.routing.choice)
+	first := g.planLegs(inbound, req)
+	mayMove := inbound.routing.route != nil && !req.Aside && isStateless(req.State) && inbound.continues == resumeoffer.Offer{}
 	engineResolves := inbound.routing.route == nil && inbound.route.isOllamaSpelling(inbound.asked, inbound.route.model)
 	keepsName := inbound.asked == "" || engineResolves
 	unchanged := keepsName && inbound.resort == nil && inbound.routing.stored.engine == "" && !g.addsModel(inbound, r)
 	// Triton's HTTP routes name the model only in the path, so their body is copied only to send it twice.
-	onlyPathChanges := inbound.route.frontend == regions.HTTP && !fallback
+	onlyPathChanges := inbound.route.frontend == regions.HTTP && first == toLastModel && !mayMove
 	if unchanged || onlyPathChanges {
 		return nil
 	}
-	it := &itinerary{g: g, policy: policy, inbound: inbound, r: r, req: *req, leg: toLastModel, stream: &watchedBody{ReadCloser: r.Body}}
-	if fallback {
-		it.leg = toPreferredModel
+	it := &itinerary{g: g, policy: policy, inbound: inbound, r: r, req: *req, leg: first, stream: &watchedBody{ReadCloser: r.Body}}
+	if mayMove {
+		it.target, it.movesLeft = inbound.routing.target, maxMoves
 	}
 	if inbound.route.name == callStreamInfer {
 		r.Body = it.stream
@@ -81,6 +88,17 @@ func (g *Gateway) plan(policy *accessPolicy, inbound *requestState, r *http.Requ
 		it.original = g.storedBody(r)
 	}
 	return it
+}
+
+// planLegs finds the providers for a request's model, and returns its first leg.
+func (g *Gateway) planLegs(inbound *requestState, req *regions.Request) leg {
+	fallback := mayFallBack(inbound, *req) && g.affords(inbound, "", inbound.routing.route.Fallback)
+	inbound.resort = g.providersFor(inbound, req, fallback)
+	// The refusal of a fallback that is out of reach would be final, although the chosen model may only be busy.
+	if fallback && (inbound.resort != nil || !g.isOutOfReach(inbound, inbound.routing.route.Fallback)) {
+		return toPreferredModel
+	}
+	return toLastModel
 }
 
 // run sends the request on one leg after another, until the client has a response. A request that a provider fails
@@ -93,7 +111,8 @@ func (it *itinerary) run() {
 		fleetStatus int       // of the latest response from the fleet
 	)
 	for {
-		w := &missFilter{ResponseWriter: inbound, header: http.Header{}, judge: it.judge, passed: it.releaseBody}
+		w := &missFilter{ResponseWriter: inbound, header: http.Header{}, passed: it.releaseBody}
+		w.judge = func(status int, reason string) fate { return it.judge(w.header, status, reason) }
 		if it.leg == toProvider {
 			it.sendToProvider(w)
 		} else {
@@ -104,6 +123,8 @@ func (it *itinerary) run() {
 		switch {
 		case w.fate == deliver:
 			return
+		case it.leg != toProvider && it.next.route != nil:
+			it.move(now().Sub(began))
 		case it.leg == toPreferredModel:
 			it.fallBack(now().Sub(began))
 			it.leg = toLastModel
@@ -124,13 +145,20 @@ func (it *itinerary) run() {
 }
 
 // judge decides whether the request goes on after a response with the given status and Rhumb-Reason.
-func (it *itinerary) judge(status int, reason string) fate {
+func (it *itinerary) judge(h http.Header, status int, reason string) fate {
+	if it.mayMoveAfter(h, status, reason) && (it.next.route != nil || it.findNext()) {
+		return discard
+	}
+	it.next = choice{}
 	switch it.leg {
 	case toPreferredModel:
 		if unavailable(reason) && !it.stream.used.Load() {
 			return discard
 		}
 	case toLastModel:
+		if it.inbound.resort == nil {
+			return deliver
+		}
 		if it.inbound.resort.Claimed() != nil || reason == "unknown-model" {
 			return discard
 		}
@@ -149,15 +177,20 @@ func (it *itinerary) judge(status int, reason string) fate {
 // sendToFleet sends the request to the current model's pods, or to another region.
 func (it *itinerary) sendToFleet(w *missFilter) {
 	req := it.req
+	if it.movesLeft > 0 {
+		it.inbound.rec.Recall = it.findNext
+		defer func() { it.inbound.rec.Recall = nil }()
+	}
+	it.renewLaneIfDown()
 	switch {
 	case it.leg == toPreferredModel:
 		if wait := it.inbound.routing.route.FallbackWait; wait > 0 {
 			req.MaxWait = min(cmp.Or(req.MaxWait, wait), wait)
 		}
-	case it.inbound.resort == nil: // nothing follows, so neither the body nor the response is held
+	case it.inbound.resort == nil && it.movesLeft == 0: // nothing follows, so neither the body nor the response is held
 		it.forwardRewritten(it.inbound, req, it.releaseBody)
 		return
-	case !it.inbound.resort.Exhausted(it.g.opts.Now()):
+	case it.inbound.resort != nil && !it.inbound.resort.Exhausted(it.g.opts.Now()):
 		req.LastResort = it.inbound.resort
 	}
 	aborted := true
@@ -171,15 +204,85 @@ func (it *itinerary) sendToFleet(w *missFilter) {
 	aborted = false
 }
 
-// fallBack changes the request's model to its route's fallback.
-func (it *itinerary) fallBack(waited time.Duration) {
+// mayMoveAfter reports whether a response from the fleet leaves the request free to go to another target.
+func (it *itinerary) mayMoveAfter(h http.Header, status int, reason string) bool {
+	if it.movesLeft == 0 || it.leg == toProvider || it.inbound.resort.Claimed() != nil || it.stream.used.Load() {
+		return false
+	}
+	if status == http.StatusBadGateway && reason == "pod-lost" {
+		killsPods := h.Get("X-Should-Retry") == "false"
+		return it.req.Replayable && !killsPods && !it.g.forwarder.RouteOf(it.req.Model).NoReplay
+	}
+	return unavailable(reason)
+}
+
+// findNext sets it.next, and reports true, if the request should go to another target and passes that one's checks.
+func (it *itinerary) findNext() bool {
 	g := it.g
 	inbound := it.inbound
+	c, ok := g.chooseAgain(inbound, it.target)
+	if !ok || it.stream.used.Load() {
+		return false
+	}
+	to := inbound.route
+	to.model = c.target.Model
+	hasUncheckedTensors := to.name == routeInfer && listsModels(inbound.key) && g.opts.Generates(to.model) && !g.opts.Generates(inbound.route.model)
+	if hasUncheckedTensors || g.checkAdapters(inbound.key, inbound.names, to, &inbound.fields) != nil {
+		return false
+	}
+	if grant := inbound.firstGrant; grant != nil && !inbound.allowance.OnlyFree {
+		t := g.tariffOf(inbound)
+		price, _ := g.quoteRoute(inbound, t, c.route, to.model)
+		if !grant.Raise(g.opts.Now(), t.payer(inbound.user), g.sizeOf(inbound), price) {
+			return false
+		}
+	}
+	it.next = c
+	return true
+}
+
+// move changes the request's target to it.next.
+func (it *itinerary) move(waited time.Duration) {
+	g := it.g
+	inbound := it.inbound
+	c := it.next
+	it.next, it.target = choice{}, c.target
+	it.movesLeft--
+	if len(inbound.rec.Attempts) > 0 {
+		it.movesLeft = 0 // a request that kills pods must not visit every target
+	}
+	g.countPassed(inbound, c)
+	inbound.routing.route = c.route
+	inbound.chosen = c.target.Model
+	it.changeModel(c.target, waited)
+	it.leg = g.planLegs(inbound, &it.req)
+}
+
+// renewLaneIfDown lets the later messages of a gRPC stream choose a target anew once theirs is down.
+func (it *itinerary) renewLaneIfDown() {
+	if g, inbound, target := it.g, it.inbound, it.inbound.routing.target; inbound.stream != nil && inbound.routing.route != nil {
+		lanes.RenewIf(it.r.Context(), func() bool {
+			if g.isUp(inbound, target) {
+				return false
+			}
+			_, ok := g.chooseAgain(inbound, target)
+			return ok
+		})
+	}
+}
+
+// fallBack changes the request's model to its route's fallback.
+func (it *itinerary) fallBack(waited time.Duration) {
 	route := it.inbound.routing.route
-	g.metrics.fallbacks.WithLabelValues(string(route.Name)).Inc()
+	it.g.metrics.fallbacks.WithLabelValues(string(route.Name)).Inc()
+	it.changeModel(modelroute.Target{Model: route.Fallback}, waited)
+}
+
+func (it *itinerary) changeModel(to modelroute.Target, waited time.Duration) {
+	inbound := it.inbound
 	inbound.maxWait = remainingWait(inbound.maxWait, waited)
-	g.serveBy(inbound, modelroute.Target{Model: route.Fallback})
-	it.req = g.request(inbound, it.r)
+	it.g.serveBy(inbound, to)
+	it.req = it.g.request(inbound, it.r)
 }
 
 // remainingWait returns what is left of a queue timeout, in which zero means unset.
@@ -202,12 +305,15 @@ func (it *itinerary) releaseBody() {
 // itself, and the request must not depend on state that the chosen model holds.
 func mayFallBack(inbound *requestState, req regions.Request) bool {
 	route := inbound.routing.route
-	state := req.State
 	if route == nil || route.Fallback == "" || !inbound.rights().Model(route.Fallback) || inbound.routing.version != "" {
 		return false
 	}
-	stateless := state.ID == "" || state.Kind == regions.StateRequest && state.Creates
-	return stateless && !inbound.routing.target.Same(modelroute.Target{Model: route.Fallback})
+	return isStateless(req.State) && !inbound.routing.target.Same(modelroute.Target{Model: route.Fallback})
+}
+
+// isStateless reports whether a request needs nothing that a model holds.
+func isStateless(state regions.State) bool {
+	return state.ID == "" || state.Kind == regions.StateRequest && state.Creates
 }
 
 // unavailable reports whether the reason for a refusal is that no pod could take the request.

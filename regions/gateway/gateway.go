@@ -15,7 +15,8 @@
 //   - residency.go: keeping a request in its geography.
 //   - limits.go, user.go, size.go: the limits of a key and of the users that it names, and a request's size against those limits.
 //   - permit.go: checking a queued request's key again.
-//   - forward.go, provider.go: the one loop that tries a model, its fallback and hosted providers.
+//   - routing.go, targets.go: choosing the target of a route, among those that are up.
+//   - forward.go, provider.go: the one loop that tries a target, the next one, the fallback and hosted providers.
 //   - bill.go: billing a request once, also if it has moved.
 //   - ollama.go, ollama_lists.go: Ollama's own API.
 //   - grpc_prompt.go: placing a gRPC request by its prompt. Package lanes splits a gRPC stream by model.

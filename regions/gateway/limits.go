@@ -34,6 +34,7 @@ func (g *Gateway) reserve(ctx context.Context, inbound *requestState) error {
 	if no := g.awaitGrant(ctx, inbound); no != nil {
 		return no
 	}
+	inbound.firstGrant = inbound.grant
 	if inbound.stream != nil {
 		inbound.stream.enforce(ctx, g, inbound)
 	}

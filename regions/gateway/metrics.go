@@ -24,7 +24,7 @@ type metrics struct {
 	calls    *prometheus.CounterVec   // route, model, code
 	limited  *prometheus.CounterVec   // reason
 	declined *prometheus.CounterVec   // model
-	// fallbacks counts requests that went to a fallback model, by the name that they asked for.
+	// fallbacks counts requests that went to a fallback model or passed over a target, by the name that they asked for.
 	fallbacks *prometheus.CounterVec
 	// badSpillTokens counts requests with an invalid spillover token.
 	badSpillTokens prometheus.Counter
@@ -69,7 +69,7 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 	}, []string{"reason"})
 	m.fallbacks = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_gateway_fallbacks_total",
-		Help: "Requests sent to a fallback model, by the model name that the client used.",
+		Help: "Requests sent to a fallback model, or to another target of a split because theirs had no pods, by the model name that the client used.",
 	}, []string{"model"})
 	m.declined = factory.NewCounterVec(prometheus.CounterOpts{
 		Name: "rhumb_gateway_spillover_declined_total",

@@ -19,6 +19,7 @@ type fullForwarder struct {
 	loader
 	describer
 	recoverer
+	podJudge
 
 	// These have no default. They are nil if the Forwarder lacks the methods.
 	namer
@@ -34,6 +35,7 @@ func withDefaults(f Forwarder) fullForwarder {
 		loader:      optional.Or[loader](f, plainForwarder{}),
 		describer:   optional.Or[describer](f, plainForwarder{}),
 		recoverer:   optional.Or[recoverer](f, plainForwarder{}),
+		podJudge:    optional.Or[podJudge](f, plainForwarder{}),
 		namer:       optional.Or[namer](f, nil),
 		ollamaPods:  optional.Or[ollamaPods](f, nil),
 		relayer:     optional.Or[relayer](f, nil),
@@ -56,6 +58,14 @@ type recoverer interface {
 	RouteOf(regions.ModelName) proxy.Route
 }
 
+// podJudge is a Forwarder that knows which models have pods, as the agent's does.
+type podJudge interface {
+	// IsDown reports whether no region that may serve the request has a pod for it, not even a busy one.
+	IsDown(regions.Request) bool
+	// ShowDemand tells autoscalers of a request that another model serves for that reason.
+	ShowDemand(regions.Request)
+}
+
 // namer is a Forwarder that knows the models of the whole fleet, as the agent's does.
 type namer interface{ Names() *names.Table }
 
@@ -73,6 +83,8 @@ type relayer interface {
 type plainForwarder struct{}
 
 func (plainForwarder) Loading() bool                         { return false }
+func (plainForwarder) IsDown(regions.Request) bool           { return false }
+func (plainForwarder) ShowDemand(regions.Request)            {}
 func (plainForwarder) RouteOf(regions.ModelName) proxy.Route { return proxy.Route{} }
 
 func (plainForwarder) Statistics(context.Context) (modelstats.Report, error) {

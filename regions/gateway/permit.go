@@ -22,9 +22,14 @@ func (g *Gateway) grantPermit(policy *accessPolicy, inbound *requestState) {
 }
 
 func (p *permit) IsWithdrawn(now time.Time) bool {
-	key := p.key
-	if latest := p.gateway.policy.Load(); latest != p.policy && latest.keys != nil {
-		key = latest.keys.Named(key.ID).WithHash(key.Hash)
-	}
+	key := p.keyUnder(p.gateway.policy.Load())
 	return key == nil || key.Expired(now)
+}
+
+// keyUnder returns the key as a policy has it, or nil.
+func (p *permit) keyUnder(latest *accessPolicy) *keyring.Key {
+	if latest == p.policy || latest.keys == nil {
+		return p.key
+	}
+	return latest.keys.Named(p.key.ID).WithHash(p.key.Hash)
 }

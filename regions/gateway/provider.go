@@ -14,15 +14,20 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// providersFor returns the hosted providers that may serve a request, or nil. A request that another region has spilled
-// over is that region's to place, and one that continues a stream needs the weights that began it.
-func (g *Gateway) providersFor(inbound *requestState, req *regions.Request, fallback bool) *provider.Resort {
-	if inbound.key == nil || len(inbound.key.Providers) == 0 || g.opts.Providers == nil {
-		return nil
+// mayUseProviders reports whether a request is of a kind that its key's providers could serve. One that another region has
+// spilled over is that region's to place, and one that continues a stream needs the weights that began it.
+func (g *Gateway) mayUseProviders(inbound *requestState) bool {
+	if inbound.key == nil || len(inbound.key.Providers) == 0 || g.opts.Providers == nil || g.forwarder.relayer == nil {
+		return false
 	}
-	relays := g.forwarder.relayer != nil
 	hosted := inbound.route.name == routeChat || inbound.route.name == routeCompletions || inbound.route.name == routeEmbeddings
-	if !relays || !hosted || inbound.route.isOllama() || inbound.isSpilledIn() || inbound.continues != (resumeoffer.Offer{}) || req.State.ID != "" || len(inbound.fields.Adapters) > 0 {
+	isBound := inbound.continues != (resumeoffer.Offer{}) || inbound.state.of(inbound.route).ID != "" || len(inbound.fields.Adapters) > 0
+	return hosted && !inbound.route.isOllama() && !inbound.isSpilledIn() && !isBound
+}
+
+// providersFor returns the hosted providers that may serve a request, or nil.
+func (g *Gateway) providersFor(inbound *requestState, req *regions.Request, fallback bool) *provider.Resort {
+	if !g.mayUseProviders(inbound) {
 		return nil
 	}
 	need := provider.Need{

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"net/http"
-	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -18,10 +17,14 @@ import (
 
 // routing records how a request's model name and response ID were translated.
 type routing struct {
-	route   *modelroute.Route // nil if the request named an ordinary model
-	target  modelroute.Target // set if route is
-	version string            // the model version in the client's path
+	choice         // route is nil if the request named an ordinary model
+	version string // the model version in the client's path
 	stored  storedID
+
+	// These are the inputs for choosing a target. They do not change after the first choice.
+	hash        uint64
+	looksUp     bool // the request takes no slot
+	mayBeHosted bool
 }
 
 // splitMemory is what a gateway remembers about earlier requests to splits. It survives reloads.
@@ -55,41 +58,23 @@ func (g *Gateway) resolve(inbound *requestState, r *http.Request) error {
 		g.serveBy(inbound, modelroute.Target{Model: model})
 		return nil
 	}
-	target, ok := g.holder(inbound)
-	switch {
-	case ok:
-	case len(route.Targets) == 1 || inbound.route.takesNoSlot():
-		target, ok = g.reachablePart(inbound).Heaviest(inbound.rights().Via(route))
-	default:
-		target, ok = g.reachablePart(inbound).Choose(inbound.rights().Via(route), g.splitHash(inbound, r))
+	if target, ok := g.holder(inbound); ok {
+		g.serveBy(inbound, target)
+		return nil
 	}
+	inbound.routing.looksUp = inbound.route.takesNoSlot()
+	inbound.routing.mayBeHosted = g.mayUseProviders(inbound)
+	inbound.routing.hash = rand.Uint64()
+	if len(route.Targets) > 1 && !inbound.routing.looksUp {
+		inbound.routing.hash = g.splitHash(inbound, r)
+	}
+	c, ok := g.choose(inbound, route, inbound.rights().Via(route))
 	if !ok {
 		return forbidden()
 	}
-	g.serveBy(inbound, target)
+	inbound.routing.passed = c.passed
+	g.serveBy(inbound, c.target)
 	return nil
-}
-
-// reachablePart returns a request's route, with no weight for the targets that are out of reach. They keep it if a fallback
-// or a provider may stand in for them, or if no other target is left.
-func (g *Gateway) reachablePart(inbound *requestState) *modelroute.Route {
-	route := inbound.routing.route
-	isBound := len(inbound.key.Bound()) > 0 || inbound.residency != ""
-	hasProviders := inbound.key != nil && len(inbound.key.Providers) > 0
-	if !isBound || hasProviders || route.Fallback != "" || len(route.Targets) == 1 {
-		return route
-	}
-	part := *route
-	part.Targets = slices.Clone(route.Targets)
-	for i, t := range part.Targets {
-		if g.isOutOfReach(inbound, t.Model) {
-			part.Targets[i].Weight = 0
-		}
-	}
-	if _, hasTarget := part.Heaviest(inbound.rights().Via(route)); !hasTarget {
-		return route
-	}
-	return &part
 }
 
 // serveBy makes target the model that serves a routed request.
@@ -179,12 +164,20 @@ func (g *Gateway) storedBody(r *http.Request) *client.Body {
 	return body
 }
 
-// modelVersion returns the Triton model version that the pod will be asked for, or 0 if there is none.
-func (inbound *requestState) modelVersion() int64 {
-	text := cmp.Or(inbound.state.version, inbound.route.version)
+// versionAt returns the Triton model version that a pod of a target would be asked for, or 0 if there is none.
+func (inbound *requestState) versionAt(t modelroute.Target) int64 {
+	return inbound.versionOr(cmp.Or(inbound.routing.version, versionOf(t)))
+}
+
+// versionOr returns the model version that a gRPC message names, or else the given one, or 0 if there is none.
+func (inbound *requestState) versionOr(inPath string) int64 {
+	text := cmp.Or(inbound.state.version, inPath)
 	if text == "" || inbound.route.frontend == regions.OpenAI {
 		return 0
 	}
 	version, _ := strconv.ParseInt(text, 10, 64) // the pod rejects one that is no number
 	return version
 }
+
+// modelVersion returns the Triton model version that the pod will be asked for, or 0 if there is none.
+func (inbound *requestState) modelVersion() int64 { return inbound.versionOr(inbound.route.version) }

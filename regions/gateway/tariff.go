@@ -9,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 	"github.com/rhumb-lb/rhumb/regions/internal/tenants/accounts"
 )
 
@@ -62,11 +63,16 @@ func (t tariff) checkTeam() *refusal {
 
 // quote returns the highest price that a request can meet, and whether its model has a price.
 func (g *Gateway) quote(inbound *requestState, t tariff) (highest budget.Price, priced bool) {
+	return g.quoteRoute(inbound, t, inbound.routing.route, inbound.route.model)
+}
+
+// quoteRoute is like quote for a model and the fallback of its route, which may be nil.
+func (g *Gateway) quoteRoute(inbound *requestState, t tariff, route *modelroute.Route, model regions.ModelName) (highest budget.Price, priced bool) {
 	if len(t.book.Prices) == 0 {
 		return highest, false
 	}
-	highest, _, priced = g.quoteModel(inbound, t, inbound.route.model)
-	if route := inbound.routing.route; priced && route != nil && route.Fallback != "" && rightsOf(t.key, inbound.names).Model(route.Fallback) {
+	highest, _, priced = g.quoteModel(inbound, t, model)
+	if priced && route != nil && route.Fallback != "" && rightsOf(t.key, inbound.names).Model(route.Fallback) {
 		price, _, _ := g.quoteModel(inbound, t, route.Fallback)
 		highest = highest.Max(price)
 	}

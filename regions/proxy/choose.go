@@ -15,6 +15,7 @@ import (
 
 // choose claims a local pod or else a peer region, queueing if necessary.
 func (x *exchange) choose() (place.Place, error) {
+	x.recall.watch(nil)
 	switch to := x.claimed; {
 	case !to.None():
 		x.claimed = place.Place{}
@@ -36,6 +37,7 @@ func (x *exchange) choose() (place.Place, error) {
 		}
 	}
 	arrived := now
+	x.awaitRecall(func() bool { return true })
 	if x.search.Announce(now) {
 		defer func() { x.search.Conclude(x.proxy.opts.Now()) }()
 		if settled, err := x.awaitRoom(now); settled {
@@ -124,6 +126,9 @@ func (x *exchange) found() (place.Place, error) {
 	}
 	to, refusal := x.search.Found()
 	switch {
+	case x.recall.watch(nil) && !to.None():
+		to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndClientGone})
+		return place.Place{}, errClientGone
 	case refusal == pool.NoPort:
 		return to, noPortError(&x.req)
 	case refusal == pool.UnknownModel && x.proxy.opts.Loading(): // SDKs do not retry a 404
@@ -143,7 +148,7 @@ func (x *exchange) hasLocalPods() bool {
 
 // countSpill counts a request that is sent to another region.
 func (x *exchange) countSpill(to place.Place) {
-	if to.Region != nil {
+	if to.Region != nil && !x.account.ReportsUnmet {
 		x.proxy.metrics.spilled.WithLabelValues(string(x.req.Model), "out").Inc()
 	}
 }

@@ -44,9 +44,10 @@ type exchange struct {
 	search          place.Search // chooses destinations for req
 	policy          retry.Policy // decides what follows a failed attempt
 	forwardedWait   forwardedWait
-	outlastsRestart bool // see awaitsRestart
-	known           bool // some region has the model
-	resumed         int  // number of resumptions
+	recall          *recall // nil unless the caller may recall the request
+	outlastsRestart bool    // see awaitsRestart
+	known           bool    // some region has the model
+	resumed         int     // number of resumptions
 	current         *attempt
 	claimed         place.Place // destination of the next attempt, if it has been claimed
 	copyOf          *copyRun    // nil unless the exchange is the fork that runs this copy
@@ -198,12 +199,17 @@ func (x *exchange) finish() {
 	if x.end != regions.EndServed {
 		x.search.End(x.proxy.opts.Now())
 	}
-	x.reportWait()
+	isRecalled := x.recall.watch(nil)
+	if !isRecalled {
+		x.reportWait()
+	}
 	x.fillRecord()
 	if x.known {
 		x.proxy.budgets.End(x.req.Model)
 	}
-	x.countEnd()
+	if !isRecalled && !x.account.ReportsUnmet {
+		x.countEnd()
+	}
 	x.w.Extend() // set a write deadline for the flush that the server does after the handler returns
 }
 

@@ -24,6 +24,7 @@
 //   - grpc_load.go, grpc_prompts.go: counting a gRPC stream's requests, and recording their prompts.
 //   - suspects.go, errortext.go: a pod that fails requests which cannot be retried, and the error that operators see.
 //   - podwait.go, usage_triton.go: not billing a request that only waited in its pod, or a prompt that was echoed.
+//   - recall.go, unmet.go: giving a waiting request back for another model, and counting it as demand for its own.
 //   - pressure.go: naming the keys that cause an overload.
 //
 // A client's faults never count against a pod: malformed bodies, disconnects
@@ -50,6 +51,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/internal/pods/suspect"
 	"github.com/rhumb-lb/rhumb/regions/internal/tenants/outage"
 	"github.com/rhumb-lb/rhumb/regions/internal/transport/deadlines"
+	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
@@ -105,6 +107,7 @@ type Proxy struct {
 	owners       *ownerTable
 	rejecters    *lru.Cache[rejecter, time.Time] // when each last rejected its field
 	saltRejected sync.Once                       // logs the first pod that rejects a cache salt
+	reportsUnmet sync.Map                        // holds the models of recent calls to ReportUnmet
 	log          *slog.Logger
 	metrics      *metrics
 
@@ -227,7 +230,16 @@ func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req regions.Reques
 		// before it gets a pod.
 		x.markKnown()
 	}
-	res, err := x.roundTrip()
+	var res *http.Response
+	switch {
+	case x.isSpilledIn() && r.Header.Get(queueingHeader) == unmetDemand:
+		p.CountUnmet(req.Model)
+		err = refusedError(pool.NoPod, req.Model)
+	case x.account.Recall != nil:
+		res, err = x.roundTripOrRecall()
+	default:
+		res, err = x.roundTrip()
+	}
 	if err != nil {
 		x.fail(err)
 		return

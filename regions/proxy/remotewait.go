@@ -47,15 +47,21 @@ func (a *peerAttempt) setRemoteWaitLimit() {
 		if lease.IsFull {
 			a.remoteWait.state.Store(waitingThere)
 		}
+		if x := a.x; x.recall != nil && x.req.Replayable && !x.route.NoReplay && !x.duplex() { // a pod may be starting it just then
+			x.awaitRecall(func() bool { return a.remoteWait.state.Load() == waitingThere && !a.answered() })
+		}
 	}
 }
 
 // requestQueueing passes on the request's age, and what is left of any timeout for its wait.
 func (a *peerAttempt) requestQueueing(h http.Header) {
+	x := a.x
+	if x.account.ReportsUnmet {
+		h.Set(queueingHeader, unmetDemand)
+	}
 	if a.remoteWait.limit <= 0 {
 		return
 	}
-	x := a.x
 	h.Set(queueingHeader, strconv.FormatInt(a.begun.Sub(x.begun).Milliseconds(), 10))
 	if left := x.queued(a.begun).MaxWait; x.search.BusyWait == 0 || x.search.Expired(a.begun) {
 		h.Set(maxWaitHeader, strconv.FormatFloat(cmp.Or(left, a.remoteWait.limit).Seconds(), 'f', 3, 64))

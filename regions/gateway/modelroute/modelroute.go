@@ -127,6 +127,18 @@ func (r *Route) Choose(allows Allows, hash uint64) (best Target, ok bool) {
 	return best, ok
 }
 
+// Only returns a copy of the route in which only the targets that pass a test keep their weight.
+func (r *Route) Only(passes func(Target) bool) *Route {
+	part := *r
+	part.Targets = slices.Clone(r.Targets)
+	for i, t := range part.Targets {
+		if t.Weight > 0 && !passes(t) {
+			part.Targets[i].Weight = 0
+		}
+	}
+	return &part
+}
+
 // Find returns the first permitted target that matches, whatever its weight, or else the fallback if
 // the key lists it and it matches. It is used to find the model that holds a request's state.
 func (r *Route) Find(allows Allows, matches func(Target) bool) (Target, bool) {

@@ -45,7 +45,7 @@ func (f *firstInput) Read(p []byte) (int, error) {
 	s := f.stream
 	if f.from != nil && f.left == 0 && f.err == nil {
 		var model string
-		if model, f.left, f.err = s.peek(f.from); model != s.first.model {
+		if model, f.left, f.err = s.peek(f.from); model != s.first.model || f.err == nil && s.first.isStale() {
 			s.split(f.from)
 			f.from = nil
 		}
@@ -133,6 +133,12 @@ func (s *Stream) distribute(from *bufio.Reader) error {
 func (s *Stream) beginMessage(model string) *lane {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if l := s.lanes[model]; l != nil && s.result == nil && s.replaced < maxLanes && l.isStale() {
+		l.isReplaced = true
+		s.replaced++
+		l.input.end(io.EOF)
+		delete(s.lanes, model)
+	}
 	switch {
 	case s.result != nil:
 	case s.lanes[model] != nil:

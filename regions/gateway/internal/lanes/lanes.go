@@ -38,6 +38,7 @@ type Stream struct {
 
 	mu       sync.Mutex
 	lanes    map[string]*lane // the open ones by model; nil until a second model appears
+	replaced int              // lanes that still run, although a new one has taken their place
 	filling  *lane            // has received a part of a message
 	result   *lane            // has the status for the client; once it is set, no message is accepted
 	panicked any
@@ -88,7 +89,22 @@ func (s *Stream) run(l *lane, r *http.Request, toDivert *Stream) {
 	defer s.running.Done()
 	var idledOut bool
 	defer func() { s.end(l, idledOut, recover()) }()
-	idledOut = s.handle(l, r, toDivert)
+	idledOut = s.handle(l, r.WithContext(context.WithValue(r.Context(), laneKey{}, l)), toDivert)
+}
+
+type laneKey struct{}
+
+// RenewIf sets a test for the lane of a request, if it has one. When a message arrives and the test passes, the lane
+// finishes the requests that it has, and a new one takes its place. Any goroutine may run the test.
+func RenewIf(ctx context.Context, isStale func() bool) {
+	if l, ok := ctx.Value(laneKey{}).(*lane); ok {
+		l.staleTest.Store(&isStale)
+	}
+}
+
+func (l *lane) isStale() bool {
+	test := l.staleTest.Load()
+	return test != nil && (*test)()
 }
 
 // end records that a lane's handler has returned, or has panicked with a value that is not nil.
@@ -101,13 +117,17 @@ func (s *Stream) end(l *lane, idledOut bool, panicked any) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.lanes, l.model)
+	if l.isReplaced {
+		s.replaced--
+	} else {
+		delete(s.lanes, l.model)
+	}
 	if s.panicked == nil {
 		s.panicked = panicked
 	}
 	if cutShort || panicked != nil {
 		s.cancel()
-	} else if idledOut && wasQuiet && s.filling != l && len(s.lanes) > 0 {
+	} else if l.isReplaced && l.succeeded() || idledOut && wasQuiet && s.filling != l && len(s.lanes) > 0 {
 		return
 	}
 	s.stopLocked(l)

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/internal/transport/deadlines"
@@ -45,6 +46,9 @@ type lane struct {
 	stream *Stream
 	model  string
 	input  *pipe
+
+	staleTest  atomic.Pointer[func() bool] // see RenewIf
+	isReplaced bool                        // guarded by Stream.mu
 
 	header  http.Header
 	status  int

@@ -16,10 +16,12 @@ import (
 // Optional has every method that package gateway looks for.
 type Optional interface {
 	BodyLimits() client.Limits
+	IsDown(req regions.Request) bool
 	Loading() bool
 	Names() *names.Table
 	OllamaPages(ctx context.Context, path string, from []regions.ID, caller regions.Request) ([][]byte, error)
 	Relay(w http.ResponseWriter, r *http.Request, req regions.Request, fleet proxy.Fleet)
 	RouteOf(model regions.ModelName) proxy.Route
+	ShowDemand(req regions.Request)
 	Statistics(ctx context.Context) (modelstats.Report, error)
 }

@@ -36,6 +36,9 @@ func (l *Ledgers) enroll(now time.Time, a *Account) {
 // Grant is an admitted request's share of its accounts. It is not safe for concurrent use.
 type Grant struct {
 	parts []*quota.Grant
+	// The first short parts count the minute and day. The others reserve the month at price.
+	short int
+	price budget.Price
 
 	ledgers   *Ledgers
 	unlimited [2]budget.Account // the key and the team, if no part counts their day
@@ -79,11 +82,39 @@ func (l *Ledgers) admit(now time.Time, p Payer, size quota.Size, price budget.Pr
 		g.parts = append(g.parts, part)
 		d.Requests, d.Tokens = tighter(d.Requests, verdict.Requests), tighter(d.Tokens, verdict.Tokens)
 	}
+	g.short = len(g.parts)
+	g.reserveMonths(now, p, size, price)
+	return g, d
+}
+
+func (g *Grant) reserveMonths(now time.Time, p Payer, size quota.Size, price budget.Price) {
+	g.price = price
 	for m := range p.monthlyLimits {
 		most := func(input, output int64) int64 { return m.Amount(input+output, price.Most(input, output)) }
-		g.parts = append(g.parts, l.Months.Reserve(now, m.id(), m.limit(), size, most))
+		g.parts = append(g.parts, g.ledgers.Months.Reserve(now, m.id(), m.limit(), size, most))
 	}
-	return g, d
+}
+
+// Raise lets a request that has not started meet a higher price, and reports whether its payer's budgets allow that. It
+// does not count the request again.
+func (g *Grant) Raise(now time.Time, p Payer, size quota.Size, price budget.Price) bool {
+	if price = price.Max(g.price); price == g.price || !p.HasBudget() {
+		return true
+	}
+	l := g.ledgers
+	l.enroll(now, &p.User)
+	l.admitting.Lock()
+	defer l.admitting.Unlock()
+	for _, part := range g.parts[g.short:] {
+		part.End(now)
+	}
+	g.parts = g.parts[:g.short]
+	isAllowed := l.checkMonths(now, p).Exceeded == ""
+	if !isAllowed {
+		price = g.price
+	}
+	g.reserveMonths(now, p, size, price)
+	return isAllowed
 }
 
 // AdmitFree is like [Ledgers.Admit] for a request that the caller keeps from costing anything. Budgets do not stop it.

@@ -40,6 +40,11 @@ type Account struct {
 
 	// Permit, if not nil, is the right by which the request was accepted. Any goroutine may use it.
 	Permit Permit
+	// Recall, if not nil, is called now and then, on another goroutine, while the request waits without any output. If it returns
+	// true, the proxy refuses the request, so that the caller can send it to another model.
+	Recall func() bool
+	// ReportsUnmet marks a request of the proxy's own, which only tells another region of demand.
+	ReportsUnmet bool
 
 	// Declined means that a request from another region was returned there unstarted, which is no failure.
 	Declined bool

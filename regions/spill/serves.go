@@ -1,0 +1,20 @@
+package spill
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// Serves reports whether a region to which the request could be forwarded has a pod for it, busy or not.
+func (s *Spiller) Serves(now time.Time, req *regions.Request) bool {
+	scope := s.scopeOf(req)
+	scope.forwards = true
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.candidatesLocked(now, scope), func(t regions.SpillTarget) bool {
+		m := s.entryIn(t.Region, nameOf(req))
+		return m != nil && m.Pods.Taking() > 0 && m.AliasOf == "" // a route of the same name shows another model's pods
+	})
+}
