@@ -59,7 +59,7 @@ func (p *planner) idleFlow(s *Service) flow {
 	idle := Service{Model: s.Model, pinned: s.pinned, host: s.host}
 	for _, have := range s.Supply {
 		idle.Supply = append(idle.Supply, Supply{
-			Tier: have.Tier, Capacity: have.Capacity, Failing: have.Failing, stillServes: have.stillServes,
+			Tier: have.Tier, Capacity: have.Capacity, Failing: have.Failing, Aside: have.Aside, stillServes: have.stillServes,
 			pooled: have.pooled, anchored: have.anchored, pods: have.pods, hasLearnedSlots: have.hasLearnedSlots,
 		})
 	}
@@ -69,20 +69,21 @@ func (p *planner) idleFlow(s *Service) flow {
 	return f
 }
 
-// apexSupply returns each region's supply summed over its models. A region is failing only as far as all its models are.
+// apexSupply returns each region's supply summed over its models. A region is failing or held down only as far as all its
+// models are.
 func (p *planner) apexSupply(t *Table) []Supply {
 	out := make([]Supply, len(p.regions))
 	models := t.Models()
 	for i := range out {
 		all := p.summedSupply(t, models, i)
-		var failing []regions.Permille
+		var failing, aside []regions.Permille
 		for _, m := range models {
 			have := &t.Services[m].Supply[i]
 			all.Home += have.Home
 			all.Given += have.Given
 			all.Planned += have.Planned
 			if have.Tier <= Shaky {
-				failing = append(failing, have.Failing)
+				failing, aside = append(failing, have.Failing), append(aside, have.Aside)
 				all.hasTroubledModel = all.hasTroubledModel || !have.untroubled()
 				all.pooled = all.pooled || have.pooled
 				all.anchored = all.anchored || have.anchored
@@ -90,7 +91,7 @@ func (p *planner) apexSupply(t *Table) []Supply {
 		}
 		all.anchored = all.anchored && !all.hasTroubledModel
 		if len(failing) > 0 {
-			all.Failing = slices.Min(failing)
+			all.Failing, all.Aside = slices.Min(failing), slices.Min(aside)
 		}
 		out[i] = all
 	}

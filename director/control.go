@@ -17,6 +17,8 @@ type Control struct {
 	// is the time at which they were computed.
 	Landings []Landing `json:"Landings"`
 	Landed   time.Time `json:"Landed"`
+	// Crashes are sorted by region and model. Each director counts them itself, from the statuses.
+	Crashes []Crashes `json:"Crashes,omitempty"`
 	Shared
 }
 

@@ -105,7 +105,7 @@ func locatesMost(counts map[regions.CellID]int64) bool {
 func (t *Table) lacksCapacity() bool {
 	for _, s := range t.Services {
 		for i, have := range s.Supply {
-			if have.Tier == Empty || have.Tier == Fit && (have.Given < have.Home || t.Regions[i].Verdict.Aside > 0) {
+			if have.Tier == Empty || have.Tier == Fit && (have.Given < have.Home || max(t.Regions[i].Verdict.Aside, have.Aside) > 0) {
 				return true
 			}
 		}
@@ -134,6 +134,7 @@ func withUnlimitedPods(in Inputs) Inputs {
 	for i := range in.Verdicts {
 		in.Verdicts[i].Aside = 0
 	}
+	in.Control.Crashes = nil
 	return in
 }
 

@@ -58,6 +58,8 @@ func drawReason(t *Table, s *Service, r *row, first uint16) string {
 		return "the nearest region's pods are silent: busy, or stalled"
 	case r.rtt[near] < r.rtt[first] && s.Supply[near].Failing > 0:
 		return "the nearest is " + recoveringReason
+	case r.rtt[near] < r.rtt[first] && s.Supply[near].Aside > 0:
+		return "the nearest is held down, because its pods have crashed repeatedly"
 	case r.rtt[near] < r.rtt[first] && s.cost(r, near) > s.cost(r, first):
 		return fmt.Sprintf("soonest first token; the nearest, %s, takes %s longer for like prompts", t.Regions[near].ID, inMillis(s.Supply[near].Slowdown-s.Supply[first].Slowdown))
 	case s.Supply[first].Slowdown > 0 && !r.pure && s.cost(r, r.ranked[0]) < s.cost(r, first):

@@ -43,6 +43,7 @@ func Plan(in Inputs, now time.Time) (*Table, Control) {
 		Common: p.base.Demand.common(in.Control.Common),
 		Steady: steadyRegions(in.Verdicts),
 	}}
+	p.control.Crashes = p.updateCrashes()
 	// The higher sequence number wins when directors merge their states, so a director that knows no regions must not
 	// advance its number.
 	if len(p.regions) > 0 {
@@ -158,10 +159,12 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 	scale := func(slots regions.MilliSlots) regions.MilliSlots {
 		return slots * regions.MilliSlots(v.Confidence) / regions.MilliSlots(regions.Whole)
 	}
+	crashes := p.crashesOf(p.regions[i].ID, ms)
 	return Supply{
 		Tier: tier(v, ms.Pods.Taking() > 0), Capacity: scale(have.Capacity), Load: have.Load, Lasting: have.Lasting,
 		Now: now, Free: max(0, scale(can)-now-slotsOf(ms.LowInFlight)), Wait: have.Wait, Residence: have.Residence,
 		Failing: ms.Failing, TTFT: ms.Curve.Mean(), Slowdown: have.Slowdown, lull: have.Lasting - have.Mean,
+		Aside: crashes.aside(p.now, p.in.Hold), Crashes: crashes.Count,
 		status: ms, pods: int64(ms.Pods.Taking()), hasLearnedSlots: ms.SlotsSource == regions.SlotsLearned,
 		backlog:     ms.LowQueued > 0,
 		stillServes: v.State == Draining && v.Confidence > 0 && ms.Pods.Taking() > 0 && !p.in.LegacyRules,
@@ -368,14 +371,14 @@ func (p *planner) countsAsDemand(i int) bool {
 }
 
 // reservedFractions returns the fraction of each region's capacity used only for overflow, because of a recent loss,
-// failed requests or a zero weight. Zero weights are ignored if every region of the best tier has one.
+// crashes, failed requests or a zero weight. Zero weights are ignored if every region of the best tier has one.
 func (p *planner) reservedFractions(all []Supply, best Tier) []regions.Permille {
 	out, some := make([]regions.Permille, len(all)), false
 	for i, have := range all {
 		some = some || have.Tier == best && p.weights[i] > 0
 	}
 	for i := range out {
-		if out[i] = max(p.places[i].Verdict.Aside, all[i].Failing); some && p.weights[i] == 0 {
+		if out[i] = max(p.places[i].Verdict.Aside, all[i].Aside, all[i].Failing); some && p.weights[i] == 0 {
 			out[i] = regions.Whole
 		}
 	}

@@ -76,7 +76,7 @@ func (p *planner) mayPool(region int, have *Supply) bool {
 	place := &p.places[region]
 	isSound := place.Verdict.State == Ready && place.Verdict.Confidence == regions.Whole && place.Verdict.Aside == 0
 	hasPinnedClients := slices.ContainsFunc(p.overrides.Clients(), func(pin override.Override) bool { return pin.Region == place.ID })
-	return isSound && have.Failing == 0 && !hasPinnedClients
+	return isSound && have.Failing == 0 && have.Aside == 0 && !hasPinnedClients
 }
 
 // steadyShares returns the proportions in which equally near regions divide a cell, or nil unless all usable regions are pooled

@@ -148,7 +148,7 @@ func (c *cellHistory) canReturn(t *Table, s *Service, r *row, old int) bool {
 		}
 		i := indexOf(t.Regions, u.region)
 		have, v := &s.Supply[i], &t.Regions[i].Verdict
-		if r.rtt[i]+have.Slowdown+rehomeGain > r.rtt[old]+s.Supply[old].Slowdown || have.Tier != Fit || v.State != Ready || v.Aside > 0 || have.Failing > 0 ||
+		if r.rtt[i]+have.Slowdown+rehomeGain > r.rtt[old]+s.Supply[old].Slowdown || have.Tier != Fit || v.State != Ready || max(v.Aside, have.Aside) > 0 || have.Failing > 0 ||
 			!have.anchored && max(have.Home, have.Given, have.Load) > have.Target() {
 			return false
 		}

@@ -108,7 +108,7 @@ func (t *Table) nearestTargets(s *Service, from int, rtt []regions.Micros, eligi
 			continue
 		}
 		nearest[n] = target{i, rtt[i] + have.Wait + have.Slowdown}
-		if _, last := t.spillShare(i); last || have.Failing > 0 {
+		if _, last := t.spillShare(i); last || have.Failing > 0 || have.Aside == regions.Whole {
 			nearest[n].cost += lastResortCost
 		}
 		for j := n; j > 0 && nearest[j].cost < nearest[j-1].cost; j-- {

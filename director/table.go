@@ -96,6 +96,9 @@ type Supply struct {
 	// Failing is the fraction of Capacity that takes only overflow because the region's pods fail or stall
 	// requests: all of it while they do, and then falling to zero.
 	Failing regions.Permille
+	// Aside is like [Verdict.Aside], for the model alone. It follows from Crashes, which is [Crashes.Count].
+	Aside   regions.Permille `json:",omitempty"`
+	Crashes int              `json:",omitempty"`
 	// TTFT is the typical time to first token of the region's own prompts, or 0 if unknown. Slowdown is how much
 	// longer like prompts take here than in the fastest region. It is added to the RTT.
 	TTFT, Slowdown regions.Micros
@@ -134,10 +137,10 @@ func (s *Supply) Target() regions.MilliSlots {
 	return regions.MilliSlots(mulDiv(int64(s.Capacity), supplyTarget, million))
 }
 
-// untroubled reports whether the region has room or is anchored, and is neither slow nor failing.
+// untroubled reports whether the region has room or is anchored, and is not slow, failing or held down for crashes.
 func (s *Supply) untroubled() bool {
 	hasRoom := s.anchored || s.Load < s.Target()
-	return hasRoom && s.Failing == 0 && s.Slowdown == 0 && !s.hasTroubledModel
+	return hasRoom && s.Failing == 0 && s.Aside == 0 && s.Slowdown == 0 && !s.hasTroubledModel
 }
 
 // row is one cell's split and failover order.

@@ -39,7 +39,7 @@ func (in *Inputs) answerLifetime() time.Duration { return max(in.TTL, minTTL) }
 func (p *planner) chooseTTLs(s *Service) []time.Duration {
 	most := p.in.TTL
 	for i, have := range s.Supply {
-		if v := p.places[i].Verdict; have.Tier != Absent && (s.AllLost || v.State == Degraded || v.State == Leaving || v.Aside > 0 || have.Failing > 0) {
+		if v := p.places[i].Verdict; have.Tier != Absent && (s.AllLost || v.State == Degraded || v.State == Leaving || max(v.Aside, have.Aside) > 0 || have.Failing > 0) {
 			most = min(most, unstableTTL)
 		}
 	}

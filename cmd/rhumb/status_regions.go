@@ -195,6 +195,10 @@ func problemOf(m *adminapi.Model) string {
 		return "pods pass health checks, but fail or stall requests"
 	case m.Failing >= silentShare:
 		return "pods are silent: busy, or stalled"
+	case m.HeldDown == 1:
+		return fmt.Sprintf("in hold-down after %d crashes: takes only overflow", m.Crashes)
+	case m.HeldDown > 0:
+		return fmt.Sprintf("traffic is ramping up after %d crashes", m.Crashes)
 	case m.Failing > 0:
 		return fmt.Sprintf("recovering: serves %.0f%% of its requests", 100*(1-m.Failing))
 	case m.States.Gone+m.States.Ejected > 0:

@@ -58,6 +58,10 @@ type Model struct {
 	// Failing is 1 while the model's pods fail or stall requests, and falls to 0 as they recover. It is the fraction
 	// of new requests that the region's gateways send elsewhere.
 	Failing float64 `json:"failing,omitempty"`
+	// HeldDown is 1 while the model takes only overflow here because its pods have crashed repeatedly, and falls to 0 as
+	// its clients return. Crashes is how often crashes have left it without pods. It is absent unless HeldDown is set.
+	HeldDown float64 `json:"held_down,omitempty"`
+	Crashes  int     `json:"crashes,omitempty"`
 	// Slowdown is how much later the first token comes than in the fastest region, for like prompts.
 	Slowdown float64 `json:"slowdown_ms,omitempty"`
 	// Rate and Errors count the requests that arrived at the region's gateways, and those that were rejected or failed.

@@ -244,7 +244,7 @@ func replanKey(in director.Inputs, orders []override.Override) string {
 			if m.Pods.Taking() > 0 {
 				b.WriteByte('+')
 			}
-			if m.Failing == regions.Whole {
+			if m.Failing == regions.Whole || m.Crashed {
 				b.WriteByte('!')
 			}
 			b.WriteByte(';')

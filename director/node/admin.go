@@ -141,6 +141,9 @@ func modelToAPI(m *regions.ModelStatus, planned director.Supply) adminapi.Model 
 			Ready: int(m.Pods.Ready), Warming: int(m.Pods.Warming), Ejected: int(m.Pods.Ejected), Draining: int(m.Pods.Draining), Gone: int(m.Pods.Gone),
 		},
 	}
+	if planned.Aside > 0 {
+		out.HeldDown, out.Crashes = fraction(planned.Aside), planned.Crashes
+	}
 	concurrency, _ := peaks.ProvenSlots(m)
 	out.Concurrency = slots(concurrency)
 	out.LowInFlight = m.LowInFlight

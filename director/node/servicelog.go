@@ -7,7 +7,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// logServiceChanges logs the models that have begun or ceased to fail, or to be slow, in a region.
+// logServiceChanges logs the models that have begun or ceased to fail, or to be slow, in a region, and those that are
+// held down there.
 func logServiceChanges(log *slog.Logger, before, after *director.Table) {
 	for _, model := range after.Models() {
 		for i := range after.Services[model].Supply {
@@ -18,6 +19,8 @@ func logServiceChanges(log *slog.Logger, before, after *director.Table) {
 				log.Warn("model is failing in a region", "region", region, "model", model)
 			case is.Failing != regions.Whole && was.Failing == regions.Whole:
 				log.Info("model has stopped failing in a region", "region", region, "model", model)
+			case is.Aside == regions.Whole && was.Aside != regions.Whole:
+				log.Warn("model is held down in a region, because its pods crash repeatedly", "region", region, "model", model, "crashes", is.Crashes)
 			case is.Slowdown > 0 && was.Slowdown == 0:
 				log.Info("model is slow in a region", "region", region, "model", model, "slowdown", is.Slowdown.Duration())
 			case is.Slowdown == 0 && was.Slowdown > 0:

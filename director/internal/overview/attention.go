@@ -169,6 +169,8 @@ func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Mode
 		add(poolOverloaded, adminapi.Warning, "is overloaded", describeQueue(m), describeFlood(o, poolKey{m.Name, region}))
 	case m.Failing >= float64(evict.SilentShare)/float64(regions.Whole):
 		add(poolSlow, adminapi.Info, "is silent", "Its pods hold requests and send nothing. They are busy, or have stalled.")
+	case m.HeldDown > 0:
+		add(recovering, adminapi.Info, "is held down", fmt.Sprintf("Its pods have crashed %d times. It gets its clients back gradually.", m.Crashes))
 	case m.Failing > 0:
 		add(recovering, adminapi.Info, "is recovering", "It gets its requests back gradually, in case it fails again.")
 	case m.Slowdown > 0:
