@@ -106,6 +106,12 @@ func (x *exchange) decide(a *attempt, stage retry.Stage, stream retry.Stream) re
 		a.checkHealth()
 		step = x.policy.Next(x.proxy.opts.Now(), result, a.facts(stream))
 	}
+	for step.Do == retry.Wait {
+		if !x.sleepUntil(x.proxy.opts.Now().Add(step.After)) {
+			return retry.Step{Do: retry.Deliver}
+		}
+		step = x.policy.Next(x.proxy.opts.Now(), result, a.facts(stream))
+	}
 	if step.Do == retry.Elsewhere {
 		var err error
 		if step.To, err = x.chooseRegion(false); err != nil {
@@ -158,7 +164,7 @@ func (a *attempt) reached() retry.Stage {
 
 func (a *attempt) facts(stream retry.Stream) retry.Facts {
 	held := time.Duration(a.hold.Load()) == vigil.Forever && !a.answered()
-	f := retry.Facts{Rerun: a.rerun(), Fate: a.fate, Stream: stream, Whole: a.terms.whole, Held: held}
+	f := retry.Facts{Rerun: a.rerun(), Fate: a.fate, Stream: stream, Replayable: a.terms.replayable, Whole: a.terms.whole, Held: held}
 	if x := a.x; x.fleet != nil && a.cause != retry.Final {
 		f.LastRegion = !slices.ContainsFunc(x.fleet.Regions(), func(id regions.ID) bool {
 			return id != a.place.Region.Region() && !slices.Contains(x.req.Not, id)

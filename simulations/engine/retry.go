@@ -29,11 +29,13 @@ func (s *exchange) result(stage retry.Stage, cause retry.Cause) retry.Result {
 
 // decide carries out the policy's decision about an attempt that has failed.
 func (s *exchange) decide(r retry.Result, fate retry.Fate) {
-	f := retry.Facts{Rerun: rerunOf(&s.policy), Fate: fate, Whole: true, Held: s.hold == vigil.Forever}
+	f := retry.Facts{Rerun: rerunOf(&s.policy), Fate: fate, Replayable: s.policy.Tries.Replays > 0, Whole: true, Held: s.hold == vigil.Forever}
 	if s.started {
 		f.Stream = retry.Continuing
 	}
 	switch step := s.policy.Next(s.now(), r, f); {
+	case step.Do == retry.Wait:
+		s.after(step.After, func() { s.decide(r, fate) })
 	case step.Do == retry.Send:
 		s.send(step.To)
 	case step.Do != retry.Deliver:
@@ -69,7 +71,18 @@ func (s *exchange) resumeStream(r retry.Result, f retry.Facts) {
 	switch {
 	case soon:
 		s.after(early.Until.Sub(s.now()), func() { s.resumeStream(r, f) })
-	case err == nil && s.policy.Next(s.now(), r, f).Do == retry.Resume:
+	case err == nil:
+		s.sendContinuation(r, f)
+	default:
+		s.end(broken)
+	}
+}
+
+func (s *exchange) sendContinuation(r retry.Result, f retry.Facts) {
+	switch step := s.policy.Next(s.now(), r, f); step.Do {
+	case retry.Wait:
+		s.after(step.After, func() { s.sendContinuation(r, f) })
+	case retry.Resume:
 		s.caller.notify(requestEvent{resumed: true})
 		s.acquire()
 	default:

@@ -8,7 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// MaxKills is how many pods may die with a request before it is taken for the cause, and is not sent again.
+// MaxKills is how many pods may die with a request before it is taken for the cause, and is not sent again. See
+// appeal.go for the exceptions.
 const MaxKills = 2
 
 // steadyFlow is how long a stream must flow to show that it does not kill a pod at once.
@@ -22,13 +23,17 @@ type kills struct {
 	elsewhere int // in other regions, or during a client's earlier try
 	failures  []podFailure
 	flowed    time.Duration // Result.Flowed of the latest failure
+	uncounted []podFailure  // the failures before a late death; they have still used up replays
+	appeal    appeal
 }
 
 // podFailure is an attempt that failed on a pod. The pod may be found dead only later.
 type podFailure struct {
 	lease *pool.Lease
 	dead  bool
+	at    time.Time
 	after time.Duration // since the attempt began
+	shown bool          // the attempt had streamed output
 }
 
 // note records an attempt. It may be called again with the same one.
@@ -45,9 +50,9 @@ func (k *kills) note(now time.Time, r Result, fate Fate) {
 	if r.At.Local() && r.mayBeDeath() {
 		after := now.Sub(r.Begun)
 		if after >= lateDeath && k.count() > 0 && !k.repeats(now, after) {
-			*k = kills{}
+			*k = kills{uncounted: k.failures, appeal: k.appeal}
 		}
-		k.failures = append(k.failures, podFailure{r.Dest.Pod, fate == Dead, after})
+		k.failures = append(k.failures, podFailure{r.Dest.Pod, fate == Dead, now, after, r.Flowed > 0})
 		k.flowed = r.Flowed
 	}
 	if r.Kills > 0 {
@@ -60,9 +65,12 @@ func (k *kills) note(now time.Time, r Result, fate Fate) {
 // at one point of its work, and a rolling restart waits for each pod to return.
 func (k *kills) repeats(now time.Time, after time.Duration) bool {
 	return slices.ContainsFunc(k.failures, func(f podFailure) bool {
-		return (after-f.after).Abs() <= after/4 && !f.lease.Verdict(now).State.Takes()
+		return isSamePoint(f.after, after) && !f.lease.Verdict(now).State.Takes()
 	})
 }
+
+// isSamePoint reports whether two attempts ran for about the same time.
+func isSamePoint(first, second time.Duration) bool { return (second - first).Abs() <= second/4 }
 
 func (k *kills) count() int {
 	n := k.elsewhere

@@ -20,6 +20,12 @@ func (p *Policy) Next(now time.Time, r Result, f Facts) Step {
 		return Step{Do: Check}
 	}
 	p.kills.note(now, r, f.Fate)
+	if wait := p.hearAppeal(now, r, f); wait > 0 {
+		return Step{Do: Wait, After: wait}
+	}
+	if p.kills.appeal.wonAt(r) && f.Replayable {
+		f.Rerun = Always
+	}
 	step := p.choose(now, r, f)
 	// A guest's own region may yet find it another.
 	if step.Do == Deliver && r.Cause.failure() && !p.isSpilledIn() {

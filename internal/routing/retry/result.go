@@ -160,6 +160,8 @@ type Facts struct {
 	Rerun  Rerun
 	Fate   Fate
 	Stream Stream
+	// Replayable means that the request may run twice, even if it has no replay left.
+	Replayable bool
 	// Whole means that the request body was complete when the attempt began.
 	Whole bool
 	// Held means that the request is huge, and that its pod paused after receiving it.
@@ -175,6 +177,7 @@ type Action uint8
 const (
 	Deliver   Action = iota // give the client the attempt's response or error
 	Check                   // check the destination's health, and ask again with its Fate
+	Wait                    // wait for Step.After, and ask again
 	Queue                   // find a destination, and wait for one if necessary
 	Send                    // send to Step.To, which has been claimed
 	Elsewhere               // send to another region if the client's proxy has one at once, and otherwise fail

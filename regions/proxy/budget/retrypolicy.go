@@ -73,6 +73,9 @@ func (t *Tries) Repeatable() bool { return t.replays < t.Replays }
 // Replayed reports whether the request was retried after it may have started.
 func (t *Tries) Replayed() bool { return t.replays > 0 }
 
+// RefundReplay allows one more retry of a request that may have started.
+func (t *Tries) RefundReplay() { t.replays = max(0, t.replays-1) }
+
 // Miss counts an attempt that did not start, and reports whether another is allowed.
 func (t *Tries) Miss() bool {
 	t.misses++

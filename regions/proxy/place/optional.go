@@ -17,6 +17,7 @@ type fullPool interface {
 	portChecker
 	healthJudge
 	silenceJudge
+	podLister
 	busyJudge
 	loadEstimator
 	contextKeeper
@@ -42,6 +43,11 @@ type silenceJudge interface {
 	SilentPods(model regions.ModelName) []regions.PodID
 }
 
+// podLister is a Pool that knows which pods could serve a request.
+type podLister interface {
+	Eligible(req regions.Request) []regions.PodID
+}
+
 // busyJudge is a Pool that knows whether its pods are working.
 type busyJudge interface {
 	LastBusy(now time.Time, req regions.Request) time.Time
@@ -64,6 +70,7 @@ type contextKeeper interface {
 
 func (p *Places) ports() portChecker    { return optional.Or[portChecker](p.Pool, soundPods{}) }
 func (p *Places) health() healthJudge   { return optional.Or[healthJudge](p.Pool, soundPods{}) }
+func (p *Places) lister() podLister     { return optional.Or[podLister](p.Pool, soundPods{}) }
 func (p *Places) silence() silenceJudge { return optional.Or[silenceJudge](p.Pool, soundPods{}) }
 
 func (p *Places) judgesHealth() bool {
@@ -86,3 +93,4 @@ func (soundPods) Diverts(time.Time, regions.ModelName) bool          { return fa
 func (soundPods) Working(time.Time, regions.ModelName) bool          { return true }
 func (soundPods) ClaimSilent(time.Time, regions.Request) *pool.Lease { return nil }
 func (soundPods) SilentPods(regions.ModelName) []regions.PodID       { return nil }
+func (soundPods) Eligible(regions.Request) []regions.PodID           { return nil }

@@ -23,6 +23,7 @@ type Optional interface {
 	TargetJudge
 	PeerJudge
 	RoomFinder
+	PodCounter
 	Directory
 	ResponseFinder
 	remotequeue.Peers
@@ -51,6 +52,11 @@ type RoomFinder interface {
 
 // Rooms returns s as a RoomFinder, or a default that finds no region.
 func Rooms(s Spiller) RoomFinder { return optional.Or[RoomFinder](s, noRegions{}) }
+
+// PodCounter knows which regions have no pod to spare.
+type PodCounter interface {
+	WithoutSparePod(req *regions.Request) []regions.ID
+}
 
 // Directory knows how the regions' copies of a model differ.
 type Directory interface {

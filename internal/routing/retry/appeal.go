@@ -1,0 +1,89 @@
+package retry
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// Two deaths in a row do not prove that a request kills pods, because the pods of a machine that is reclaimed also die in
+// turn. Such a request waits until no more pods die. It then gets one more try:
+//
+//   - on any pod, if more pods have died than it ran on;
+//   - on any but a region's last pod, if the deaths do not single it out.
+
+const (
+	// noticeDeath is how long health checks may take to notice the death of an idle pod.
+	noticeDeath = time.Second
+	// longestAppeal bounds the wait while pods go on dying.
+	longestAppeal = 30 * time.Second
+)
+
+// appeal is the state of a request's one appeal.
+type appeal struct {
+	at           *pool.Lease // the attempt that ended in the second death
+	decided, won bool
+}
+
+// wonAt reports whether the death of the attempt's pod has been excused.
+func (a appeal) wonAt(r Result) bool { return a.won && a.at == r.Dest.Pod }
+
+// hearAppeal takes one death off the count if the request may be innocent. It returns how long to wait for the evidence,
+// or 0 if there is nothing more to decide.
+func (p *Policy) hearAppeal(now time.Time, r Result, f Facts) time.Duration {
+	k := &p.kills
+	if !k.mayAppeal(r, f) {
+		return 0
+	}
+	failures := slices.Concat(k.uncounted, k.failures)
+	first, second := failures[len(failures)-2], failures[len(failures)-1]
+	pause := min(2*second.at.Sub(first.at), lateDeath) + noticeDeath // the longest that is expected between two deaths
+	deaths := slices.DeleteFunc(r.Dest.Pod.Deaths(), func(d pool.Death) bool { return d.At.Before(first.at.Add(-pause)) })
+	hasAlibi := slices.ContainsFunc(deaths, func(d pool.Death) bool {
+		return !slices.ContainsFunc(failures, func(f podFailure) bool { return f.lease.Pod().ID == d.Pod })
+	})
+	if !hasAlibi && k.count() < MaxKills {
+		return 0 // nothing is held against the request, so its client may repeat it
+	}
+	if k.appeal.at == nil {
+		k.appeal.at = r.Dest.Pod
+		r.Dest.Pod.Indict()
+	}
+	last := second.at
+	if n := len(deaths); n > 0 && deaths[n-1].At.After(last) {
+		last = deaths[n-1].At
+	}
+	if wait := min(last.Add(pause).Sub(now), second.at.Add(longestAppeal).Sub(now)); wait > 0 {
+		return wait
+	}
+	k.appeal.decided = true
+	if hasAlibi || !singleOut(first, second, deaths) && p.Search.SpareLastPods(now) {
+		k.appeal.won = true
+		k.uncounted, k.failures = failures[:len(failures)-1], failures[len(failures)-1:]
+		p.Tries.RefundReplay()
+	}
+	return 0
+}
+
+// mayAppeal reports whether only two deaths stop the request, and both are of this region's engines. One worker's
+// death can take several routers down, and nothing is known about the deaths that are counted elsewhere.
+func (k *kills) mayAppeal(r Result, f Facts) bool {
+	if r.At != Pod || !r.mayBeDeath() || k.appeal.decided || k.elsewhere > 0 {
+		return false
+	}
+	canGoOn := f.Stream == Interrupted || f.Replayable && r.Stage != Shown && !f.Held
+	lacksReplay := len(k.uncounted) > 0 && k.count() == 1 && f.Stream == NotResuming && f.Rerun < Always
+	return canGoOn && (k.count() == MaxKills || lacksReplay)
+}
+
+// singleOut reports whether two deaths point to this request: each came right after its arrival, or both came at one point of
+// its work and no other request was on both pods.
+func singleOut(first, second podFailure, deaths []pool.Death) bool {
+	if max(first.after, second.after) < steadyFlow {
+		return true
+	}
+	hasCompany := slices.ContainsFunc(deaths, func(d pool.Death) bool { return d.Pod == second.lease.Pod().ID && d.Suspects > 1 })
+	// A continuation begins at the point where the output has stopped, so its time says nothing.
+	return !hasCompany && (first.shown || isSamePoint(first.after, second.after))
+}

@@ -1,0 +1,14 @@
+package spill
+
+import "github.com/rhumb-lb/rhumb/regions"
+
+// WithoutSparePod returns the other regions that would have no pod for the request's model if they lost one.
+func (s *Spiller) WithoutSparePod(req *regions.Request) []regions.ID {
+	var out []regions.ID
+	for _, r := range s.opts.Snapshot().Regions() {
+		if m := s.entryIn(r.ID, nameOf(req)); r.ID != s.opts.Region && (m == nil || m.Pods.Taking() < 2) {
+			out = append(out, r.ID)
+		}
+	}
+	return out
+}
