@@ -76,6 +76,7 @@ func TestDaemons(t *testing.T) {
 			{"agent.yaml", ", scheme: HTTPS", "", "asks admin by HTTP, which is served by HTTPS"},
 			{"agent.yaml", "port: admin, scheme", "port: gateway, scheme", "asks gateway by HTTPS, which is served by HTTP"},
 			{"agent.yaml", "port: admin, scheme", "port: adm, scheme", "has no TCP port adm"},
+			{"agent.yaml", "terminationGracePeriodSeconds: 1 ", "", "a frozen agent would get the time for a drain"},
 			{"triton.yaml", "/v2/models/llama/ready, port: http", "/v2/models/llama/ready, port: openai", "which does not serve /v2"},
 			{"triton.yaml", "/v2/models/llama/ready", "/v2/models/mistral/ready", "no agent has the model mistral"},
 			{"director.yaml", "          livenessProbe:\n            httpGet: {path: \"/healthz?live\", port: admin, scheme: HTTPS}\n            periodSeconds: 10\n            timeoutSeconds: 5\n            failureThreshold: 6\n", "", "lacks a probe"},
@@ -474,6 +475,9 @@ func checkProbes(w *fixture) problems {
 			for _, m := range d.Agent.Models {
 				models[m.Name] = true
 			}
+		}
+		if p := d.c.LivenessProbe; d.Agent != nil && p != nil && p.TerminationGracePeriodSeconds == nil {
+			found.add(d, "a frozen agent would get the time for a drain")
 		}
 		for _, p := range probes(d.c) {
 			if p.HTTPGet == nil {

@@ -162,13 +162,18 @@ spec:
             initialDelaySeconds: 5
             periodSeconds: 2
             timeoutSeconds: 2
-          # With ?live, /healthz fails only if the status loop has stalled.
+          startupProbe:
+            httpGet: {path: "/healthz?live", port: admin, scheme: HTTPS}
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 150
+          # With ?live, /healthz fails only if the status loop has stalled. The long timeout spares a pod that lacks CPU time.
           livenessProbe:
             httpGet: {path: "/healthz?live", port: admin, scheme: HTTPS}
-            initialDelaySeconds: 5
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 2
+            terminationGracePeriodSeconds: 1   # a frozen process cannot drain
           resources:
             limits:
               memory: 2Gi

@@ -34,6 +34,7 @@ var losses = map[string]struct {
 	pause time.Duration
 }{
 	"killed":  {(*listener).kill, time.Second},
+	"crashed": {(*listener).crash, place.RegionTimeout/2 + time.Second},
 	"dropped": {(*listener).drop, place.RegionTimeout + time.Second},
 }
 

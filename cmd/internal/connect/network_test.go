@@ -23,6 +23,7 @@ type listener struct {
 
 	dropping atomic.Bool // nothing reaches the host or leaves it
 	dead     atomic.Bool
+	queueing atomic.Bool // connections are established although the host is dropping
 	mu       sync.Mutex
 	conns    []net.Conn
 	received strings.Builder
@@ -44,7 +45,7 @@ func (n *network) dial(ctx context.Context, _, address string) (net.Conn, error)
 	if l == nil || l.dead.Load() {
 		return nil, memnet.ErrRefused
 	}
-	if l.dropping.Load() {
+	if l.dropping.Load() && !l.queueing.Load() {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
@@ -69,6 +70,13 @@ func (l *listener) reset() {
 
 func (l *listener) kill() {
 	l.dead.Store(true)
+	l.reset()
+}
+
+// crash is like kill for a gateway whose socket systemd keeps.
+func (l *listener) crash() {
+	l.queueing.Store(true)
+	l.drop()
 	l.reset()
 }
 
