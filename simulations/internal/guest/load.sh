@@ -55,14 +55,14 @@ expect_no_failure() {
   [[ ! -s failures ]] || fail "requests failed: $(sort -u failures | tr '\n' ' ')"
 }
 
-# during_stream COMMAND... runs a command during a stream of 20 s, which must finish.
+# during_stream COMMAND... runs a command during a stream of 20 s, or of $tokens tokens, which must finish.
 during_stream() {
   : >response
-  stream 80 >response &
+  stream "${tokens:-80}" >response &
   local client=$!
   await test -s response
   "$@"
-  if ! wait $client || ! is_whole "$(<response)"; then fail "a stream of 80 tokens ended after $(grep -c ^data: response)"; fi
+  if ! wait $client || ! is_whole "$(<response)"; then fail "a stream of ${tokens:-80} tokens ended after $(grep -c ^data: response)"; fi
   echo >>served
 }
 

@@ -22,7 +22,7 @@ start_gateway() {
   install_package "$1"
   in_guest sudo tee /etc/rhumb/serve.yaml <<<"agent: {listen: [':80'], backends: ['http://$host:9000']}"
   in_guest sudo systemctl enable --now rhumb-serve
-  url=http://$guest
+  unit=rhumb-serve url=http://$guest
   key=$(in_guest sudo rhumb keys create alice)
   : >served
   await is_ready
@@ -106,7 +106,7 @@ start_member() {
   await grep -q 'rhumb join .*@' invitations
   in_guest "cd / && sudo -u rhumb RHUMB_HOME=/var/lib/rhumb $(grep -om 1 'rhumb join [^ ]*@[^ ]*' invitations) --backend http://$host:9000"
   wait $!
-  url=https://$guest
+  unit=rhumb url=https://$guest
   key=$(in_guest sudo cat fleet/keys/api.token)
   set_clock
   in_guest sudo systemctl enable --now rhumb
