@@ -1,7 +1,10 @@
 package access
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
@@ -22,6 +25,13 @@ type Ref struct {
 func KeyRef(id string) Ref { return Ref{gossip.KeyChange, id} }
 
 func (r Ref) String() string { return r.Kind + " " + r.Name }
+
+// SortedRefs returns the keys of a map, ordered by kind and name.
+func SortedRefs[V any](all map[Ref]V) []Ref {
+	return slices.SortedFunc(maps.Keys(all), func(a, b Ref) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+	})
+}
 
 // State holds records. By its kind, each is a [keyring.Key], [budget.Team], [budget.Price] or [modelroute.Route].
 type State map[Ref]any

@@ -1,10 +1,7 @@
 package accessfile
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
@@ -18,7 +15,7 @@ import (
 func Format(state access.State) string {
 	var b strings.Builder
 	b.WriteString("# Keys, teams, prices and routes for rhumb apply. This file holds no token.\n")
-	refs := sortedRefs(state)
+	refs := access.SortedRefs(state)
 	for _, kind := range kinds {
 		var items []string
 		for _, ref := range refs {
@@ -33,12 +30,6 @@ func Format(state access.State) string {
 		}
 	}
 	return b.String()
-}
-
-func sortedRefs[V any](all map[access.Ref]V) []access.Ref {
-	return slices.SortedFunc(maps.Keys(all), func(a, b access.Ref) int {
-		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
-	})
 }
 
 // isPresent reports whether a record exists as far as a file can tell, which a pruned key does not.

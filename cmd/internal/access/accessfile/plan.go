@@ -45,7 +45,7 @@ type planner struct {
 // file, which must then be parsed again.
 func (f *File) Plan(store *access.Snapshot, prune bool) (*Plan, error) {
 	p := planner{file: f, store: store, after: maps.Clone(store.State), holders: map[[keyring.HashSize]byte]string{}}
-	for _, ref := range sortedRefs(store.State) {
+	for _, ref := range access.SortedRefs(store.State) {
 		if k, isKey := store.State[ref].(keyring.Key); isKey && k.Imported {
 			p.holders[k.Hash] = k.ID
 		}
@@ -60,7 +60,7 @@ func (f *File) Plan(store *access.Snapshot, prune bool) (*Plan, error) {
 			p.Unlisted = append(p.Unlisted, ref)
 		}
 	}
-	for _, ref := range sortedRefs(f.state) {
+	for _, ref := range access.SortedRefs(f.state) {
 		p.set(ref)
 	}
 	p.checkTeams()
@@ -95,7 +95,7 @@ func (p *planner) checkPruned() {
 	if p.file.manages(gossip.KeyChange) {
 		p.Unpruned = p.store.Partial
 	}
-	for _, ref := range sortedRefs(p.store.Unreadable) {
+	for _, ref := range access.SortedRefs(p.store.Unreadable) {
 		if p.file.manages(ref.Kind) {
 			p.Obstacles = append(p.Obstacles, Difference{Action: Remove, Ref: ref, Error: p.store.Unreadable[ref].Error()})
 		}
@@ -108,7 +108,7 @@ func Omissions(store *access.Snapshot) []string {
 	if store.Partial != nil {
 		warnings = append(warnings, "some keys may be left out: "+store.Partial.Error())
 	}
-	for _, ref := range sortedRefs(store.Unreadable) {
+	for _, ref := range access.SortedRefs(store.Unreadable) {
 		warnings = append(warnings, fmt.Sprintf("the %s is left out: %v", ref, store.Unreadable[ref]))
 	}
 	return warnings
@@ -245,7 +245,7 @@ func (p *planner) chooseToken(k *keyring.Key) bool {
 // checkTeams reports the keys that the edits would leave without their team.
 func (p *planner) checkTeams() {
 	var teams []string
-	refs := sortedRefs(p.after)
+	refs := access.SortedRefs(p.after)
 	for _, ref := range refs {
 		if ref.Kind == gossip.TeamChange {
 			teams = append(teams, ref.Name)

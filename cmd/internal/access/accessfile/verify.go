@@ -27,7 +27,7 @@ func (f *File) Overtaken(plan *Plan, before, after access.State, prune bool) (re
 			differing[ref] = true
 		}
 	}
-	return sortedRefs(differing)
+	return access.SortedRefs(differing)
 }
 
 // matches compares two records as a file describes them. A new key must also have kept its token, which the run may have printed.

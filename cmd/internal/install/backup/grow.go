@@ -2,12 +2,10 @@ package backup
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -53,7 +51,7 @@ func ReadGrown(from *home.Installation, now time.Time) (files map[string][]byte,
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, ref := range sortedRefs(records) {
+	for _, ref := range access.SortedRefs(records) {
 		c := records[ref]
 		if !isInKeysFile(ref) {
 			c.Follow(nil, home.Serve, now)
@@ -76,12 +74,6 @@ func isInKeysFile(ref access.Ref) bool {
 }
 
 func refOf(c *gossip.Change) access.Ref { return access.Ref{Kind: c.Kind, Name: c.Name} }
-
-func sortedRefs(records map[access.Ref]gossip.Change) []access.Ref {
-	return slices.SortedFunc(maps.Keys(records), func(a, b access.Ref) int {
-		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
-	})
-}
 
 // read returns the gateway's keys file, and all its records without versions.
 func (g *Growth) read() (*keysfile.Version, map[access.Ref]gossip.Change, error) {
@@ -210,7 +202,7 @@ func (g *Growth) Uncarried(now time.Time) (changes []gossip.Change, err error) {
 			records[ref] = gossip.Change{Kind: c.Kind, Name: c.Name, Remove: true}
 		}
 	}
-	for _, ref := range sortedRefs(records) {
+	for _, ref := range access.SortedRefs(records) {
 		before, after := carried[ref], records[ref]
 		if !bytes.Equal(compact(before.Record), compact(after.Record)) {
 			after.Replace([]gossip.Change{before}, home.Serve, now, weightOf(&before, &after))
