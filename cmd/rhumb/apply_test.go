@@ -205,7 +205,11 @@ func TestRepeatedFileNeitherDestroysNorRevivesAKey(t *testing.T) {
 		s.applies(insistent, "--prune", exitOK, "+ key shop: restored after pruning")
 		s.gets(http.StatusOK, shop, "sk-legacy")
 		s.applies(older, "--prune", exitOK)
-		s.expect("keys enable shop", exitUsage, "shop is enabled, but may still be refused", "lab")
+		s.expect("keys enable shop", exitUsage, "shop is unchanged", "lab")
+		s.expect("keys list", exitOK, "shop pruned")
+		s.expect("teams set lab", exitOK)
+		s.expect("teams remove lab", exitUsage, "still has keys: shop")
+		s.applies(older, "--prune", exitOK, "- team lab")
 		s.expect("keys enable legacy", exitOK)
 
 		s.expect("keys revoke shop", exitOK)

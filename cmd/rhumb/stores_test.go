@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
@@ -151,4 +152,40 @@ func TestDoubtfulAmountsAreRefusedWithTheCause(t *testing.T) {
 			t.Errorf("rhumb %s: exit %d: %s", line, code, stderr)
 		}
 	}
+}
+
+func TestLimitThatIsUsedUpIsReported(t *testing.T) {
+	onBothStores(t, func(s storeSuite) {
+		s.expect("teams set lab", exitOK)
+		s.gets(http.StatusOK, s.expect("keys create alice --team lab", exitOK))
+		if r := s.run(s.first(), "keys limit alice --tokens-per-day 3"); r.code != exitOK || strings.Contains(r.stdout+r.stderr, "used up") {
+			s.t.Errorf("a limit with room: %v", r)
+		}
+		s.expect("keys limit alice --tokens-per-day 2", exitOK, "today's tokens are used up for key alice,")
+		s.expect("keys limit alice --tokens-per-month 1", exitOK, "this month's tokens are used up for key alice,")
+		s.expect("teams set lab --tokens-per-day 1", exitOK, "today's tokens are used up for team lab,")
+		s.expect("teams set lab --tokens-per-month 1", exitOK, "this month's tokens are used up for team lab,")
+	})
+}
+
+func TestStatusReportsAGatewayWithoutActiveKeys(t *testing.T) {
+	onBothStores(t, func(s storeSuite) {
+		after := func(command string, want bool) {
+			s.t.Helper()
+			s.expect(command, exitOK)
+			<-time.After(4 * time.Second)
+			if got := s.expect("status", exitOK); strings.Contains(got, "Every client is refused") != want {
+				s.t.Errorf("after %s, want a warning: %v\n%s", command, want, got)
+			}
+		}
+		after("keys create alice", false)
+		for _, row := range strings.Split(s.expect("keys list", exitOK), "\n")[1:] {
+			if id := strings.Fields(row)[0]; id != "alice" { // rhumb init creates a key
+				s.expect("keys revoke "+id, exitOK)
+			}
+		}
+		after("keys disable alice", true)
+		after("keys enable alice", false)
+		after("keys revoke alice", true)
+	})
 }

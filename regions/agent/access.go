@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -75,6 +76,20 @@ func (a *Agent) newAccess(o *Options) *access {
 	a.fleetAccess.complete(x)
 	a.fleetAccess.logOverridden(o.Keys, o.Routes, a.log)
 	return x
+}
+
+// refusesAll reports whether the policy requires a key, and has neither an issuer nor an active key.
+func (x *access) refusesAll(now time.Time) bool {
+	keys := x.policy.Keys
+	if keys == nil || x.policy.HasIssuers || x.policy.KeysPending {
+		return false
+	}
+	for id := range keys.IDs() {
+		if k := keys.Named(id); !k.Disabled && !k.Expired(now) {
+			return false
+		}
+	}
+	return true
 }
 
 // setAccess puts x into effect. The gateway gets it first, so that no status reports a revocation too early.

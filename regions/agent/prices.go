@@ -7,6 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 // newPriceKeeper returns the keeper of the agent's totals. In a fleet, the directors adjust the budgets.
@@ -27,13 +28,14 @@ func (a *Agent) knownBook() *budget.Book {
 	return &a.access.Load().policy.Book
 }
 
-// watchBilling reports missing prices and spent budgets until ctx is canceled. With many keys it does so less often.
+// watchBilling reports missing keys, missing prices and spent budgets until ctx is canceled. With many keys it does so less often.
 func (a *Agent) watchBilling(ctx context.Context) error {
 	const restFactor = 500
 	var took time.Duration
 	for wakeup.Sleep(ctx, min(max(time.Second, restFactor*took), 30*time.Second)) {
 		began := time.Now()
 		a.gateway.ReportBillingProblems()
+		diagnostics.NoKeys(a.log, a.access.Load().refusesAll(a.opts.Now()))
 		took = time.Since(began)
 	}
 	return nil

@@ -167,7 +167,7 @@ func (p *CorrectionPlan) Apply(ctx context.Context) (Receipt, error) {
 		wakeup.Sleep(ctx, countsDelay)
 	}
 	if spent := budget.Spent(readLimits(ctx, p.store, "")); len(spent) > 0 {
-		r.Warnings = append(r.Warnings, spentWarning(SomeOf(spent)))
+		r.Warnings = append(r.Warnings, fmt.Sprintf(spentWarning, SomeOf(spent)))
 	}
 	return r, nil
 }

@@ -157,7 +157,8 @@ func (p *Preview) checkGrants(ctx context.Context) ([]string, error) {
 	if err := p.Fetch(ctx, KeysPath, &inEffect); err != nil {
 		return []string{fmt.Sprintf("the callers of any grant that names a removed team will be refused; grants were not checked, because %v", err)}, nil
 	}
-	staying := keysByTeam(slices.DeleteFunc(inEffect.Keys, func(k keylist.Key) bool { return edited[KeyRef(k.ID)] }))
+	// A file does not list pruned keys, so they cannot keep a team in it.
+	staying := keysByTeam(slices.DeleteFunc(inEffect.Keys, func(k keylist.Key) bool { return edited[KeyRef(k.ID)] || k.State == keylist.Pruned }))
 	for _, team := range removed {
 		if err := checkUnused(team, staying[team], inEffect.GrantTeams); err != nil {
 			return nil, err

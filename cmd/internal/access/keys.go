@@ -63,7 +63,7 @@ func LimitKey(ctx context.Context, s Store, id string, set func(*keyring.Key)) (
 	}
 	r.Warnings = slices.Concat(r.Warnings, warnings, unmatchedNames(ctx, s, &r.Key))
 	r.Warnings = append(r.Warnings, capWarnings(&before, &r.Key)...)
-	if given.Team != "" || given.Limits.Budget != 0 {
+	if given.Team != "" || hasPeriod(given.Limits) {
 		r.Warnings = append(r.Warnings, checkSpent(ctx, s, budget.Account{Name: id})...)
 	}
 	r.Notes = countingNotes(before.Limits, r.Key.Limits, time.Now())
@@ -84,6 +84,25 @@ func capWarnings(before, after *keyring.Key) []string {
 	}
 	return []string{fmt.Sprintf("one user of %s can use up this limit, and its other users then get 429; "+
 		"to cap each user, set a lower --user-concurrent-streams", after.ID)}
+}
+
+// EnableKey ends a key's suspension or pruning. It changes nothing if the key's team is missing, as it may be after pruning.
+func EnableKey(ctx context.Context, s Store, id string) (KeyResult, error) {
+	keys, err := storedKeys(ctx, s)
+	if err != nil {
+		return KeyResult{}, err
+	}
+	if i := slices.IndexFunc(keys, func(k keylist.Key) bool { return k.ID == id }); i >= 0 && keys[i].Team != "" {
+		if _, err := CheckBudgets(ctx, s, keyring.Key{Team: keys[i].Team}); err != nil {
+			return KeyResult{}, fmt.Errorf("%s is unchanged, because it needs its team: %w", id, err)
+		}
+	}
+	return LimitKey(ctx, s, id, func(k *keyring.Key) { k.SetDisabled(false) })
+}
+
+// DisableKey suspends a key, and keeps its token.
+func DisableKey(ctx context.Context, s Store, id string) (KeyResult, error) {
+	return LimitKey(ctx, s, id, func(k *keyring.Key) { k.SetDisabled(true) })
 }
 
 // ExpireKey sets the time from which a key is refused. The zero time means never.

@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/regions/quota"
 	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
@@ -152,20 +153,29 @@ func readLimits(ctx context.Context, s Store, key string) (all usage.Limits) {
 	return all
 }
 
-// checkSpent warns if an account's budget is used up, or for a key that of its team.
-func checkSpent(ctx context.Context, s Store, a budget.Account) []string {
-	var spent []string
-	if !a.IsTeam {
-		spent = budget.Spent(readLimits(ctx, s, a.Name))
-	} else if slices.Contains(budget.Spent(readLimits(ctx, s, "")), a.String()) {
-		spent = []string{a.String()}
-	}
-	if len(spent) == 0 {
-		return nil
-	}
-	return []string{spentWarning(SomeOf(spent))}
+// hasPeriod reports whether l has a daily or monthly limit, which counts the use from before it was set.
+func hasPeriod(l quota.Limits) bool {
+	return l.TokensPerDay != 0 || l.TokensPerMonth != 0 || l.Budget != 0
 }
 
-func spentWarning(accounts string) string {
-	return "this month's budget is used up for " + accounts + ", so only requests to free models are served"
+// checkSpent warns of each daily or monthly limit of an account that is used up, and for a key of those of its team.
+func checkSpent(ctx context.Context, s Store, a budget.Account) (warnings []string) {
+	var all usage.Limits
+	if a.IsTeam {
+		all.Teams = slices.DeleteFunc(readLimits(ctx, s, "").Teams, func(t usage.KeyLimits) bool { return t.Team != a.Name })
+	} else {
+		all = readLimits(ctx, s, a.Name)
+	}
+	for _, limit := range []struct{ name, warning string }{
+		{"tokens_per_day", "today's tokens are used up for %s, so requests are refused until 00:00 UTC"},
+		{"tokens_per_month", "this month's tokens are used up for %s, so requests are refused until next month"},
+		{"budget", spentWarning},
+	} {
+		if spent := budget.UsedUp(all, limit.name); len(spent) > 0 {
+			warnings = append(warnings, fmt.Sprintf(limit.warning, SomeOf(spent)))
+		}
+	}
+	return warnings
 }
+
+const spentWarning = "this month's budget is used up for %s, so only requests to free models are served"

@@ -60,7 +60,10 @@ func SetTeam(ctx context.Context, s Store, name string, set func(*quota.Limits))
 	r.Notes = countingNotes(before.Limits, after.Limits, time.Now())
 	r.Warnings = append(r.Warnings, v.warnings...)
 	if after.Limits.Budget != 0 {
-		r.Warnings = slices.Concat(r.Warnings, v.unpriced(nil), checkSpent(ctx, s, budget.Account{Name: name, IsTeam: true}))
+		r.Warnings = append(r.Warnings, v.unpriced(nil)...)
+	}
+	if hasPeriod(after.Limits) {
+		r.Warnings = append(r.Warnings, checkSpent(ctx, s, budget.Account{Name: name, IsTeam: true})...)
 	}
 	return after.Limits, r, nil
 }
@@ -135,11 +138,11 @@ func storedKeys(ctx context.Context, s Store) ([]keylist.Key, error) {
 	return keys, err
 }
 
-// keysByTeam returns the IDs in each team, except pruned ones. Of several keys with one ID, the first counts.
+// keysByTeam returns the IDs in each team. Of several keys with one ID, the first counts.
 func keysByTeam(keys []keylist.Key) map[string][]string {
 	byTeam, seen := map[string][]string{}, map[string]bool{}
 	for _, k := range keys {
-		if !seen[k.ID] && k.State != keylist.Pruned {
+		if !seen[k.ID] {
 			byTeam[k.Team] = append(byTeam[k.Team], k.ID)
 		}
 		seen[k.ID] = true

@@ -110,8 +110,11 @@ func (a Account) String() string {
 }
 
 // Spent names the teams and keys that have used up their budgets.
-func Spent(all usage.Limits) (accounts []string) {
-	isSpent := func(l usage.Limit) bool { return l.Name == "budget" && l.Used >= l.Limit }
+func Spent(all usage.Limits) []string { return UsedUp(all, "budget") }
+
+// UsedUp names the teams and keys that have used up their limit of the given name.
+func UsedUp(all usage.Limits, name string) (accounts []string) {
+	isSpent := func(l usage.Limit) bool { return l.Name == name && l.Used >= l.Limit }
 	for _, k := range slices.Concat(all.Teams, all.Keys) {
 		if slices.ContainsFunc(k.Limits, isSpent) {
 			accounts = append(accounts, Account{Name: cmp.Or(k.Key, k.Team), IsTeam: k.Key == ""}.String())

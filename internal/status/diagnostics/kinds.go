@@ -42,6 +42,16 @@ func LeftOutModels(log *slog.Logger, err error) {
 	Set(log, ModelsLeftOut, Problem{Kind: Other, Title: ModelsLeftOut, Remedy: remedy}, err)
 }
 
+// NoKeys records whether a gateway refuses every client, because it requires an API key and has none that works.
+func NoKeys(log *slog.Logger, refuses bool) {
+	const title = "Every client is refused"
+	var cause error
+	if refuses {
+		cause = errors.New("the gateway requires an API key, and has no active one")
+	}
+	Set(log, title, Problem{Kind: Other, Title: title, Remedy: "Create one with rhumb keys create NAME."}, cause)
+}
+
 // Wrote records the result of the latest attempt to write something, such as "the usage records".
 func Wrote(log *slog.Logger, what string, err error) {
 	Set(log, what, Problem{Kind: Output, Title: "Cannot write " + what, Remedy: "Check the disk's free space and the file's permissions."}, err)
