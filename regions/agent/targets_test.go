@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -335,4 +336,29 @@ func TestBudgetHoldsWhenTheTargetChanges(t *testing.T) {
 		}
 		expectCost("two requests at the price of their new target", 4, r.site)
 	})
+}
+
+func TestHostedTargetIsUpWhileItsProviderIs(t *testing.T) {
+	t.Parallel()
+	var isBroken atomic.Bool
+	s := startHosted(t, func(w http.ResponseWriter, _ *http.Request) {
+		if isBroken.Load() {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		_, _ = io.WriteString(w, hostedChunk+"data: [DONE]\n\n")
+	})
+	policy := s.access.Load().policy
+	policy.Routes = []modelroute.Route{{Name: "chat", Targets: []modelroute.Target{{Model: "llama", Weight: 1}, {Model: "hosted-only", Weight: 1 << 30}}}}
+	s.gateway.SetPolicy(policy)
+	want := func(key, want string) {
+		t.Helper()
+		if got, body := s.ask(key, "20s"); !strings.HasPrefix(got, want) {
+			t.Errorf("the key %s got %s %s, want %s", key, got, body, want)
+		}
+	}
+	want("paid", "200 acme")
+	want("free", "200 eu-west")
+	isBroken.Store(true)
+	want("paid", "200 eu-west")
 }

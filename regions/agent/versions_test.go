@@ -80,5 +80,10 @@ func TestRequestsGoToPodsWithTheirVersion(t *testing.T) {
 		<-time.After(6 * time.Second)
 		want("llama", "1", http.StatusOK)
 		want("canary", "", http.StatusOK)
+
+		pods[0].versions.Store(&[]string{"1"})
+		pods[1].versions.Store(&[]string{"1"})
+		<-time.After(6 * time.Second)
+		want("canary", "", http.StatusOK)
 	})
 }

@@ -39,6 +39,8 @@ type itinerary struct {
 	stream   *watchedBody
 	leg      leg
 
+	fleetStatus int // of the latest response from the fleet
+
 	target    modelroute.Target // the route's target, also while the request is with the fallback
 	movesLeft int               // how many more times the request may go to another target
 	next      choice            // where it goes if the present leg fails; route is nil if that is undecided
@@ -106,10 +108,7 @@ func (g *Gateway) planLegs(inbound *requestState, req *regions.Request) leg {
 func (it *itinerary) run() {
 	inbound := it.inbound
 	now := it.g.opts.Now
-	var (
-		began       time.Time // of the latest leg in the fleet
-		fleetStatus int       // of the latest response from the fleet
-	)
+	var began time.Time // of the latest leg in the fleet
 	for {
 		w := &missFilter{ResponseWriter: inbound, header: http.Header{}, passed: it.releaseBody}
 		w.judge = func(status int, reason string) fate { return it.judge(w.header, status, reason) }
@@ -118,7 +117,7 @@ func (it *itinerary) run() {
 		} else {
 			began = now()
 			it.sendToFleet(w)
-			fleetStatus = w.status
+			it.fleetStatus = w.status
 		}
 		switch {
 		case w.fate == deliver:
@@ -128,15 +127,17 @@ func (it *itinerary) run() {
 		case it.leg == toPreferredModel:
 			it.fallBack(now().Sub(began))
 			it.leg = toLastModel
-		case it.leg == toProvider && fleetStatus == http.StatusBadGateway:
+		case it.leg == toProvider && it.fleetStatus == http.StatusBadGateway:
 			// The request has used up its retries on pods, and may be what kills them.
-			writeError(inbound, it.r, &refusal{status: fleetStatus, reason: "pod-lost", text: bothFailedText})
+			writeError(inbound, it.r, &refusal{status: it.fleetStatus, reason: "pod-lost", text: bothFailedText})
 			return
 		case it.leg == toProvider:
 			it.req.MaxWait = remainingWait(it.req.MaxWait, now().Sub(began))
 			it.leg = toLastModel
 		case inbound.resort.Claim(now()): // the queue may have claimed one already, but it passes over a silent provider
 			it.leg = toProvider
+		case it.findNextWithoutProviders():
+			it.move(now().Sub(began))
 		default:
 			it.refuse(w)
 			return
@@ -146,6 +147,9 @@ func (it *itinerary) run() {
 
 // judge decides whether the request goes on after a response with the given status and Rhumb-Reason.
 func (it *itinerary) judge(h http.Header, status int, reason string) fate {
+	if it.leg != toProvider && status == http.StatusOK && reason == "" {
+		return deliver // a keep-alive may send this while findNext runs, so it.next is left alone
+	}
 	if it.mayMoveAfter(h, status, reason) && (it.next.route != nil || it.findNext()) {
 		return discard
 	}
@@ -239,6 +243,13 @@ func (it *itinerary) findNext() bool {
 	}
 	it.next = c
 	return true
+}
+
+// findNextWithoutProviders is like findNext for a request that its providers cannot take, which then keep no target up.
+func (it *itinerary) findNextWithoutProviders() bool {
+	it.inbound.routing.mayBeHosted = false
+	mayHaveRun := it.fleetStatus == http.StatusBadGateway
+	return it.movesLeft > 0 && !mayHaveRun && it.inbound.resort.Rejection(it.g.opts.Now()) == nil && it.findNext()
 }
 
 // move changes the request's target to it.next.

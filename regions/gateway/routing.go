@@ -21,7 +21,7 @@ type routing struct {
 	version string // the model version in the client's path
 	stored  storedID
 
-	// These are the inputs for choosing a target. They do not change after the first choice.
+	// These are the inputs for choosing a target.
 	hash        uint64
 	looksUp     bool // the request takes no slot
 	mayBeHosted bool

@@ -226,6 +226,54 @@ func TestWhenToFallBack(t *testing.T) {
 	}
 }
 
+// failingEngines is like engines, but a model is down once it has been sent a request that it refuses.
+type failingEngines struct {
+	*engines
+	status      int
+	shouldRetry string
+	down        map[regions.ModelName]bool
+}
+
+func (e *failingEngines) IsDown(req regions.Request) bool { return e.down[req.Model] }
+func (e *failingEngines) ShowDemand(regions.Request)      {}
+
+func (e *failingEngines) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+	if e.refuse[req.Model] == "" {
+		e.engines.Forward(w, r, req)
+		return
+	}
+	e.down[req.Model] = true
+	w.Header().Set("Rhumb-Reason", e.refuse[req.Model])
+	w.Header().Set("X-Should-Retry", e.shouldRetry)
+	w.WriteHeader(e.status)
+}
+
+func TestWhenToLeaveATargetThatHasDied(t *testing.T) {
+	const chat, infer = `{"model":"chat"}`, "POST /v2/models/chat/infer"
+	route := split("chat", 1, 1<<30)
+	route.Fallback = "small"
+	for _, tt := range []struct {
+		status                                        int
+		reason, shouldRetry, key, request, body, want string
+	}{
+		{503, "no-pod", "", "all", postChat, chat, "v1"},
+		{503, "no-pod", "", "all", infer, "{}", "v1"},
+		{503, "no-pod", "", "narrow", postChat, chat, "small"},
+		{503, "no-pod", "", "all", infer, `{"parameters":{"sequence_id":1}}`, "503"},
+		{502, "pod-lost", "", "all", postChat, chat, "v1"},
+		{502, "pod-lost", "", "narrow", postChat, chat, "502"},
+		{502, "pod-lost", "false", "all", postChat, chat, "502"}, // it kills pods
+		{502, "pod-lost", "", "all", infer, "{}", "502"},         // it may have had effects
+	} {
+		e := newEngines(t, gateway.Policy{Routes: []modelroute.Route{route}}, keyFor("all"), keyFor("narrow", "v2", "small"))
+		e.refuse["v2"] = tt.reason
+		e.gateway = gateway.New(gateway.Options{Forward: &failingEngines{e, tt.status, tt.shouldRetry, map[regions.ModelName]bool{}}, Policy: e.policy})
+		if got := e.served(tt.key, tt.request, tt.body); got != tt.want {
+			t.Errorf("%+v: got %s", tt, got)
+		}
+	}
+}
+
 func TestSplitKeepsConversationsAndSequencesTogether(t *testing.T) {
 	e := newEngines(t, gateway.Policy{})
 	shares := map[string]int{}
