@@ -276,10 +276,11 @@ test-engines: build ## compare real SDKs on llama-server and Triton, direct and 
 	$(call python,latest) -m suites.differential.suite $(ARGS)
 
 .PHONY: test-clients
-test-clients: build ## test the SDK settings of docs/clients.md while regions fail (needs root); ARGS="--sdk openai-go"
+test-clients: $(if $(BINARY),,build) ## crash, freeze and cut off a region under real SDKs (needs root); ARGS="--step freeze" BINARY=file PREVIOUS=binary
 	.ci/tools/setup clients
-	$(call python,latest) -m suites.sdk_settings.timeouts $(ARGS)
-	$(if $(ARGS),,$(call python,latest) -m suites.sdk_settings.stock_sdks)
+	$(if $(PREVIOUS),,source .ci/tools/install.sh && install_release $(PREVIOUS_COMMIT))
+	$(call python,latest) -m unittest --quiet suites.failover.test_verdict
+	$(call python,latest) -m suites.failover --rhumb $(or $(BINARY),bin/rhumb) --previous $(or $(PREVIOUS),.tools/engines/release/rhumb) $(ARGS)
 
 .PHONY: test-vllm
 test-vllm: build ## run SDKs, benchmark tools and faults under load on real vLLM; ARGS="--step sleep"

@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+from collections.abc import Sequence
 from typing import Any
 
 from harness.fleet import Failure
@@ -18,11 +19,13 @@ class DistantMachines(Machines):
 
     addresses = {"us-east": "12.0.0.10", "eu-west": "86.40.0.10", "tokyo": "133.242.0.10"}
     directors = {"us-east": "ns1", "eu-west": "ns2", "tokyo": "ns3"}
+    links: Sequence[dict[str, Any]] = ()  # those that differ from ONE_WAY_DELAY
 
     def connect(self) -> None:
         mount_system_files(self.fleet, RESOLVER)
         sites = [{"name": name, "networks": [f"{address}/32"]} for name, address in self.addresses.items()]
-        (self.fleet.folder / "wan.yaml").write_text(json.dumps({"sites": sites, "all": {"delay": ONE_WAY_DELAY}}))
+        config = {"sites": sites, "all": {"delay": ONE_WAY_DELAY}, "links": self.links}
+        (self.fleet.folder / "wan.yaml").write_text(json.dumps(config))
         self.fleet.start("wan", self.fleet.rhumb, "wan", "up", "wan.yaml")
         for site in eventually(self.fleet, self.list_sites):
             name = site["name"]

@@ -39,7 +39,7 @@ class Machines:
 
     def join(self, names: list[str], *init_flags: str) -> None:
         """Makes a fleet of the named machines, whose pods listen on port 8000, and waits until it serves."""
-        command = f"rhumb init --zone {ZONE} --invite {' '.join(init_flags)}"
+        command = f"{self.fleet.rhumb} init --zone {ZONE} --invite {' '.join(init_flags)}"
         for name in names:
             command += f" --region {name},location={LOCATIONS[name]},address={self.addresses[name]}"
             command += f" --director {self.directors[name]},region={name}" if name in self.directors else ""

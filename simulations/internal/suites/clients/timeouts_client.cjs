@@ -1,5 +1,5 @@
 // openai for Node with the settings of docs/clients.md, or its defaults: timeouts_client.cjs tuned|default KEY.
-// timeouts.py describes the protocol.
+// suites/failover/clients.py describes the protocol.
 /* global console */
 const { argv, stdin } = require("node:process");
 const { createInterface } = require("node:readline");

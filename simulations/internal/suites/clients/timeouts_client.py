@@ -1,8 +1,10 @@
 """Python SDKs with the settings of docs/clients.md, or their defaults: timeouts_client.py SDK tuned|default KEY.
 
-timeouts.py describes the protocol. Each SDK is imported when needed, because they are in different environments.
+suites/failover/clients.py describes the protocol. The SDKs are in different environments, so each is imported late.
 """
 
+import asyncio
+import copy
 import functools
 import json
 import os
@@ -12,10 +14,12 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
+from http import HTTPStatus
 from typing import Any
 
 SDK, TUNED, KEY = sys.argv[1], sys.argv[2] == "tuned", sys.argv[3]
 HELLO = [{"role": "user", "content": "Hello"}]
+CA_FILE = os.environ["SSL_CERT_FILE"]
 
 # A function that sends a request for a number of tokens, streamed or not, and returns the parts of the response.
 Send = Callable[[int, bool], Iterable[Any]]
@@ -49,6 +53,28 @@ def connect_openai(url: str, model: str) -> Send:
     return functools.partial(create, client.chat.completions, model)
 
 
+def connect_async_openai(url: str, model: str) -> Send:
+    import openai
+
+    client, loop = openai.AsyncOpenAI(base_url=url + "/v1", api_key=KEY), asyncio.new_event_loop()
+    threading.Thread(target=loop.run_forever, daemon=True).start()
+
+    async def receive(tokens: int, stream: bool, parts: queue.Queue[Any]) -> None:
+        response = await client.chat.completions.create(model=model, messages=HELLO, max_tokens=tokens, stream=stream)
+        if stream:
+            async for part in response:
+                parts.put(part)
+
+    def send(tokens: int, stream: bool) -> Iterator[Any]:
+        parts: queue.Queue[Any] = queue.Queue()
+        call = asyncio.run_coroutine_threadsafe(receive(tokens, stream, parts), loop)
+        call.add_done_callback(lambda _: parts.put(None))
+        yield from iter(parts.get, None)
+        call.result()
+
+    return send
+
+
 def connect_anthropic(url: str, model: str) -> Send:
     import anthropic
 
@@ -61,13 +87,14 @@ def create(resource: Any, model: str, tokens: int, stream: bool) -> Any:
     return response if stream else [response]
 
 
-def triton_inputs(api: Any, tokens: int, stream: bool) -> list[Any]:
+def triton_inputs(tokens: int, stream: bool) -> list[Any]:
     import numpy as np
+    from tritonclient.grpc import InferInput
 
     def text(name: str, value: str) -> Any:
-        return api.InferInput(name, [1], "BYTES").set_data_from_numpy(np.array([value.encode()], dtype=object))
+        return InferInput(name, [1], "BYTES").set_data_from_numpy(np.array([value.encode()], dtype=object))
 
-    streams = api.InferInput("stream", [1], "BOOL").set_data_from_numpy(np.array([stream]))
+    streams = InferInput("stream", [1], "BOOL").set_data_from_numpy(np.array([stream]))
     return [text("text_input", "Hello"), text("sampling_parameters", json.dumps({"max_tokens": tokens})), streams]
 
 
@@ -85,13 +112,17 @@ def connect_triton_grpc(url: str, model: str) -> Send:
         ("grpc.max_receive_message_length", -1),
     ]
 
+    original = tritonclient.grpc.InferenceServerClient(
+        host_and_port(url), ssl=True, root_certificates=CA_FILE, channel_args=channel_args if TUNED else None
+    )
+    copies: list[Any] = []  # a client closes its channel when it is collected
+
     def send(tokens: int, stream: bool) -> Iterator[Any]:
-        # A client has one stream at a time. Clients with equal arguments share their connection.
-        client = tritonclient.grpc.InferenceServerClient(address, channel_args=channel_args if TUNED else None)
-        clients.append(client)
+        # A client has one stream at a time. Its copies share its channel, whereas a new one would ask DNS again.
+        copies.append(client := copy.copy(original))
         events: queue.Queue[Any] = queue.Queue()
         client.start_stream(lambda result, error: events.put(error or result), headers=authorization())
-        inputs = triton_inputs(tritonclient.grpc, tokens, stream)
+        inputs = triton_inputs(tokens, stream)
         client.async_stream_infer(model, inputs, enable_empty_final_response=True)
         while not isinstance(event := events.get(), Exception):
             yield event
@@ -100,7 +131,6 @@ def connect_triton_grpc(url: str, model: str) -> Send:
                 return
         raise event
 
-    address, clients = url.removeprefix("http://"), list[Any]()
     return with_retries(send)
 
 
@@ -108,12 +138,23 @@ def connect_triton_http(url: str, model: str) -> Send:
     import tritonclient.http
 
     timeouts = {"connection_timeout": 2, "network_timeout": 30}
-    client = tritonclient.http.InferenceServerClient(url.removeprefix("http://"), **timeouts if TUNED else {})
+    client = tritonclient.http.InferenceServerClient(
+        host_and_port(url), ssl=True, ssl_options={"ca_certs": CA_FILE}, **timeouts if TUNED else {}
+    )
 
-    def send(*_: Any) -> Iterator[Any]:
-        yield client.infer(model, triton_inputs(tritonclient.http, 1, False)[:1], headers=authorization())
+    def send(tokens: int, _: bool) -> Iterator[Any]:
+        # The simulated models are decoupled, and so refuse infer. It sends its requests with the same method.
+        body = json.dumps({"text_input": "Hello", "parameters": {"max_tokens": tokens}})
+        response = client._post(f"v2/models/{model}/generate", body, authorization(), None)
+        if response.status_code != HTTPStatus.OK:
+            raise OSError(f"status {response.status_code}: {response.read()}")
+        yield response.read()
 
     return with_retries(send)
+
+
+def host_and_port(url: str) -> str:
+    return url.removeprefix("https://") + ":443"
 
 
 def authorization() -> dict[str, str]:
@@ -143,6 +184,7 @@ def with_retries(send: Send) -> Send:
 def connect(url: str, model: str) -> Send:
     return {
         "openai": connect_openai,
+        "openai-async": connect_async_openai,
         "anthropic": connect_anthropic,
         "triton-grpc": connect_triton_grpc,
         "triton-http": connect_triton_http,

@@ -1,5 +1,5 @@
 // Command timeouts is openai-go with the settings of docs/clients.md, or its defaults: timeouts tuned|default KEY.
-// timeouts.py describes the protocol.
+// suites/failover/clients.py describes the protocol.
 package main
 
 import (
@@ -32,9 +32,6 @@ func tunedSettings() []option.RequestOption {
 		option.WithHTTPClient(&http.Client{Transport: transport}),
 		option.WithMaxRetries(5),
 	}
-	// The test's gateways have no TLS, over which the transport would choose HTTP/2 by itself.
-	transport.Protocols = new(http.Protocols)
-	transport.Protocols.SetUnencryptedHTTP2(true)
 	return settings
 }
 
