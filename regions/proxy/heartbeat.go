@@ -27,6 +27,7 @@ type heartbeat struct {
 	headSent bool
 	midEvent bool // the client has part of an event
 	stopped  bool
+	holdsEnd bool // the end marker is written but not flushed
 }
 
 // keepAliveStyle returns the form of keep-alives that the caller can read.
@@ -78,6 +79,7 @@ func (h *heartbeat) stop() (headSent bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.stopped = true
+	h.holdsEnd = false
 	if h.timer != nil {
 		h.timer.Stop()
 	}
@@ -91,10 +93,13 @@ func (h *heartbeat) sentHead() bool {
 	return h.headSent
 }
 
-// tick sends a keep-alive if the stream has been silent for long enough.
+// tick sends a keep-alive if the stream has been silent for long enough, or the end marker that has been held.
 func (h *heartbeat) tick() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.holdsEnd {
+		_ = h.x.w.FlushError() // the Writer records any error
+	}
 	if h.stopped {
 		return
 	}
@@ -167,7 +172,32 @@ func (h *heartbeat) send(out []byte) error {
 	if h.midEvent && h.x.streamsLines() {
 		h.midEvent = out[len(out)-1] != '\n'
 	}
-	return h.writeLocked(h.merged.Events(out))
+	out = h.merged.Events(out)
+	if h.stopped && h.x.in.ProtoMajor == 1 {
+		if i := bytes.LastIndex(out, []byte("[DONE]")); i >= 0 {
+			return h.holdEndLocked(out, bytes.LastIndexByte(out[:i], '\n')+1)
+		}
+	}
+	return h.writeLocked(out)
+}
+
+// maxEndHold is how long the end marker waits for a pod that keeps its response open.
+const maxEndHold = 50 * time.Millisecond
+
+// holdEndLocked sends the events of out, and leaves the end marker at out[marker:] to be sent with the response's last
+// chunk. openai-go stops reading at the marker, and closes an HTTP/1.1 connection unless that chunk came with it.
+func (h *heartbeat) holdEndLocked(out []byte, marker int) error {
+	if err := h.writeLocked(out[:marker]); err != nil {
+		return err
+	}
+	h.holdsEnd = true
+	if h.timer == nil {
+		h.timer = time.AfterFunc(maxEndHold, h.tick)
+	} else {
+		h.timer.Reset(maxEndHold)
+	}
+	_, err := h.x.w.Write(out[marker:])
+	return err
 }
 
 // end stops the keep-alives after the last event, and completes any event that they have begun.

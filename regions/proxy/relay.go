@@ -19,7 +19,8 @@ func (x *exchange) relay(res *http.Response) {
 	defer res.Body.Close()
 	x.reportOwnCache(res)
 	announced := 0
-	if _, streams := res.Body.(*stream); !x.beat.sentHead() {
+	s, streams := res.Body.(*stream)
+	if !x.beat.sentHead() {
 		announced = x.writeHead(res)
 	} else if !streams {
 		x.failInStream(errorMessage(res))
@@ -27,15 +28,15 @@ func (x *exchange) relay(res *http.Response) {
 	}
 	unaryCall := x.unaryCall()
 	var err error
-	if s, ok := res.Body.(*stream); ok {
+	if streams {
 		err = x.copyStream(s)
 	} else if err = x.sendInspected(res); err == nil {
 		err = x.copyBody(res.Body, !unaryCall && (res.ContentLength < 0 || hasEvents(res.Header)))
 	}
 	if err != nil {
-		if res.ContentLength > 0 && x.w.Failed() == nil {
-			// The server may still hold the start of the response. A client that got nothing would take the
-			// connection for a stale one, and might repeat the request. The length shows that the rest is missing.
+		if (streams || res.ContentLength > 0) && x.w.Failed() == nil {
+			// The server may still hold a part of the response. A client that got nothing would take the
+			// connection for a stale one, and might repeat the request. The framing shows that the rest is missing.
 			_ = x.w.FlushError() // the Writer records any error
 		}
 		// Outside a server, as when a test calls Forward, nothing would recover the panic.
@@ -44,7 +45,7 @@ func (x *exchange) relay(res *http.Response) {
 		}
 		return
 	}
-	if len(res.Trailer) > 0 && !unaryCall {
+	if len(res.Trailer) > 0 && !unaryCall && !streams {
 		_ = x.w.FlushError() // makes an HTTP/1.1 response chunked; the Writer records any error
 	}
 	h := x.w.Header()
