@@ -4,14 +4,16 @@ It follows systemd.service(5) and sd_notify(3) for restarts, the watchdog and th
 """
 
 import fcntl
-import itertools
 import os
 import re
 import select
+import shlex
 import signal
 import socket
 import string
+import subprocess
 import sys
+import tempfile
 import time
 from pathlib import Path
 
@@ -27,33 +29,29 @@ class Service:
         self.command = [binary, *string.Template(self.settings["ExecStart"]).substitute(self.environment).split()[1:]]
         self.watchdog = self.seconds("WatchdogSec", "0")
         self.capacity = int(self.settings.get("FileDescriptorStoreMax", 0))
-        self.stored: list[tuple[str, int]] = []
+        self.stored: dict[int, str] = {}  # names by descriptor
         self.notices = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.notices.bind(f"\0service-{os.getpid()}")
+        self.events = select.poll()
+        self.events.register(self.notices, select.POLLIN)
 
     def seconds(self, setting: str, default: str) -> float:
         value = self.settings.get(setting, default)
         unit = value.lstrip(string.digits)
         return int(value.removesuffix(unit)) * SECONDS[unit]
 
-    def restart_delay(self, restarts: int) -> float:
-        first, steps = self.seconds("RestartSec", "100ms"), int(self.settings.get("RestartSteps", 0))
-        if not steps:
-            return first
-        return float(first * (self.seconds("RestartMaxDelaySec", "0") / first) ** min(restarts / steps, 1))
-
     def start(self) -> int:
         if pid := os.fork():
             return pid
         own, variables = str(os.getpid()), {}
-        if self.watchdog or self.capacity:
+        if self.settings["Type"] == "notify":
             variables["NOTIFY_SOCKET"] = f"@service-{os.getppid()}"
         if self.watchdog:
             variables |= {"WATCHDOG_PID": own, "WATCHDOG_USEC": str(round(self.watchdog * 1e6))}
         if self.stored:
-            names = ":".join(name for name, _ in self.stored)
+            names = ":".join(self.stored.values())
             variables |= {"LISTEN_PID": own, "LISTEN_FDS": str(len(self.stored)), "LISTEN_FDNAMES": names}
-        for number, (_, descriptor) in enumerate(self.stored, FIRST_PASSED):
+        for number, descriptor in enumerate(self.stored, FIRST_PASSED):
             os.dup2(descriptor, number)
         os.execve(self.command[0], self.command, self.environment | variables)
 
@@ -63,39 +61,55 @@ class Service:
         notice = dict(re.findall(r"^(\w+)=(.*)", text.decode(), re.MULTILINE))
         name = notice.get("FDNAME", "stored")
         if notice.get("FDSTOREREMOVE") == "1":
-            for entry in [entry for entry in self.stored if entry[0] == name]:
-                self.stored.remove(entry)
-                os.close(entry[1])
+            for descriptor in [descriptor for descriptor in self.stored if self.stored[descriptor] == name]:
+                self.drop(descriptor)
         for descriptor in descriptors:
-            is_new = not any(os.path.sameopenfile(descriptor, other) for _, other in self.stored)
+            is_new = not any(os.path.sameopenfile(descriptor, other) for other in self.stored)
             if notice.get("FDSTORE") == "1" and is_new and len(self.stored) < self.capacity:
-                self.stored.append((name, fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, FIRST_STORED)))
+                kept = fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, FIRST_STORED)
+                self.stored[kept] = name
+                self.events.register(kept, select.POLLHUP)
             os.close(descriptor)
         return notice
 
+    def drop(self, descriptor: int) -> None:
+        del self.stored[descriptor]
+        self.events.unregister(descriptor)
+        os.close(descriptor)
+
     def supervise(self, pid: int) -> int:
         """Returns the exit status of the process, after ending it if it stops feeding the watchdog."""
-        process, fed = os.pidfd_open(pid), time.monotonic()
+        process, limit, deadline = os.pidfd_open(pid), self.watchdog, None
+        self.events.register(process, select.POLLIN)
         while True:
-            remaining = max(0, fed + self.watchdog - time.monotonic()) if self.watchdog else None
-            ready = select.select([self.notices.fileno(), process], [], [], remaining)[0]
+            ready = dict(self.events.poll(deadline and max(0, deadline - time.monotonic()) * 1000))
+            for descriptor in ready.keys() & self.stored:  # it has been shut down
+                self.drop(descriptor)
             if self.notices.fileno() in ready:
-                fed = time.monotonic() if self.receive().get("WATCHDOG") == "1" else fed
-                continue
-            if not ready:
+                notice = self.receive()
+                limit = int(notice["WATCHDOG_USEC"]) / 1e6 if "WATCHDOG_USEC" in notice else limit
+                if notice.get("WATCHDOG") == "trigger":
+                    deadline = time.monotonic()
+                elif notice.keys() & {"READY", "WATCHDOG", "WATCHDOG_USEC"}:
+                    deadline = time.monotonic() + limit if limit else None
+            elif process in ready:
+                self.events.unregister(process)
+                os.close(process)
+                return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+            elif not ready:
                 print("service: watchdog timeout", flush=True)
                 os.kill(pid, signal.Signals[self.settings.get("WatchdogSignal", "SIGABRT")])
                 os.kill(pid, signal.SIGCONT)
-            os.close(process)
-            return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+                deadline = None
 
     def run(self) -> None:
-        for restarts in itertools.count():
-            status = self.supervise(self.start())
+        runtime = tempfile.mkdtemp(dir=".")
+        after_stop = self.settings.get("ExecStopPost", "true").removeprefix("-").replace("%t/%N", runtime)
+        while status := self.supervise(self.start()):
             print(f"service: exited with status {status}", flush=True)
-            if status == 0:
-                return
-            time.sleep(self.restart_delay(restarts))
+            result = "signal" if status < 0 else "exit-code"
+            subprocess.call(shlex.split(after_stop.replace("$$", "$")), env=os.environ | {"SERVICE_RESULT": result})
+            time.sleep(self.seconds("RestartSec", "100ms"))
 
 
 if __name__ == "__main__":

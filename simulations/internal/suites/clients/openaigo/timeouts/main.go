@@ -27,6 +27,8 @@ type request struct {
 func tunedSettings() []option.RequestOption {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.DialContext = (&net.Dialer{Timeout: 2 * time.Second}).DialContext
+	transport.Protocols = new(http.Protocols)
+	transport.Protocols.SetHTTP2(true)
 	transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: 2 * time.Second, PingTimeout: 3 * time.Second}
 	settings := []option.RequestOption{
 		option.WithHTTPClient(&http.Client{Transport: transport}),
