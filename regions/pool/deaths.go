@@ -30,8 +30,11 @@ func (b *backend) noteDeath(now time.Time, c verdict.Checks) {
 	if !c.Down() || wasOff || !hasServed || !b.listed || b.terminating {
 		return
 	}
-	h := &b.model.health
-	h.deaths = append(h.deaths[max(0, len(h.deaths)+1-maxDeaths):], Death{Pod: b.pod.id, At: now})
+	b.model.health.addDeath(Death{Pod: b.pod.id, At: now})
+}
+
+func (h *health) addDeath(d Death) {
+	h.deaths = append(h.deaths[max(0, len(h.deaths)+1-maxDeaths):], d)
 }
 
 // hasCrashed returns the value of [regions.ModelStatus.Crashed]. Discovery may report a deliberate stop a moment after the
@@ -51,15 +54,15 @@ func (l *Lease) Deaths() []Death {
 	return slices.Clone(l.backend.model.health.deaths)
 }
 
-// Indict counts the lease's request among the suspects of its pod's latest death. Call it at most once.
-func (l *Lease) Indict() {
+// Indict counts the lease's request among the suspects of the death that has ended it, which it records if need be. Call it
+// at most once.
+func (l *Lease) Indict(now time.Time) {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
-	deaths := l.backend.model.health.deaths
-	for i, d := range slices.Backward(deaths) {
-		if d.Pod == l.backend.pod.id {
-			deaths[i].Suspects++
-			return
-		}
+	h, pod := &l.backend.model.health, l.backend.pod.id
+	if i := slices.IndexFunc(h.deaths, func(d Death) bool { return d.Pod == pod && !d.At.Before(l.claimedAt) }); i >= 0 {
+		h.deaths[i].Suspects++
+	} else {
+		h.addDeath(Death{Pod: pod, At: now, Suspects: 1})
 	}
 }

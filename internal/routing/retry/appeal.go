@@ -48,7 +48,7 @@ func (p *Policy) hearAppeal(now time.Time, r Result, f Facts) time.Duration {
 	}
 	if k.appeal.at == nil {
 		k.appeal.at = r.Dest.Pod
-		r.Dest.Pod.Indict()
+		r.Dest.Pod.Indict(now)
 	}
 	last := second.at
 	if n := len(deaths); n > 0 && deaths[n-1].At.After(last) {
@@ -77,13 +77,13 @@ func (k *kills) mayAppeal(r Result, f Facts) bool {
 	return canGoOn && (k.count() == MaxKills || lacksReplay)
 }
 
-// singleOut reports whether two deaths point to this request: each came right after its arrival, or both came at one point of
-// its work and no other request was on both pods.
+// singleOut reports whether two deaths point to this request. If it shares them with other requests, both must have come
+// right after its arrival, and equally soon.
 func singleOut(first, second podFailure, deaths []pool.Death) bool {
-	if max(first.after, second.after) < steadyFlow {
-		return true
+	isEarly, isRepeat := max(first.after, second.after) < steadyFlow, isSamePoint(first.after, second.after)
+	if slices.ContainsFunc(deaths, func(d pool.Death) bool { return d.Pod == second.lease.Pod().ID && d.Suspects > 1 }) {
+		return isEarly && isRepeat
 	}
-	hasCompany := slices.ContainsFunc(deaths, func(d pool.Death) bool { return d.Pod == second.lease.Pod().ID && d.Suspects > 1 })
 	// A continuation begins at the point where the output has stopped, so its time says nothing.
-	return !hasCompany && (first.shown || isSamePoint(first.after, second.after))
+	return isEarly || isRepeat || first.shown && !second.shown
 }
