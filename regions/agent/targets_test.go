@@ -56,6 +56,7 @@ func (m *members) startRollout(id regions.ID, routes []modelroute.Route, change 
 		change(&o)
 	}
 	r.site, r.o = m.start(o, nil), o
+	r.client.Transport.(*http.Transport).DisableKeepAlives = true // a wait may end just as the gateway closes an idle connection
 	<-time.After(noticed)
 	return r
 }
