@@ -30,6 +30,8 @@ type catalog struct {
 	// retired lists the models that operators have retired, and withdrawn those that the configuration or the pods
 	// still have.
 	retired, withdrawn []regions.ModelName
+	// unwanted lists the models that operators have retired or removed from the configuration.
+	unwanted []regions.ModelName
 }
 
 // model returns the settings that apply to a model or an adapter.
@@ -110,6 +112,7 @@ func (a *Agent) applyLocked(configured []Model) {
 		c.Pods[i].Models = slices.DeleteFunc(c.Pods[i].Models, func(m regions.PodModel) bool { return a.removed[m.Name] && !c.Discovered[m.Name] })
 	}
 	c.withdraw(a.retired)
+	c.unwanted = slices.AppendSeq(slices.Clone(a.retired), maps.Keys(a.removed))
 	a.reportExcess(c.Excess, last.Excess)
 	for _, id := range c.Unlisted {
 		if c.lacksModel(id) && !last.lacksModel(id) {

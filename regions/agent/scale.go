@@ -39,6 +39,7 @@ func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.F
 		Refused: refused, SpilledIn: a.proxy.SpilledIn(), SpilledOut: out, Diverted: diverted, Failover: failover,
 		FailoverContexts: failoverContexts,
 		LowSpilledOut:    lowOut, PodSize: a.pool.PodSize, ContextPods: a.pool.ContextPods, Previous: a.facts.Load(),
+		Unwanted: a.catalog.Load().unwanted,
 	})
 }
 

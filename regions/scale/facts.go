@@ -22,6 +22,8 @@ type Traffic struct {
 	// ContextPods, if not nil, returns the pods whose caches the agent's active conversations would fill, and the part of
 	// them that has low priority.
 	ContextPods func(regions.ModelName) (pods, low float64)
+	// Unwanted lists the models whose demand ends as soon as they are no longer listed.
+	Unwanted []regions.ModelName
 	// Previous is the agent's last result of [NewFacts], or nil.
 	Previous *Facts
 }
@@ -68,7 +70,7 @@ func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traf
 			podCache: podCache, failoverContexts: failoverContexts,
 		})
 	}
-	f.noteUse(models, t.Previous)
+	f.noteUse(models, t.Previous, t.Unwanted)
 	return f
 }
 

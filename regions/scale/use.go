@@ -1,6 +1,7 @@
 package scale
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -47,7 +48,7 @@ func (m *Model) least() regions.MilliSlots {
 //
 // A new agent cannot know when the last request was, so at first it takes every model with a working pod to be in use. That keeps
 // pods, but starts none. A model that is no longer listed stays in f while it is in use, since only its demand brings a pod back.
-func (f *Facts) noteUse(statuses []regions.ModelStatus, previous *Facts) {
+func (f *Facts) noteUse(statuses []regions.ModelStatus, previous *Facts, unwanted []regions.ModelName) {
 	f.started = f.At
 	before := map[regions.ModelName]use{}
 	if previous != nil {
@@ -64,7 +65,7 @@ func (f *Facts) noteUse(statuses []regions.ModelStatus, previous *Facts) {
 		delete(before, m.Name)
 	}
 	for name, u := range before {
-		if f.At.Before(u.until) {
+		if f.At.Before(u.until) && !slices.Contains(unwanted, name) {
 			f.Models = append(f.Models, Model{Name: name, use: u})
 		}
 	}
