@@ -49,15 +49,18 @@ def print_row(outcomes: list[Outcome]) -> None:
 
 
 def survive(args: argparse.Namespace, sdks: list[SDK], fault: str) -> str:
-    ages = AGES[: args.trials]
-    with processes(args.parallel) as pool:
+    ages = args.age or AGES
+    with processes(2) as pool:  # one starts while the other runs
         running = {age: pool.submit(trials.run_fault, args.rhumb, args.unit, sdks, fault, age) for age in ages}
     rows: dict[str, list[Outcome]] = {}
     problems = []
     for age, trial in running.items():
-        for outcome in result(trial):
-            rows.setdefault(outcome.client, []).append(outcome)
-            problems += [f"\n  {fault}-{age}: {outcome.client}: {miss}" for miss in misses(outcome, fault)]
+        try:
+            for outcome in result(trial):
+                rows.setdefault(outcome.client, []).append(outcome)
+                problems += [f"\n  {fault}-{age}: {outcome.client}: {miss}" for miss in misses(outcome, fault)]
+        except Failure as failure:
+            problems.append(f"\n  {fault}-{age}: {failure}")
     print(f"\n{fault:<37}sent  {'lost, by trial':<16}{'idle':<11}longest wait  running stream fails")
     for outcomes in rows.values():
         print_row(outcomes)
@@ -97,8 +100,7 @@ def main() -> None:
     parser.add_argument("--previous", type=existing_file, help="the previous release's binary, for the step speed")
     parser.add_argument("--step", action="append", choices=STEPS, help="may be repeated")
     parser.add_argument("--sdk", action="append", choices=[sdk.name for sdk in SDKS], help="may be repeated")
-    parser.add_argument("--trials", type=int, choices=AGES, default=len(AGES), help="for each fault")
-    parser.add_argument("--parallel", type=int, default=2, help="how many trials run at once")
+    parser.add_argument("--age", action="append", type=int, choices=AGES, help="selects a trial; may be repeated")
     args = parser.parse_args()
     sdks = [sdk for sdk in SDKS if not args.sdk or sdk.name in args.sdk]
 

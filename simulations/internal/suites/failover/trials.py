@@ -1,9 +1,13 @@
 """The trials. Each builds its own site, and so needs a process of its own."""
 
+import contextlib
 import copy
+import fcntl
+import itertools
 import os
 import statistics
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 from harness.fleet import TTL, Failure
@@ -17,7 +21,8 @@ TOKEN_SECONDS = 0.2
 FAST_TOKEN_SECONDS = 0.02  # the default of rhumb pod
 SLOW_SECONDS = 20  # a healthy response that takes this long must not be mistaken for a lost region
 BURST = 3  # requests at once before the fault, which leave idle connections
-INTERVAL_SECONDS = 0.5
+MAX_LATE_SECONDS = 2
+INTERVAL_SECONDS = 0.75
 SEND_SECONDS = 15  # longer than CoreDNS names a lost region
 WATCH_SECONDS = 45
 TIMING_SECONDS = 60
@@ -55,6 +60,29 @@ def check_healthy(rhumb: Path, unit: Path, sdks: list[SDK]) -> None:
                 raise Failure(f"{client.name}: docs/clients.md is wrong about redirects: {request.problem or 'served'}")
 
 
+@contextlib.contextmanager
+def sole_sender() -> Iterator[None]:
+    """Makes trials take turns at sending requests, because the retries of two would saturate two cores."""
+    with open(__file__) as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+def age_answers(site: Site, clients: list[Client], age: int) -> str:
+    """Returns when the cached answers have the given age, with the connections that a recent burst has left open."""
+    time.sleep(TTL + 1.5)  # both caches expire
+    if not site.resolves_home():
+        raise Failure(f"the clients are not sent to {HOME} before the fault")
+    due = time.monotonic() + age
+    sleep_until(due - 1)
+    serve_all(client for client in clients for _ in range(BURST if client.sdk.concurrent else 1))
+    connections = site.connections_home()
+    if (late := time.monotonic() - due) > MAX_LATE_SECONDS:
+        raise Failure(f"this machine is too busy: the fault would come {late:.1f} s late")
+    sleep_until(due)
+    return connections
+
+
 def run_fault(rhumb: Path, unit: Path, sdks: list[SDK], fault: str, age: int) -> list[Outcome]:
     """Injects a fault when the cached answers have the given age, and sends new requests from that moment on.
 
@@ -62,35 +90,22 @@ def run_fault(rhumb: Path, unit: Path, sdks: list[SDK], fault: str, age: int) ->
     """
     with open_site(rhumb, unit, f"{fault}-{age}", TOKEN_SECONDS) as site:
         clients = start_clients(site, sdks, list(RESOLVERS), tuned=age == 1)
-        tokens = int(2 * WATCH_SECONDS / TOKEN_SECONDS)
-        streams = {client: client.send(tokens, stream=True) for client in clients if client.sdk.concurrent}
-        wait_until(lambda: all(stream.began for stream in streams.values()), "the streams began")
-        time.sleep(TTL + 1.5)  # both caches expire
-        if not site.resolves_home():
-            raise Failure(f"the clients are not sent to {HOME} before the fault")
-        cached = time.monotonic()
-        sleep_until(cached + age - 1)
-        serve_all(client for client in clients for _ in range(BURST if client in streams else 1))
-        connections = site.connections_home()
-        sleep_until(cached + age)
-        if broken := [f"{client.name}: {stream.error}" for client, stream in streams.items() if stream.ended]:
-            raise Failure(f"streams ended before the fault: {broken}")
-
-        FAULTS[fault](site)
-        began = time.monotonic()
-        sent = send_steadily(clients)
-        every = [*streams.values(), *(request for requests in sent.values() for request in requests)]
-        wait(every, began + WATCH_SECONDS - time.monotonic())
+        with sole_sender():
+            tokens = int(2 * WATCH_SECONDS / TOKEN_SECONDS)
+            streams = {client: client.send(tokens, stream=True) for client in clients if client.sdk.concurrent}
+            wait_until(lambda: all(stream.began for stream in streams.values()), "the streams began")
+            connections = age_answers(site, clients, age)
+            if broken := [f"{client.name}: {stream.error}" for client, stream in streams.items() if stream.ended]:
+                raise Failure(f"streams ended before the fault: {broken}")
+            FAULTS[fault](site)
+            began = time.monotonic()
+            sent = send_steadily(clients)
+        wait(itertools.chain(streams.values(), *sent.values()), began + WATCH_SECONDS - time.monotonic())
 
         outcomes = []
         for client, requests in sent.items():
             idle = connections.count(f"pid={client.process.pid},") - (client in streams)
-            print(
-                client.name,
-                f"age {began - cached:.1f} s, {idle} idle",
-                *(describe(r, began) for r in requests),
-                sep="\n  ",
-            )
+            print(client.name, *(describe(request, began) for request in requests), sep="\n  ")
             outcomes.append(Outcome(client.name, client.sdk, client.tuned, began, idle, streams.get(client), requests))
         return copy.deepcopy(outcomes)  # before the end of the site ends the requests that hang
 

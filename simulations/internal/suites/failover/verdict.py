@@ -31,7 +31,7 @@ def bounds(outcome: Outcome, fault: str) -> tuple[int | None, int | None]:
     if outcome.tuned:
         return 0, outcome.sdk.tuned_seconds
     if not outcome.sdk.retries:
-        # A request can leave before the news that its connection has closed arrives.
+        # One request can go into the connection to the previous process.
         return (1 if fault == "restart" else None), None
     return (outcome.idle, DROP_SECONDS) if fault == "drop" else (0, None)
 
