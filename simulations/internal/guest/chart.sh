@@ -24,6 +24,18 @@ rhumb_in_pod() {
   kubectl exec service/rhumb-ns1 -- rhumb "$@"
 }
 
+count_restarts() {
+  kubectl get pods --selector app.kubernetes.io/name=rhumb-agent -o json | jq '[.items[].status.containerStatuses[].restartCount] | add'
+}
+
+# freeze_agent stops the process of one agent, which the kubelet must end.
+freeze_agent() {
+  local pid
+  (($(count_restarts) == 0)) || fail "an agent was restarted without a fault"
+  pid=$(in_guest "pgrep --newest --full '^/usr/local/bin/rhumb agent'")
+  expect_end_of_freeze "$pid" 30
+}
+
 step_chart_cluster() {
   use_namespace cluster
   helm install rhumb "$release"/rhumb-*.tgz "${small_node[@]}" --set image.repository=localhost/rhumb,service=engine
@@ -31,6 +43,7 @@ step_chart_cluster() {
   key=$(rhumb_in_pod keys create alice)
   roll_out
   expect_exact_bill rhumb_in_pod
+  freeze_agent
   helm uninstall rhumb >/dev/null
 }
 

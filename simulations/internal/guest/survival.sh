@@ -76,13 +76,17 @@ step_crash() {
   echo "no connection was refused"
 }
 
-# freeze prints how long a stopped process lasted, by the guest's clock.
-freeze() {
+# expect_end_of_freeze PID SECONDS stops a process, which must be gone after that time by the guest's clock.
+expect_end_of_freeze() {
   local seconds
-  seconds=$(in_guest "pid=$(property MainPID)"'; sudo kill -STOP $pid; SECONDS=0
+  seconds=$(in_guest "pid=$1"'; sudo kill -STOP $pid; SECONDS=0
     while [[ -d /proc/$pid ]] && ((SECONDS < 400)); do sleep 0.2; done; echo $SECONDS')
-  ((seconds <= 12)) || fail "a frozen process lasted $seconds s"
+  ((seconds <= $2)) || fail "a frozen process lasted $seconds s"
   echo "a frozen process lasted $seconds s"
+}
+
+freeze() {
+  expect_end_of_freeze "$(property MainPID)" 12
 }
 
 step_freeze() {
