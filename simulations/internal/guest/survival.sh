@@ -46,15 +46,22 @@ crash() {
   await is_replaced "$old"
 }
 
-# stay_down FILE breaks a configuration file for 20 s after a crash.
+# last_pause prints the whole seconds for which the unit has delayed its last restart.
+last_pause() {
+  echo $((($(property InactiveEnterTimestampMonotonic) - $(property ActiveExitTimestampMonotonic)) / 1000000))
+}
+
+has_restarted() {
+  (($(property NRestarts) >= $1))
+}
+
+# stay_down FILE breaks a configuration file for several starts after a crash.
 stay_down() {
-  local before starts
+  local before
   before=$(property NRestarts)
   in_guest "sudo cp $1 intact && echo 'nonsense: 1' | sudo tee -a $1"
   signal KILL
-  in_guest sleep 20
-  starts=$(($(property NRestarts) - before))
-  ((starts >= 3 && starts <= 15)) || fail "the service was started $starts times in 20 s"
+  await has_restarted $((before + 3))
   if timeout 2 bash -c "for _ in 1 2 3; do : <>/dev/tcp/$guest/443 || exit 0; done"; then fail "a TCP check did not time out"; fi
   in_guest "sudo cp intact $1"
 }
@@ -72,6 +79,9 @@ step_crash() {
 
   start_member
   without_refusal crash
+  (($(last_pause) < 3)) || fail "the first crash delayed the restart by $(last_pause) s"
+  without_refusal crash
+  (($(last_pause) >= 3)) || fail "the second crash did not delay the restart"
   without_refusal stay_down /var/lib/rhumb/member/agent.yaml
   echo "no connection was refused"
 }
