@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from harness.fleet import ROOT, STARTUP_SECONDS, SUITES, TOOLS, TRITON, Failure, die_with_parent
+from harness.fleet import ROOT, SUITES, TOOLS, TRITON, Failure, die_with_parent
 from harness.machines import ZONE
 from suites.failover.site import CHAT_MODEL, CLIENTS, MESSAGES_MODEL, RESOLVERS, Site
 
@@ -116,7 +116,7 @@ class Client:
         return self.requests[-1]
 
 
-def wait(requests: Iterable[Request], seconds: float = STARTUP_SECONDS) -> None:
+def wait(requests: Iterable[Request], seconds: float = 300) -> None:
     """Returns when all requests have ended, or the time is up."""
     deadline = time.monotonic() + seconds
     for request in requests:
