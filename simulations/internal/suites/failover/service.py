@@ -17,6 +17,8 @@ import tempfile
 import time
 from pathlib import Path
 
+from harness.fleet import die_with_parent
+
 FIRST_PASSED = 3  # SD_LISTEN_FDS_START
 FIRST_STORED = 100  # above those that are passed
 SECONDS = {"ms": 0.001, "s": 1, "": 1, "min": 60}
@@ -43,6 +45,7 @@ class Service:
     def start(self) -> int:
         if pid := os.fork():
             return pid
+        die_with_parent()
         own, variables = str(os.getpid()), {}
         if self.settings["Type"] == "notify":
             variables["NOTIFY_SOCKET"] = f"@service-{os.getppid()}"
