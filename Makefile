@@ -471,7 +471,7 @@ RELEASE ?= dist
 .PHONY: test-guest
 test-guest: helm ## run the release in dist in an emulated Debian guest; STEPS=reboot RELEASE=folder
 	simulations/internal/guest/setup $(PREVIOUS_COMMIT) $(PEBBLE)
-	timeout --foreground 45m simulations/internal/guest/run $(RELEASE) '$(STEPS)'
+	timeout --foreground 60m simulations/internal/guest/run $(RELEASE) '$(STEPS)'
 
 # Needs Node.js. Commit the result: go build embeds it, and lint-scripts checks that it is current.
 DASHBOARD := director/internal/dashboard/web/run

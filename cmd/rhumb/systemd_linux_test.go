@@ -148,8 +148,7 @@ func TestAStopReleasesThePortBeforeTheLastRequest(t *testing.T) {
 	next := r.restart().New.PID
 	r.systemd.expect("WATCHDOG_USEC=0", "FDSTORE=1", "WATCHDOG=1")
 	regionstest.Eventually(t, waitTimeout, func() bool {
-		res, err := http.Get("http://" + address + "/v2/health/ready")
-		return err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK
+		return statusOfRequest(t.Context(), http.MethodGet, "http://"+address+"/v2/health/ready", "") == http.StatusOK
 	}, "the gateway is ready")
 	finish := backend.stream(t, "http://"+address, "")
 

@@ -126,7 +126,8 @@ var eachAPI = map[string]func(*rollout) string{
 func modelOfReply(c grpcStream) string {
 	_ = c.Send(streamRequest("chat", "", "hi", 1)) // Recv has the error
 	var res *pb.ModelStreamInferResponse
-	for err := error(nil); textOf(res) == ""; {
+	for textOf(res) == "" {
+		var err error
 		if res, err = c.Recv(); err != nil || res.GetErrorMessage() != "" {
 			return fmt.Sprint(res, err)
 		}

@@ -230,16 +230,12 @@ func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req regions.Reques
 		// before it gets a pod.
 		x.markKnown()
 	}
-	var res *http.Response
-	switch {
-	case x.isSpilledIn() && r.Header.Get(queueingHeader) == unmetDemand:
+	if x.isSpilledIn() && r.Header.Get(queueingHeader) == unmetDemand {
 		p.CountUnmet(req.Model)
-		err = refusedError(pool.NoPod, req.Model)
-	case x.account.Recall != nil:
-		res, err = x.roundTripOrRecall()
-	default:
-		res, err = x.roundTrip()
+		x.fail(refusedError(pool.NoPod, req.Model))
+		return
 	}
+	res, err := x.roundTripOrRecall()
 	if err != nil {
 		x.fail(err)
 		return

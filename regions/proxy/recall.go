@@ -27,6 +27,9 @@ type recall struct {
 
 // roundTripOrRecall is like roundTrip, but fails with "no-pod" if the caller recalls the request.
 func (x *exchange) roundTripOrRecall() (*http.Response, error) {
+	if x.account.Recall == nil {
+		return x.roundTrip()
+	}
 	c := &recall{isWanted: x.account.Recall}
 	x.recall = c
 	x.ctx, c.cancel = context.WithCancel(x.ctx) // otherwise ends with the client's request
