@@ -39,7 +39,7 @@ func endpointNotes(all regionList) (lines []string) {
 
 func aliasNotes(aliases map[string]string) []string {
 	return mapSlice(slices.Sorted(maps.Keys(aliases)), func(name string) string {
-		return mark.Name(name) + " is an alias of " + mark.Name(aliases[name]) + ".\n"
+		return mark.Name(name) + " is an alias, whose main target is " + mark.Name(aliases[name]) + ".\n"
 	})
 }
 

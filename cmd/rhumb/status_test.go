@@ -114,7 +114,7 @@ func TestStatusListsFindingsOnce(t *testing.T) {
 
 func TestStatusListsAliasesBelowTheTable(t *testing.T) {
 	all := regionList{{ID: "eu", State: "ready", Models: []adminapi.Model{{Name: "chat", Pods: 1}, {Name: "llama", Pods: 1}}}}
-	want := regionList{{ID: "eu", State: "ready", Models: all[0].Models[1:]}}.full() + "\n`chat` is an alias of `llama`.\n"
+	want := regionList{{ID: "eu", State: "ready", Models: all[0].Models[1:]}}.full() + "\n`chat` is an alias, whose main target is `llama`.\n"
 	if got := formatRegions(all, map[string]string{"chat": "llama"}, true); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
