@@ -15,20 +15,18 @@ is_replaced() {
   [[ $now != 0 && $now != "$1" ]]
 }
 
-# is_refused takes at most a second.
+# is_refused takes at most a second. It makes no TLS handshake, because ten a second saturate the emulator.
 is_refused() {
-  local status=0
-  curl --silent --insecure --max-time 1 --output /dev/null "$url/v2/health/live" || status=$?
-  ((status == 7))
+  [[ $(timeout 1 bash -c ": <>/dev/tcp/$guest/${url%%:*}" 2>&1) == *refused* ]]
 }
 
-# without_refusal COMMAND... connects ten times a second while a command runs, and until the gateway serves again.
+# without_refusal COMMAND... connects five times a second while a command runs, and until the gateway serves again.
 without_refusal() {
   local knocker
   truncate --size 0 knocking refusals
   while [[ -e knocking ]]; do
     if is_refused; then echo >>refusals; fi &
-    sleep 0.1
+    sleep 0.2
   done &
   knocker=$!
   "$@"
