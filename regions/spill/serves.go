@@ -15,6 +15,7 @@ func (s *Spiller) Serves(now time.Time, req *regions.Request) bool {
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.candidatesLocked(now, scope), func(t regions.SpillTarget) bool {
 		m := s.entryIn(t.Region, nameOf(req))
-		return m != nil && m.Pods.Taking() > 0 && m.AliasOf == "" // a route of the same name shows another model's pods
+		hasPods := m != nil && m.Pods.Taking() > 0 && m.AliasOf == "" // a route of the same name shows another model's pods
+		return hasPods && !scope.holders.Lacks(t.Region, req)
 	})
 }

@@ -93,11 +93,25 @@ func (h Holders) isDescribed(region regions.ID) bool {
 // holdersOf returns the holders that have the request's API and version.
 func (t *Table) holdersOf(req *regions.Request, scope Scope) []Holder {
 	holders := t.Model(cmp.Or(req.Adapter, req.Model)).holdersIn(scope)
-	holders = narrow(holders, cmp.Or(req.Engine, req.Frontend.String()), func(h Holder) []string { return h.APIs })
+	holders = narrow(holders, apiOf(req), func(h Holder) []string { return h.APIs })
 	if req.Version != 0 {
 		holders = narrow(holders, req.Version, func(h Holder) []int64 { return h.Versions })
 	}
 	return holders
+}
+
+func apiOf(req *regions.Request) string { return cmp.Or(req.Engine, req.Frontend.String()) }
+
+// Lacks reports whether a region is known to lack the request's API or version. If all regions do, it is still a holder.
+func (h Holders) Lacks(region regions.ID, req *regions.Request) bool {
+	return slices.ContainsFunc(h.matching, func(h Holder) bool {
+		return h.Region == region && (lacks(h, apiOf(req), h.APIs) || req.Version != 0 && lacks(h, req.Version, h.Versions))
+	})
+}
+
+func lacks[T comparable](h Holder, wanted T, offered []T) bool {
+	var unknown T
+	return h.IsOnPods() && !slices.Contains(offered, wanted) && !slices.Contains(offered, unknown)
 }
 
 // narrow removes the holders that are known to lack something. If none is known to have it, all remain: one may just
@@ -107,8 +121,7 @@ func narrow[T comparable](holders []Holder, wanted T, offered func(Holder) []T) 
 	if !slices.ContainsFunc(holders, has) {
 		return holders
 	}
-	var unknown T
-	return without(holders, func(h Holder) bool { return h.IsOnPods() && !has(h) && !slices.Contains(offered(h), unknown) })
+	return without(holders, func(h Holder) bool { return lacks(h, wanted, offered(h)) })
 }
 
 // Larger returns the regions with a pod that may hold a request which was too long for all pods of another region.
