@@ -105,7 +105,7 @@ const (
 // probe. A draining or leaving region keeps that state while either signal is good. A lost region needs two
 // consecutive successes to recover, and then enters hold-down.
 //
-// Packet loss cannot cause a refused connection. One refusal and one missed status therefore take a region out of
+// Packet loss cannot cause a refused or broken connection. One of those and one missed status therefore take a region out of
 // service at once, as degraded with no confidence, about 1.5 s before its status is stale.
 //
 // A region that this director sees as down stays in service if a majority of directors still reach

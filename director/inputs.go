@@ -129,7 +129,7 @@ type Probe struct {
 	Failed   int        `json:"Failed"`   // consecutive failures
 	Answered int        `json:"Answered"` // consecutive successes
 	Ever     bool       `json:"Ever"`     // at least one probe has succeeded
-	Refused  bool       `json:"Refused"`  // the latest probe's connection was refused
+	Refused  bool       `json:"Refused"`  // the latest probe's connection was refused, or broken
 	// Expired means that the region's certificate has expired, so that it gets no changes to keys.
 	Expired bool `json:"Expired,omitempty"`
 }

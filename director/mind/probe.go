@@ -82,6 +82,7 @@ func (f Findings) Probes() []director.Probe {
 type Finding struct {
 	director.Probe
 	newest time.Time // start time of the newest finished probe
+	broken bool      // see RecordBreak
 }
 
 // Record adds a probe result and reports whether it may change the region's health, in which case the caller
@@ -90,7 +91,8 @@ func (f *Finding) Record(began time.Time, answered bool) (news bool) {
 	if began.Before(f.newest) {
 		return false
 	}
-	f.newest, f.Refused = began, false
+	f.broken = f.broken && !answered
+	f.newest, f.Refused = began, f.broken
 	if answered {
 		f.Failed, f.Answered, f.Ever = 0, f.Answered+1, true
 	} else {
@@ -108,4 +110,12 @@ func (f *Finding) RecordRefusal(began time.Time) (news bool) {
 	news = f.Record(began, false)
 	f.Refused = true
 	return news || first
+}
+
+// RecordBreak notes that the region has closed the probes' connection without notice, and reports whether that is news. It
+// counts as a refusal until a probe succeeds, because the port of a crashed gateway may stay open and refuse nothing.
+func (f *Finding) RecordBreak() (news bool) {
+	news = !f.Refused
+	f.broken, f.Refused = true, true
+	return news
 }

@@ -66,9 +66,26 @@ type member interface {
 }
 
 func (o *Options) prober(as member, client *probeclient.Client, monitor *addresses.Monitor, log *slog.Logger, results *prometheus.CounterVec, wake func()) *prober {
-	return &prober{
+	p := &prober{
 		client: client, addresses: monitor, member: as, signer: fleet.NewTokenVerifier(o.Gossip.Roots), now: o.Now, log: log, results: results, wake: wake,
 		findings: mind.Findings{}, last: map[regions.ID]outcome{}, signed: map[regions.ID]time.Time{}, above: map[regions.ID]*challenge.Mark{},
+	}
+	client.Broken = p.recordBreak
+	return p
+}
+
+// recordBreak notes that an endpoint has closed its connection without notice.
+func (p *prober) recordBreak(at regions.Endpoint) {
+	news := false
+	p.mu.Lock()
+	for id, last := range p.last {
+		if last.endpoint == at.URL() {
+			news = p.findings.Of(id).RecordBreak() || news
+		}
+	}
+	p.mu.Unlock()
+	if news {
+		p.wake()
 	}
 }
 

@@ -387,3 +387,37 @@ func TestProbesUseTheAdaptiveTimeout(t *testing.T) {
 		}
 	})
 }
+
+func TestCrashCountsAsRefusalAlthoughThePortStaysOpen(t *testing.T) {
+	var isDown atomic.Bool
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if isDown.Load() {
+			<-r.Context().Done()
+		}
+	}))
+	defer server.Close()
+	ctx, giveUp := context.WithCancelCause(t.Context())
+	defer giveUp(nil)
+	var p *prober
+	p, _ = newProber(newMembers(t), new(net.Dialer).DialContext, func() {
+		if isDown.Load() && p.all()[0].Refused {
+			giveUp(nil) // the news has come while the probe still waits
+		}
+	})
+	r := regionAt(t, "eu", server.URL)
+	r.Heard = time.Now().Add(time.Hour)
+	p.probe(ctx, &r)
+	isDown.Store(true)
+	server.CloseClientConnections()
+	p.probe(ctx, &r)
+	if got := p.all()[0]; ctx.Err() == nil || got.Failed != 0 {
+		t.Fatalf("the planner did not hear of the crash before the probe ended: %+v", got)
+	}
+	if p.record(&r, time.Now(), outcome{reply: mind.Silence}, context.DeadlineExceeded); !p.all()[0].Refused {
+		t.Error("a probe that timed out has cleared the refusal")
+	}
+	isDown.Store(false)
+	if p.probe(t.Context(), &r); p.all()[0].Refused {
+		t.Error("the refusal has outlasted a successful probe")
+	}
+}

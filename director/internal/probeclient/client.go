@@ -39,6 +39,9 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 
 // Client sends requests to the addresses of endpoints. It is safe for concurrent use.
 type Client struct {
+	// Broken is called at once when a server has closed a held connection without notice. Set it before the first request.
+	Broken func(regions.Endpoint)
+
 	dial  DialFunc
 	trust *tls.Config
 	own   ownMachine
@@ -54,7 +57,7 @@ type targetKey struct {
 
 // New returns a client. A nil trust uses the system's roots.
 func New(dial DialFunc, trust *tls.Config) *Client {
-	c := &Client{dial: dial, trust: cmp.Or(trust, &tls.Config{}), targets: map[targetKey]*target{}}
+	c := &Client{Broken: func(regions.Endpoint) {}, dial: dial, trust: cmp.Or(trust, &tls.Config{}), targets: map[targetKey]*target{}}
 	c.own.untested = make(chan regions.Endpoint, 1)
 	return c
 }
@@ -117,6 +120,7 @@ func (c *Client) send(ctx context.Context, t *target, r *request, at regions.End
 		}
 		r.conn.close()
 		r.conn = nil
+		c.Broken(at)
 	}
 	dialed := time.Now()
 	raw, _, err := c.own.pathTo(at, addr).Dial(ctx, c.dial, netip.AddrPortFrom(addr, at.Port))
