@@ -87,6 +87,7 @@ step_crash() {
 # expect_end_of_freeze PID SECONDS stops a process, which must be gone after that time by the guest's clock.
 expect_end_of_freeze() {
   local seconds
+  # shellcheck disable=SC2016 # the guest expands these variables
   seconds=$(in_guest "pid=$1"'; sudo kill -STOP $pid; SECONDS=0
     while [[ -d /proc/$pid ]] && ((SECONDS < 400)); do sleep 0.2; done; echo $SECONDS')
   ((seconds <= $2)) || fail "a frozen process lasted $seconds s"
