@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -237,9 +238,13 @@ func testSpillPlanTriggersReconnects(m *members) {
 	connected := accepted.Load()
 
 	row := spillRowFrom(eu, "llama")
+	sendPlan := func() {
+		m.sends(here, row)
+		synctest.Wait() // the agent stores a plan before it applies it to its connections
+	}
 	row.Leave = regions.Whole
 	for row.Table = 1; row.Table <= 3; row.Table++ {
-		m.sends(here, row)
+		sendPlan()
 	}
 	if n := llama.sendRequests("llama"); n == 8 { // closes are staggered, so only some are immediate
 		t.Error("all connections were closed at once")
@@ -262,13 +267,13 @@ func testSpillPlanTriggersReconnects(m *members) {
 		t.Errorf("%d connections, then %d, then %d: the other region's gateway was disconnected", connected, before, n)
 	}
 	row.Leave, row.Table = 0, 9
-	m.sends(here, row)
+	sendPlan()
 	clock.Add(int64(guard.LeaveOver))
 	if n := llama.sendRequests("llama"); n != 0 {
 		t.Errorf("%d more clients were disconnected later", n)
 	}
 	row.Rehome, row.Table = regions.AgeRange{Min: time.Second, Max: time.Hour}, 10
-	m.sends(here, row)
+	sendPlan()
 	clock.Add(int64(guard.LeaveOver))
 	dialed := llama.dial.Load()
 	llama.sendRequests("llama")
