@@ -111,9 +111,10 @@ func TestScorecardOfADayOfAgents(t *testing.T) {
 			reversals++
 		}
 	}
+	const inUse = 2 * 0.001 // each gateway's demand for five minutes after its last request
 	// The agents' contexts fill four caches at noon.
-	if hits < 0.85 || reversals > 3 || slices.Max(replicas) > 7 || r.demand() > 0 {
-		t.Errorf("%d reversals, and a demand of %.1f pods at night", reversals, r.demand())
+	if hits < 0.85 || reversals > 3 || slices.Max(replicas) > 7 || r.demand() > inUse {
+		t.Errorf("%d reversals, and a demand of %.3f pods at night", reversals, r.demand())
 	}
 }
 
