@@ -56,27 +56,27 @@ linters:
               desc: configuration is read in cmd/internal/config and handed on as plain data
         yaml:
           list-mode: lax
-          files: ["!**/cmd/internal/config/**", "!**/simulations/yamlfile/**", "!**/regions/userfile/yamldoc/**"]
+          files: ["!**/cmd/internal/config/**", "!**/simulations/yamlfile/**", "!**/internal/files/strict/**", "!**/internal/files/overlay/**", "!**/internal/files/yamldoc/**"]
           deny:
             - pkg: go.yaml.in/yaml
               desc: YAML is read strictly, in cmd/internal/config, and for drills in simulations/yamlfile
         dns:
           list-mode: lax
-          files: ["!**/dnsserver/**", "!**/simulations/**", "!**/regions/discovery/resolver/**", "!**/regions/discovery/*_test.go"]
+          files: ["!**/dnsserver/**", "!**/simulations/**", "!**/internal/net/resolver/**", "!**/regions/agent/discovery/*_test.go"]
           deny:
             - pkg: github.com/miekg/dns
               desc: >-
-                DNS messages stay in dnsserver, whose Answerer others speak to, and in regions/discovery/resolver, which asks where
+                DNS messages stay in dnsserver, whose Answerer others speak to, and in internal/net/resolver, which asks where
                 Go's own resolver would hide how long an answer holds. Simulations ask as clients do
         kubernetes:
           list-mode: lax
-          files: ["!**/regions/discovery/kube/**", "!**/deploy/*_test.go", "!**/simulations/internal/kube/*_test.go"]
+          files: ["!**/regions/agent/discovery/kube/**", "!**/deploy/*_test.go", "!**/simulations/internal/kube/*_test.go"]
           deny:
             - pkg: k8s.io
-              desc: Kubernetes stays in regions/discovery/kube and in the tests of the deployment
+              desc: Kubernetes stays in regions/agent/discovery/kube and in the tests of the deployment
         kubernetes-weight:
           list-mode: lax
-          files: ["**/regions/discovery/kube/**"]
+          files: ["**/regions/agent/discovery/kube/**"]
           deny:
             - pkg: k8s.io/client-go/kubernetes
               desc: the whole API is 380 packages; use rest with a single-group scheme
@@ -98,13 +98,13 @@ linters:
               desc: only its network coordinates are used, in gossip/mesh; other packages use regions.Trip
         grpc:
           list-mode: lax
-          files: ["$all", "!$test", "!**/regions/triton/**", "!**/simulations/**", "!**/internal/sizing/requester/grpc.go"]
+          files: ["$all", "!$test", "!**/regions/engines/triton/**", "!**/simulations/**"]
           deny:
             - pkg: google.golang.org/grpc
-              desc: requests are forwarded as HTTP/2; only regions/triton speaks gRPC itself, and simulations and their load generator as clients do
+              desc: requests are forwarded as HTTP/2; only regions/engines/triton speaks gRPC itself, and simulations and their load generator as clients do
         tokens:
           list-mode: lax
-          files: ["!**/regions/gateway/issuer/**", "!**/regions/internal/tenants/issuertest/**"]
+          files: ["!**/regions/gateway/issuer/**", "!**/regions/tenants/issuertest/**"]
           deny:
             - pkg: github.com/coreos/go-oidc
               desc: JSON Web Tokens are verified in regions/gateway/issuer; other packages see a keyring.Key
@@ -122,10 +122,10 @@ linters:
               desc: GeoIP databases are made in director/geo
         tracing:
           list-mode: lax
-          files: ["!**/regions/internal/telemetry/tracing/**"]
+          files: ["!**/regions/agent/tracing/**"]
           deny:
             - pkg: go.opentelemetry.io
-              desc: spans are made in regions/internal/telemetry/tracing; the gateway sees its Tracer interface
+              desc: spans are made in regions/agent/tracing; the gateway sees its Tracer interface
         cli:
           list-mode: lax
           files: ["!**/cmd/rhumb/**"]
@@ -136,10 +136,10 @@ linters:
               desc: the command line stays in cmd/rhumb
         exposition:
           list-mode: lax
-          files: ["$all", "!$test", "!**/regions/triton/*.go", "!**/regions/internal/engines/engine/*.go", "!**/simulations/attrition/*.go"]
+          files: ["$all", "!$test", "!**/regions/engines/triton/*.go", "!**/regions/engines/engine/*.go", "!**/simulations/attrition/*.go"]
           deny:
             - pkg: github.com/prometheus/common
-              desc: only regions/triton, regions/internal/engines/engine and drills parse metrics
+              desc: only regions/engines/triton, regions/engines/engine and drills parse metrics
         tests:
           list-mode: lax
           files: ["$all", "!$test", "!**/gossip/gossiptest/**"]
@@ -150,16 +150,16 @@ linters:
               desc: for tests only
         frames:
           list-mode: lax
-          files: ["$all", "!**/simulations/abuse/*_test.go", "!**/regions/agent/*_test.go", "!**/regions/internal/transport/grpcunary/**"]
+          files: ["$all", "!**/simulations/internal/abuse/*_test.go", "!**/regions/agent/*_test.go", "!**/regions/transport/grpcunary/**"]
           deny:
             - pkg: golang.org/x/net/http2
-              desc: net/http speaks HTTP/2, with and without TLS (http.Protocols); regions/internal/transport/grpcunary is the one exception
+              desc: net/http speaks HTTP/2, with and without TLS (http.Protocols); regions/transport/grpcunary is the one exception
         kernel:
           list-mode: lax
-          files: ["!**/dnsserver/datagram/**", "!**/simulations/wan/*_linux.go", "!**/simulations/wan/*_linux_test.go", "!**/regions/clients/*_linux.go", "!**/regions/internal/formats/jsontext/*_amd64.go"]
+          files: ["!**/dnsserver/datagram/**", "!**/simulations/stage/wan/*_linux.go", "!**/simulations/stage/wan/*_linux_test.go", "!**/internal/status/clients/*_linux.go", "!**/regions/formats/jsontext/*_amd64.go"]
           deny:
             - pkg: golang.org/x/sys
-              desc: only simulations/wan, regions/clients, regions/internal/formats/jsontext and dnsserver/datagram need it; use syscall elsewhere
+              desc: only simulations/stage/wan, internal/status/clients, regions/formats/jsontext and dnsserver/datagram need it; use syscall elsewhere
         nowhere:
           list-mode: lax
           files: ["$all", "!**/internal/gen/**"]

@@ -96,7 +96,7 @@ test-faults: $(if $(BINARY),,build) ## apply faults singly and in pairs to live 
 
 .PHONY: drill-triton
 drill-triton: build ## run a drill on real Triton servers (x86-64 Debian); NET=loopback|wan|auto
-	regions/triton/conformance/setup $(TRITON)
+	regions/engines/triton/conformance/setup $(TRITON)
 	bin/rhumb drill run --live --net $(NET) --triton $(TRITON) simulations/stage/testdata/triton.yaml
 
 .PHONY: failover-times
@@ -142,7 +142,7 @@ drill-compare: build ## compare all policies over 13 drills; SEEDS=10 DATA=folde
 .PHONY: drill-peers
 drill-peers: PEERS ?= region-loss drain-under-load flash-crowd
 drill-peers: build ## run the drills PEERS live on Rhumb, gdnsd, PowerDNS, Knot, HAProxy and NGINX; SEEDS=3 NET=loopback|wan|auto
-	simulations/rival/setup
+	simulations/stage/rival/setup
 	rm -f bin/peers.md
 	bin/rhumb drill run --live --net $(NET) --compare all --seeds $(SEEDS) --table bin/peers.md $(ARGS) $(PEERS) >/dev/null || test -s bin/peers.md
 	cat bin/peers.md
@@ -150,14 +150,14 @@ drill-peers: build ## run the drills PEERS live on Rhumb, gdnsd, PowerDNS, Knot,
 .PHONY: drill-scale
 drill-scale: ## measure and profile the simulator on growing fleets, and draw simulations/speed.svg
 	mkdir -p bin
-	go test -c -o bin/speed.test ./simulations/speed
+	go test -c -o bin/speed.test ./simulations/internal/speed
 	bin/speed.test -test.run TestSpeed -test.timeout 60m -whole -profile bin/speed.pprof -plot simulations/speed.svg
 	go tool pprof -top -nodecount=100000 -nodefraction=0 bin/speed.test bin/speed.pprof 2>/dev/null | .ci/packages
 
 .PHONY: plan-scale
 plan-scale: ## measure directors' plans for fleets that grow from ten regions to a thousand, and draw simulations/plans.svg
 	mkdir -p bin
-	go test -c -o bin/speed.test ./simulations/speed
+	go test -c -o bin/speed.test ./simulations/internal/speed
 	bin/speed.test -test.run TestPlans -test.timeout 30m -whole -plot simulations/plans.svg
 
 FAULT ?= kill
@@ -169,7 +169,7 @@ attrition: ## remove pods under 300 streams for a minute; FAULT=kill|term|stop F
 
 .PHONY: abuse
 abuse: ## run abusive clients against an agent process and print its peak memory
-	go test -count=1 -timeout 20m -v ./simulations/abuse -args -heavy
+	go test -count=1 -timeout 20m -v ./simulations/internal/abuse -args -heavy
 
 .PHONY: bench
 bench: ## run the micro-benchmarks of the hot paths
@@ -182,25 +182,25 @@ CITY ?=
 BESIDE = $(shell echo 1-$$(($$(nproc) - 1)))
 .PHONY: bench-dns
 bench-dns: build ## answers per processor-second beside gdnsd, Knot, PowerDNS, NSD, CoreDNS; ROUNDS=3 PEERS=rhumb,rhumb-signed,gdnsd CITY=file
-	simulations/nameservers/setup $(CURDIR)/.tools/bin
-	go test -c -o bin/nameservers.test ./simulations/nameservers
+	simulations/internal/nameservers/setup $(CURDIR)/.tools/bin
+	go test -c -o bin/nameservers.test ./simulations/internal/nameservers
 	taskset -c $(BESIDE) bin/nameservers.test -test.run TestBench -test.v -test.timeout 3h -rhumb $(CURDIR)/bin/rhumb \
 		-coredns $(CURDIR)/.tools/bin/coredns -rounds $(ROUNDS) -peers "$(PEERS)" -city "$(CITY)"
 
 # In virtual time: real members on a network in memory. Without DATA delays are estimated.
 .PHONY: gossip-bench
 gossip-bench: ## measure status age, bandwidth and partitions with up to 200 members; DATA=folder
-	go test -count=1 -timeout 60m -v ./simulations/members -args -whole $(if $(DATA),-matrix $(abspath $(DATA))/latency/azure-rtt.csv)
+	go test -count=1 -timeout 60m -v ./simulations/internal/members -args -whole $(if $(DATA),-matrix $(abspath $(DATA))/latency/azure-rtt.csv)
 	go test -count=1 -timeout 10m -v -run TestCuts ./director/node -args -whole
 	go test -count=1 -timeout 10m -v -run TestGossipIsAsReal ./simulations/engine -args -whole
 
 .PHONY: test-geolocation
 test-geolocation: build ## check that measured round trips correct GeoIP, on an emulated WAN (needs root and an idle machine)
-	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test -count=1 -v ./simulations/wan -run TestGeolocation -args -geolocation
+	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" go test -count=1 -v ./simulations/stage/wan -run TestGeolocation -args -geolocation
 
 .PHONY: wan-bench
 wan-bench: ## measure the added delay and throughput of rhumb wan (needs root)
-	go test -run '^$$' -bench . -benchtime 5s -timeout 5m ./simulations/wan
+	go test -run '^$$' -bench . -benchtime 5s -timeout 5m ./simulations/stage/wan
 
 # Needs npm, which fetches two data packages of exact versions.
 .PHONY: geodata
@@ -208,7 +208,7 @@ geodata: ## regenerate the built-in geographic data (needs npm)
 	go generate ./director/geo
 
 # Long packages start first, so that they overlap with the others.
-EVERYTHING := ./simulations/world ./simulations/wan ./simulations/live ./simulations/engine ./...
+EVERYTHING := ./simulations/demo/world ./simulations/stage/wan ./simulations/demo/live ./simulations/engine ./...
 # JOBS is how many packages make test and make race run at once. It exceeds the number of CPUs, because many tests
 # wait for real timers. A much larger value starves those tests until they time out.
 JOBS ?= $$(($$(getconf _NPROCESSORS_ONLN) + 1))
@@ -255,8 +255,8 @@ test-geoip: ## read MaxMind's own test databases, good and corrupt; MAXMIND=fold
 TRITON := .tools/triton
 .PHONY: test-triton
 test-triton: ## compare the simulated pod with a real Triton server (x86-64 Debian)
-	regions/triton/conformance/setup $(TRITON)
-	go test -count=1 -timeout 10m ./regions/triton/conformance -v -args -triton=$(CURDIR)/$(TRITON) | \
+	regions/engines/triton/conformance/setup $(TRITON)
+	go test -count=1 -timeout 10m ./regions/engines/triton/conformance -v -args -triton=$(CURDIR)/$(TRITON) | \
 		{ grep -vE '^ *(=== |--- (PASS|SKIP)|PASS$$)' || true; }
 
 .PHONY: test-alerts
@@ -325,7 +325,7 @@ test-tutorials: build ## run the tutorials on llama-server and Triton and the re
 	type -P "$${CHROMIUM:-chromium}" curl ip openssl prometheus unbound >/dev/null || .ci/install chromium curl iproute2 openssl prometheus unbound
 	source .ci/tools/install.sh && once pebble $(PEBBLE) sh -c 'GOBIN=$$0 go install $(PEBBLE)'
 	unshare --map-root-user --net $(call python,latest) -m tutorials.one_machine
-	regions/triton/conformance/setup $(TRITON)
+	regions/engines/triton/conformance/setup $(TRITON)
 	unshare --map-root-user --net $(call python,latest) -m tutorials.triton
 	$(call python,latest) -m tutorials.three_machines
 	$(call python,latest) -m tutorials.certificates
@@ -459,7 +459,7 @@ KUBE_TESTS ?= TestPreviousRelease TestOneCluster TestKubernetes
 .PHONY: test-kube
 test-kube: build helm ## install, upgrade, scale and monitor a fleet on three real control planes; QUIET=1m STEPS=upgrade
 	simulations/internal/kube/setup $(PREVIOUS_COMMIT)
-	regions/triton/conformance/setup $(TRITON)
+	regions/engines/triton/conformance/setup $(TRITON)
 	for test in $(KUBE_TESTS); do \
 		go test -count=1 -timeout 0 -v ./simulations/internal/kube -run $$test'/($(STEPS))' \
 			-args -tools $(CURDIR)/.tools/engines -triton $(CURDIR)/$(TRITON) -rhumb $(CURDIR)/bin/rhumb -quiet $(QUIET); \
@@ -489,12 +489,12 @@ test-browser: build ## test the dashboard in Chromium; SCREENSHOTS=folder keeps 
 # NO_RACE: source checks, single-goroutine simulations, and tests of subprocesses, which are built
 # without it. Single tests opt out with slowtest.SkipSlow.
 CONCURRENT := ^[[:space:]]*go |\.Go\(|AfterFunc|httptest\.New[A-Za-z]*Server
-NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|speed|live|attrition|abuse|wan|internal/scorecard))$$
+NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|demo/live|attrition|stage/wan|internal/(abuse|scorecard|speed)))$$
 # make race leaves these to race-all: the commands and the test tools, whose daemons are raced in their own packages
-# and as a fleet in simulations/world.
+# and as a fleet in simulations/demo/world.
 RACE_LATER := /(cmd/rhumb|cmd/internal/install/scaffold|simulations/.*)$$
-# The fleets of simulations/world need a CPU to themselves, so packages with short tests run beside them.
-RACE_ORDER := ./internal/... ./.../internal/... ./regions/gateway/... ./dnsserver/... ./...
+# The fleets of simulations/demo/world need a CPU to themselves, so packages with short tests run beside them.
+RACE_ORDER := ./internal/... ./.../internal/... ./regions/caches/... ./regions/engines/... ./regions/tenants/... ./regions/transport/... ./regions/gateway/... ./dnsserver/... ./...
 RACE_PACKAGES = go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' $(RACE_ORDER) | grep -vE '$(NO_RACE)|$(RACE_LATER)' | \
 	while read -r dir; do if grep -qE '$(CONCURRENT)' "$$dir"/*.go; then echo ".$${dir\#"$$PWD"}"; fi; done
 
@@ -509,11 +509,11 @@ RACE_TIMEOUT := 10m
 race: build $(if $(RESULTS),$(TESTLOG)) ## run the concurrent tests under the race detector
 	RHUMB_TEST_BINARY="$(CURDIR)/bin/rhumb" CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
 		go test $(TOOLEXEC) -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -count=1 -vet=off -p $(JOBS) \
-		-timeout $(RACE_TIMEOUT) ./simulations/world $$($(RACE_PACKAGES)) $(RECORD_RESULTS)
+		-timeout $(RACE_TIMEOUT) ./simulations/demo/world $$($(RACE_PACKAGES)) $(RECORD_RESULTS)
 
 .PHONY: race-all
 race-all: ## like race, with the slow tests that it skips; run it before a release
-	RHUMB_TEST_RACE_ALL=1 $(MAKE) race RACE_TIMEOUT=60m RACE_LATER=/simulations/world CONCURRENT='$(CONCURRENT)|"sync|goleak|httptest|virtualtime|slowtest'
+	RHUMB_TEST_RACE_ALL=1 $(MAKE) race RACE_TIMEOUT=60m RACE_LATER=/simulations/demo/world CONCURRENT='$(CONCURRENT)|"sync|goleak|httptest|virtualtime|slowtest'
 
 # Commit a failing input from the package's testdata/fuzz together with its fix.
 .PHONY: fuzz
@@ -555,7 +555,7 @@ plot: ## draw docs/benchmarks.svg from the tables of docs/benchmarks.md
 .PHONY: compat
 compat: ## check the stored data of every release, and the latest one's commands, settings, routes and metrics
 	go test -count=1 ./cmd/internal/compat
-	go test -count=1 -run '^TestReleased' ./regions/gateway ./regions/internal/tenants/usagefile ./regions/internal/tenants/accounts ./cmd/internal/daemon/autotls
+	go test -count=1 -run '^TestReleased' ./regions/gateway ./regions/tenants/usagefile ./regions/tenants/accounts ./cmd/internal/daemon/autotls
 
 .PHONY: tidy
 tidy: ## format the code and tidy the module

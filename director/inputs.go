@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
 // Inputs is everything a plan depends on. Equal inputs give identical tables on all directors.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director/policy"
+	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
 func portable(slots int, inFlight, queued uint32) regions.ModelStatus {

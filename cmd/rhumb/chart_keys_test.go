@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 )
 
 // configKeys returns the path of every key below the mapping type t, including those in list items.

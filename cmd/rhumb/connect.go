@@ -17,7 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/localonly"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 // defaultConnectAddr is the default listen address of rhumb connect.

@@ -17,10 +17,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/simulations/layout"
+	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
 // waitTimeout is generous enough for a loaded machine.

@@ -19,9 +19,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/simulations/layout"
-	"github.com/rhumb-lb/rhumb/simulations/live"
-	"github.com/rhumb-lb/rhumb/simulations/world"
+	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
+	"github.com/rhumb-lb/rhumb/simulations/demo/live"
+	"github.com/rhumb-lb/rhumb/simulations/demo/world"
 )
 
 // demo holds the flags of rhumb demo.

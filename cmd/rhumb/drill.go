@@ -10,14 +10,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/baseline"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 	"github.com/rhumb-lb/rhumb/simulations/hunt"
-	"github.com/rhumb-lb/rhumb/simulations/rival"
 	"github.com/rhumb-lb/rhumb/simulations/stage"
+	"github.com/rhumb-lb/rhumb/simulations/stage/rival"
 )
 
 func newDrill() *cobra.Command {

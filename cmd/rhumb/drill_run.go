@@ -20,9 +20,9 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 	"github.com/rhumb-lb/rhumb/simulations/report"
-	"github.com/rhumb-lb/rhumb/simulations/rival"
-	"github.com/rhumb-lb/rhumb/simulations/size"
 	"github.com/rhumb-lb/rhumb/simulations/stage"
+	"github.com/rhumb-lb/rhumb/simulations/stage/rival"
+	"github.com/rhumb-lb/rhumb/simulations/stage/size"
 )
 
 // drillMemory is the soft limit on the memory of simulations, in bytes.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
 func newGossip() *cobra.Command {

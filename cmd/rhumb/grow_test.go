@@ -10,8 +10,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 // whileGrowing runs a test with rhumb serve. The test calls join for rhumb init and join, and then switchOver for rhumb run.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/simulations/layout"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
+	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
 // runDaemon runs a daemon from a directory of rhumb init until the test ends. It listens only on the given

@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/credential"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
 // credentialFlags are the flags of rhumb keygen credential.

@@ -25,13 +25,13 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/connect"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
-	"github.com/rhumb-lb/rhumb/regions/discovery"
+	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // This file runs the gateway and the fleet of TestFleetEqualsOneServer, and sends their clients' requests.

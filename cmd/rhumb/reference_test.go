@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 	"github.com/rhumb-lb/rhumb/cmd/internal/repocheck"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 )
 
 var update = flag.Bool("update", false, "regenerate docs/reference")

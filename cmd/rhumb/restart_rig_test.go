@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 // restartRig runs rhumb serve as processes, and stands in for systemd.

@@ -24,9 +24,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
+	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
 // httpSender returns a function that sends one request. HTTP/1.1 never repeats a POST. HTTP/2 repeats only one that a GOAWAY

@@ -20,7 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 )
 
 // curlArgs returns the URL and body that a shell passes to curl for an example.

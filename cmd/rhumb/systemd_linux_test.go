@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	"github.com/rhumb-lb/rhumb/simulations/layout"
+	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
 // startService runs a command as systemd would, with the stored sockets.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // TestBillOutlivesMachines follows the usage of real daemons from rhumb serve into a fleet, whose disks are then lost.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
-	"github.com/rhumb-lb/rhumb/simulations/wan"
-	"github.com/rhumb-lb/rhumb/simulations/wan/link"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
+	"github.com/rhumb-lb/rhumb/simulations/stage/wan"
+	"github.com/rhumb-lb/rhumb/simulations/stage/wan/link"
 )
 
 func newWAN() *cobra.Command {

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/status/clients"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/clients"
 )
 
 // BenchmarkSurvey measures one survey of a hundred regions with full tables. One update in twenty changes an RTT,

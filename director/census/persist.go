@@ -3,8 +3,8 @@ package census
 import (
 	"net/netip"
 
+	"github.com/rhumb-lb/rhumb/internal/status/clients"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/clients"
 )
 
 // Memory is the per-network state persisted across restarts. It must be saved because agents stop measuring a

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/status/clients"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/clients"
 )
 
 // Elsewhere returns, per model, the fraction of recent requests that came from the prefix and did

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/status/clients"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/clients"
 )
 
 // TestElsewhere: of 100 requests 60 came to eu, 20 of these from a wide network, and 40 to us.

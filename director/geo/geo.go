@@ -16,8 +16,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // Map maps client prefixes (/24 or /48) to cells. It is immutable, safe for concurrent use, and keeps no reference

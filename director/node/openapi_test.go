@@ -19,13 +19,13 @@ import (
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
-	"github.com/rhumb-lb/rhumb/regions/override"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 var updateOpenAPI = flag.Bool("update-openapi", false, "regenerate the OpenAPI document")
@@ -174,7 +174,7 @@ func newSchemas(t *testing.T) *schemas {
 			return nil
 		},
 	}}
-	for _, dir := range []string{"../adminapi", "../today", "../../gossip/operator", "../../gossip/internal/changeset", "../../regions/override", "../../regions/usage", "../../internal/status/backends", "../../internal/status/keylist", "../../internal/status/overload"} {
+	for _, dir := range []string{"../adminapi", "../today", "../../gossip/operator", "../../gossip/internal/changeset", "../../internal/access/override", "../../internal/billing/usage", "../../internal/status/backends", "../../internal/status/keylist", "../../internal/status/overload"} {
 		if err := s.reflector.AddGoComments(reflect.TypeFor[Node]().PkgPath(), dir); err != nil {
 			t.Fatal(err)
 		}

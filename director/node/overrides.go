@@ -12,11 +12,11 @@ import (
 	"github.com/rhumb-lb/rhumb/director/internal/whatif"
 	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/access/admin"
+	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/admin"
-	"github.com/rhumb-lb/rhumb/regions/override"
-	"github.com/rhumb-lb/rhumb/regions/spelling"
 )
 
 // adminOverrides returns the active and superseded overrides.

@@ -19,9 +19,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/dnsserver/doh"
+	"github.com/rhumb-lb/rhumb/internal/access/livetls"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
-	"github.com/rhumb-lb/rhumb/regions/livetls"
 )
 
 // redirectServer is the redirector's HTTP server, with a replaceable handler and certificate.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
 // adminAnswers returns the routing of ?host=LABEL for every cell, with sample networks to look up in another DNS

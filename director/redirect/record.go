@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 // maxLogged is the most bytes of a path or model name in the access log. A valid request needs fewer.

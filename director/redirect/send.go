@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/ticket"
+	"github.com/rhumb-lb/rhumb/internal/access/ticket"
 )
 
 // Many clients upload the whole body before they read the response. Closing the

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/access/ticket"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/ticket"
 )
 
 // withTicket returns uri with a ticket for the request's Bearer key, if the client needs one and the region can decrypt

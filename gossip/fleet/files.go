@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/userfile"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions/admin"
+	"github.com/rhumb-lb/rhumb/internal/access/admin"
 )
 
 // ServeJobs lets jobs manage keys, teams, prices and routes through n's gossip port, until ctx is canceled. Besides the

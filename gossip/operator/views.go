@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/view"
-	"github.com/rhumb-lb/rhumb/regions/admin"
+	"github.com/rhumb-lb/rhumb/internal/access/admin"
 )
 
 // View is the membership that a live peer reported when last polled.

@@ -10,11 +10,11 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rhumb-lb/rhumb/internal/access/cors"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/cors"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
 // access is the access policy in effect: the configured one, with the operators' changes. It is immutable.

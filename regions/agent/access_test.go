@@ -12,17 +12,17 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access/ticket"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
+	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
+	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/issuertest"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	"github.com/rhumb-lb/rhumb/regions/ticket"
-	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/tenants/issuertest"
 )
 
 func alias(name, model, fallback regions.ModelName) modelroute.Route {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/adapterpods"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/proxy/adapterpods"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 // Forward implements gateway.Forwarder.

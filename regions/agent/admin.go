@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/admin"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/signals"
+	"github.com/rhumb-lb/rhumb/regions/agent/signals"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
 // adminPod is a pod in the admin API. Values that the pod does not report are

@@ -1,10 +1,10 @@
 package agent
 
 import (
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/caches/hitrate"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/internal/caches/hitrate"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 func (a *Agent) countScrapedHits(model regions.ModelName, growth hitrate.Tokens) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/triton"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
 
 // Canary configures synthetic inference probes. A pod that has served no

@@ -11,8 +11,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/balance"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/inventory"
+	"github.com/rhumb-lb/rhumb/regions/engines/inventory"
+	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
 // catalog lists the models and pods of the region, combining the configuration with the results of

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
 var claimRuns = flag.Int("claims", 1, "number of times the TestTimeTo tests inject each fault; above 1, they run in real time")

@@ -11,8 +11,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/net/etag"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/status/clients"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/clients"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
 // crashTokens is the response length in the crash test.

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/triton"
 )
 
 // forwarder is the gateway's Forwarder. It wraps the proxy so that a request for a LoRA adapter counts against the

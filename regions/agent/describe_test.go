@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
 )
 
 func TestModelListHasTheSmallestContextOfThePods(t *testing.T) {

@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/net/resolver"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/discovery"
-	"github.com/rhumb-lb/rhumb/regions/discovery/resolver"
+	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
 // headlessService is a name whose addresses a test changes, as a Service's do.

@@ -3,7 +3,7 @@ package agent
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/override"
+	"github.com/rhumb-lb/rhumb/internal/access/override"
 )
 
 // drain records whether, why and since when the region is drained.

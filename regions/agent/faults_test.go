@@ -14,7 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 )
 
 // A response of a faultyFleet takes 5 s.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 )
 
 // Pods that took turns would not keep so many conversations.

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 )
 
 func (s *site) wantInFlight(when string, want int) {

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/regions"
+	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/issuertest"
-	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/tenants/issuertest"
 )
 
 // ringWith returns a ring in which each key has the token that tokenOf returns.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/rpc"
+	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // frontend is one kind of inference request.

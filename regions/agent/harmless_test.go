@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/discovery"
+	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
 var harmlessSeeds = flag.Uint64("harmless-seeds", 24, "the number of fleets that TestHealthyEnginesLoseNoRequest generates")

@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/spill"
+	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 )
 
 // condition is how well this region serves a model. The values are ordered, best first.

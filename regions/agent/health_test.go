@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/spill"
+	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 )
 
 var healthEpoch = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -16,7 +16,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/discovery"
+	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
 var ingressAddr = netip.MustParseAddrPort("192.0.2.1:8000")

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 func TestBackendsShareAnAddress(t *testing.T) {

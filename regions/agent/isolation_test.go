@@ -18,8 +18,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
+	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
 // echoCall answers a ModelInfer call with its ID after a moment. Like Triton, it quotes an unknown input in its error.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions/scale"
+	"github.com/rhumb-lb/rhumb/regions/agent/scale"
 )
 
 var demandDesc = prometheus.NewDesc(

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/triton"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
 
 func (a *Agent) newOllamaCollector(client *triton.Client) *ollamaCollector {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
 // TestOpenAIThroughARegion checks how chat and completion streams end, with and

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/balance"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
 var overflowByName = map[string]conversations.Overflow{"": conversations.Spill, "spill": conversations.Spill, "wait": conversations.Wait, "ignore": conversations.Ignore}

@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/process/overlap"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/caches/cachecopy"
-	"github.com/rhumb-lb/rhumb/regions/quota"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/regions/caches/cachecopy"
 )
 
 // Overlap returns the means by which rhumb restart replaces a standalone agent. Its type is private to that command.

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/provider"
+	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 )
 
 // Provider is a hosted provider of OpenAI's API, which serves the keys that list it when the fleet has no room.

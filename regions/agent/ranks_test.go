@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 

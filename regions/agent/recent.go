@@ -4,11 +4,11 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/access/admin"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/admin"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 // mountRecent adds the routes that describe this agent's pods and recent requests. Operators and directors use the

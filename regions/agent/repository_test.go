@@ -8,9 +8,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 )
 
 func TestRepositoryIndexListsTheKeysModels(t *testing.T) {

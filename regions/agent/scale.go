@@ -8,7 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/scale"
+	"github.com/rhumb-lb/rhumb/regions/agent/scale"
 )
 
 // scaleFacts collects the inputs of the autoscaling metrics.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/probe"
+	"github.com/rhumb-lb/rhumb/regions/agent/probe"
 )
 
 // This file connects [sleepers] to the components that send requests of their own to pods.

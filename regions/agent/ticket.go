@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions/ticket"
+	"github.com/rhumb-lb/rhumb/internal/access/ticket"
 )
 
 const ticketDomain fleet.Domain = "rhumb ticket key v1"

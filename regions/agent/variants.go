@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/variants"
+	"github.com/rhumb-lb/rhumb/regions/engines/variants"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
-	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 )
 
 // versionedPod serves the model llama in some versions, over HTTP and gRPC.

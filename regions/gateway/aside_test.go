@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requestrecords"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // Directors and drills know only a record's route.

@@ -6,11 +6,11 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access/ticket"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
-	"github.com/rhumb-lb/rhumb/regions/ticket"
 )
 
 // keyHeader carries an API key, as an alternative to Authorization.

@@ -6,10 +6,10 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/accounts"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
 )
 
 // A request that a client's proxy moves is billed by the region that finishes it, whose input includes the text so far.

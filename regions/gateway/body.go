@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 	"github.com/rhumb-lb/rhumb/regions/gateway/affinity"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
-	"github.com/rhumb-lb/rhumb/regions/peek"
+	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 // modelHeader names the model of a request whose path and body do not.

@@ -3,7 +3,7 @@ package gateway
 import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 // charge gives a record its cost, charges it to the request's user, key, team and provider, and writes it. unbilled are

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/rhumb-lb/rhumb/internal/access/cors"
 	"github.com/rhumb-lb/rhumb/internal/net/localname"
-	"github.com/rhumb-lb/rhumb/regions/cors"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
+	"github.com/rhumb-lb/rhumb/regions/formats/header"
 )
 
 // routePreflight is the route name of CORS preflight requests.

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 // check returns the key for an API key or a JSON Web Token. It requires policy.keys to be set. An expired API key

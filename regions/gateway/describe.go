@@ -5,9 +5,9 @@ import (
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelstats"
-	"github.com/rhumb-lb/rhumb/regions/rpc"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // details returns the engines' fields for a name in /v1/models. A route has those of the targets that the

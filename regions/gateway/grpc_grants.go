@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/accounts"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 // Untracked requests whose end the pod does not mark are taken to have finished once it has been silent after a

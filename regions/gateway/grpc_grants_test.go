@@ -12,12 +12,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/accounts"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/quota"
-	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
+	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 func payerWith(limits quota.Limits) accounts.Payer {

@@ -9,12 +9,12 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/tenant"
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
-	"github.com/rhumb-lb/rhumb/regions/prefix"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
+	"github.com/rhumb-lb/rhumb/regions/gateway/tenant"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/transport/spool"
 )
 
 // The inputs that hold a prompt. Encoders take tokenInput too, but only TensorRT-LLM's engine takes outputLengthInput.

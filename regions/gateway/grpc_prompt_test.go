@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/tenant"
-	"github.com/rhumb-lb/rhumb/regions/prefix"
-	pb "github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/gateway/tenant"
 )
 
 var history = strings.Repeat("Follow the rules. ", 60)

@@ -2,8 +2,8 @@ package gateway
 
 import (
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
-	"github.com/rhumb-lb/rhumb/regions/prefix"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 )
 
 // needsHashes reports whether to hash the prompt of a JSON body that has yet to be read.

@@ -8,11 +8,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/accounts"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/quota"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 // maxBudgetWait is how long a request waits for requests in progress that may use up a daily or monthly limit, unless its client

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/telemetry/requestlog"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/accounts"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/regions/agent/requestlog"
+	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
 )
 
 // Limits returns the fleet's use of the limits of the keys with the given IDs, of those that have used a monthly limit,

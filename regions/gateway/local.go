@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
 func writeJSON(w http.ResponseWriter, v any) {

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 // routedNames is a table with a policy's routes, and what it was made from.

@@ -4,9 +4,9 @@ import (
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
+	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 )
 
 // This file has what is particular to Ollama's own API. Its requests use a pod's OpenAI port.

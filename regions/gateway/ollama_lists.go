@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
 )
 
 // describeOllama answers for all Ollama pods as one server would. A fleet without any lacks these paths, because

@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/internal/optional"
 	"github.com/rhumb-lb/rhumb/regions/internal/optional/forwarding"
 	"github.com/rhumb-lb/rhumb/regions/proxy"

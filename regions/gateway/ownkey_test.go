@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 )
 
 func TestHolderReadsOnlyItsOwnKey(t *testing.T) {

@@ -3,7 +3,7 @@ package gateway
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 )
 
 // permit lets the proxy check an API key again when its request leaves a queue. It implements meter.Permit.

@@ -3,8 +3,8 @@ package gateway
 import (
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // remember adds a request that has ended to the recent ones. keep says whether it gets a record.

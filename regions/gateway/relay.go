@@ -5,13 +5,13 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/lanes"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/deadlines"
-	"github.com/rhumb-lb/rhumb/regions/rpc"
-	"github.com/rhumb-lb/rhumb/regions/shape"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/regions/formats/shape"
+	"github.com/rhumb-lb/rhumb/regions/gateway/lanes"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/transport/deadlines"
+	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // NewRelay returns the handler of a proxy that runs beside a client. It describes each request as a region's gateway

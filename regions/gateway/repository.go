@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/rpc"
+	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // indexEntry is a model in Triton's repository index. It has no version, because pods may differ in that.

@@ -6,18 +6,18 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/lanes"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/provider"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/accounts"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/deadlines"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/regions/engines/provider"
+	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
+	"github.com/rhumb-lb/rhumb/regions/gateway/lanes"
+	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/transport/deadlines"
 )
 
 // requestState holds the state of one request and wraps its ResponseWriter.

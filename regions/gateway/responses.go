@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/responseid"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/regions/gateway/responseid"
 )
 
 // storedID is the ID of the stored response that a request names, after it has been decrypted.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 )
 
 func TestReplacedTokenIsNotCalledAnExpiredKey(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelstats"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
-	"github.com/rhumb-lb/rhumb/regions/rpc"
+	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
+	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
+	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // Route names used in logs and metrics. Those of gRPC methods are in grpc.go.

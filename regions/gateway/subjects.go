@@ -5,7 +5,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/provider"
+	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 )
 
 // trackSubjects tells the sweeper which models and keys exist, for the metrics of all components.

@@ -3,9 +3,9 @@ package gateway
 import (
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
 // This file chooses a route's target by which targets are up: when a request arrives, and again while it waits.

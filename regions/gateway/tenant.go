@@ -5,14 +5,14 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/cachehits"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/tenant"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/rewrite"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/peek"
+	"github.com/rhumb-lb/rhumb/regions/formats/header"
+	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/regions/gateway/cachehits"
+	"github.com/rhumb-lb/rhumb/regions/gateway/tenant"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 // tenancy says which of the engines' state is kept apart for each tenant. A tenant is a team, or a key without a team.

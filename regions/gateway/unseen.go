@@ -3,7 +3,7 @@ package gateway
 import (
 	"cmp"
 
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 // maxUnmeasured is the most output that is assumed of a choice whose request states no limit.

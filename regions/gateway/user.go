@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
-	"github.com/rhumb-lb/rhumb/regions/gateway/internal/fields"
+	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 )
 
 // seekUser sets the request's user if its key names users, or else has the scan of its body look for one.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 // A request can be slow for reasons that its size does not show, such as a grammar to compile or an image to download. It

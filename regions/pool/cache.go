@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/cachesize"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/balance"
-	"github.com/rhumb-lb/rhumb/regions/internal/caches/cachedtokens"
-	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/prefix"
+	"github.com/rhumb-lb/rhumb/regions/caches/cachedtokens"
+	"github.com/rhumb-lb/rhumb/regions/caches/cachesize"
+	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
 // cache is what an agent knows about a pod's prefix cache.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/cachesize"
-	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/caches/cachesize"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 )
 
 // This file gives each model's ledger the sizes of its pods' caches, which package cachesize measures.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 const (

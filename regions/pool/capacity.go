@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
-	"github.com/rhumb-lb/rhumb/regions/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
+	"github.com/rhumb-lb/rhumb/regions/pool/slots"
 )
 
 const (

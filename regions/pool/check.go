@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
 // Check tells whether it is worthwhile for req to wait for a pod of this pool, and returns [Claimed] if so. It returns

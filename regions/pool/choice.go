@@ -3,7 +3,7 @@ package pool
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions/balance"
+	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
 // podChoice holds the pods among which one claim chooses. The pool reuses a single podChoice to avoid allocations,

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/balance"
-	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
-	"github.com/rhumb-lb/rhumb/regions/outlier"
+	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/pool/balance"
+	"github.com/rhumb-lb/rhumb/regions/pool/outlier"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 // Refusal is the reason a request was not assigned a pod.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/balance"
+	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
 // A request that cannot be retried may reuse a connection only if the connection was in use a moment ago. If equally loaded

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 // The pods of a model may have different context sizes, which limit the tokens of a request. The size of a prompt in tokens

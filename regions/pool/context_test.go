@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/prefix"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
 func TestLongPromptsPreferLargeContexts(t *testing.T) {

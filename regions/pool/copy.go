@@ -7,7 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/caches/cachecopy"
+	"github.com/rhumb-lb/rhumb/regions/caches/cachecopy"
 )
 
 func init() {

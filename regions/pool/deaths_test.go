@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 func TestOnlyAnUnannouncedDeathIsACrash(t *testing.T) {

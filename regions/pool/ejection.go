@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
-	"github.com/rhumb-lb/rhumb/regions/outlier"
+	"github.com/rhumb-lb/rhumb/regions/pool/outlier"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 func TestModelsOnOneEngineShareItsSlots(t *testing.T) {

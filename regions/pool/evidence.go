@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 const (

@@ -3,8 +3,8 @@ package pool
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
-	"github.com/rhumb-lb/rhumb/regions/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
+	"github.com/rhumb-lb/rhumb/regions/pool/slots"
 )
 
 // An engine's gauges may report no queue although late first tokens show one. This file decides when the first tokens

@@ -5,7 +5,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 // Evidence is what the result of a request says about the health of a model in this region.

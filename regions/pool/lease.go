@@ -5,14 +5,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/caches/cachedtokens"
-	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
-	"github.com/rhumb-lb/rhumb/regions/outlier"
+	"github.com/rhumb-lb/rhumb/regions/caches/cachedtokens"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
+	"github.com/rhumb-lb/rhumb/regions/pool/outlier"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 // Lease is one request's reservation of a slot on a pod. It lasts from [Pool.Claim] until [Lease.Done].

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
 )
 
 // examineLoadedLocked fills choice with the pods that may get req, for a model that pods load into memory on demand. It

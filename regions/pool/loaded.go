@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/balance"
+	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
 // Some servers load a model into memory when it is requested, and may unload another model to make room. Requests go to the

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/balance"
+	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
 // AddModel registers a model, so that it is known even without pods, and sets its selector.

@@ -3,7 +3,7 @@ package pool
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 // Alone reports whether the lease's request is the only one that its pod is known to hold. If such a pod refuses the request

@@ -5,15 +5,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/cachesize"
-	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/balance"
-	"github.com/rhumb-lb/rhumb/regions/internal/caches/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
-	"github.com/rhumb-lb/rhumb/regions/outlier"
+	"github.com/rhumb-lb/rhumb/regions/caches/cachesize"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/pool/balance"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
+	"github.com/rhumb-lb/rhumb/regions/pool/outlier"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 // pod is a discovered server, or a removed one that still has requests in

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 // steadyUse is the utilization that pods of unproven size are reported to have; see [Pool.PodSize]. It is just below the

@@ -7,7 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
-	"github.com/rhumb-lb/rhumb/regions/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/slots"
 )
 
 type seat struct {

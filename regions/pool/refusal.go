@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
-	"github.com/rhumb-lb/rhumb/regions/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/slots"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 // This file handles requests that a pod refuses because it is full. An engine may refuse certain requests in that way

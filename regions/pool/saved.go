@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/cachesize"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
+	"github.com/rhumb-lb/rhumb/regions/caches/cachesize"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 // savedVersion is the version of the format that [Pool.Proofs] writes.

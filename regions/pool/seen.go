@@ -2,7 +2,7 @@ package pool
 
 import (
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/prefix"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 // An engine's gauges may hide a queue (see gaugedoubt.go). If one sender alone fills such a queue, that sender seems to be

@@ -7,9 +7,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
-	"github.com/rhumb-lb/rhumb/regions/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
+	"github.com/rhumb-lb/rhumb/regions/pool/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 // A pod that Kubernetes marks unready may be warming up, or may just be too busy for its readiness probe, or have lost its

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 // Models returns the status of every known model, sorted by name. The caller

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/verdict"
-	"github.com/rhumb-lb/rhumb/regions/outlier"
+	"github.com/rhumb-lb/rhumb/regions/pool/outlier"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 // evidence returns the facts from which package verdict judges the backend's health. It leaves out the backend's load.

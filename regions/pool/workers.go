@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/capacity"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 // A pod may be the frontend of a router, which passes requests on to workers. The pod's slots are then those of its

@@ -5,11 +5,11 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/rpc"
+	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // readCause classifies a response that the client has none of yet. Its body stays readable.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/rpc"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 const unknownLlama = "Request for unknown model: 'llama' "

@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
-	"github.com/rhumb-lb/rhumb/regions/peek"
+	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
+	"github.com/rhumb-lb/rhumb/regions/formats/header"
+	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 )
 
 // isEventStream reports whether res is a successful event stream in a content

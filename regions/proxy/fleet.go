@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
-	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 // Fleet supplies the regions for one request of a proxy that runs beside a client; see [Proxy.Relay]. One that is also an

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 

@@ -10,12 +10,12 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/retry"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
+	"github.com/rhumb-lb/rhumb/regions/formats/header"
+	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 )
 
 // connectionOptions lists the hop-by-hop names allowed in Connection (RFC 9110 section 7.6.1).

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/keepalive"
+	"github.com/rhumb-lb/rhumb/regions/formats/keepalive"
+	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 
 // heartbeat writes an event stream to the client, and keeps it from looking dead while it is silent.

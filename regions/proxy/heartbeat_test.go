@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/keepalive"
+	"github.com/rhumb-lb/rhumb/regions/formats/keepalive"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
 // TestGRPCInBandErrors checks that in-band errors are counted but do not by themselves

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/podqueue"
+	"github.com/rhumb-lb/rhumb/regions/tenants/podqueue"
 )
 
 // inFlight tracks the running attempts per destination and model.

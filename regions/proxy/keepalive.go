@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/http1"
+	"github.com/rhumb-lb/rhumb/regions/transport/http1"
 )
 
 // A pod may close a keep-alive connection just as a request is written to it, which looks the same

@@ -3,7 +3,7 @@ package proxy
 import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/outage"
+	"github.com/rhumb-lb/rhumb/regions/tenants/outage"
 )
 
 // disconnectLostOrigins frees the slots of spilled-in requests whose region has become unreachable, if others wait for

@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
 )
 
 // A stream from another region can be resumed because that region says what generates it; see package resumeoffer.

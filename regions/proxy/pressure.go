@@ -5,12 +5,12 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/internal/status/overload"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/poderrors"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/sender"
+	"github.com/rhumb-lb/rhumb/regions/placement/retry"
+	"github.com/rhumb-lb/rhumb/regions/proxy/poderrors"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 // maxReportedKeys is how many keys of a model a report names. It sums the rest.

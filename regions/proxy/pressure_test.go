@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 func TestWhichAttemptsCountAgainstAPod(t *testing.T) {

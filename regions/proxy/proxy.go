@@ -4,7 +4,7 @@
 // Read the files in this order:
 //
 //   - proxy.go, exchange.go: the entry point and the per-request state.
-//   - retry.go: the retry loop. The rules are in internal/routing/retry.
+//   - retry.go: the retry loop. The rules are in regions/placement/retry.
 //   - choose.go: queueing for a pod, or spilling over by one hop. fleet.go chooses for a client's own proxy.
 //   - destination.go, attempt.go: the phases of one attempt. The to_*.go files implement them for each destination.
 //   - outcome.go, cause.go, settle.go: classifying an attempt's end, and reporting it exactly once.
@@ -43,19 +43,19 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/admit"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/poderrors"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/suspect"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/outage"
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/deadlines"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
+	"github.com/rhumb-lb/rhumb/regions/placement/budget"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
-	"github.com/rhumb-lb/rhumb/regions/proxy/budget"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
-	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+	"github.com/rhumb-lb/rhumb/regions/proxy/poderrors"
+	"github.com/rhumb-lb/rhumb/regions/proxy/suspect"
+	"github.com/rhumb-lb/rhumb/regions/tenants/outage"
+	"github.com/rhumb-lb/rhumb/regions/transport/deadlines"
 )
 
 // Headers added by Rhumb. RegionHeader names the serving region, and PodHeader the pod if

@@ -3,8 +3,8 @@ package proxy
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
-	"github.com/rhumb-lb/rhumb/regions/admit"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
 // newRoomQueue returns the queue in which long prompts wait for room in a cache. It has the limits of the queue for slots.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
 // TestErrorsAreRetriedBeyondTheBudgetWhileThatHelps fails many requests at once, as a router does that loses a worker.

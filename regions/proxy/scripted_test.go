@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
 // take is a recorded stream of llama.cpp b9222 or vLLM 0.35.0 with the model of `make test-resume`, which reasons,

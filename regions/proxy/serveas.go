@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/rewrite"
-	"github.com/rhumb-lb/rhumb/regions/peek"
+	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
 )
 
 // This file gives a request the name that its pod has for the model; see [regions.Pod.ServeAs]. The name is set for each

@@ -3,9 +3,9 @@ package proxy
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/retry"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 )
 
 // settle records the outcome and releases the slot. Only the first call has an effect.

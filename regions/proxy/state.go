@@ -13,7 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
-	"github.com/rhumb-lb/rhumb/regions/rpc"
+	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // pin restricts a stateful request to the pod most likely to hold its state.

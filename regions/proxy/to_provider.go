@@ -4,12 +4,12 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
-	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 // providerAttempt is an attempt at a hosted provider.
@@ -25,7 +25,7 @@ func newProviderAttempt(x *exchange, at place.Place, body payload, transport htt
 }
 
 // prepare sets headers that the agent's own transport discards, so that none of the client's can reach a provider. To send
-// a header to providers, add it to requestHeader in regions/internal/engines/provider/transport.go.
+// a header to providers, add it to requestHeader in regions/engines/provider/transport.go.
 func (a *providerAttempt) prepare(out *http.Request) {
 	a.askUsage(func(r answer.UsageRequest) answer.UsageRequest {
 		r.Option = a.acceptsUsageOption() // the provider's daily cap needs the counts, whatever Options.AskUsage says

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 // A request that another model serves, because its own has no pod, joins no queue of that model. This file makes it count

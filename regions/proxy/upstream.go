@@ -9,12 +9,12 @@ import (
 	"net/textproto"
 	"net/url"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/http1"
+	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
-	"github.com/rhumb-lb/rhumb/regions/rpc"
+	"github.com/rhumb-lb/rhumb/regions/transport/http1"
+	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // newRequest returns the request for the attempt's destination, without headers, body or context.

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 // usageHeader asks a peer region for help with counting tokens. The peer knows how to get counts from its engine, whereas

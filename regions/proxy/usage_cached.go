@@ -3,9 +3,9 @@ package proxy
 import (
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/caches/cachedtokens"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/regions/caches/cachedtokens"
+	"github.com/rhumb-lb/rhumb/regions/formats/header"
 )
 
 // An engine may count its cache hits without reporting them in responses. The record then gets the pool's estimate, which no

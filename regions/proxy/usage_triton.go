@@ -11,13 +11,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/retry"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelconfig"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/header"
-	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
+	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/formats/header"
+	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/proxy/tensors"
 )
 
 // This file counts the responses of Triton's text models that arrive in one piece.

@@ -15,9 +15,9 @@ import (
 	"text/template"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
+	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
-	"github.com/rhumb-lb/rhumb/simulations/layout"
-	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
 // Options configures a run. Start with [DefaultOptions].

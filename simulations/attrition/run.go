@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
-	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
 // checkReady returns an error unless the agent reports all pods as serving.

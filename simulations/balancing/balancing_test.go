@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/balance"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
 var seeds = flag.Int("seeds", 0, "print the full comparison with this many seeds")

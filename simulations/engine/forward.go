@@ -8,8 +8,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/internal/routing/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
 )
 
 // guestTurn is the state of a request that waits in this region's queue because its own region cannot serve it.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
-	"github.com/rhumb-lb/rhumb/simulations/members"
+	"github.com/rhumb-lb/rhumb/simulations/internal/members"
 )
 
 // Locations used by both the modelled and the real fleet.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/status/clients"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/clients"
-	"github.com/rhumb-lb/rhumb/regions/override"
 )
 
 // overrideDelay is the time an override takes to reach a director. overrideTTL is how long the

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/probe"
+	"github.com/rhumb-lb/rhumb/regions/agent/probe"
 )
 
 // prober runs one agent's health probes of one pod. To reduce the number of simulation events, it

@@ -3,8 +3,8 @@ package engine
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
-	"github.com/rhumb-lb/rhumb/regions/admit"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
 // acquire finds a pod or another region for the request, queueing if necessary. A long prompt first needs room in a cache.

@@ -4,11 +4,11 @@ import (
 	"math"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/balance"
-	"github.com/rhumb-lb/rhumb/regions/prefix"
-	"github.com/rhumb-lb/rhumb/regions/signals"
+	"github.com/rhumb-lb/rhumb/regions/agent/signals"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
 // scrapeEvery is the interval at which an agent reads the metrics of a busy pod.

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"text/template"
 
-	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
-	"github.com/rhumb-lb/rhumb/simulations/crowd"
+	"github.com/rhumb-lb/rhumb/simulations/stage/crowd"
 )
 
 // zone is the drill's DNS zone. The reserved .test domain is never delegated (RFC 6761).

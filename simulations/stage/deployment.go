@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/simulations"
-	"github.com/rhumb-lb/rhumb/simulations/crowd"
+	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 	"github.com/rhumb-lb/rhumb/simulations/internal/jsonapi"
-	"github.com/rhumb-lb/rhumb/simulations/process"
+	"github.com/rhumb-lb/rhumb/simulations/stage/crowd"
 	"github.com/rhumb-lb/rhumb/simulations/stage/triton"
 )
 

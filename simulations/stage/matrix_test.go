@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
-	"github.com/rhumb-lb/rhumb/simulations/wan"
+	"github.com/rhumb-lb/rhumb/simulations/stage/wan"
 )
 
 // Live runs accept the same location names in a matrix as virtual runs.

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 
 	"github.com/rhumb-lb/rhumb/simulations"
-	"github.com/rhumb-lb/rhumb/simulations/layout"
+	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
 // network is the network that a drill runs on: loopback or an emulated WAN.

@@ -10,11 +10,11 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 	"github.com/rhumb-lb/rhumb/simulations/internal/podkind"
-	"github.com/rhumb-lb/rhumb/simulations/process"
 	"github.com/rhumb-lb/rhumb/simulations/stage/triton"
 )
 

@@ -19,9 +19,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
-	"github.com/rhumb-lb/rhumb/simulations/crowd"
-	"github.com/rhumb-lb/rhumb/simulations/rival"
-	"github.com/rhumb-lb/rhumb/simulations/size"
+	"github.com/rhumb-lb/rhumb/simulations/stage/crowd"
+	"github.com/rhumb-lb/rhumb/simulations/stage/rival"
+	"github.com/rhumb-lb/rhumb/simulations/stage/size"
 	"github.com/rhumb-lb/rhumb/simulations/stage/triton"
 )
 

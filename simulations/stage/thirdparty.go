@@ -15,9 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 	"github.com/rhumb-lb/rhumb/simulations/globe"
-	"github.com/rhumb-lb/rhumb/simulations/process"
-	"github.com/rhumb-lb/rhumb/simulations/rival"
+	"github.com/rhumb-lb/rhumb/simulations/stage/rival"
 )
 
 // thirdPartyStack replaces the directors with a third-party name server and, optionally, the

@@ -20,7 +20,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/simulations"
-	"github.com/rhumb-lb/rhumb/simulations/rival"
+	"github.com/rhumb-lb/rhumb/simulations/stage/rival"
 )
 
 // fake returns a third-party stack implemented by this test binary: a name server that

@@ -12,8 +12,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
-	"github.com/rhumb-lb/rhumb/simulations/crowd"
-	"github.com/rhumb-lb/rhumb/simulations/process"
+	"github.com/rhumb-lb/rhumb/simulations/demo/process"
+	"github.com/rhumb-lb/rhumb/simulations/stage/crowd"
 )
 
 // Values of Options.Resolvers.

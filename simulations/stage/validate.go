@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/simulations"
-	"github.com/rhumb-lb/rhumb/simulations/size"
+	"github.com/rhumb-lb/rhumb/simulations/stage/size"
 )
 
 // processFaults work on any network; wanFaults need the emulated WAN.

@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	virtual "github.com/rhumb-lb/rhumb/simulations/engine/network"
-	"github.com/rhumb-lb/rhumb/simulations/wan"
-	"github.com/rhumb-lb/rhumb/simulations/wan/link"
+	"github.com/rhumb-lb/rhumb/simulations/stage/wan"
+	"github.com/rhumb-lb/rhumb/simulations/stage/wan/link"
 )
 
 // maxLocations limits the client locations on a WAN. Each is a namespace with a link to

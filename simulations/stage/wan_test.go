@@ -7,7 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/simulations"
-	"github.com/rhumb-lb/rhumb/simulations/wan/link"
+	"github.com/rhumb-lb/rhumb/simulations/stage/wan/link"
 )
 
 // TestNetworkFaults checks that network faults affect only the intended links and are reverted.

@@ -12,8 +12,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/rhumb-lb/rhumb/regions/userfile"
-	"github.com/rhumb-lb/rhumb/regions/userfile/yamldoc"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
+	"github.com/rhumb-lb/rhumb/internal/files/yamldoc"
 )
 
 // Shape is a YAML decoder and encoder with custom encodings for some Go types.

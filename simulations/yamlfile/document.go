@@ -9,8 +9,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/rhumb-lb/rhumb/regions/spelling"
-	"github.com/rhumb-lb/rhumb/regions/userfile/yamldoc"
+	"github.com/rhumb-lb/rhumb/internal/files/spelling"
+	"github.com/rhumb-lb/rhumb/internal/files/yamldoc"
 )
 
 // Document holds the key positions and problems of a decoded file.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 // Store keeps keys and other records: in the files of one gateway, or as a fleet's signed changes. A method that returns

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 )
 
 func TestEditsNameAMemberThatCannotApplyThem(t *testing.T) {

@@ -3,7 +3,7 @@ package access
 import (
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 )
 
 func TestACapThatOneUserCanUseUpCausesAWarning(t *testing.T) {

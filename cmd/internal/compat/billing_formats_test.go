@@ -14,11 +14,11 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
-// TestBillingFormats checks durable totals, teams and prices. Package regions/internal/tenants/accounts checks monthly counts.
+// TestBillingFormats checks durable totals, teams and prices. Package regions/tenants/accounts checks monthly counts.
 func TestBillingFormats(t *testing.T) {
 	bin := regionstest.Binary(t)
 	for _, r := range releasesSince(v050) {

@@ -9,9 +9,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // TestCorrectionFormats checks the corrections of prices in each place that stores them.

@@ -18,9 +18,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
-	"github.com/rhumb-lb/rhumb/regions/quota"
-	"github.com/rhumb-lb/rhumb/regions/quota/keeper"
 )
 
 // TestNewerFormats checks the formats that the first release does not have.

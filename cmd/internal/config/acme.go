@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/autotls"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // acme checks the automatic certificate of the listener whose section is at parent.

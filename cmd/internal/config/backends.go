@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/discovery"
+	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
 // BackendSources returns a source of pods for each URL. A pod is named HOST:PORT, followed by its path if that server is

@@ -15,8 +15,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
 // checker finds invalid, conflicting and missing values in a decoded configuration. It also

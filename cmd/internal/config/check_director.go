@@ -14,10 +14,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/dnsserver/tap"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
 func (c *checker) director(d *Director) {

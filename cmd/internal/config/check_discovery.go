@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/podsfile"
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // sourceKeys lists the keys that apply to each discovery type.

@@ -14,8 +14,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/acme"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 const (

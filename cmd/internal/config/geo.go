@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // maxGeoFiles is the maximum number of GeoIP databases. The limit bounds memory use, because all of them

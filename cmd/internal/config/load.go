@@ -15,9 +15,9 @@ import (
 
 	"github.com/spf13/viper"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // Problem is one configuration error or warning.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/viper"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
-	"github.com/rhumb-lb/rhumb/regions/spelling"
-	"github.com/rhumb-lb/rhumb/regions/userfile/yamldoc"
+	"github.com/rhumb-lb/rhumb/internal/files/spelling"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
+	"github.com/rhumb-lb/rhumb/internal/files/yamldoc"
 )
 
 // settings lists every setting in the schema.

@@ -6,9 +6,9 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 // Provider is a hosted provider of OpenAI's API.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/discovery"
+	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
 // This file handles what an operator states about all pods of a source: engine, path and serve_as.

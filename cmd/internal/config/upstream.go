@@ -9,8 +9,8 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/regions/agent"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 var (

@@ -12,8 +12,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
-	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
 // HTTP/2 pings end a single silent connection. The health checks here cover connections that have no pings, which are

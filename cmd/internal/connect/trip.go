@@ -10,8 +10,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/proxy/place"
 )
 
 // trip supplies the regions for one request. It implements [proxy.Fleet].

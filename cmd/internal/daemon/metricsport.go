@@ -8,9 +8,9 @@ import (
 	"net"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/internal/access/admin"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
-	"github.com/rhumb-lb/rhumb/regions/admin"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // metricsPort serves admin.metrics_listen. It has the metrics but none of the admin API, and a reload can open or close it.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/reload"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/handover"
+	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions/admin"
 )
 
 // RestartPath makes rhumb serve replace its process. It takes a [RestartRequest], and returns a [handover.Result].

@@ -33,7 +33,7 @@ func TestCheckImports(t *testing.T) {
 	for _, test := range []struct{ from, imported, rule string }{
 		{"regions", "net/netip", ""},
 		{"regions", "golang.org/x/sync/errgroup", "only the standard library"},
-		{"regions", m + "regions/peek", "only the standard library"},
+		{"regions", m + "regions/formats/peek", "only the standard library"},
 		{"director", "net/http", "no I/O"},
 		{"director/node", "net/http", ""},
 		{"regions/proxy/resume", "net/http", ""},
@@ -49,8 +49,8 @@ func TestCheckImports(t *testing.T) {
 		{"cmd/internal/install/home", "github.com/spf13/cobra", "command line"},
 		{"cmd/internal/access", "github.com/spf13/pflag", "command line"},
 		{"cmd/rhumb", "github.com/spf13/cobra", ""},
-		{"cmd/rhumb", m + "simulations/live", ""},
-		{"simulations/live", m + "simulations", ""},
+		{"cmd/rhumb", m + "simulations/demo/live", ""},
+		{"simulations/demo/live", m + "simulations", ""},
 		{"regions/internal/new", m + "regions/pool", ""},
 		{"regions/gateway", m + "regions/internal/new", ""},
 	} {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions/discovery/resolver"
+	"github.com/rhumb-lb/rhumb/internal/net/resolver"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/admin"
+	"github.com/rhumb-lb/rhumb/internal/access/admin"
 )
 
 //go:embed assets openapi.json

@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // maxReply bounds the bytes of an agent's response to a query. A list of 10,000 pods has about 2 MB.

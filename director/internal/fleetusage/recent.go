@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 // The methods in this file label each row with the region and name that the director knows its agent by, so that an

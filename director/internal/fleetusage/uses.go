@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // Uses returns what the fleet's requests have needed within a period, and a warning for each agent that is missing. An agent

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // world is a fleet of real stores and collectors, whose clock, membership and network a test controls. It runs in a

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 )
 
 // A state file is the ASCII header "rhumb-state FORMAT SHA256 LENGTH\n" followed by LENGTH bytes of JSON. The

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // Keeper persists one director's state. A write that fails or hangs is logged and does not stop the director.

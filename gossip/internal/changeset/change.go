@@ -23,7 +23,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/internal/fleet/withdrawal"
+	"github.com/rhumb-lb/rhumb/internal/access/withdrawal"
 )
 
 // The kinds of record. Members store and pass on changes of other kinds too.

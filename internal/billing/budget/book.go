@@ -1,7 +1,7 @@
 // Package budget defines teams and prices, and reads the amounts that operators write. It performs no I/O.
 //
 // Operators set both as changes of the kinds [TeamKind] and [PriceKind], whose records are a [Team] and a [Price].
-// Package regions/internal/tenants/accounts enforces the limits. A [Correction] changes a price for the past, and a [Bill] applies it.
+// Package regions/tenants/accounts enforces the limits. A [Correction] changes a price for the past, and a [Bill] applies it.
 //
 // Public types expose [Book] and [Price], so their exported fields and methods are permanent API. Add functions instead.
 //
@@ -15,7 +15,7 @@ import (
 	"regexp"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 )
 
 // The kinds of change. A team's change has the team's name, and a price's has [Item.String].

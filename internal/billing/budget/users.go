@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
-	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 )
 
 // Clients can invent any number of users, and a full ledger forgets accounts. A key's users are therefore numbered as they

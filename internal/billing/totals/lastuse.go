@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 // lastUse remembers the result of [Store.LastUse], so that the next call reads only the sheets that have changed.

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
-	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 )
 
 // ledgerFile is the content of the file that [LedgerSuffix] names.

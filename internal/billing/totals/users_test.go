@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 var byUser = usage.Query{Since: "2026-01-01", Until: "2026-01-31", By: []string{"key", "user"}}

@@ -3,8 +3,8 @@ package names
 import (
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
 // Rights says what one API key may use.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
 // WithRoutes returns a table with the same models and the given routes. A route under one spelling of a model applies to

@@ -21,8 +21,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
+	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
 )
 
 // Entry is a model or an adapter. All its spellings share one.

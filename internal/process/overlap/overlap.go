@@ -6,9 +6,9 @@ import (
 	"iter"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/quota"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // Gateway is an agent outside any fleet. Its methods are safe for concurrent use.

@@ -7,9 +7,9 @@ package peaks
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/sizing/podspeed"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // Report is the response to GET /api/v1/peaks.

@@ -4,9 +4,9 @@ import (
 	"math"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/sizing/podspeed"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requestrecords"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // Shape describes a sample of requests.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 // Run is the time that a served request ran on its pod.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/sock"
+	"github.com/rhumb-lb/rhumb/regions/transport/sock"
 )
 
 // conn is a client connection tracked by a Guard.

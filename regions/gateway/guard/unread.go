@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
+	"github.com/rhumb-lb/rhumb/regions/transport/spool"
 )
 
 // net/http grants every HTTP/2 stream a fixed window, and holds in memory whatever arrives before the handler

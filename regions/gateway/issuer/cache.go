@@ -7,9 +7,9 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 // cacheFormat is the content of the cache file: a JWK set for each source of keys.

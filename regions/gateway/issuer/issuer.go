@@ -14,7 +14,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 )
 
 // Issuer is an identity provider whose tokens are accepted.

@@ -3,8 +3,8 @@ package answer
 import (
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
 // TensorRT-LLM cancels a request when it receives a second one with the same ID and the input

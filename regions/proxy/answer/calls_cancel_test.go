@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
 )
 
 // A cancellation keeps its id, needs no slot and overtakes a waiting request.

@@ -3,9 +3,9 @@ package answer
 import (
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelconfig"
-	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
-	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/proxy/tensors"
 )
 
 // DelegateCounts sets whether the next destination is another region, which then asks its own model for token counts.

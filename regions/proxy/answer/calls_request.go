@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/proxy/tensors"
 )
 
 // streamRequest is one request on a gRPC stream.

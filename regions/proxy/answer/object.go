@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 
 // Object is an [Answer] that assembles a pod's events into one JSON object. It emits nothing;

@@ -7,8 +7,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/jsontext"
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
+	"github.com/rhumb-lb/rhumb/regions/formats/jsontext"
+	"github.com/rhumb-lb/rhumb/regions/transport/spool"
 )
 
 const (

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/ollama"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/eventtype"
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/keepalive"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
+	"github.com/rhumb-lb/rhumb/regions/formats/eventtype"
+	"github.com/rhumb-lb/rhumb/regions/formats/keepalive"
+	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 // relay passes events on unchanged and detects truncated streams.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 // UsageRequest says how to get token counts for an OpenAI stream whose client did not ask for them.

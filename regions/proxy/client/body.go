@@ -17,9 +17,9 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
-	"github.com/rhumb-lb/rhumb/regions/peek"
-	"github.com/rhumb-lb/rhumb/regions/rpc"
+	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
+	"github.com/rhumb-lb/rhumb/regions/transport/spool"
 )
 
 // Errors from reading a request body.

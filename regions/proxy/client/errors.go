@@ -4,8 +4,8 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
-	"github.com/rhumb-lb/rhumb/regions/peek"
+	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/regions/transport/spool"
 )
 
 // Describe returns the HTTP status, the Rhumb-Reason and the message for an error

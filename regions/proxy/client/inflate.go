@@ -9,9 +9,9 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/spool"
-	"github.com/rhumb-lb/rhumb/regions/peek"
-	"github.com/rhumb-lb/rhumb/regions/rpc"
+	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
+	"github.com/rhumb-lb/rhumb/regions/transport/spool"
 )
 
 // Inflate returns the gRPC messages of body uncompressed, and removes

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/pods/podaddr"
+	"github.com/rhumb-lb/rhumb/regions/engines/podaddr"
 )
 
 func TestCallsDialLabeledAddressesUnchanged(t *testing.T) {

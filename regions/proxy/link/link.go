@@ -15,10 +15,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/outage"
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/grpcunary"
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/http1"
-	"github.com/rhumb-lb/rhumb/regions/internal/transport/sock"
+	"github.com/rhumb-lb/rhumb/regions/tenants/outage"
+	"github.com/rhumb-lb/rhumb/regions/transport/grpcunary"
+	"github.com/rhumb-lb/rhumb/regions/transport/http1"
+	"github.com/rhumb-lb/rhumb/regions/transport/sock"
 )
 
 const (

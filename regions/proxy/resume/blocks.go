@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/eventtype"
-	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
+	"github.com/rhumb-lb/rhumb/regions/formats/eventtype"
+	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 )
 
 // A stream of the Messages or Responses API is a series of blocks, each of which is opened, extended by deltas and

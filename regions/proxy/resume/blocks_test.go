@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
 )
 
 // blockStreams holds a greedy request and the data of its response's events, for each API with reasoning and calls.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 const plain = `{"text_input":"p","stream":true,"max_tokens":5}`

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
+	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 )
 
 // ErrAnswer is returned if the response that a [Gathering] assembles from events exceeds

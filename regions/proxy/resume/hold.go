@@ -3,8 +3,8 @@ package resume
 import (
 	"bytes"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
+	"github.com/rhumb-lb/rhumb/regions/formats/sse"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 // maxHeld bounds the bytes of withheld events. It is enough for tool calls of about 50,000 tokens. Longer ones

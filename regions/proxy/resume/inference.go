@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
-	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
-	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/formats/sse"
+	"github.com/rhumb-lb/rhumb/regions/proxy/tensors"
 )
 
 // These are Triton's gRPC parameters for the final marker, which flags a

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/formats/jsontext"
+	"github.com/rhumb-lb/rhumb/regions/formats/jsontext"
 )
 
 // Parameter describes how a request parameter affects resumption.

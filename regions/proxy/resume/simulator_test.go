@@ -12,10 +12,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
+	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
-	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

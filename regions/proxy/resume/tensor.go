@@ -5,7 +5,7 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/rhumb-lb/rhumb/regions/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 )
 
 // maxElements bounds the elements decoded per tensor. Only the list of stop strings has more than

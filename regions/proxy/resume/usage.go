@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/internal/engines/modelconfig"
-	"github.com/rhumb-lb/rhumb/regions/internal/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/proxy/internal/tensors"
-	"github.com/rhumb-lb/rhumb/regions/proxy/sse"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
+	"github.com/rhumb-lb/rhumb/regions/formats/sse"
+	"github.com/rhumb-lb/rhumb/regions/proxy/tensors"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 const streamOptions = "stream_options"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/simulations/internal/rttfile"
 	"github.com/rhumb-lb/rhumb/simulations/internal/table"
 )

@@ -3,8 +3,8 @@ package background
 import (
 	"crypto/rand"
 
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 )
 
 // The IDs of the demo's API keys.

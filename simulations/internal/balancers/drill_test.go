@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	"github.com/rhumb-lb/rhumb/simulations/client"
+	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 )
 
 var rhumb = flag.String("rhumb", "", "the rhumb `binary`; without it the drill is skipped")

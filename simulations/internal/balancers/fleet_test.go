@@ -16,8 +16,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
+	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
-	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
 const (

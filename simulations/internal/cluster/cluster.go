@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/simulations/process"
+	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 )
 
 // maxExits is the number of unread exits that are kept. Later ones are dropped.

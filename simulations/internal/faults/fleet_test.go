@@ -16,13 +16,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/sizing/requester"
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/simulations/client"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
+	"github.com/rhumb-lb/rhumb/simulations/demo/client"
+	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 	"github.com/rhumb-lb/rhumb/simulations/internal/tap"
-	"github.com/rhumb-lb/rhumb/simulations/process"
-	"github.com/rhumb-lb/rhumb/simulations/wan"
+	"github.com/rhumb-lb/rhumb/simulations/requester"
+	"github.com/rhumb-lb/rhumb/simulations/stage/wan"
 )
 
 // regionSpec describes a region. Each gateway and pod is a host, which has a site of the WAN to itself.

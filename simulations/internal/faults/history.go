@@ -3,7 +3,7 @@ package faults
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 // viaConnect is the entry of requests that pass through rhumb connect. Any other entry is the name of a gateway.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/simulations/client"
-	"github.com/rhumb-lb/rhumb/simulations/wan"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
+	"github.com/rhumb-lb/rhumb/simulations/demo/client"
+	"github.com/rhumb-lb/rhumb/simulations/stage/wan"
 )
 
 // action injects a fault into some hosts. It lasts until [fleet.repair], except for an upgrade, which ends by itself.

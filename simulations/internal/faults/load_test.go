@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/sizing/requester"
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest/core"
-	"github.com/rhumb-lb/rhumb/simulations/client"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/simulations/demo/client"
+	"github.com/rhumb-lb/rhumb/simulations/requester"
 )
 
 // load is a number of clients for each model.

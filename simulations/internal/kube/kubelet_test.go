@@ -24,7 +24,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/rhumb-lb/rhumb/simulations/client"
+	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 )
 
 // startKubelet registers the node and starts the stand-ins for the scheduler, the kubelet and the cloud's load balancers.

@@ -19,8 +19,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/rhumb-lb/rhumb/simulations/client"
-	"github.com/rhumb-lb/rhumb/simulations/process"
+	"github.com/rhumb-lb/rhumb/simulations/demo/client"
+	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 )
 
 // pod stands in for a container runtime. It runs a pod's container as a process with its own network namespace, the

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/simulations/client"
+	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 )
 
 // TestPreviousRelease upgrades one cluster from the previous release's chart and image. It needs a sandbox of its own.

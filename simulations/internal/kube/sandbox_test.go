@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/simulations/client"
-	"github.com/rhumb-lb/rhumb/simulations/process"
+	"github.com/rhumb-lb/rhumb/simulations/demo/client"
+	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 )
 
 var (

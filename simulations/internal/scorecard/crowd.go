@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 )
 
 // Crowd describes coding agents, and others beside them, on pods with the speed of [H100s]. Zero fields have defaults.

@@ -3,9 +3,9 @@ package scorecard
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/proxy/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
 )
 
 // arriveForwarded makes the attempt's request one that another region has sent to wait in this region's queue.

@@ -6,15 +6,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/internal/routing/loadreport"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/admit"
+	"github.com/rhumb-lb/rhumb/regions/agent/signals"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
-	"github.com/rhumb-lb/rhumb/regions/prefix"
-	"github.com/rhumb-lb/rhumb/regions/proxy/place"
-	"github.com/rhumb-lb/rhumb/regions/signals"
+	"github.com/rhumb-lb/rhumb/regions/pool/loadreport"
 )
 
 // gateway connects the production pool and queue as an agent does.

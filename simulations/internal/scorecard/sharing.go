@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/prefix"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
 // agentTurns is the length of an agent's conversation.

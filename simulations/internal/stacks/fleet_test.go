@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/triton/tritontest"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
+	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 	"github.com/rhumb-lb/rhumb/simulations/internal/tap"
-	"github.com/rhumb-lb/rhumb/simulations/process"
 )
 
 var (

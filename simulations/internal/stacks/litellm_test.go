@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	"github.com/rhumb-lb/rhumb/simulations/process"
+	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/simulations/client"
-	"github.com/rhumb-lb/rhumb/simulations/process"
+	"github.com/rhumb-lb/rhumb/simulations/demo/client"
+	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 )
 
 var workerSlotsKey = fmt.Sprint(", worker_slots: ", workerSlots)

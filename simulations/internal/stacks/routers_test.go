@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	"github.com/rhumb-lb/rhumb/simulations/client"
+	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 )
 
 var engines = flag.String("engines", "", "`directory` with the Python environments dynamo and routers")

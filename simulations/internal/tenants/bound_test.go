@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/quota"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 )
 
 // job is a request that reads its input when it is admitted, and generates its output evenly.

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Paths within the directory created by regions/triton/conformance/setup.
+// Paths within the directory created by regions/engines/triton/conformance/setup.
 const (
 	server = "tritonserver"
 	model  = "models/llama"
@@ -22,7 +22,7 @@ const (
 func Check(dir string) error {
 	for _, name := range []string{server, model + "/config.pbtxt", model + "/1/model.py"} {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
-			return fmt.Errorf("no Triton installation in %s: %w; create one with regions/triton/conformance/setup %s", dir, err, dir)
+			return fmt.Errorf("no Triton installation in %s: %w; create one with regions/engines/triton/conformance/setup %s", dir, err, dir)
 		}
 	}
 	return nil

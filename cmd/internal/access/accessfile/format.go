@@ -6,9 +6,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
-	"github.com/rhumb-lb/rhumb/regions/gateway/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 )
 
 // Format returns the file that describes a state. Equal states give equal text.

@@ -5,7 +5,7 @@ import (
 	"reflect"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 )
 
 // Overtaken returns the records in which a store does not match the file after a plan was applied to it, because someone else

@@ -13,10 +13,10 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access/withdrawal"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetchange"
-	"github.com/rhumb-lb/rhumb/internal/fleet/withdrawal"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 // deployedKeys returns the keys of KeysFile, or nil if there is no such file.

@@ -11,9 +11,9 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access/withdrawal"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetchange"
-	"github.com/rhumb-lb/rhumb/internal/fleet/withdrawal"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 // versions holds the changes that later ones must follow.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 // diagnose returns why a file that begins with head has no records, and the remedy.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
-	"github.com/rhumb-lb/rhumb/regions/usage"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 // Missing records show in three ways: in the numbers of the records, in those of the rotated files, and in the totals

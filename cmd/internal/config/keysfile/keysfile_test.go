@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 // key returns a valid key.

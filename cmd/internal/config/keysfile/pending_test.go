@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 )
 
 func TestKeysAreWithdrawnOnAFullDisk(t *testing.T) {

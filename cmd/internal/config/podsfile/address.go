@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/discovery"
+	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
 // Addresses holds a pod's addresses as they are written: each is HOST:PORT, a URL, or empty.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/strict"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/discovery"
+	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
 // rules are those of an agent with two models.

@@ -14,8 +14,8 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
 )
 
 const (

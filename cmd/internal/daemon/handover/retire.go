@@ -7,9 +7,9 @@ import (
 	"os"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/process/overlap"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // quietTime is how long idle connections stay open after the last request. Closing one sooner would race with the next

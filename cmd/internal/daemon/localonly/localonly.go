@@ -13,10 +13,10 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/rhumb-lb/rhumb/internal/access/cors"
 	"github.com/rhumb-lb/rhumb/internal/net/localname"
-	"github.com/rhumb-lb/rhumb/regions/cors"
+	"github.com/rhumb-lb/rhumb/regions/formats/shape"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/shape"
 )
 
 // AnyHost stands for all names in [Rule.Hosts].

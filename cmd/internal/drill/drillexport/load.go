@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/sizing/podspeed"
-	"github.com/rhumb-lb/rhumb/regions/usage"
 )
 
 // longPrompt is the mean length, in tokens, from which a model's speed depends on whether its conversations fit in its caches.

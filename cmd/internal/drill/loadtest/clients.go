@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/internal/sizing/requester"
+	"github.com/rhumb-lb/rhumb/simulations/requester"
 )
 
 const (

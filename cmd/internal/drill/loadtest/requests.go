@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/internal/sizing/requester"
+	"github.com/rhumb-lb/rhumb/simulations/requester"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
+	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
 // ChangesName is the operator's copy of a fleet's changes to keys and routes, in the keys directory of rhumb init. Each

@@ -19,10 +19,10 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access/withdrawal"
+	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetchange"
-	"github.com/rhumb-lb/rhumb/internal/fleet/withdrawal"
-	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
 )
 
 // Growth follows a gateway from rhumb init, which copies its keys and records, until it has stopped and the fleet has started.

@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 )
 
 // originName is the file of a backup that holds its [origin]. Release 0.4.0 wrote none.

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 )
 
 // Parts returns the paths of the existing files of which f consists, by their names. A [FleetFile] is always one part.

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/regions/gateway/keyring"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 )
 
 // KeyRule is the value of --require-keys. It says when rhumb serve requires API keys.

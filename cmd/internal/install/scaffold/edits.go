@@ -6,9 +6,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/overlay"
+	"github.com/rhumb-lb/rhumb/internal/files/overlay"
+	"github.com/rhumb-lb/rhumb/internal/files/yamldoc"
 	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
-	"github.com/rhumb-lb/rhumb/regions/userfile/yamldoc"
 )
 
 // EditedSuffix marks the copy of a generated file whose edits were moved to the operator's own file.

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"text/template"
 
-	"github.com/rhumb-lb/rhumb/regions/userfile"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/process/atomicfile"
-	"github.com/rhumb-lb/rhumb/regions/userfile"
+	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
 // pendingSuffix marks the new version of a file that the user has edited.

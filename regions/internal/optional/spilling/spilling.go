@@ -5,11 +5,11 @@ package spilling
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/conversations"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/internal/routing/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/internal/optional"
+	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
 )
 
 // Spiller is a place.Spiller.

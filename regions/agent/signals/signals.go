@@ -1,0 +1,294 @@
+// Package signals collects load and capacity data from pods: scraped metrics,
+// load reports in response headers, model fingerprints and slot counts. The
+// data informs balancing, operators and autoscalers.
+package signals
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton"
+	"github.com/rhumb-lb/rhumb/regions/pool/slots"
+)
+
+const (
+	// jitter is the maximum fraction by which a scrape interval is shortened, to
+	// desynchronize pods.
+	jitter = 0.1
+
+	// countsTTL is how long in-flight counts are cached. They only distinguish
+	// busy from idle pods, and fetching them takes the pool's lock.
+	countsTTL = 500 * time.Millisecond
+
+	// reportInterval rate-limits load reports per pod and model, which could
+	// otherwise come with every response.
+	reportInterval = 100 * time.Millisecond
+
+	// retryReports is how often a pod that has never sent a load report is asked for one.
+	retryReports = time.Minute
+)
+
+// Signals scrapes pods and stores the results.
+type Signals struct {
+	options   Options
+	asker     Asker
+	metrics   *metrics
+	scrapeSem chan struct{} // limits concurrent scrapes
+	added     chan struct{} // signals that watches may have new entries; capacity 1
+
+	mu      sync.Mutex // guards the fields below; acquire before watch.mu
+	watches map[regions.PodID]*watch
+
+	countMu sync.Mutex
+	counts  map[regions.PodID]int // guarded by countMu
+	counted time.Time             // guarded by countMu
+}
+
+// New returns a Signals that queries pods through asker. Scraping starts with
+// [Signals.Run], unless the caller has a schedule of its own for [Signals.Refresh].
+func New(o Options, asker Asker) *Signals {
+	o.complete()
+	s := &Signals{
+		options: o, asker: asker, scrapeSem: make(chan struct{}, o.Concurrency), added: make(chan struct{}, 1),
+		watches: map[regions.PodID]*watch{},
+	}
+	s.metrics = newMetrics(s)
+	if o.Registry != nil {
+		o.Registry.MustRegister(s.metrics)
+	}
+	return s
+}
+
+// Run scrapes pods until ctx is canceled, waits for running scrapes and returns
+// nil. Call it only once.
+func (s *Signals) Run(ctx context.Context) error {
+	var all sync.WaitGroup
+	defer all.Wait()
+	for {
+		s.mu.Lock()
+		for _, w := range s.watches {
+			if !w.running {
+				w.running = true
+				all.Go(func() { s.watch(ctx, w) })
+			}
+		}
+		s.mu.Unlock()
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.added:
+		}
+	}
+}
+
+// SetPods replaces the pod set. State is kept while a pod's ID and address stay
+// the same, and scraped data while its metrics address does too. Call SetPods
+// before [Signals.Changed] can be called for the new pods.
+func (s *Signals) SetPods(pods []regions.Pod) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := make(map[regions.PodID]*watch, len(pods))
+	for _, pod := range pods {
+		if next[pod.ID] != nil {
+			continue // duplicate ID, which discovery rejects; keep the first
+		}
+		w := s.watches[pod.ID]
+		if w == nil || !w.updateIfSame(pod, s.options.Slots) {
+			w = newWatch(pod, s.options.Slots)
+		}
+		next[pod.ID] = w
+	}
+	for id, old := range s.watches {
+		if next[id] != old {
+			old.end()
+		}
+	}
+	s.watches = next
+	wakeup.Notify(s.added)
+}
+
+// Changed records a health state change. The model's fingerprint is fetched
+// when the pod enters rotation. It is cleared when the pod leaves, because the
+// pod may return with a different version.
+func (s *Signals) Changed(pod regions.PodID, model regions.ModelName, to regions.PodState) {
+	w := s.find(pod)
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	m := w.models[model]
+	if m == nil {
+		return
+	}
+	takes := to.Takes()
+	if takes == m.taking {
+		return
+	}
+	m.taking, m.fetched = takes, time.Time{}
+	switch {
+	case takes:
+		wakeup.Notify(w.wake)
+	case m.fingerprint != (regions.Fingerprint{}):
+		m.last, m.fingerprint = m.fingerprint, regions.Fingerprint{}
+		s.publishLocked(w, model, m, s.options.Now())
+	}
+}
+
+// Heard records a load report from a response header; see [triton.ParseLoad].
+// Malformed reports are counted and ignored.
+func (s *Signals) Heard(pod regions.PodID, model regions.ModelName, header string, now time.Time) {
+	w := s.find(pod)
+	if w == nil {
+		return
+	}
+	load, err := triton.ParseLoad(header)
+	if err != nil {
+		s.metrics.unread.Inc()
+		s.options.Logger.Debug("failed to parse pod load report", "pod", pod, "model", model, "error", err)
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	m := w.models[model]
+	if w.stopped || m == nil || load.KV < 0 {
+		return
+	}
+	m.kvUsage, m.kvReported, w.reportsKV = load.KV, now, true
+	if now.Sub(m.published) >= reportInterval {
+		// The load report updates only the KV cache utilization. The request counts in f are from
+		// the last scrape, so mark them as unreported; otherwise they would get the report's newer
+		// timestamp.
+		f := w.factsLocked(model, m)
+		f.Waiting, f.Active, m.published = -1, -1, now
+		s.options.OnFacts(w.pod.ID, model, f)
+	}
+}
+
+// WantsReport reports whether the next request to a pod should ask for a load report. If it returns
+// true, it records the report as requested. Reports are requested sparingly, because Triton
+// serializes all of its metrics for each one, and logs errors if the metrics lack TensorRT-LLM's KV
+// cache gauges.
+func (s *Signals) WantsReport(pod regions.PodID, model regions.ModelName) bool {
+	w := s.find(pod)
+	if w == nil {
+		return false
+	}
+	now := s.options.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	m := w.models[model]
+	if m == nil || !w.pod.HTTP.IsValid() {
+		return false
+	}
+	able := !m.kvReported.IsZero() || w.hasKV
+	since := now.Sub(m.reportRequested)
+	wanted := able && since >= reportInterval || w.at.IsZero() && since >= retryReports
+	if wanted {
+		m.reportRequested = now
+	}
+	return wanted
+}
+
+// Observe feeds a finished request to the slot estimator. inFlight is the
+// model's request count on the pod at assignment, including this one. ahead is
+// the number queued at the gateway or inside the pod. Unknown pods are ignored.
+// The caller must not hold any lock that OnFacts takes.
+//
+// Deprecated: The pool estimates slots from all requests, and needs no observations.
+func (s *Signals) Observe(now time.Time, pod regions.PodID, model regions.ModelName, inFlight, ahead int, out regions.Outcome) {
+	w := s.find(pod)
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	m := w.models[model]
+	if w.stopped || m == nil || m.reported > 0 || !s.options.Learn {
+		return
+	}
+	before := m.slots.Slots()
+	m.slots = slots.DefaultPolicy().Step(m.slots, slots.Observation{InFlight: inFlight, Ahead: ahead, Outcome: out}, now)
+	if after := m.slots.Slots(); after != before {
+		s.options.Logger.Debug("slot estimate changed", "pod", pod, "model", model, "from", before, "to", after)
+		s.publishLocked(w, model, m, now)
+	}
+}
+
+func (s *Signals) find(pod regions.PodID) *watch {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.watches[pod]
+}
+
+// publishLocked calls OnFacts for a model. The caller holds w.mu.
+func (s *Signals) publishLocked(w *watch, name regions.ModelName, m *model, now time.Time) {
+	m.published = now
+	s.options.OnFacts(w.pod.ID, name, w.factsLocked(name, m))
+}
+
+// busy reports whether this agent has requests on a pod.
+func (s *Signals) busy(id regions.PodID) bool {
+	if s.options.InFlight == nil {
+		return true
+	}
+	s.countMu.Lock()
+	defer s.countMu.Unlock()
+	if now := s.options.Now(); s.counts == nil || now.Sub(s.counted) >= countsTTL {
+		s.counts, s.counted = s.options.InFlight(), now
+	}
+	return s.counts[id] > 0
+}
+
+// Refresh fetches the metrics and fingerprints of a pod that are due. Calls for one pod take turns, so that
+// one does what a canceled one has left.
+func (s *Signals) Refresh(ctx context.Context, pod regions.PodID) {
+	if w := s.find(pod); w != nil {
+		s.refresh(ctx, w)
+	}
+}
+
+func (s *Signals) refresh(ctx context.Context, w *watch) {
+	select {
+	case <-ctx.Done():
+		return
+	case w.turn <- struct{}{}:
+	}
+	defer func() { <-w.turn }()
+	select {
+	case <-ctx.Done():
+		return
+	case <-w.ended:
+		return
+	case s.scrapeSem <- struct{}{}:
+	}
+	defer func() { <-s.scrapeSem }()
+	s.scrape(ctx, w)
+	s.refreshFingerprints(ctx, w)
+	s.updateSlots(w)
+}
+
+// watch runs the scrape loop for one pod.
+func (s *Signals) watch(ctx context.Context, w *watch) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.ended:
+			return
+		case <-w.wake:
+		case <-timer.C:
+		}
+		s.refresh(ctx, w)
+		if ctx.Err() != nil {
+			return
+		}
+		timer.Reset(s.options.Busy - time.Duration(rand.Float64()*jitter*float64(s.options.Busy)))
+	}
+}

@@ -1,0 +1,171 @@
+package inventory
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+)
+
+// Catalog lists the pods, models and LoRA adapters of a region.
+type Catalog struct {
+	// Pods are the discovered pods, without the ports that they turned out not to serve. Their
+	// Models exclude adapters.
+	Pods     []regions.Pod
+	Adapters map[regions.ModelName]Adapter
+	// Described holds the models and adapters that pods are known to have.
+	Described map[regions.ModelName]listing.Model
+	// Inspected holds the pods that are known to have no models but those in Pods.
+	Inspected map[regions.PodID]bool
+	// Versions holds the loaded versions of the models on KServe pods, where they are known.
+	Versions map[regions.Seat][]int64
+	// Contexts holds the context sizes that pods list, in tokens.
+	Contexts map[regions.Seat]int64
+	// Discovered holds the models and adapters that were taken from the pods' model lists.
+	Discovered map[regions.ModelName]bool
+	// Unlisted holds the pods whose models are to be discovered, but which have no model list.
+	Unlisted []regions.PodID
+	// Excess describes the listed names that are left out because of the limit.
+	Excess roster.Excess
+}
+
+// Adapter is a LoRA adapter. Its requests use the slots of its base model.
+type Adapter struct {
+	Base regions.ModelName
+	Pods []regions.PodID // pods that have the adapter; never nil
+}
+
+// Catalog builds a catalog from the discovered pods and their inspection results. bases maps
+// adapters to their configured base models. If pods list more than [roster.MaxNames] names, those already in last are
+// kept in preference to new ones.
+func (inv *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, last *Catalog) Catalog {
+	inv.mu.RLock()
+	states := make([]state, len(inv.entries))
+	for i, e := range inv.entries {
+		states[i] = e.underServedName()
+	}
+	inv.mu.RUnlock()
+	return resolve(states, bases, last.Discovered)
+}
+
+func resolve(states []state, bases map[regions.ModelName]regions.ModelName, known map[regions.ModelName]bool) Catalog {
+	c := Catalog{Adapters: map[regions.ModelName]Adapter{}, Described: map[regions.ModelName]listing.Model{}}
+	c.Inspected = map[regions.PodID]bool{}
+	c.Versions = map[regions.Seat][]int64{}
+	c.Contexts = map[regions.Seat]int64{}
+	c.discover(states, known)
+	for name, base := range bases {
+		c.Adapters[name] = Adapter{Base: base, Pods: []regions.PodID{}}
+	}
+	for _, s := range states {
+		pod := s.addresses()
+		pod.Models = s.withAdapterNames(pod.Models)
+		if s.server.lacksAPI {
+			pod.Models = nil
+		}
+		if slots, ok := wildcard(pod); ok {
+			pod.Models = nil
+			if s.server.unlisted && pod.ServeAs == "" {
+				c.Unlisted = append(c.Unlisted, pod.ID)
+			}
+			for _, m := range s.server.Models {
+				if c.Discovered[m.Name] {
+					pod.Models = append(pod.Models, regions.PodModel{Name: m.Name, Slots: slots})
+				}
+			}
+		}
+		mayServe, served := namesOf(pod.Models), engine.Index(s.server.Models)
+		for _, m := range s.server.Models {
+			if mayServe[m.Name] || mayServe[m.Base] {
+				c.Contexts[regions.Seat{Pod: pod.ID, Model: m.Name}] = m.Details.Context()
+			}
+			base := cmp.Or(bases[m.Name], m.Base)
+			if !mayServe[m.Name] || !mayServe[base] || served.BaseOf(base) != "" {
+				continue
+			}
+			if a, ok := c.Adapters[m.Name]; !ok || a.Base == base {
+				c.Adapters[m.Name] = Adapter{Base: base, Pods: append(a.Pods, pod.ID)}
+			}
+		}
+		for name, versions := range s.server.versions {
+			c.Versions[regions.Seat{Pod: pod.ID, Model: name}] = versions
+		}
+		c.describe(&s.server, served, pod)
+		c.Inspected[pod.ID] = s.server.listsOwnModels()
+		c.Pods = append(c.Pods, pod)
+	}
+	for i := range c.Pods {
+		c.Pods[i].Models = slices.DeleteFunc(c.Pods[i].Models, func(m regions.PodModel) bool { return c.Adapters[m.Name].Base != "" })
+	}
+	return c
+}
+
+// discover fills c.Discovered from the pods' model lists, up to the limit. Names in known are taken first, and models
+// before adapters, which are of no use without them.
+func (c *Catalog) discover(states []state, known map[regions.ModelName]bool) {
+	isAdapter, unread := map[regions.ModelName]bool{}, 0
+	for _, s := range states {
+		if _, ok := wildcard(s.pod); ok {
+			unread = max(unread, s.server.Unread)
+			for _, m := range s.server.Models {
+				isAdapter[m.Name] = m.Base != ""
+			}
+		}
+	}
+	rank := func(name regions.ModelName) (n int) {
+		if !known[name] {
+			n += 2
+		}
+		if isAdapter[name] {
+			n++
+		}
+		return n
+	}
+	names := slices.Collect(maps.Keys(isAdapter))
+	if len(names) > roster.MaxNames {
+		slices.SortFunc(names, func(a, b regions.ModelName) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a, b)) })
+	}
+	c.Excess = roster.ExcessOf(names, func(name regions.ModelName) string { return string(name) })
+	c.Excess.Count += unread
+	c.Discovered = make(map[regions.ModelName]bool, len(names))
+	for _, name := range names[:min(len(names), roster.MaxNames)] {
+		c.Discovered[name] = true
+	}
+}
+
+// addresses returns the pod with its addresses corrected to match the protocols that it was found
+// to serve.
+func (s *state) addresses() regions.Pod {
+	p := s.pod
+	if s.server.identified() && !s.server.KServe {
+		p.HTTP, p.OpenAI = netip.AddrPort{}, cmp.Or(p.OpenAI, p.HTTP)
+	}
+	switch {
+	case p.HTTP.IsValid():
+	case s.server.Engine.Metrics.Path != "":
+		p.Metrics = cmp.Or(p.Metrics, p.OpenAI)
+	default:
+		p.Metrics = netip.AddrPort{} // the engine's metrics are unknown
+	}
+	if s.ports[regions.GRPC] == portUnused {
+		p.GRPC = netip.AddrPort{}
+	}
+	if s.ports[regions.OpenAI] == portUnused && p.HTTP.IsValid() {
+		p.OpenAI = netip.AddrPort{}
+	}
+	return p
+}
+
+// wildcard reports whether a pod is configured with [regions.AnyModel], meaning that its models are
+// discovered. slots is the slot count configured for those models.
+func wildcard(p regions.Pod) (slots int, ok bool) {
+	if len(p.Models) == 1 && p.Models[0].Name == regions.AnyModel {
+		return p.Models[0].Slots, true
+	}
+	return 0, false
+}

@@ -1,0 +1,39 @@
+package inventory
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
+)
+
+// Loaded returns the models that a pod has in memory, under each name that a pool may have for them. known is false if
+// the pod does not say.
+func (inv *Inventory) Loaded(ctx context.Context, pod regions.PodID) (models []regions.ModelName, known bool) {
+	s := inv.find(pod)
+	e, at := &s.server.Engine, s.addresses().OpenAI
+	if e.LoadedPath == "" {
+		return nil, false
+	}
+	ctx, cancel := inv.withTimeout(ctx, at, queryTimeout, requestsPerCheck)
+	defer cancel()
+	page, err := inv.get(ctx, at, e.LoadedPath)
+	var list ollama.List
+	if err != nil || json.Unmarshal(page, &list) != nil {
+		return nil, false
+	}
+	for _, m := range list.Models {
+		models = append(models, m.Name())
+	}
+	for _, configured := range s.pod.Models {
+		if m, has := e.Find(s.listed, configured.Name); has && slices.Contains(models, m.Name) {
+			models = append(models, configured.Name)
+		}
+	}
+	if m, has := e.Find(s.listed, s.ownName(s.pod.ServeAs)); has && slices.Contains(models, m.Name) {
+		models = append(models, s.pod.ServeAs)
+	}
+	return models, true
+}

@@ -1,0 +1,111 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+)
+
+// This file handles servers without a model list, whose models come from the configuration.
+
+// signsOfLife are the paths that tell such a server from a proxy with a wrong route, in order of preference.
+var signsOfLife = []string{"/health", "/v1/embeddings", "/v1/chat/completions", "/v1/completions"}
+
+// lacksList reports whether a request for the model list has found that there is none.
+func lacksList(err error) bool {
+	return statusOf(err) == http.StatusNotFound || statusOf(err) == http.StatusMethodNotAllowed
+}
+
+// withAddressRemedy adds to such an error the settings that can cause it.
+func withAddressRemedy(pod *regions.Pod, err error) error {
+	if pod.Engine != "" {
+		return fmt.Errorf("%w; check the port and path, and that the engine is %s as stated", err, pod.Engine)
+	}
+	return fmt.Errorf("%w; check the port, and give the path if the server is below one", err)
+}
+
+// showsLife reports whether the status of a GET request shows that its path exists.
+func showsLife(status int) bool {
+	return status == http.StatusOK || status == http.StatusMethodNotAllowed
+}
+
+// inspectUnlisted identifies a server whose model list has failed with listErr.
+func (inv *Inventory) inspectUnlisted(ctx context.Context, pod *regions.Pod, listErr error) (Server, error) {
+	at := pod.OpenAI
+	_, err := inv.get(ctx, at, engine.AbsentPath)
+	absent := responseStatus(err)
+	if absent == 0 {
+		return Server{}, err
+	}
+	for _, path := range signsOfLife {
+		_, err := inv.get(ctx, at, path)
+		switch status := responseStatus(err); {
+		case status == 0, status >= http.StatusInternalServerError:
+			return Server{}, err
+		case status != absent && showsLife(status):
+			s := Server{Engine: engine.Named(cmp.Or(pod.Engine, engine.Generic)), unlisted: true}
+			s.Engine.HealthPath = path
+			if slices.Contains(inferencePaths, path) {
+				return s, nil
+			}
+			return inv.findAPI(ctx, at, s)
+		}
+	}
+	return Server{}, listErr
+}
+
+// inferencePaths are the paths at which the gateway may ask an OpenAI port for inference.
+var inferencePaths = []string{
+	"/v1/embeddings", "/v1/chat/completions", "/v1/completions", "/v1/responses", "/v1/messages", "/rerank", "/v1/rerank", "/v2/rerank",
+	"/v1/audio/transcriptions", "/v1/audio/translations", "/v1/audio/speech",
+}
+
+var errNoAPI = errors.New("it has /health, but responds with 404 to every request for inference; " +
+	"if it is a worker of a multi-node server, select only the leaders, and otherwise check its port and path")
+
+// findAPI sets s.lacksAPI. Some servers give 404 for a wrong method or model, so it sends a POST that is no request.
+func (inv *Inventory) findAPI(ctx context.Context, at netip.AddrPort, s Server) (Server, error) {
+	paths := inferencePaths
+	if inv.ExtraPaths != nil {
+		paths = slices.Concat(paths, inv.ExtraPaths())
+	}
+	for _, path := range paths {
+		_, sight, err := inv.client.Fetch(ctx, at, path, "[]")
+		if mayOnlyBeBusy(sight) {
+			return Server{}, err
+		}
+		if responseStatus(err) != http.StatusNotFound { // a server may also fail on that request
+			return s, nil
+		}
+	}
+	s.lacksAPI = true
+	return s, errNoAPI
+}
+
+// recordSignOfLife returns the health that a request for a pod's sign of life has shown. After a failure, every round
+// asks again, as it would for a model list.
+func (inv *Inventory) recordSignOfLife(e *entry, err error) regions.Sight {
+	if showsLife(responseStatus(err)) {
+		return regions.SawReady
+	}
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	e.listIsFresh = false
+	return healthOf(err)
+}
+
+// configuredList returns the list that a pod without one would have.
+func configuredList(pod *regions.Pod) engine.List {
+	list := engine.List{Engine: engine.Named(engine.Generic)}
+	for _, m := range pod.Models {
+		list.Models = append(list.Models, engine.Model{Name: m.Name})
+	}
+	return list
+}

@@ -1,0 +1,110 @@
+package provider
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions/formats/shape"
+)
+
+// failure is a provider's error. Its status is the one that its cause usually has, or 0 without a whole response.
+type failure struct {
+	shape.Error
+	retryAfter time.Duration
+}
+
+// maxErrorText bounds each part of an error that is kept.
+const maxErrorText = 500
+
+var (
+	// deadAccount matches what Gemini and Anthropic report with status 400. It is anchored, because the rest of a message
+	// may quote the request.
+	deadAccount = regexp.MustCompile(`(?i)^(the |your |incorrect |please pass a valid )?(API key|credit balance)\b`)
+	// aboutAccount matches the messages that only operators may read.
+	aboutAccount = regexp.MustCompile(`(?i)\b(api.?key|account|organi[sz]ation|project|subscription|team|billing|credit|quota|budget)s?\b`)
+	// identifier matches URLs, mail addresses, keys, even masked ones, and the IDs of accounts.
+	identifier = regexp.MustCompile(`\S+(://|@|\*\*\*)\S+|\b(sk|gsk|org|proj)[-_][\w-]+|[A-Za-z0-9-]{32,}`)
+)
+
+// parseFailure returns the error in a response's body or an event's data, or nil if there is none.
+func (p *provider) parseFailure(status int, data []byte) *failure {
+	var body struct{ Error json.RawMessage }
+	var detail struct {
+		Message, Type, Param, Detail string
+		Code                         any
+	}
+	// Members of an unexpected type stay empty. Gemini wraps its error in a list.
+	_ = json.Unmarshal(bytes.Trim(data, "[] \r\n"), &body)
+	claimsSuccess := status < http.StatusMultipleChoices
+	if body.Error == nil && !claimsSuccess {
+		body.Error = data
+	}
+	if json.Unmarshal(body.Error, &detail.Message) != nil {
+		_ = json.Unmarshal(body.Error, &detail)
+	}
+	named, _ := strconv.Atoi(fmt.Sprint(detail.Code))
+	code, _ := detail.Code.(string)
+	switch {
+	case deadAccount.MatchString(detail.Message):
+		status = http.StatusUnauthorized
+	case code == "insufficient_quota":
+		status = http.StatusPaymentRequired
+	case !claimsSuccess:
+	case named >= http.StatusBadRequest && http.StatusText(named) != "":
+		status = named
+	case detail.Type == "invalid_request_error":
+		status = http.StatusBadRequest
+	case detail.Message == "" && detail.Type == "":
+		return nil
+	default:
+		status = http.StatusBadGateway
+	}
+	text := cmp.Or(detail.Message, detail.Detail, http.StatusText(status))
+	return &failure{Error: shape.Error{Status: status, Text: p.redact(text), Code: p.redact(code), Param: p.redact(detail.Param)}}
+}
+
+// redact returns text on one line, without the credential and whatever else might identify the account.
+func (p *provider) redact(text string) string {
+	if p.Credential != "" {
+		text = strings.ReplaceAll(text, p.Credential, "[redacted]")
+	}
+	text = identifier.ReplaceAllString(text, "[redacted]")
+	return fmt.Sprintf("%.*s", maxErrorText, strings.Join(strings.Fields(text), " "))
+}
+
+// blamesRequest reports whether the provider works, but will never serve the request as it is.
+func (f *failure) blamesRequest() bool {
+	return f.Status == http.StatusBadRequest || f.Status == http.StatusRequestEntityTooLarge || f.Status == http.StatusUnprocessableEntity
+}
+
+// needsOperator reports whether the credential, the balance or a model's name is wrong, which waiting does not cure.
+func (f *failure) needsOperator() bool {
+	return f.Status >= http.StatusUnauthorized && f.Status <= http.StatusMethodNotAllowed
+}
+
+// forClient returns as much of the error as a client may see.
+func (f *failure) forClient() *shape.Error {
+	if !f.blamesRequest() {
+		return &shape.Error{Status: http.StatusBadGateway, Text: "the hosted provider failed"}
+	}
+	public := f.Error
+	if aboutAccount.MatchString(public.Text) {
+		public.Text = "the hosted provider rejected the request"
+	}
+	return &public
+}
+
+// String describes the error for operators.
+func (f *failure) String() string {
+	if f.Status == 0 {
+		return f.Text
+	}
+	return strings.TrimSpace(fmt.Sprint(f.Status, " ", f.Param)) + ": " + f.Text
+}

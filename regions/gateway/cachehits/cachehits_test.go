@@ -1,0 +1,74 @@
+package cachehits
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
+)
+
+// hide edits a response that arrives in pieces of the given size.
+func hide(t *testing.T, response string, size int) string {
+	var out strings.Builder
+	editor := rewrite.JSON{To: &out, Edits: Edits}
+	for rest := []byte(response); len(rest) > 0; rest = rest[min(size, len(rest)):] {
+		if _, err := editor.Write(rest[:min(size, len(rest))]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return out.String()
+}
+
+func TestHitAndMissLookAlike(t *testing.T) {
+	for name, tt := range map[string]struct{ hit, miss, want string }{
+		"chat": {
+			`{"usage": {"prompt_tokens":9,"prompt_tokens_details":{"cached_tokens":8},"prompt_cache_miss_tokens":1},"id":"x"}`,
+			`{"usage": {"prompt_tokens":9,"prompt_tokens_details":null},"id":"x"}`,
+			`{"usage": {"prompt_tokens":9},"id":"x"}`,
+		},
+		"responses": {
+			"event: e\ndata: {\"response\":{\"usage\":{\"input_tokens\":9,\"input_tokens_details\":{\"cached_tokens\":8}}}}\n\n",
+			"event: e\ndata: {\"response\":{\"usage\":{\"input_tokens\":9,\"input_tokens_details\":{\"cached_tokens\":0}}}}\n\n",
+			"event: e\ndata: {\"response\":{\"usage\":{\"input_tokens\":9,\"input_tokens_details\":{\"cached_tokens\":0}}}}\n\n",
+		},
+		"messages": {
+			`{"message":{"usage":{"cache_read_input_tokens":7,"cache_creation_input_tokens":1,"input_tokens":1}}}`,
+			`{"message":{"usage":{"input_tokens":9}}}`,
+			`{"message":{"usage":{"input_tokens":9}}}`,
+		},
+		"llama.cpp": {
+			`{"usage":null,"timings":{"cache_n":8,"prompt_n":1,"prompt_per_second":2,"predicted_n":3},"prompt_progress":{"cache":8}}`,
+			`{"usage":null,"timings":{"cache_n":0,"prompt_n":9,"prompt_per_second":18,"predicted_n":3},"prompt_progress":{"cache":0}}`,
+			`{"usage":null,"timings":{"cache_n":0,"predicted_n":3,"prompt_n":9},"prompt_progress":null}`,
+		},
+		"ollama": {
+			"{\"prompt_eval_count\":900,\"prompt_eval_cached_count\":800}\n",
+			"{\"prompt_eval_count\":900,\"prompt_eval_cached_count\":0}\n",
+			"{\"prompt_eval_count\":900,\"prompt_eval_cached_count\":0}\n",
+		},
+	} {
+		for _, size := range []int{1, 7, 1000} {
+			if hit, miss := hide(t, tt.hit, size), hide(t, tt.miss, size); hit != tt.want || miss != tt.want {
+				t.Errorf("%s in pieces of %d: a hit reads\n%s, a miss\n%s, want\n%s", name, size, hit, miss, tt.want)
+			}
+		}
+	}
+}
+
+func TestGeneratedTextStays(t *testing.T) {
+	const response = `{"choices":[{"message":{"content":"\"usage\":{\"cache\":1}","usage":{"cache":1}}}],"content":[{"input":{"timings":{"cache_n":1}}}]}`
+	if got := hide(t, response, 5); got != response {
+		t.Errorf("got %s", got)
+	}
+}
+
+func FuzzEditsKeepJSONValid(f *testing.F) {
+	f.Add(`{"usage":{"input_tokens":1,"a":[{}]},"timings":-1e3 ,"prompt_progress":"}","prompt_eval_cached_count":[1]}`, uint8(3))
+	f.Fuzz(func(t *testing.T, response string, size uint8) {
+		got := hide(t, response, int(size)+1)
+		if whole := hide(t, response, len(response)+1); got != whole || json.Valid([]byte(response)) && !json.Valid([]byte(got)) {
+			t.Errorf("got %q in pieces, and %q at once", got, whole)
+		}
+	})
+}

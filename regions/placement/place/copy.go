@@ -1,0 +1,35 @@
+package place
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
+)
+
+// QueuedCopy returns the request to offer to the queue for a copy. Its original has been admitted, so the copy may wait
+// even if it comes from another region, and for longer than its client allowed.
+func (s *Search) QueuedCopy(limit time.Duration) regions.Request {
+	req := s.local()
+	req.From, req.LastResort, req.MaxWait = "", nil, limit
+	return req
+}
+
+// TryCopy implements [admit.Try] for a copy. It accepts the same destinations as [Search.Spare], but releases no lease,
+// which would call back into the queue.
+func (s *Search) TryCopy(now time.Time, line admit.Line) admit.Verdict {
+	if !s.Spare(now, true).None() {
+		return admit.Done
+	}
+	if line.Ahead > 0 {
+		return admit.Pass
+	}
+	req := s.local()
+	req.Tried = slices.Concat(req.Tried, s.Places.silence().SilentPods(req.Model))
+	s.found.Pod, _ = s.Places.Pool.Claim(now, req)
+	if s.found.None() {
+		return admit.Pass
+	}
+	return admit.Done
+}

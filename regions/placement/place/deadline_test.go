@@ -1,0 +1,68 @@
+package place_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
+)
+
+func TestOneDeadline(t *testing.T) {
+	const limit = 3 * time.Second
+	others := &elsewhere{room: []regions.ID{"a", "b", "c", "d"}, knows: []regions.ModelName{llama}}
+	s := &place.Search{Places: &place.Places{Pool: podsOf(1), Spill: others}, Request: &regions.Request{Model: llama}}
+	for i, want := range []struct {
+		wait  time.Duration
+		found string
+	}{{0, "region a"}, {2 * time.Second, "region b"}, {time.Second, "region c"}, {1, "pass"}} {
+		now := at(1000 * i)
+		s.Begin(now)
+		if wait, found := s.Queued(now, limit).MaxWait, word(s.Try(now, admit.Line{}), s); wait != want.wait || found != want.found {
+			t.Errorf("after %d s: %v, %s; want %v", i, wait, found, want)
+		}
+	}
+	s.Ran(time.Second, false)
+	if got := s.Queued(at(3000), limit).MaxWait; got != time.Second {
+		t.Errorf("%v left, want the second spent in a pod", got)
+	}
+	s.Ran(time.Second, true)
+	s.Queued(at(9000), limit)
+	if s.Expired(at(11999)) || !s.Expired(at(12000)) {
+		t.Error("a resumed stream did not get a new deadline")
+	}
+}
+
+func TestRestrictedRequests(t *testing.T) {
+	pods := podsOf(1, "busy", "down", "free")
+	pods.SetState(epoch, "down", llama, regions.PodGone)
+	pods.Claim(epoch, regions.Request{Model: llama, Pods: []regions.PodID{"busy"}})
+	for _, c := range []struct {
+		pod     regions.PodID
+		adapter regions.ModelName
+		want    string
+	}{
+		{"busy", "", "pass"}, {"down", "", "pinned-pod-out"}, {"removed", "", "pinned-pod-out"}, {"down", "sql", "region eu"}, {"free", "", "pod free"},
+	} {
+		s := &place.Search{
+			Places:  &place.Places{Pool: pods, Spill: &elsewhere{room: []regions.ID{"eu"}}, Guests: new(place.Guests)},
+			Request: &regions.Request{Model: llama, Pods: []regions.PodID{c.pod}, Adapter: c.adapter},
+		}
+		if got := word(s.Try(epoch, admit.Line{Overflow: true}), s); got != c.want {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
+func TestScaleFromZeroWaits(t *testing.T) {
+	starting, empty := podsOf(1, "a"), podsOf(1, "a")
+	starting.SetState(epoch, "a", llama, regions.PodGone)
+	empty.SetPods(epoch, nil)
+	for _, p := range []place.Pool{starting, empty} {
+		s := &place.Search{Places: &place.Places{Pool: p}, Request: &regions.Request{Model: llama, Frontend: regions.OpenAI}}
+		if got := word(s.Try(epoch, admit.Line{}), s); got != "pass" || s.Futile() {
+			t.Errorf("got %s, want it to wait", got)
+		}
+	}
+}

@@ -1,0 +1,196 @@
+package place
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// failover is the state with which a request leaves pods that fail it.
+type failover struct {
+	leaves    bool // the request stalled, and should not try another local pod
+	crossings int  // other regions that it was sent to after an error or a refusal
+	served    bool // its success is recorded
+
+	// awaitsPeerUntil is when a request that a failing model has failed stops waiting for room in another region.
+	awaitsPeerUntil time.Time
+
+	// failedOn is the pod that last failed the request, until the result is recorded, and result is what that
+	// failure shows if no other region serves the request.
+	failedOn *pool.Lease
+	result   pool.Evidence
+}
+
+// mayLeave reports whether the request may go to another region because of failures here.
+func (s *Search) mayLeave() bool {
+	req := s.Request
+	return s.Places.Spill != nil && s.Places.judgesHealth() && !isSpilledIn(req) && !req.Aside && !pool.Pinned(*req)
+}
+
+// lastChance is how long before its deadline a request stops waiting for another region, and tries a failing pod.
+const lastChance = time.Second
+
+// peerPatience is how long a request waits for another region after an error from a failing model.
+const peerPatience = 5 * time.Second
+
+// divert tries to lease a peer region instead of a local pod that is likely to fail the request, or to be stopped. If the peers are
+// full, the request waits for them only while no local pod works at all, or after one has failed it. decided is false if
+// the search should go on with the local pods.
+func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
+	judge := s.Places.health()
+	emptying := s.Places.Emptying != nil && s.Places.Emptying.Load()
+	if !s.mayLeave() || !s.leaves && !emptying && !judge.Diverts(now, s.Request.Model) {
+		return admit.Pass, false
+	}
+	working := judge.Working(now, s.Request.Model) && !now.Before(s.awaitsPeerUntil)
+	waits := !emptying && s.deadline.Sub(now) > lastChance && !working
+	// While local pods work, a region that sends its requests here is no better a place. Two regions that recover
+	// together would otherwise exchange their requests.
+	back := !working || emptying || s.leaves
+	if (waits || s.spills < spillTries) && s.spillTo(now, true, back, soonest.LocalTrouble) {
+		return admit.Done, true
+	}
+	if waits && s.resort(now) {
+		return admit.Done, true
+	}
+	return admit.Pass, waits && s.CanSpill(now)
+}
+
+// sendsBack reports whether a request from another region should return there: it has stalled here, or no local pod
+// works while another region does. Without a director, its region can take 30 s to learn that.
+func (s *Search) sendsBack(now time.Time) bool {
+	judge := s.Places.health()
+	peers := spilling.WorkingTargets(s.Places.Spill)
+	req := s.Request
+	if s.leaves || req.Aside || pool.Pinned(*req) {
+		return s.leaves
+	}
+	return !judge.Working(now, req.Model) && judge.Diverts(now, req.Model) && peers.HasWorkingTarget(now, *req)
+}
+
+// AfterError decides where to retry a request that got an error at failed. first means that this is the
+// request's first error, and that the retry budget has been charged for it.
+//
+// A request tries one other pod, and then up to two other regions. They must be available at once, so that an
+// invalid request gets its error without delay. After a first error from a peer region, or if the model is failing
+// here, retry is true although there is no destination yet: the request queues again.
+func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, retry bool) {
+	if first && failed.Pod != nil {
+		if to, ok := s.Another(now, failed.PodID()); ok {
+			return to, true
+		}
+	}
+	if s.crossings >= spillTries || !s.mayLeave() {
+		return Place{}, false
+	}
+	s.crossings++
+	if failed.Region != nil {
+		s.Exclude(failed.Region.Region())
+	}
+	if failed.Region != nil && first {
+		return Place{}, s.hasLocalPods() || s.CanSpill(now)
+	}
+	if s.Begin(now); !s.spill(now, true, soonest.LocalTrouble) {
+		return Place{}, s.awaitPeer(now)
+	}
+	if failed.Pod != nil {
+		s.Avoid(failed.PodID(), false)
+	}
+	return s.found, true
+}
+
+// awaitPeer makes the request wait for a full region if the model is failing here, since its error is then probably
+// not its own. It reports whether it did.
+func (s *Search) awaitPeer(now time.Time) bool {
+	judge := s.Places.health()
+	if s.Expired(now) || !s.CanSpill(now) || !judge.Diverts(now, s.Request.Model) {
+		return false
+	}
+	s.leaves = true
+	s.awaitsPeerUntil = now.Add(peerPatience)
+	return true
+}
+
+// AfterRefusal claims another region for a request that an idle pod has refused as full, unless other local pods
+// work. If that region serves it, the refusal counts as a failure here.
+func (s *Search) AfterRefusal(now time.Time, refused Place) Place {
+	judge := s.Places.health()
+	if s.crossings > 0 || !s.mayLeave() || judge.Working(now, s.Request.Model) {
+		return Place{}
+	}
+	s.crossings++
+	if s.Begin(now); !s.spill(now, true, soonest.LocalTrouble) {
+		return Place{}
+	}
+	s.Failed(refused, regions.EndFailed, false)
+	return s.found
+}
+
+// CanMove reports whether an unpinned request on a stalled pod has somewhere else to go. begun means that the client has
+// received output. It is safe for concurrent use.
+func (p *Places) CanMove(now time.Time, req regions.Request, stall pool.Stall, begun bool) bool {
+	// A request from another region can be handed back to it, unless the response has begun.
+	mayLeave := !isSpilledIn(&req) || !begun
+	if stall.Others {
+		return true
+	}
+	return mayLeave && spilling.Targets(p.Spill).HasTarget(now, req)
+}
+
+// Stalled records that the request was taken off a stalled pod. Unless other pods evidently work, it then
+// prefers another region, or returns to the region that it came from.
+func (s *Search) Stalled(now time.Time, begun bool) {
+	judge := s.Places.health()
+	s.leaves = false
+	if !judge.Working(now, s.Request.Model) {
+		s.Leave(begun)
+	}
+	s.failedOn = nil // the pool knows of the stall already
+}
+
+// Leave makes the request prefer another region, or return to the one that it came from unless its response has begun.
+func (s *Search) Leave(begun bool) { s.leaves = !isSpilledIn(s.Request) || !begun }
+
+// Failed records that the request failed at a destination that had received it. output means that the response
+// had begun.
+func (s *Search) Failed(at Place, end regions.End, output bool) {
+	if at.Pod == nil {
+		return
+	}
+	s.failedOn, s.result = at.Pod, pool.Erred
+	if output && end != regions.EndFailed {
+		s.result = pool.Interrupted
+	}
+}
+
+// Unfinished follows [Search.Failed] for a stream that the engine may have ended because of its prompt.
+func (s *Search) Unfinished() { s.result = pool.Unfinished }
+
+// Served records that a destination has begun a valid response. An earlier error was then not the request's fault.
+func (s *Search) Served(now time.Time, at Place) {
+	switch erred := s.failedOn != nil && s.result == pool.Erred; {
+	case erred && at.Pod == nil:
+		s.result = pool.FailedHere
+	case erred:
+		s.result = pool.FailedOnPod
+	case at.Pod != nil:
+		s.failedOn = nil // a response that was resumed in this region is no failure of the region
+	}
+	if at.Pod != nil && s.failedOn == nil && !s.served {
+		at.Pod.Report(now, s.Request, pool.Served)
+	}
+	s.served = true
+	s.End(now)
+}
+
+// End records the failure that the request ended with, if any. Call it when the request is over.
+func (s *Search) End(now time.Time) {
+	if s.failedOn != nil {
+		s.failedOn.Report(now, s.Request, s.result)
+		s.failedOn = nil
+	}
+}

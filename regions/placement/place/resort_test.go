@@ -1,0 +1,98 @@
+package place_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
+)
+
+// room is a last resort with that many free slots.
+type room int
+
+func (r *room) Ready(time.Time) bool { return *r > 0 }
+
+func (r *room) Claim(time.Time) bool {
+	*r--
+	return true
+}
+
+// overBudget is a Spiller whose regions have no budget left.
+type overBudget []string
+
+func (overBudget) Knows(regions.ModelName) bool { return true }
+
+func (o overBudget) Spill(_ time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
+	for _, id := range o {
+		if must && !slices.Contains(req.Not, regions.ID(id)) {
+			return region(id), true
+		}
+	}
+	return nil, false
+}
+
+func TestEveryRegionIsAskedBeforeTheLastResort(t *testing.T) {
+	free := room(1)
+	places := &place.Places{Pool: podsOf(1, "a"), Spill: overBudget{"x", "y", "z"}, Guests: new(place.Guests)}
+	places.Pool.Claim(epoch, regions.Request{Model: llama})
+	s := &place.Search{Places: places, Request: &regions.Request{Model: llama, LastResort: &free}}
+	if s.Try(epoch, admit.Line{}) == admit.Done {
+		t.Fatal("the request left a short queue")
+	}
+	for i, want := range []string{"region x", "region y", "region z", "nowhere"} {
+		now := at(2000 * i) // slow refusals must not start the round again
+		s.Begin(now)
+		verdict := s.Try(now, admit.Line{Overflow: true})
+		if to, _ := s.Found(); verdict != admit.Done || to.String() != want || s.Resorted() != (want == "nowhere") {
+			t.Fatalf("went to %s, want %s", to, want)
+		}
+	}
+}
+
+func TestLastResortIsReachedPastOtherRequestsInOrder(t *testing.T) {
+	free := room(0)
+	places := &place.Places{Pool: podsOf(1, "a"), Guests: new(place.Guests)}
+	places.Pool.Claim(epoch, regions.Request{Model: llama})
+	queues := admit.NewLines(admit.DefaultOptions())
+	offer := func(ms int, last regions.LastResort) *place.Search {
+		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, LastResort: last}}
+		if _, err := queues.Offer(at(ms), *s.Request, at(ms), s.Try, func(time.Time, error) {}); err != nil {
+			t.Fatal(err)
+		}
+		return s
+	}
+	offer(0, nil)
+	first := offer(1, &free)
+	queues.Poll(at(1000), llama)
+	free = 1
+	second := offer(1001, &free)
+	queues.Poll(at(1002), llama)
+	if !first.Resorted() || second.Resorted() || queues.Waiting()[llama] != 2 {
+		t.Errorf("first %t, second %t, and %d wait", first.Resorted(), second.Resorted(), queues.Waiting()[llama])
+	}
+}
+
+func TestLastResortIsReachedWhenAQuickQueueStops(t *testing.T) {
+	queues := admit.NewLines(admit.DefaultOptions())
+	for ms := range 10 {
+		verdict := admit.Wait
+		try := func(time.Time, admit.Line) admit.Verdict { return verdict }
+		if _, err := queues.Offer(at(ms), regions.Request{Model: llama}, at(ms), try, func(time.Time, error) {}); err != nil {
+			t.Fatal(err)
+		}
+		verdict = admit.Done
+		queues.Free(at(ms+1), llama)
+	}
+	free := room(1)
+	s := &place.Search{Places: &place.Places{Pool: podsOf(1, "a")}, Request: &regions.Request{Model: llama, LastResort: &free}}
+	s.Places.Pool.Claim(epoch, regions.Request{Model: llama})
+	if _, err := queues.Offer(at(20), *s.Request, at(20), s.Try, func(time.Time, error) {}); err != nil || s.Resorted() {
+		t.Fatalf("the request did not queue: %v", err)
+	}
+	if queues.Poll(at(600), llama); !s.Resorted() {
+		t.Error("the request still waits")
+	}
+}

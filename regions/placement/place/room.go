@@ -1,0 +1,107 @@
+package place
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
+)
+
+// Before a long prompt looks for a slot, it needs room in a cache. It waits for that in a queue of its own, so that it
+// neither delays short requests nor makes them spill over.
+
+// Announce reports whether the request needs room in a cache; call it after [Search.Begin]. If so, pass [Search.TryRoom] to a queue of
+// its own. Go on with [Search.Try] unless that has found a destination or a last resort, and call [Search.Conclude] in any case.
+func (s *Search) Announce(now time.Time) bool {
+	return conversations.Counts(s.Request) && s.announce(now)
+}
+
+func (s *Search) announce(now time.Time) bool {
+	keeper := s.Places.contexts()
+	if keeper == nil || s.Futile() {
+		return false
+	}
+	req := s.local()
+	if s.mayQueueHere() {
+		req.From = ""
+	}
+	s.announced = cmp.Or(s.announced, now)
+	s.Request.Announced = keeper.Announce(now, req)
+	return s.Request.Announced != 0
+}
+
+// TryRoom implements [admit.Try]. It returns Done once the request has room here, or has a destination elsewhere.
+func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
+	if line.Behind {
+		return admit.Wait
+	}
+	advice := s.advice(now)
+	s.known = true
+	if advice.Moved != "" {
+		s.countOnce(now, true)
+	}
+	isDue := s.spills == 0 || now.Sub(s.lastSpill) >= spillRetryInterval
+	// Half of the request's wait is left for the local pods.
+	awaitsMoved := advice.Moved != "" && now.Sub(s.announced) <= min(conversations.SlotPatience, s.limit/2)
+	switch {
+	case awaitsMoved && isDue && s.leaseAt(now, advice.Moved, true, soonest.CachedThere):
+		return admit.Done
+	case awaitsMoved && line.MayHold:
+		return admit.Hold
+	case isDue && len(advice.Roomy) > 0 && s.leaveIfSooner(now, 0, false):
+		return admit.Done
+	case advice.Held && line.Overflow && s.resort(now):
+		return admit.Done
+	case advice.Held && !s.mustLeave(now):
+		return admit.Hold
+	default:
+		s.begun = now
+		return admit.Done
+	}
+}
+
+// mustLeave reports whether a request should not wait for the local pods, because they fail or are about to stop.
+func (s *Search) mustLeave(now time.Time) bool {
+	if s.Places.Emptying != nil && s.Places.Emptying.Load() {
+		return true
+	}
+	model := s.Request.Model
+	judge := s.Places.health()
+	areFailing := !judge.Working(now, model) && judge.Diverts(now, model)
+	areOut := areFailing || !s.Places.Pool.Takes(model)
+	return areOut && spilling.Targets(s.Places.Spill).HasTarget(now, *s.Request)
+}
+
+// Conclude ends what [Search.Announce] has begun.
+func (s *Search) Conclude(now time.Time) {
+	var movedTo regions.ID
+	if s.found.Region != nil {
+		movedTo = s.found.Region.Region()
+	}
+	s.Places.contexts().Conclude(now, s.Request, movedTo)
+	s.Request.Announced = 0
+}
+
+func (s *Search) advice(now time.Time) conversations.Advice {
+	req := s.Request
+	var targets []conversations.Target
+	if s.mayChooseRegion() {
+		targets = spilling.Rooms(s.Places.Spill).Rooms(now, req)
+	}
+	return s.Places.contexts().Advise(now, req, targets)
+}
+
+// avoided returns the regions that the request does not overflow to: those that it excludes, those that overflow to this
+// one, and those that the caches rule out.
+func (s *Search) avoided(now time.Time) []regions.ID {
+	var ruledOut []regions.ID
+	if s.Request.Announced != 0 {
+		ruledOut = s.advice(now).Avoided
+	}
+	return slices.Concat(s.Request.Not, s.Places.Guests.From(now, s.Request.Model), ruledOut)
+}

@@ -1,0 +1,91 @@
+package place_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// roomyElsewhere is a Spiller whose region eu has empty caches.
+type roomyElsewhere struct{ *comparedPeer }
+
+func (*roomyElsewhere) Rooms(time.Time, *regions.Request) []conversations.Target {
+	return []conversations.Target{{Region: "eu", CacheTokens: 1e6}}
+}
+
+func TestConversationWithoutRoomMovesAndStays(t *testing.T) {
+	pods := podsOf(8, "a")
+	pods.Learn(epoch, "a", llama, regions.Facts{CacheTokens: 150_000, At: epoch})
+	peers := &roomyElsewhere{idleEU("eu", "eu")}
+	peers.target.Helps = false
+	places := &place.Places{Pool: pods, Spill: peers, Guests: new(place.Guests)}
+	for i, turn := range []struct {
+		conversation string
+		second       int
+		want         string
+		waits        time.Duration
+	}{
+		{"a", 0, "pod a", 0},
+		{"a", 10, "pod a", 0},
+		{"b", 11, "region eu", 0},
+		{"a", 20, "pod a", 0},
+		{"b", 300, "region eu", 0},            // although a has ended
+		{"b", 310, "pod a", 11 * time.Second}, // eu has no slot left
+		{"b", 330, "pod a", 0},
+	} {
+		s := &place.Search{Places: places, Request: longPrompt(turn.conversation, i)}
+		arrived := at(1000 * turn.second)
+		now := arrived
+		s.Begin(now)
+		s.Announce(now)
+		s.Queued(now, time.Minute)
+		for s.TryRoom(now, admit.Line{MayHold: true}) == admit.Hold {
+			now = now.Add(time.Second)
+		}
+		if to, _ := s.Found(); to.None() {
+			s.Try(now, admit.Line{})
+		}
+		s.Conclude(now)
+		to, _ := s.Found()
+		if to.String() != turn.want || now.Sub(arrived) != turn.waits {
+			t.Fatalf("%+v went to %v after %v", turn, to, now.Sub(arrived))
+		}
+		to.Done(now, regions.Outcome{End: regions.EndServed})
+	}
+}
+
+func TestOutageEndsAWaitForRoomOnlyIfARegionCanServe(t *testing.T) {
+	o := pool.DefaultOptions()
+	o.CacheOverflow = func(regions.ModelName) conversations.Overflow { return conversations.Wait }
+	pods := pool.New(o)
+	pods.SetPods(epoch, []regions.Pod{{ID: "a", Models: []regions.PodModel{{Name: llama}}}})
+	pods.SetState(epoch, "a", llama, regions.PodReady)
+	pods.Learn(epoch, "a", llama, regions.Facts{CacheTokens: 150_000, At: epoch})
+	pods.Claim(epoch, *longPrompt("a", 0))
+	peers := &elsewhere{knows: []regions.ModelName{llama}}
+	s := &place.Search{Places: &place.Places{Pool: pods, Spill: peers}, Request: longPrompt("b", 0)}
+	s.Announce(epoch)
+	if s.TryRoom(epoch, admit.Line{}) != admit.Hold {
+		t.Error("the wait ends although the pod is only reading a prompt")
+	}
+	peers.knows = nil
+	pods.SetState(epoch, "a", llama, regions.PodGone)
+	alone := s.TryRoom(at(1000), admit.Line{})
+	peers.knows = []regions.ModelName{llama}
+	if inFleet := s.TryRoom(at(2000), admit.Line{}); alone != admit.Hold || inFleet != admit.Done {
+		t.Errorf("verdict %d alone, and %d in a fleet", alone, inFleet)
+	}
+}
+
+func longPrompt(letter string, turn int) *regions.Request {
+	var h prefix.Hasher
+	n, _ := h.Write([]byte(strings.Repeat(letter, 400_000+turn)))
+	return &regions.Request{Model: llama, Replayable: true, PromptBytes: n, Prefix: h.Blocks()}
+}

@@ -1,0 +1,172 @@
+package place
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
+	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
+)
+
+// This file gathers the facts from which package soonest chooses a region for a request that the local pods could serve.
+
+// usualTargets is how many targets a row has for most requests.
+const usualTargets = 4
+
+// mayChooseRegion reports whether the request may leave although the local pods could serve it. Only a request that can
+// still be served here if the other region fails takes that risk.
+func (s *Search) mayChooseRegion() bool {
+	req := s.Request
+	return s.mayLeave() && req.Replayable && req.State.Kind != regions.StateResponse
+}
+
+// leaveOnArrival compares the regions once, before the request has tried a local pod. It reports whether it has leased another.
+func (s *Search) leaveOnArrival(now time.Time) bool {
+	if s.comparedRegions {
+		return false
+	}
+	s.comparedRegions = true
+	if s.spills > 0 || !s.leaveIfSooner(now, 0, false) {
+		return false
+	}
+	s.spills-- // the request keeps both of its attempts to overflow
+	return true
+}
+
+// leaveQueueIfSooner compares the regions for a request that waits for the full local pods. It reports whether it has leased another.
+func (s *Search) leaveQueueIfSooner(now time.Time, line admit.Line) bool {
+	pods := s.Places.estimates()
+	if pods == nil || !s.maySpillNow(now) {
+		return false
+	}
+	interval := pods.SlotInterval(s.Request.Model)
+	if isNew := line.Ahead > 0; isNew {
+		return s.leaveIfSooner(now, time.Duration(line.Ahead+1)*interval, true)
+	}
+	// A request at the front leaves only for a free slot: in another queue it would wait a second time. It shortens the wait of
+	// all others, so the whole queue counts. The wait so far corrects an estimate that is missing or too low.
+	return s.leaveIfSooner(now, max(time.Duration(max(1, line.Waiting))*interval, now.Sub(s.begun)), false)
+}
+
+// leaveIfSooner tries to lease the region in which the request would finish soonest, given its wait for a local slot.
+// It returns false if that is this region.
+//
+// Inlined, its variables would add to the deepest stack of a request.
+//
+//go:noinline
+func (s *Search) leaveIfSooner(now time.Time, wait time.Duration, mayQueue bool) bool {
+	peers, pods := spilling.Comparer(s.Places.Spill), s.Places.estimates()
+	if peers == nil || pods == nil {
+		return false
+	}
+	var targets []soonest.Region
+	var areCurrent bool
+	if s.mayChooseRegion() {
+		targets, areCurrent = peers.Targets(now, s.Request, make([]soonest.Region, 0, usualTargets))
+	}
+	if len(targets) == 0 {
+		s.countOnce(now, false)
+		return false
+	}
+	req := soonest.Request{PromptBytes: s.Request.PromptBytes, BodyBytes: s.BodyBytes, MayQueue: mayQueue}
+	var home soonest.Region
+	s.describeCaches(now, pods, &req, &home)
+	s.countOnce(now, soonest.ReliesOnCache(&home, targets))
+	if areCurrent { // trying a region that is lost would cost more than a wait
+		s.describeLoad(now, pods, &home, targets)
+		home.Wait = wait
+	}
+	s.describeRoom(now, &req, &home, targets)
+	s.barSenders(now, targets)
+	choice := soonest.Choose(&req, &home, targets)
+	return choice.Region != nil && s.leaseChoice(now, peers, choice)
+}
+
+// countOnce records a request of the region's own clients. Requests of low priority move no clients, so they do not count.
+func (s *Search) countOnce(now time.Time, reliesOnCache bool) {
+	req, peers := s.Request, spilling.Comparer(s.Places.Spill)
+	if s.counted || peers == nil || isSpilledIn(req) || req.Aside || req.Class < regions.ClassNormal {
+		return
+	}
+	s.counted = true
+	isPortable := s.mayChooseRegion() && s.BodyBytes <= soonest.MaxPortableBytes
+	peers.CountRequest(now, req, soonest.Sample{IsPortable: isPortable, ReliesOnCache: reliesOnCache})
+}
+
+func (s *Search) describeCaches(now time.Time, pods loadEstimator, req *soonest.Request, home *soonest.Region) {
+	if len(s.Request.Prefix) == 0 {
+		return
+	}
+	local := pods.Caches(now, *s.Request)
+	req.BytesPerSecond = local.BytesPerSecond
+	req.SharedUses = local.SharedUses
+	home.Cached = local.Cached
+	home.Continues = local.Longest.Continues
+	home.Evicted = local.Evicted
+}
+
+func (s *Search) describeLoad(now time.Time, pods loadEstimator, home *soonest.Region, targets []soonest.Region) {
+	req := s.Request
+	if req.Streams && !home.Continues {
+		home.Backlog = pods.Backlog(now, req.Model, 0)
+	}
+	if slices.ContainsFunc(targets, func(target soonest.Region) bool { return target.Helps }) {
+		requests, count, service := pods.Occupancy(now, req.Model)
+		home.Requests = float64(requests)
+		home.Pods = float64(count)
+		home.Service = service
+	}
+}
+
+// describeRoom adds what the ledger of conversations knows about a long prompt.
+func (s *Search) describeRoom(now time.Time, req *soonest.Request, home *soonest.Region, targets []soonest.Region) {
+	if s.Request.Announced == 0 {
+		return
+	}
+	advice := s.advice(now)
+	req.Tokens, home.Room = conversations.RoomAtHome(&advice)
+	for i := range targets {
+		target := &targets[i]
+		target.Room = conversations.RoomIn(&advice, target.ID)
+		target.Relieves = slices.Contains(advice.Roomy, target.ID)
+		target.Barred = slices.Contains(advice.Avoided, target.ID)
+	}
+	if advice.Held {
+		req.IsHeld = true
+		home.Backlog = conversations.LongestHold
+	}
+}
+
+// barSenders rules out the regions that have just overflowed to this one, unless their reported load decides.
+func (s *Search) barSenders(now time.Time, targets []soonest.Region) {
+	senders := s.Places.Guests.From(now, s.Request.Model)
+	for i := range targets {
+		target := &targets[i]
+		if !target.Helps && !target.Relieves && slices.Contains(senders, target.ID) {
+			target.Barred = true
+		}
+	}
+}
+
+func (s *Search) leaseChoice(now time.Time, peers remotequeue.Comparer, choice soonest.Choice) bool {
+	if choice.Region.HasSlot {
+		return s.leaseAt(now, choice.Region.ID, false, choice.Reason)
+	}
+	lease, ok := peers.Join(now, *s.Request, choice.Region.ID)
+	if ok {
+		s.forwarded = now
+		s.leased(now, lease, choice.Reason)
+	}
+	return ok
+}
+
+// leaseAt tries to lease a slot in one of the request's targets.
+func (s *Search) leaseAt(now time.Time, region regions.ID, must bool, reason soonest.Reason) bool {
+	req := *s.Request
+	req.Only = []regions.ID{region}
+	return s.leaseRegion(now, req, must, reason)
+}

@@ -1,0 +1,157 @@
+package place_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// comparedPeer is a Spiller with one target, which it describes for a comparison.
+type comparedPeer struct {
+	elsewhere
+	target   soonest.Region
+	portable []bool // of each request that was counted
+}
+
+// idleEU returns a peer that helps, and has slots for the given regions.
+func idleEU(room ...regions.ID) *comparedPeer {
+	return &comparedPeer{
+		elsewhere: elsewhere{room: room},
+		target:    soonest.Region{ID: "eu", RTT: 70 * time.Millisecond, Pods: 1, HasSlot: true, MayQueue: true, Helps: true},
+	}
+}
+
+func (p *comparedPeer) Targets(_ time.Time, req *regions.Request, into []soonest.Region) ([]soonest.Region, bool) {
+	if slices.Contains(req.Not, p.target.ID) {
+		return into, true
+	}
+	return append(into, p.target), true
+}
+
+func (*comparedPeer) Join(_ time.Time, _ regions.Request, id regions.ID) (*remotequeue.Lease, bool) {
+	return &remotequeue.Lease{SpillLease: region(id), MayWait: true, IsFull: true}, true
+}
+
+func (p *comparedPeer) CountRequest(_ time.Time, req *regions.Request, sample soonest.Sample) {
+	p.portable = append(p.portable, sample.IsPortable && !slices.Contains(req.Not, p.target.ID))
+}
+
+func (*comparedPeer) DescribeTraffic(time.Time, []regions.ModelStatus) {}
+
+// crowdedPods reports a large batch, and frees a slot each second.
+type crowdedPods struct{ *pool.Pool }
+
+func (crowdedPods) Occupancy(time.Time, regions.ModelName) (requests, pods int, service time.Duration) {
+	return 40, 1, 10 * time.Second
+}
+
+func (crowdedPods) SlotInterval(regions.ModelName) time.Duration { return time.Second }
+
+func TestOnlyAPortableRequestLeavesForAFasterBatch(t *testing.T) {
+	room := []regions.ID{"eu", "eu"}
+	stored := regions.State{Kind: regions.StateResponse, Creates: true}
+	for name, c := range map[string]struct {
+		req       regions.Request
+		bodyBytes int
+		room      []regions.ID
+		want      string
+		portable  []bool
+	}{
+		"a chat":              {regions.Request{Replayable: true}, 0, room, "region eu", []bool{true}},
+		"the region is full":  {regions.Request{Replayable: true}, 0, nil, "pod a", []bool{true}},
+		"a huge body":         {regions.Request{Replayable: true}, 100 << 20, room, "pod a", []bool{false}},
+		"a stored response":   {regions.Request{Replayable: true, State: stored}, 0, room, "pod a", []bool{false}},
+		"not repeatable":      {regions.Request{}, 0, room, "pod a", []bool{false}},
+		"without a target":    {regions.Request{Replayable: true, Not: room}, 0, room, "pod a", []bool{false}},
+		"from another region": {regions.Request{Replayable: true, From: "ap"}, 0, room, "pod a", nil},
+	} {
+		c.req.Model = llama
+		c.req.PromptBytes = 80_000
+		peer := idleEU(c.room...)
+		places := &place.Places{Pool: crowdedPods{podsOf(8, "a")}, Spill: peer, Guests: new(place.Guests)}
+		s := &place.Search{Places: places, Request: &c.req, BodyBytes: c.bodyBytes}
+		for i, want := range []string{c.want, "pod a"} { // a retry stays here
+			s.Begin(epoch)
+			if got := word(s.Try(epoch, admit.Line{}), s); got != want || (s.Reason() == "faster-batch") != (want == "region eu") {
+				t.Errorf("%s, attempt %d: got %s (%s), want %s", name, i+1, got, s.Reason(), want)
+			}
+		}
+		if !slices.Equal(peer.portable, c.portable) {
+			t.Errorf("%s: counted as %v, want %v", name, peer.portable, c.portable)
+		}
+	}
+}
+
+func TestOnlyANewRequestJoinsAShorterQueue(t *testing.T) {
+	for name, c := range map[string]struct {
+		line admit.Line
+		want string
+	}{
+		"behind a short queue":      {admit.Line{Waiting: 2, Ahead: 2, Behind: true}, "wait"},
+		"behind a long queue":       {admit.Line{Waiting: 20, Ahead: 20, Behind: true}, "region eu"},
+		"behind a flood":            {admit.Line{Waiting: 80, Ahead: 80, Behind: true}, "wait"},
+		"ahead of another's queue":  {admit.Line{Waiting: 20, Ahead: 1, Behind: true}, "wait"},
+		"at the front of the queue": {admit.Line{Waiting: 20, Overflow: true}, "wait"},
+	} {
+		pods, peer := podsOf(1, "a"), idleEU()
+		if !c.line.Behind { // a request that is behind others must leave even a free slot to them
+			pods.Claim(epoch, regions.Request{Model: llama})
+		}
+		peer.target.HasSlot, peer.target.Requests, peer.target.Wait = false, 40, 2*time.Second
+		places := &place.Places{Pool: crowdedPods{pods}, Spill: peer, Guests: new(place.Guests)}
+		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, Replayable: true}}
+		s.Begin(epoch)
+		if got := word(s.Try(epoch, c.line), s); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestRegionThatOverflowsHereGetsNothingUnlessItHelps(t *testing.T) {
+	for helps, want := range map[bool]string{false: "wait", true: "region eu"} {
+		pods, peer, guests := podsOf(1, "a"), idleEU("eu"), new(place.Guests)
+		pods.Claim(epoch, regions.Request{Model: llama})
+		guests.Add(epoch, llama, "eu", 1)
+		peer.target.Helps = helps
+		s := &place.Search{Places: &place.Places{Pool: crowdedPods{pods}, Spill: peer, Guests: guests}, Request: &regions.Request{Model: llama, Replayable: true}}
+		s.Begin(epoch)
+		if got := word(s.Try(epoch, admit.Line{}), s); got != want {
+			t.Errorf("helps is %t: got %s, want %s", helps, got, want)
+		}
+	}
+}
+
+func TestContinuationStaysWhereItsProbeRan(t *testing.T) {
+	for want, room := range map[string][]regions.ID{"pod a": nil, "region eu": {"eu"}} {
+		peers := idleEU(room...)
+		places := &place.Places{Pool: crowdedPods{podsOf(8, "a")}, Spill: peers, Guests: new(place.Guests)}
+		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, Streams: true, Replayable: true, PromptBytes: 80_000}}
+		for _, step := range []string{"probe", "continuation"} {
+			s.Begin(epoch)
+			if got := word(s.Try(epoch, admit.Line{}), s); got != want {
+				t.Errorf("the %s went to %s, want %s", step, got, want)
+			}
+			s.Probed()
+			peers.room = []regions.ID{"eu"}
+		}
+	}
+}
+
+func TestNewRequestKnowsThatItOvertakes(t *testing.T) {
+	places := &place.Places{Pool: podsOf(1, "a"), Guests: new(place.Guests)}
+	lines := admit.NewLines(admit.DefaultOptions())
+	for i, want := range []bool{false, false, true} { // the first runs, and the second heads the queue
+		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, Tried: []regions.PodID{"b"}}}
+		s.Begin(epoch)
+		if _, err := lines.Offer(epoch, *s.Request, epoch, s.Try, nil); err != nil || s.Request.Overtakes != want {
+			t.Errorf("request %d: Overtakes is %t; error: %v", i+1, s.Request.Overtakes, err)
+		}
+	}
+}

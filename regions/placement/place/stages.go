@@ -1,0 +1,156 @@
+package place
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// This file has the stages of placement, in order. "Where a request goes" in ARCHITECTURE.md lists their rules.
+
+// Try implements [admit.Try]. It returns Done once a destination is found or the request is
+// rejected.
+func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
+	if line.Behind {
+		return s.leaveOrQueue(now, line)
+	}
+	if s.Request.State.Kind == regions.StateResponse {
+		line.Overflow = false // follow-up requests could not reach a response that is stored in another region
+	}
+	if verdict, decided := s.leaveBeforeClaim(now); decided {
+		return verdict
+	}
+	refusal := s.claimLocalPod(now, line)
+	if refusal == pool.Claimed {
+		return admit.Done
+	}
+	if refusal == pool.HeldForCache {
+		return admit.Hold
+	}
+	if s.isFinalRefusal(now, refusal) {
+		return s.refuse(refusal)
+	}
+	if s.leaveAfterRefusal(now, refusal, line) {
+		return admit.Done
+	}
+	return s.waitOrRefuse(now, refusal, line)
+}
+
+// leaveOrQueue decides on a new request that finds others queued for the local slots.
+func (s *Search) leaveOrQueue(now time.Time, line admit.Line) admit.Verdict {
+	if s.leaveQueueIfSooner(now, line) {
+		return admit.Done
+	}
+	return admit.Wait
+}
+
+// leaveBeforeClaim applies the rules by which a request leaves the region even if a local slot is free.
+// decided is false if the search should go on with the local pods.
+func (s *Search) leaveBeforeClaim(now time.Time) (verdict admit.Verdict, decided bool) {
+	if isSpilledIn(s.Request) && s.sendsBack(now) {
+		return s.refuse(pool.NoPod), true
+	}
+	if verdict, decided = s.divert(now); decided {
+		return verdict, true
+	}
+	if s.leaveOnArrival(now) {
+		return admit.Done, true
+	}
+	return admit.Pass, false
+}
+
+// claimLocalPod tries to lease a local pod, and records what a refusal shows about the model and its pods.
+func (s *Search) claimLocalPod(now time.Time, line admit.Line) pool.Refusal {
+	s.Request.Overtakes = line.Ahead > 0
+	refusal := s.claim(now, line.MayHold)
+	if refusal == pool.Claimed {
+		return refusal
+	}
+	s.known = s.known || refusal != pool.UnknownModel
+	s.tried = true
+	s.none = refusal != pool.Full && refusal != pool.HeldForCache
+	if refusal == pool.HeldForCache {
+		s.heldSince = cmp.Or(s.heldSince, now)
+	}
+	if refusal == pool.NoPod {
+		return cmp.Or(s.check(), refusal) // the check may find a more specific reason
+	}
+	return refusal
+}
+
+// isFinalRefusal reports whether the pool's refusal ends the search, because the pods that hold the request's state
+// are out, or because the request returns to the region that sent it.
+func (s *Search) isFinalRefusal(now time.Time, refusal pool.Refusal) bool {
+	if refusal == pool.PinnedOut || refusal == pool.UnknownModel && pool.Pinned(*s.Request) {
+		return true
+	}
+	return isSpilledIn(s.Request) && s.handsBack(now, refusal)
+}
+
+// leaveAfterRefusal tries to claim another region or the last resort for a request that got no local pod.
+// It reports whether it has claimed either.
+func (s *Search) leaveAfterRefusal(now time.Time, refusal pool.Refusal, line admit.Line) bool {
+	mustLeave := refusal != pool.Full || line.Overflow
+	if mustLeave && s.resort(now) {
+		return true
+	}
+	if refusal == pool.Full && s.leaveQueueIfSooner(now, line) {
+		return true
+	}
+	if !mustLeave || !s.maySpillNow(now) {
+		return false
+	}
+	return s.spillOrForward(now, refusal)
+}
+
+// waitOrRefuse decides on a request that has found neither a free local slot nor a destination elsewhere.
+// The request may still claim a slot that it is owed or, just before its deadline, a silent pod.
+func (s *Search) waitOrRefuse(now time.Time, refusal pool.Refusal, line admit.Line) admit.Verdict {
+	if refusal == pool.Full && line.Owed {
+		if s.claimOwed(now) {
+			return admit.Done
+		}
+	}
+	if refusal == pool.UnknownModel && s.Request.LastResort != nil {
+		return admit.Pass
+	}
+	if s.isServedNowhere(now, refusal) {
+		return s.refuse(refusal)
+	}
+	if s.claimSilentPod(now) {
+		return admit.Done
+	}
+	if s.isResumeOverdue(now, refusal) {
+		return s.refuse(refusal)
+	}
+	if s.blocksQueue(refusal) {
+		return admit.Wait
+	}
+	return admit.Pass
+}
+
+// isServedNowhere reports whether no region within reach has the request's model, or a port for its API.
+func (s *Search) isServedNowhere(now time.Time, refusal pool.Refusal) bool {
+	if refusal == pool.UnknownModel {
+		return !s.isKnownElsewhere()
+	}
+	return refusal == pool.NoPort && !s.CanSpill(now) && !s.hasPortElsewhere()
+}
+
+// isResumeOverdue reports whether a resumed request has waited for [Search.Rest] and no pod has its model's fingerprint.
+func (s *Search) isResumeOverdue(now time.Time, refusal pool.Refusal) bool {
+	isResumed := s.Request.Same != regions.Fingerprint{}
+	return isResumed && refusal != pool.Full && now.Sub(s.begun) >= s.Rest
+}
+
+// blocksQueue reports whether the requests further back in the queue would find no destination either.
+func (s *Search) blocksQueue(refusal pool.Refusal) bool {
+	req := s.Request
+	if len(req.Only) > 0 || req.Residency != "" {
+		return false // requests further back may have regions to spill over to
+	}
+	return refusal == pool.Full && s.takesAnyPod() && req.Frontend == regions.HTTP && s.allServe()
+}

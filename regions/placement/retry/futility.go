@@ -1,0 +1,59 @@
+package retry
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/budget"
+)
+
+// Futility remembers when a request last failed although it was retried, per known model and kind of failure. Until one
+// does, the fault is in some destination, and retries add no load that the budgets would have to bound. The zero value
+// is ready, and it is safe for concurrent use.
+type Futility struct {
+	mu   sync.Mutex
+	last map[futileRetry]time.Time
+}
+
+type futileRetry struct {
+	model regions.ModelName
+	after budget.How
+	// confined means that the request may not use every region. Its failure says nothing about one that may.
+	confined bool
+}
+
+// futilityKey identifies the request's retry after the given failure.
+func (p *Policy) futilityKey(how budget.How) futileRetry {
+	req := p.Search.Request
+	return futileRetry{p.Tries.Model, how, req.Residency != "" || len(req.Only) > 0}
+}
+
+// record notes a request that has failed. It was not retried if retry.after is budget.Ended.
+func (f *Futility) record(now time.Time, retry futileRetry) {
+	if retry.after == budget.Ended {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.last == nil {
+		f.last = map[futileRetry]time.Time{}
+	}
+	f.last[retry] = now
+}
+
+// none reports whether no such retry has been futile within the budgets' window.
+func (f *Futility) none(now time.Time, retry futileRetry) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	last, ok := f.last[retry]
+	return !ok || now.Sub(last) >= budget.Span
+}
+
+// Forget frees the records of removed models.
+func (f *Futility) Forget(isRemoved func(regions.ModelName) bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	maps.DeleteFunc(f.last, func(retry futileRetry, _ time.Time) bool { return isRemoved(retry.model) })
+}

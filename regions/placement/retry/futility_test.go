@@ -1,0 +1,64 @@
+package retry
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/budget"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+func TestFutileRetryInSomeRegionsDoesNotStopOthers(t *testing.T) {
+	retryOf := func(req regions.Request) futileRetry {
+		p := Policy{Search: &place.Search{Request: &req}}
+		return p.futilityKey(budget.Failed)
+	}
+	now := time.Unix(0, 0)
+	for _, confined := range []regions.Request{{Residency: "eu"}, {Only: []regions.ID{"paris"}}} {
+		var f Futility
+		f.record(now, retryOf(confined))
+		if f.none(now, retryOf(confined)) {
+			t.Errorf("%+v: its own futile retry was forgotten", confined)
+		}
+		if !f.none(now, retryOf(regions.Request{})) {
+			t.Errorf("%+v: its futile retry stops a request that may use every region", confined)
+		}
+	}
+}
+
+func TestDroppedRequestNeedsNoBudgetUntilARetryIsFutile(t *testing.T) {
+	now, budgets, futility := time.Unix(0, 0), new(budget.Models), new(Futility)
+	pods := pool.New(pool.DefaultOptions())
+	pods.SetPods(now, []regions.Pod{{ID: "a", HTTP: netip.MustParseAddrPort("192.0.2.1:8000"), Models: []regions.PodModel{{Name: "m"}}}})
+	pods.SetState(now, "a", "m", regions.PodReady)
+	lease, _ := pods.Claim(now, regions.Request{Model: "m"})
+	request := func(residency regions.Residency) *Policy {
+		budgets.Begin(now, "")
+		return &Policy{
+			Search:   &place.Search{Places: &place.Places{Pool: pods}, Request: &regions.Request{Residency: residency}},
+			Tries:    budget.Tries{Budgets: budgets, Replays: 1},
+			Futility: futility,
+		}
+	}
+	drop := func(p *Policy, rerun Rerun) bool {
+		return p.Next(now, Result{Dest: place.Place{Pod: lease}, At: Pod, Stage: Sent, Cause: Aborted}, Facts{Rerun: rerun, Fate: Alive}).Do != Deliver
+	}
+	for range 20 { // spend the budgets
+		if bound := request("eu"); drop(bound, Always) {
+			drop(bound, IfUnsent)
+		}
+	}
+	if drop(request("eu"), Always) {
+		t.Error("a bound request was retried beyond the budget")
+	}
+	free := request("")
+	if !drop(free, Always) {
+		t.Fatal("the failures of bound requests kept another from being retried")
+	}
+	if drop(free, IfUnsent); drop(request(""), Always) {
+		t.Error("a request was retried beyond the budget after a futile retry")
+	}
+}

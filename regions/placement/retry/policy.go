@@ -1,0 +1,160 @@
+package retry
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/budget"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+)
+
+// Policy holds what one request has been through. It is not safe for concurrent use.
+type Policy struct {
+	// Search finds the request's destinations, and Tries counts its attempts against the limits and budgets.
+	Search *place.Search
+	Tries  budget.Tries
+	// Futility is shared by all requests of the proxy.
+	Futility *Futility
+	// Charged, if set, is called for each retry that the limits and budgets allow, and for each refund.
+	Charged func(how budget.How, refund bool)
+
+	kills        kills
+	refusedBy    []regions.PodID // pods that had no room for the request
+	suspect      *pool.Lease     // pod that returned an error; either the pod or the request is at fault
+	errors       int             // errors that were retried
+	retriedAfter budget.How      // the first of them
+	doubting     bool            // a retry is charged to the budget for errors that the request may have caused
+	crowded      bool            // a region's queue has turned the request away
+	copyFailed   bool            // a copy of the request has failed on a pod, which counts as its replay
+	leftStalled  bool
+}
+
+// again reports whether the limits and budgets allow a retry, and charges them.
+func (p *Policy) again(now time.Time, failure budget.Attempt) bool {
+	allowed := p.Tries.Again(now, failure)
+	if allowed && !failure.Paid && p.Charged != nil {
+		p.Charged(failure.How, false)
+	}
+	return allowed
+}
+
+// charge is like again, for a request that may run twice.
+func (p *Policy) charge(now time.Time, how budget.How) bool {
+	return p.again(now, budget.Attempt{How: how, Resendable: true, Repeatable: true})
+}
+
+// Avoid excludes an attempt's destination from the next choice. It reports false if that is a region, and is kept
+// because nothing else could serve the request.
+func (p *Policy) Avoid(now time.Time, r Result, f Facts) (other bool) {
+	if r.Cause == Stalled {
+		p.Shun(now, r, true)
+	}
+	guestErred := p.isSpilledIn() && r.Cause.failure() && r.Cause != Lost
+	silentPeer := r.At == Peer && r.Cause == Unreached // each try would cost another timeout
+	switch {
+	case r.At.Local() && (r.Cause == Aborted || guestErred):
+		// The request itself may have caused the failure. If it cannot spill over, allow an immediate retry on the same
+		// pod, so that the client gets the request's own error instead of a queue timeout or a capacity error.
+		p.Search.Avoid(r.Dest.PodID(), f.Fate != Dead && !p.Search.CanSpill(now))
+	case r.At.Local():
+		p.Search.Avoid(r.Dest.PodID(), r.Reused)
+	case r.Cause == Unfit:
+		p.Search.Exclude(r.Dest.Region.Region())
+	case r.Cause == NoRoom && r.At == Peer, r.Stage == Unsent && !silentPeer: // the lease's release pauses the region
+	case r.At == Region && r.Cause == Lost: // it is marked as down, or has another gateway
+	case r.At == Peer && p.isLastPeer(now, r), r.At != Peer && f.LastRegion:
+		return false
+	default:
+		p.Search.Exclude(r.Dest.Region.Region())
+	}
+	return true
+}
+
+// isLastPeer reports whether neither a pod nor another peer could take the request.
+func (p *Policy) isLastPeer(now time.Time, r Result) bool {
+	req := *p.Search.Request
+	req.Not = append(slices.Clip(req.Not), r.Dest.Region.Region())
+	rest := p.Search.Fork(&req)
+	return !rest.CanSpill(now) && rest.Podless()
+}
+
+// Shun keeps the request from ever returning to a destination that it leaves as stalled. answersProbes means that the
+// pod has stalled unnoticed by its probes, which then do not vouch for the other pods either.
+func (p *Policy) Shun(now time.Time, r Result, answersProbes bool) {
+	p.Search.Shun(r.Dest)
+	p.leftStalled = true
+	switch {
+	case r.At == Router: // the other frontends have the same worker
+		p.Search.Leave(r.Stage == Shown)
+	case r.At == Pod && answersProbes:
+		p.Search.Stalled(now, r.Stage == Shown)
+	}
+}
+
+// LeftStalled reports whether the request has left a destination as stalled.
+func (p *Policy) LeftStalled() bool { return p.leftStalled }
+
+// suspectPod marks a pod after an error that either it or the request may have caused. The error counts against the pod
+// only if another pod then serves the request.
+func (p *Policy) suspectPod(r Result) {
+	unclear := r.Cause == Aborted || r.Cause == Told || r.Cause == Erred
+	if p.suspect == nil && r.At.Local() && unclear {
+		p.suspect = r.Dest.Pod
+		p.suspect.Doubt()
+	}
+}
+
+// Served records that a destination has begun a valid response. An earlier error then counts against the suspect pod
+// and its region, and not against the budget.
+func (p *Policy) Served(now time.Time, at place.Place) {
+	p.Search.Served(now, at)
+	if p.suspect != nil && at.Pod != nil { // another region proves less: its limits, such as context length, may differ
+		p.suspect.Blame(now)
+	}
+	if p.doubting {
+		p.Tries.Right(now)
+		if p.Charged != nil {
+			p.Charged(budget.Failed, true)
+		}
+	}
+	p.doubting, p.copyFailed, p.retriedAfter = false, false, budget.Ended
+	p.Acquit()
+}
+
+// Acquit clears any suspicion without blaming the pod. Call it when the request is over.
+func (p *Policy) Acquit() {
+	if p.suspect != nil {
+		p.suspect.Trust()
+		p.suspect = nil
+	}
+}
+
+// Renew resets the policy and its search, for the next request on a stream.
+func (p *Policy) Renew() {
+	p.Acquit()
+	p.Tries.Renew()
+	p.Search.Renew()
+	*p = Policy{Search: p.Search, Tries: p.Tries, Futility: p.Futility, Charged: p.Charged}
+}
+
+// Fork returns the policy of a copy of the request, which has the given search. A copy retries only what has not started.
+func (p *Policy) Fork(search *place.Search) Policy {
+	return Policy{
+		Search:   search,
+		Tries:    budget.Tries{Budgets: p.Tries.Budgets, Model: p.Tries.Model, Misses: p.Tries.Misses},
+		Futility: p.Futility,
+		kills:    kills{elsewhere: p.Kills()},
+	}
+}
+
+// Join adds what a copy of the request has been through. won means that the copy goes on in its place.
+func (p *Policy) Join(fork *Policy, won bool) {
+	p.kills.failures = append(p.kills.failures, fork.kills.failures...)
+	failed := p.copyFailed || len(fork.kills.failures) > 0
+	p.copyFailed = !won && failed
+}
+
+// isSpilledIn reports whether another region has sent the request here, as overflow or by forwarding.
+func (p *Policy) isSpilledIn() bool { return p.Search.Request.From != "" }

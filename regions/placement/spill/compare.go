@@ -1,0 +1,140 @@
+package spill
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
+)
+
+// This file describes the spillover targets for package soonest, which chooses among them.
+
+// Targets implements [remotequeue.Comparer].
+func (s forwarder) Targets(now time.Time, req *regions.Request, into []soonest.Region) (targets []soonest.Region, areCurrent bool) {
+	scope, same := s.scopeOf(req), s.sameAs(*req)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	row, isDirected := s.directedLocked(now, nameOf(req))
+	if !isDirected {
+		row, _ = s.rowLocked(now, nameOf(req))
+	}
+	areCurrent = isDirected && now.Sub(s.heard) < lostPause
+	for i, t := range scope.targets(&row) {
+		if !same(t.Region) || s.failedLocked(t.Region, now) {
+			continue
+		}
+		target := s.describeLoadLocked(now, req, &t, i)
+		target.Helps = t.Helps && areCurrent && target.Pods > 0 && req.Class >= regions.ClassNormal && s.links[t.Region].works(now)
+		target.MayQueue = target.MayQueue && scope.holders.IsAble(t.Region)
+		target.OtherWeights = s.hasOtherWeightsLocked(t.Region, req)
+		if len(req.Prefix) > 0 {
+			match := s.opts.Prefixes.Find(now, holder(t.Region), req)
+			retention := s.retentionLocked(t.Region, req)
+			target.Cached = retention.Expect(now, match)
+			target.Continues = match.Continues
+			target.Evicted = retention.Evicted(now)
+		}
+		into = append(into, target)
+	}
+	return into, areCurrent
+}
+
+// describeLoadLocked returns a target's reported load, plus what this region has sent there since the report. It assumes that the
+// region's other agents have sent as much as this one. position is the target's place in its row.
+func (s *Spiller) describeLoadLocked(now time.Time, req *regions.Request, t *regions.SpillTarget, position int) soonest.Region {
+	used := s.usageLocked(s.budgetOf(t.Region, nameOf(req)))
+	inRegion := func(load regions.MilliSlots) float64 {
+		return float64(load) / float64(regions.Slots(1)) * float64(max(1, s.agents))
+	}
+	target := soonest.Region{ID: t.Region, RTT: s.rttOf(t), Sent: inRegion(used.inFlight)}
+	target.HasSlot = used.mayAsk(now, req.Class, false) && used.withOneMore() <= partOf(t.Budget, s.index+position, s.agents)
+	m := s.statusOf(t, req)
+	if m == nil {
+		return target
+	}
+	unreported := inRegion(used.inFlight - used.counted)
+	target.Pods = float64(m.Pods.Taking())
+	target.Requests = max(0, float64(m.InFlight)+float64(m.Queued)+unreported)
+	target.Service = m.Residence.Duration()
+	target.Wait = m.Wait.Duration()
+	target.Backlog = m.TTFT.Duration()
+	if !target.HasSlot && m.Slots > 0 {
+		slots := float64(m.Slots) / float64(regions.Slots(1))
+		target.Wait = max(target.Wait, time.Duration((target.Requests+1-slots)/slots*float64(target.Service)))
+		target.MayQueue = used.queueFull.allows(now, used.inFlight, false) && m.Failing == 0 && req.LastResort == nil
+	}
+	return target
+}
+
+// statusOf returns what a target has reported about the request's model, or nil. The copy in a row is the more recent.
+func (s *Spiller) statusOf(t *regions.SpillTarget, req *regions.Request) *regions.ModelStatus {
+	if t.Status != nil {
+		return t.Status
+	}
+	return s.entryIn(t.Region, s.budgetOf(t.Region, nameOf(req)).model)
+}
+
+func (s *Spiller) rttOf(t *regions.SpillTarget) time.Duration {
+	if t.Status != nil {
+		return t.RTT.Duration()
+	}
+	return s.rtt(t.Region)
+}
+
+// Join implements [remotequeue.Comparer].
+func (s forwarder) Join(now time.Time, req regions.Request, region regions.ID) (*remotequeue.Lease, bool) {
+	scope := s.scopeOf(&req)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	row, _ := s.rowLocked(now, nameOf(&req))
+	for _, t := range scope.targets(&row) {
+		if t.Region == region {
+			lease := s.claimLocked(now, &t, scope)
+			lease.mayWait = true
+			return &remotequeue.Lease{SpillLease: lease, MayWait: true, IsFull: true}, true
+		}
+	}
+	return nil, false
+}
+
+// CountRequest implements [remotequeue.Comparer].
+func (s forwarder) CountRequest(now time.Time, req *regions.Request, sample soonest.Sample) {
+	scope := s.scopeOf(req)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if traffic := s.traffic[req.Model]; traffic != nil {
+		sample.IsPortable = sample.IsPortable && s.isLinkedLocked(now, scope)
+		traffic.Count(sample)
+	}
+}
+
+// isLinkedLocked reports whether one of a request's targets has a working link and the same weights. Without one, directors
+// must move the region's excess load by DNS.
+func (s *Spiller) isLinkedLocked(now time.Time, scope scope) bool {
+	row, _ := s.rowLocked(now, nameOf(scope.req))
+	for _, t := range scope.targets(&row) {
+		if s.links[t.Region].works(now) && !s.hasOtherWeightsLocked(t.Region, scope.req) {
+			return true
+		}
+	}
+	return false
+}
+
+// DescribeTraffic implements [remotequeue.Comparer].
+func (s forwarder) DescribeTraffic(now time.Time, models []regions.ModelStatus) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.otherWeights)
+	known := s.traffic
+	s.traffic = make(map[regions.ModelName]*soonest.Traffic, len(models))
+	for i := range models {
+		m := &models[i]
+		traffic := known[m.Name]
+		if traffic == nil {
+			traffic = new(soonest.Traffic)
+		}
+		s.traffic[m.Name] = traffic
+		traffic.Describe(now, m)
+	}
+}

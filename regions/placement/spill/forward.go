@@ -1,0 +1,232 @@
+package spill
+
+import (
+	"cmp"
+	"iter"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
+	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
+)
+
+// forwarder is a Spiller as [remotequeue.Peers].
+type forwarder struct{ *Spiller }
+
+// Attach connects the Spiller to Rhumb's own agent or simulator. Other programs need not call it.
+func (s *Spiller) Attach(a *remotequeue.Attachment) {
+	if table := remotequeue.Accept(a, forwarder{s}); table != nil {
+		s.table = table
+	}
+}
+
+// cautiousRounds is how many requests per slot a region is sent of those that are better off waiting here. Here they can
+// take the next room at their hosted provider, or outlive that region although they cannot be sent twice.
+const cautiousRounds = 2
+
+// Forward leases the region in which a request that no local pod can serve takes its turn, or returns false. It prefers a
+// free slot, then the shortest queue, then a region that is drained or stopping, and last one without pods.
+func (s forwarder) Forward(now time.Time, req regions.Request) (*remotequeue.Lease, bool) {
+	scope := s.scopeOf(&req)
+	scope.forwards = true
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	to, isFull := s.forwardLocked(now, scope)
+	if to.Region == "" {
+		return nil, false
+	}
+	lease := s.claimLocked(now, &to, scope)
+	lease.mayWait = scope.holders.IsAble(to.Region) && !req.Aside
+	return &remotequeue.Lease{SpillLease: lease, MayWait: lease.mayWait, IsFull: isFull}, true
+}
+
+// forwardLocked returns the target for [forwarder.Forward], or the zero value.
+func (s *Spiller) forwardLocked(now time.Time, scope scope) (to regions.SpillTarget, isFull bool) {
+	req, candidates := scope.req, s.candidatesLocked(now, scope)
+	if remotequeue.HasState(req) && len(candidates) > 0 { // the choice must depend on neither load nor release
+		return slices.MinFunc(candidates, s.byDistance), false
+	}
+	queues := scope.withQueues(candidates)
+	if len(queues) == 0 {
+		return s.chooseWithoutQueueLocked(now, scope, candidates), true
+	}
+	if free := s.chooseLocked(now, scope, false); free.Region != "" && !s.onlyReplacesLocked(scope, free) {
+		return free, false
+	}
+	if s.holdsBackLocked(req, queues) {
+		return regions.SpillTarget{}, true
+	}
+	cost := func(t regions.SpillTarget) int {
+		if s.usageLocked(s.budgetOf(t.Region, nameOf(req))).hasJustRefused(now) {
+			return math.MaxInt // it would otherwise look idle
+		}
+		return s.roundsLocked(req, t.Region)
+	}
+	return slices.MinFunc(queues, func(a, b regions.SpillTarget) int { return cmp.Compare(cost(a), cost(b)) }), true
+}
+
+// chooseWithoutQueueLocked chooses among regions of earlier releases: a target as for overflow, or else a last copy.
+func (s *Spiller) chooseWithoutQueueLocked(now time.Time, scope scope, candidates []regions.SpillTarget) regions.SpillTarget {
+	if to := s.chooseLocked(now, scope, true); to.Region != "" {
+		return to
+	}
+	for _, t := range candidates {
+		if s.usageLocked(s.budgetOf(t.Region, nameOf(scope.req))).mayAsk(now, scope.req.Class, true) {
+			return t
+		}
+	}
+	return regions.SpillTarget{}
+}
+
+// onlyReplacesLocked reports whether a request is within a target's budget only because another has left its queue.
+func (s *Spiller) onlyReplacesLocked(scope scope, t regions.SpillTarget) bool {
+	return t.Budget == 0 && scope.holders.IsAble(t.Region) && s.roundsLocked(scope.req, t.Region) > 0
+}
+
+// byDistance orders regions by their locations, which unlike measured round trips do not vary.
+func (s *Spiller) byDistance(a, b regions.SpillTarget) int {
+	return cmp.Or(cmp.Compare(s.distance(a.Region), s.distance(b.Region)), cmp.Compare(a.Region, b.Region))
+}
+
+func (s *Spiller) distance(to regions.ID) regions.Micros {
+	fleet := s.opts.Snapshot()
+	here, there := fleet.Region(s.opts.Region), fleet.Region(to)
+	if here == nil || there == nil {
+		return 0
+	}
+	return latency.Estimate(here.Location, there.Location)
+}
+
+// roundsLocked returns how many times over this agent's requests fill a region's slots, without those that req would pass.
+func (s *Spiller) roundsLocked(req *regions.Request, region regions.ID) int {
+	used := s.usageLocked(s.budgetOf(region, nameOf(req)))
+	ahead := used.inFlight
+	if req.Class >= regions.ClassNormal {
+		ahead -= used.lowInFlight
+	}
+	return int(ahead / s.slotsIn(region, req))
+}
+
+// slotsIn returns a region's slots for a request's model, and at least one.
+func (s *Spiller) slotsIn(region regions.ID, req *regions.Request) regions.MilliSlots {
+	if m := s.entryIn(region, nameOf(req)); m != nil {
+		return max(regions.Slots(1), m.Slots)
+	}
+	return regions.Slots(1)
+}
+
+// isCautious reports whether [cautiousRounds] applies to a request.
+func isCautious(req *regions.Request) bool {
+	goesAtOnce := req.Replayable || req.Aside || remotequeue.IsDuplex(req)
+	return req.LastResort != nil || !goesAtOnce
+}
+
+// holdsBackLocked applies [cautiousRounds].
+func (s *Spiller) holdsBackLocked(req *regions.Request, queues []regions.SpillTarget) bool {
+	if req.LastResort != nil && len(queues) > 0 {
+		var room regions.MilliSlots // other requests do not count, or a job would keep these from their turn
+		for _, t := range queues {
+			room += cautiousRounds*s.slotsIn(t.Region, req) - s.usageLocked(s.budgetOf(t.Region, nameOf(req))).withResort
+		}
+		return room <= 0
+	}
+	if !isCautious(req) || len(queues) < 2 {
+		return false
+	}
+	return !slices.ContainsFunc(queues, func(t regions.SpillTarget) bool {
+		return !s.hasPods(t.Region, req) || s.roundsLocked(req, t.Region) < cautiousRounds
+	})
+}
+
+func (s *Spiller) hasPods(region regions.ID, req *regions.Request) bool {
+	return roster.HasPods(s.followers(), s.opts.Snapshot().Region(region), nameOf(req))
+}
+
+// withQueues removes the regions of earlier releases, which take requests only into free slots.
+func (c scope) withQueues(candidates []regions.SpillTarget) []regions.SpillTarget {
+	return slices.DeleteFunc(slices.Clone(candidates), func(t regions.SpillTarget) bool { return !c.holders.IsAble(t.Region) })
+}
+
+// candidatesLocked returns the regions to which a request could be forwarded: the directors' targets, or else the last copies.
+func (s *Spiller) candidatesLocked(now time.Time, scope scope) []regions.SpillTarget {
+	req, same := scope.req, s.sameAs(*scope.req)
+	row, isPlanned := s.rowLocked(now, nameOf(req))
+	var targets, serving, podless []regions.SpillTarget
+	for _, t := range scope.targets(&row) {
+		if same(t.Region) && !s.failedLocked(t.Region, now) {
+			targets = append(targets, t)
+		}
+	}
+	if len(targets) > 0 {
+		return targets
+	}
+	// A request that cannot wait does not rely on the plan, which shows a drain before the region's status does.
+	planFindsNone := isPlanned && len(row.Targets) == 0 && !req.Aside
+	for peer := range s.holdersOf(now, scope) {
+		isPaused := s.failedLocked(peer.ID, now) && !req.Aside // it may just have restarted
+		switch t := (regions.SpillTarget{Region: peer.ID, Endpoint: peer.Endpoints[0]}); {
+		case !same(peer.ID), isPaused:
+		case !s.hasPods(peer.ID, req):
+			podless = append(podless, t)
+		case peer.Draining, peer.Stopping, !planFindsNone: // otherwise the directors have lost it
+			serving = append(serving, t)
+		}
+	}
+	slices.SortFunc(serving, s.byDistance)
+	slices.SortFunc(podless, s.byDistance)
+	mayFallBack := remotequeue.IsDuplex(req) && req.MaxWait > 0 // but not once it has been sent
+	awaitsPodsHere := scope.holders.IsAble(s.opts.Region) || mayFallBack || req.LastResort != nil
+	skipsPodless := awaitsPodsHere && !req.Aside // that may just have got a pod, and answers at once
+	if len(serving) > 0 || skipsPodless {
+		return serving
+	}
+	return scope.withQueues(podless)
+}
+
+// holdersOf yields the other regions that can serve a request, unless they are ruled out or have long been silent.
+func (s *Spiller) holdersOf(now time.Time, scope scope) iter.Seq[*regions.Region] {
+	return func(yield func(*regions.Region) bool) {
+		for _, id := range scope.holders.Regions() {
+			peer := scope.fleet.Region(id)
+			if id != s.opts.Region && !slices.Contains(scope.req.Not, id) && spilling.MayBeUp(peer, now) && !yield(peer) {
+				return
+			}
+		}
+	}
+}
+
+// Expects reports whether [forwarder.Forward] will later have a region for a request: one is working
+// through earlier requests, or its agent is restarting.
+func (s forwarder) Expects(now time.Time, req regions.Request) bool {
+	scope := s.scopeOf(&req)
+	scope.forwards = true
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for peer := range s.holdersOf(now, scope) {
+		isLeaving := peer.Stopping || peer.Draining
+		hasClosed := now.Sub(s.failed[peer.ID]) < spilling.RelayedFor // unlike one that is up, and refuses the request
+		if isLeaving && hasClosed && s.hasPods(peer.ID, &req) {
+			return true
+		}
+	}
+	// A region counts even if it has room by now, because the queue notices that only at its next poll.
+	isWorking := func(t regions.SpillTarget) bool {
+		return s.hasPods(t.Region, &req) && s.usageLocked(s.budgetOf(t.Region, nameOf(&req))).inFlight > 0
+	}
+	return isCautious(&req) && slices.ContainsFunc(scope.withQueues(s.candidatesLocked(now, scope)), isWorking)
+}
+
+// HasRoom reports whether a target has a free slot for the request.
+func (s forwarder) HasRoom(now time.Time, req regions.Request) bool {
+	row, _ := s.Row(now, nameOf(&req))
+	for _, t := range s.scopeOf(&req).targets(&row) {
+		if t.Budget > 0 {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,115 @@
+package spill
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
+)
+
+// partOf returns one agent's share of a spillover budget, in whole slots. place is the agent's
+// index, and the argument "of" is the number of agents. The remainder goes to the lowest indexes.
+// Callers rotate the index by target, so that no agent gets every remainder.
+func partOf(budget regions.MilliSlots, place, of int) regions.MilliSlots {
+	if of <= 1 {
+		return budget
+	}
+	whole := int(budget / 1000)
+	return regions.Slots((whole + of - 1 - place%of) / of)
+}
+
+// Divide updates the number of live agents in the region and this agent's index, which determine
+// its share of each spillover budget. Call it periodically, off the request path. During a
+// partition the shares may be too large; the target then rejects the excess.
+func (s *Spiller) Divide(now time.Time) {
+	agents := s.opts.Snapshot().Agents(s.opts.Region, now)
+	place, known := slices.BinarySearch(agents, s.opts.Agent)
+	of := len(agents)
+	if !known {
+		of++
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.index, s.agents = place, of
+}
+
+// Replan computes this region's spillover rows ([regions.SpillRow]) locally, as a fallback, if all
+// rows from directors have expired. Call it periodically, off the request path.
+func (s *Spiller) Replan(now time.Time) {
+	s.forgetRemoved(now)
+	if !s.stale(now) {
+		s.forgetOwnPlan(now)
+		return
+	}
+	own := s.plan(now)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.fallback, s.planned = own, now
+	for _, row := range own {
+		s.countLocked(now, row)
+	}
+}
+
+// ownPlanKept is how long the local rows fill the gaps in those from directors, which send each within 7 s.
+const ownPlanKept = 8 * director.SpillEvery
+
+// forgetOwnPlan drops the local rows once directors have replaced them. They would keep a removed name alive.
+func (s *Spiller) forgetOwnPlan(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now.Sub(s.planned) >= ownPlanKept {
+		s.fallback = nil
+	}
+}
+
+// forgetRemoved frees what is kept for removed models and no longer has an effect.
+func (s *Spiller) forgetRemoved(now time.Time) {
+	if s.table == nil {
+		return
+	}
+	isRemoved := s.table().WasRemoved
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.rows, func(m regions.ModelName, row receivedRow) bool {
+		return row.withdrawn && now.Sub(row.received) >= row.Lifetime && isRemoved(m)
+	})
+	maps.DeleteFunc(s.usage, func(to target, used *usage) bool { return used.inFlight == 0 && isRemoved(to.model) })
+	maps.DeleteFunc(s.retention, func(to target, _ *kvcache.Retention) bool { return isRemoved(to.model) })
+}
+
+// stale reports whether all spillover rows from directors have expired.
+func (s *Spiller) stale(now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, row := range s.rows {
+		if now.Sub(row.received) < row.Lifetime {
+			return false
+		}
+	}
+	return true
+}
+
+// plan runs the director's planner on this agent's snapshot. It plans only the cell for clients of
+// unknown location, because spillover depends on where the source region is, not the client.
+func (s *Spiller) plan(now time.Time) map[regions.ModelName]regions.SpillRow {
+	snapshot, _ := roster.Project(s.opts.Snapshot(), s.followers(), nil, nil)
+	in := director.Inputs{Snapshot: snapshot, Cells: []regions.Cell{{ID: regions.UnknownCell}}}
+	var trips []regions.Trip
+	if s.opts.Trips != nil {
+		trips = s.opts.Trips()
+	}
+	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), trips)
+	in.Verdicts = director.JudgeRelayed(in.Snapshot, now, spilling.RelayedFor)
+	table, _ := director.Plan(in, now)
+	out := map[regions.ModelName]regions.SpillRow{}
+	for _, row := range director.SpillRows(table, in.Latency, s.opts.Region) {
+		out[row.Model] = row
+	}
+	return out
+}
