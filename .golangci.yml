@@ -56,7 +56,7 @@ linters:
               desc: configuration is read in cmd/internal/config and handed on as plain data
         yaml:
           list-mode: lax
-          files: ["!**/cmd/internal/config/**", "!**/simulations/yamlfile/**", "!**/internal/files/strict/**", "!**/internal/files/overlay/**", "!**/internal/files/yamldoc/**"]
+          files: ["!**/cmd/internal/config/**", "!**/simulations/yamlfile/**", "!**/internal/files/strict/**", "!**/internal/files/overlay/**", "!**/internal/files/userfile/**"]
           deny:
             - pkg: go.yaml.in/yaml
               desc: YAML is read strictly, in cmd/internal/config, and for drills in simulations/yamlfile

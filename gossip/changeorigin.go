@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
 	"github.com/rhumb-lb/rhumb/regions"
 )

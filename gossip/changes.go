@@ -9,11 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/internal/fleet/fleetchange"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
@@ -160,7 +159,7 @@ func (n *Node) logChanges(entries []*changeset.Entry) {
 	}
 	names := map[group][]string{}
 	for _, e := range entries {
-		if g := (group{e.Kind, e.By, e.Remove}); e.Kind != fleetchange.TokenKind {
+		if g := (group{e.Kind, e.By, e.Remove}); e.Kind != changeset.TokenKind {
 			names[g] = append(names[g], e.Name)
 		}
 	}

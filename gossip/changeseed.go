@@ -3,7 +3,7 @@ package gossip
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 )
 
 // SeedChanges gives a member that is not running the changes of a batch as its own state, so that it needs no peer to

@@ -9,7 +9,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/certificates/lastvalid"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -77,7 +76,7 @@ func (n *Node) checkRenewal(id *fleet.Identity) error {
 	}
 	at := n.now()
 	if bytes.Equal(id.Cert.DER, old.DER) { // its expiry must not hold up the reload of other settings
-		at = lastvalid.Time(old.DER, n.opts.Roots, at)
+		at = fleet.LastValid(old.DER, n.opts.Roots, at)
 	}
 	_, err := n.opts.Roots.Verify(id.Cert.DER, at)
 	return err

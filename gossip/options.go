@@ -16,7 +16,6 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/sockets"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/internal/certificates/lastvalid"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -160,7 +159,7 @@ func (o *Options) Check(now time.Time) error {
 	if cert.Role != fleet.RoleRegion && cert.Role != fleet.RoleDirector {
 		return fmt.Errorf("certificate has role %s; gossip members need a region or director certificate", cert.Role)
 	}
-	if _, err := o.Roots.Verify(cert.DER, lastvalid.Time(cert.DER, o.Roots, now)); err != nil {
+	if _, err := o.Roots.Verify(cert.DER, fleet.LastValid(cert.DER, o.Roots, now)); err != nil {
 		return err
 	}
 	if !cert.Owns(o.Name) {

@@ -9,7 +9,6 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/certificates/lastvalid"
 )
 
 // Memory is the node state that is persisted across restarts. Times are wall-clock times.
@@ -153,7 +152,7 @@ func (n *Node) restore(m Memory) {
 
 // restoreCert loads one persisted certificate, even if it has expired or was revoked.
 func (n *Node) restoreCert(der []byte, now time.Time) error {
-	validAt := lastvalid.Time(der, n.opts.Roots, now)
+	validAt := fleet.LastValid(der, n.opts.Roots, now)
 	cert, err := n.opts.Roots.VerifyIssued(der, validAt)
 	if err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/accessfile"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 )
 
 // applier is one run of rhumb apply.
@@ -179,7 +179,7 @@ func (a *applier) check(ctx context.Context, s store, edits []access.Edit) (warn
 	preview := access.NewPreview(s.Store, edits)
 	s.Store = preview
 	for _, e := range edits {
-		if r, isRoute := e.Record.(modelroute.Route); isRoute {
+		if r, isRoute := e.Record.(names.Route); isRoute {
 			if err := checkTargets(ctx, s, &r, a.force); err != nil {
 				return nil, fmt.Errorf("%s:%d: %s: %w", a.name, a.file.Line(e.Ref), e.Ref, err)
 			}

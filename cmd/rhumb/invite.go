@@ -22,7 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/invite"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
 	"github.com/rhumb-lb/rhumb/internal/text/shell"
 )
@@ -154,7 +154,7 @@ func (f *inviteFlags) invite(cmd *cobra.Command, dir string, names []string, cha
 // aliasLabels returns the DNS labels of the routes among some changes.
 func aliasLabels(changes []gossip.Change) (labels []string) {
 	for _, c := range changes {
-		var r modelroute.Route
+		var r names.Route
 		if c.Kind == gossip.RouteChange && c.ReadRecord(&r) == nil {
 			labels = append(labels, cmp.Or(r.Host, r.Name.Label()))
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -62,7 +62,7 @@ func (f *keyFlags) setUserFrom(source string) error {
 		return nil
 	}
 	f.key.UserFrom = source
-	return enduser.CheckSource(source)
+	return usage.CheckUserSource(source)
 }
 
 // parse returns the key that the flags describe, which has no hash yet.

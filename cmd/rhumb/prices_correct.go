@@ -14,7 +14,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 )
 
@@ -98,14 +97,14 @@ func isInteractive(w io.Writer) bool {
 }
 
 // costChanges is the output of rhumb prices set --dry-run.
-type costChanges []repricing.CostChange
+type costChanges []totals.CostChange
 
 // String formats a table with one row per month and team.
 func (all costChanges) String() string {
 	if len(all) == 0 {
 		return "no recorded cost changes"
 	}
-	return textTable("MONTH\tTEAM\tTOKENS\tBEFORE\tAFTER", all, func(c repricing.CostChange) []any {
+	return textTable("MONTH\tTEAM\tTOKENS\tBEFORE\tAFTER", all, func(c totals.CostChange) []any {
 		return []any{c.Month, terminalCell(c.Team), c.Tokens, c.Before, c.After}
 	})
 }

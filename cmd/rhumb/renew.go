@@ -19,7 +19,6 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
-	"github.com/rhumb-lb/rhumb/internal/certificates/lastvalid"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
@@ -210,7 +209,7 @@ func (f *renewFlags) findMembers(roots *fleet.Roots) (names []string, err error)
 		if _, err := os.Stat(filepath.Join(f.dir, name+".key")); err == nil {
 			names = append(names, name)
 		} else if x, err := readCertificate(filepath.Join(f.dir, e.Name())); err == nil {
-			if c, err := roots.Verify(x.Raw, lastvalid.Time(x.Raw, roots, x.NotAfter)); err == nil && c.Role != fleet.RoleOperator {
+			if c, err := roots.Verify(x.Raw, fleet.LastValid(x.Raw, roots, x.NotAfter)); err == nil && c.Role != fleet.RoleOperator {
 				f.keyless = append(f.keyless, c.Name)
 			}
 		}

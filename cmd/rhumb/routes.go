@@ -19,12 +19,12 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // splitUnits holds the values of --split-by.
-var splitUnits = []string{modelroute.ByConversation: "conversation", modelroute.ByRequest: "request", modelroute.ByKey: "key"}
+var splitUnits = []string{names.ByConversation: "conversation", names.ByRequest: "request", names.ByKey: "key"}
 
 func newRoutes() *cobra.Command {
 	var f changeFlags
@@ -77,8 +77,8 @@ This replaces the whole route, and overrides one of that name in agent.routes.`,
 	return cmd
 }
 
-func (f *routeFlags) parse(name string, targets []string) (modelroute.Route, error) {
-	r := modelroute.Route{Name: regions.ModelName(name), Host: f.host, Fallback: regions.ModelName(f.fallback)}
+func (f *routeFlags) parse(name string, targets []string) (names.Route, error) {
+	r := names.Route{Name: regions.ModelName(name), Host: f.host, Fallback: regions.ModelName(f.fallback)}
 	unit := slices.Index(splitUnits, f.splitBy)
 	switch label := cmp.Or(f.host, r.Name.Label()); {
 	case unit < 0:
@@ -88,7 +88,7 @@ func (f *routeFlags) parse(name string, targets []string) (modelroute.Route, err
 	case regions.ID(label).Validate() != nil || regions.ReservedLabel(label) != "":
 		return r, fmt.Errorf("the DNS label %q is invalid or reserved; choose another with --host", label)
 	}
-	if r.SplitBy = modelroute.Unit(unit); r.Fallback != "" {
+	if r.SplitBy = names.Unit(unit); r.Fallback != "" {
 		r.FallbackWait = f.fallbackWait
 	}
 	for _, text := range targets {
@@ -101,7 +101,7 @@ func (f *routeFlags) parse(name string, targets []string) (modelroute.Route, err
 	return r, r.Validate()
 }
 
-func parseTarget(text string, needsWeight bool) (t modelroute.Target, err error) {
+func parseTarget(text string, needsWeight bool) (t names.Target, err error) {
 	model, weight, weighted := strings.Cut(text, "=")
 	model, version, versioned := strings.Cut(model, "/versions/")
 	t.Model, t.Weight = regions.ModelName(model), 1
@@ -118,7 +118,7 @@ func parseTarget(text string, needsWeight bool) (t modelroute.Target, err error)
 	return t, nil
 }
 
-func setRoute(ctx context.Context, s store, r modelroute.Route) error {
+func setRoute(ctx context.Context, s store, r names.Route) error {
 	var replaced string
 	receipt, err := s.Change(ctx, gossip.RouteChange, string(r.Name), func(current *gossip.Change) (any, error) {
 		replaced = ""
@@ -136,7 +136,7 @@ func setRoute(ctx context.Context, s store, r modelroute.Route) error {
 }
 
 // checkTargets refuses a route that would fail requests because a target is an alias or, unless forced, has no pods.
-func checkTargets(ctx context.Context, s store, r *modelroute.Route, force bool) error {
+func checkTargets(ctx context.Context, s store, r *names.Route, force bool) error {
 	others, err := s.Records(ctx, gossip.RouteChange)
 	if err != nil {
 		return err
@@ -146,7 +146,7 @@ func checkTargets(ctx context.Context, s store, r *modelroute.Route, force bool)
 		return err
 	}
 	table = table.WithRoutes(others.Routes())
-	for _, t := range append(slices.Clone(r.Targets), modelroute.Target{Model: r.Fallback}) {
+	for _, t := range append(slices.Clone(r.Targets), names.Target{Model: r.Fallback}) {
 		if table.IsAlias(t.Model) {
 			return badInput{fmt.Errorf("%q is an alias, and a route cannot lead to another route; name the engine's model", t.Model)}
 		}
@@ -186,7 +186,7 @@ func checkTargets(ctx context.Context, s store, r *modelroute.Route, force bool)
 }
 
 // usedModels returns the models to which a route sends requests.
-func usedModels(r *modelroute.Route) (used []regions.ModelName) {
+func usedModels(r *names.Route) (used []regions.ModelName) {
 	for _, t := range r.Targets {
 		if t.Weight > 0 {
 			used = append(used, t.Model)
@@ -237,7 +237,7 @@ type routeInfo struct {
 }
 
 func describeRoute(c *gossip.Change) routeInfo {
-	var r modelroute.Route
+	var r names.Route
 	var info routeInfo
 	if c.ReadRecord(&r) == nil && r.Validate() == nil {
 		info = infoOf(&r)
@@ -246,9 +246,9 @@ func describeRoute(c *gossip.Change) routeInfo {
 	return info
 }
 
-func infoOf(r *modelroute.Route) routeInfo {
+func infoOf(r *names.Route) routeInfo {
 	info := routeInfo{Fallback: string(r.Fallback), Host: r.Host}
-	if r.SplitBy != modelroute.ByConversation && int(r.SplitBy) < len(splitUnits) {
+	if r.SplitBy != names.ByConversation && int(r.SplitBy) < len(splitUnits) {
 		info.SplitBy = splitUnits[r.SplitBy]
 	}
 	for _, t := range r.Targets {

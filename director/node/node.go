@@ -33,7 +33,6 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
-	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/net/hairpin"
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
@@ -62,7 +61,7 @@ type Node struct {
 	peerListener net.Listener // serves totals to the other directors
 
 	answerer  *answerer
-	prices    *repricing.Keeper
+	prices    *totals.Backfiller
 	acme      *acme.Book       // ACME challenge records
 	presented challenges.Table // the members' own ACME challenge records
 	dns       *dnsserver.Server

@@ -20,7 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
+	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
@@ -95,7 +95,7 @@ var operations = []operation{
 		"since: The first day, in UTC, such as 2026-01-02; by default today", "until: The last day; by default today",
 		"by: The columns to group by, any of month,day,team,key,user,model,region; by default key,model", "key: Count only this key", "model: Count only this model",
 	}},
-	{pattern: "GET /api/v1/usage/preview", id: "previewCorrection", summary: "Show what a correction of a price would change", response: repricing.Preview{},
+	{pattern: "GET /api/v1/usage/preview", id: "previewCorrection", summary: "Show what a correction of a price would change", response: totals.Preview{},
 		params: []string{"correction: The correction in JSON, as rhumb prices set sends it"}},
 	{pattern: "GET /api/v1/requests", id: "listRequests", summary: "List recent requests with their steps", response: usage.Requests{}, params: []string{
 		"id: List only the records with this request ID or trace ID", "show: latest, slowest or errors; by default latest",
@@ -174,7 +174,7 @@ func newSchemas(t *testing.T) *schemas {
 			return nil
 		},
 	}}
-	for _, dir := range []string{"../adminapi", "../today", "../../gossip/operator", "../../gossip/internal/changeset", "../../internal/access/override", "../../internal/billing/usage", "../../internal/status/backends", "../../internal/status/keylist", "../../internal/status/overload"} {
+	for _, dir := range []string{"../adminapi", "../today", "../../gossip/operator", "../../gossip/changeset", "../../internal/access/override", "../../internal/billing/usage", "../../internal/status/backends", "../../internal/status/keylist", "../../internal/status/overload"} {
 		if err := s.reflector.AddGoComments(reflect.TypeFor[Node]().PkgPath(), dir); err != nil {
 			t.Fatal(err)
 		}

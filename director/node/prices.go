@@ -9,7 +9,6 @@ import (
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
@@ -23,7 +22,7 @@ type fleetPrices struct {
 	book    *budget.Book // replaced rather than changed
 }
 
-// current implements [repricing.Keeper.Book].
+// current implements [totals.Backfiller.Book].
 func (p *fleetPrices) current() *budget.Book {
 	if p.gossip.ChangesMissing() != nil {
 		return nil
@@ -51,16 +50,16 @@ func (p *fleetPrices) current() *budget.Book {
 // countsLag allows for a lost report of an agent's counts, and for their handover to a new director.
 const countsLag = 5 * time.Second
 
-func (n *Node) newPriceKeeper() *repricing.Keeper {
+func (n *Node) newPriceKeeper() *totals.Backfiller {
 	prices := &fleetPrices{gossip: n.gossip, applied: new(gossip.ChangeSet), book: new(budget.Book)}
-	return &repricing.Keeper{
+	return &totals.Backfiller{
 		Totals: func() (*totals.Store, error) { return n.totals, nil },
 		Book:   prices.current, Now: n.opts.Now,
 		Days: n.counts.Ledger, Months: n.counts.Months, CountsLag: countsLag,
 	}
 }
 
-// adminPreview serves [repricing.PreviewPath].
+// adminPreview serves [totals.PreviewPath].
 func (n *Node) adminPreview(r *http.Request) (any, error) {
 	members, unread := n.usage.Refresh(r.Context(), n.opts.Now().UTC().Format(time.DateOnly))
 	preview, err := n.prices.ServePreview(r, members...)

@@ -21,7 +21,6 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/net/probepolicy"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -33,7 +32,7 @@ var errOwnExpired = errors.New("this director's certificate has expired, so it c
 var errNoAddress = errors.New("the endpoint has no address yet")
 
 // prober probes every region's first endpoint, at one of the addresses that clients are given. It asks for the region's
-// statuses only if [probepolicy.NeedsStatus], and handles them as if they had arrived by gossip.
+// statuses only if [mind.NeedsStatus], and handles them as if they had arrived by gossip.
 type prober struct {
 	client    *probeclient.Client
 	addresses *addresses.Monitor
@@ -157,7 +156,7 @@ func (p *prober) needsStatus(r *regions.Region, now time.Time) bool {
 	p.mu.Lock()
 	signed := p.signed[r.ID]
 	p.mu.Unlock()
-	return probepolicy.NeedsStatus(p.member.Snapshot(), r, signed, now)
+	return mind.NeedsStatus(p.member.Snapshot(), r, signed, now)
 }
 
 // get sends a request to the region's next address. Status 200 saves a check of that address.

@@ -19,7 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/dnsserver/doh"
-	"github.com/rhumb-lb/rhumb/internal/access/livetls"
+	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 )
@@ -27,7 +27,7 @@ import (
 // redirectServer is the redirector's HTTP server, with a replaceable handler and certificate.
 type redirectServer struct {
 	server  *http.Server
-	tls     *livetls.Config
+	tls     *admin.LiveTLS
 	handler atomic.Pointer[redirect.Handler]
 	dns     func(query []byte, client netip.Addr) []byte // nil if DNS over HTTPS is disabled
 	guard   *guard.Guard
@@ -39,7 +39,7 @@ type redirectServer struct {
 // newRedirectServer serves HTTP/1.1 and HTTP/2, including prior-knowledge h2c. The redirect handler sets its own
 // deadlines for bodies.
 func newRedirectServer(h *redirect.Handler, c *tls.Config, prefersHTTP2 bool, log *slog.Logger) *redirectServer {
-	f := &redirectServer{tls: livetls.New(c)}
+	f := &redirectServer{tls: admin.NewLiveTLS(c)}
 	f.handler.Store(h)
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)

@@ -9,11 +9,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/gossip/internal/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/fleet/fleetchange"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -109,7 +108,7 @@ func listChanges(n *gossip.Node, r *http.Request) (Changes, error) {
 	}
 	set, _ := n.ChangeSet()
 	kind := query.Get("kind")
-	if !slices.Contains([]string{gossip.KeyChange, gossip.GraceChange, gossip.RouteChange, gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind, fleetchange.TokenKind}, kind) {
+	if !slices.Contains([]string{gossip.KeyChange, gossip.GraceChange, gossip.RouteChange, gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind, changeset.TokenKind}, kind) {
 		return out, admin.Invalid("kind %q: want key, grace, route, team, price, correction or token", kind)
 	}
 	if query.Has("name") {

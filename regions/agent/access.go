@@ -12,7 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/cors"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
@@ -23,7 +23,7 @@ type access struct {
 	report regions.Access
 
 	configuredKeys   *keyring.Ring
-	configuredRoutes []modelroute.Route
+	configuredRoutes []names.Route
 	digest           uint64 // of the configured API keys and issuers; never 0
 	issuersDigest    uint64
 	subjectClaims    map[string]string // by issuer

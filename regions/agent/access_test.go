@@ -15,7 +15,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/access/ticket"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
@@ -25,8 +24,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/tenants/issuertest"
 )
 
-func alias(name, model, fallback regions.ModelName) modelroute.Route {
-	return modelroute.Route{Name: name, Targets: []modelroute.Target{{Model: model, Weight: 1}}, Fallback: fallback}
+func alias(name, model, fallback regions.ModelName) names.Route {
+	return names.Route{Name: name, Targets: []names.Target{{Model: model, Weight: 1}}, Fallback: fallback}
 }
 
 // ringOf returns a ring with a key for each ID. tokenOf gives the key's token.
@@ -59,7 +58,7 @@ func TestTokenAndAliasThroughSpillover(t *testing.T) {
 	m.count = 1
 	start := func(region regions.ID, model string) *site {
 		o, pods := m.options(region, model)
-		o.Keys, o.Routes = ringOf(t), []modelroute.Route{alias("chat", "mistral", "")}
+		o.Keys, o.Routes = ringOf(t), []names.Route{alias("chat", "mistral", "")}
 		o.Issuers = []issuer.Issuer{{Name: "corp", URL: login.URL, Audience: issuertest.Audience, Grants: []issuer.Grant{
 			{Claim: "groups", Value: "us", Key: keyring.Key{Regions: []regions.ID{"us-east"}}},
 			{Claim: "groups", Value: "ml", Key: keyring.Key{Models: []regions.ModelName{"chat"}}},
@@ -123,7 +122,7 @@ func TestGRPCFallbackAndRevocation(t *testing.T) {
 	m := newMembers(t)
 	m.count = 1
 	o, pods := m.options("eu-west", "llama")
-	o.Keys, o.Routes = ringOf(t, "team"), []modelroute.Route{alias("chat", "absent", "llama")}
+	o.Keys, o.Routes = ringOf(t, "team"), []names.Route{alias("chat", "absent", "llama")}
 	s := m.start(o, pods)
 	ctx := metadata.AppendToOutgoingContext(t.Context(), "x-api-key", tokenOf("team"))
 	if res, err := s.grpcClient(nil).ModelMetadata(ctx, &pb.ModelMetadataRequest{Name: "chat"}); res.GetName() != "llama" {
@@ -154,7 +153,7 @@ func TestReloadOfKeysAndRoutesDropsNoStream(t *testing.T) {
 	m := newMembers(t)
 	m.count, m.slots = 1, streams
 	o, pods := m.options("eu-west", "llama", "mistral")
-	o.Keys, o.Routes = ringOf(t, "team"), []modelroute.Route{alias("chat", "llama", "mistral")}
+	o.Keys, o.Routes = ringOf(t, "team"), []names.Route{alias("chat", "llama", "mistral")}
 	s := m.start(o, pods)
 	pods[0].Slow(100) // until Heal, a stream would take longer than testTimeout
 	var wg sync.WaitGroup
@@ -168,7 +167,7 @@ func TestReloadOfKeysAndRoutesDropsNoStream(t *testing.T) {
 	}
 	regionstest.Eventually(t, testTimeout, func() bool { return inFlightOn(pods[0]) == streams }, "all streams are running")
 	for i := range 20 {
-		o.Keys, o.Routes = ringOf(t, fmt.Sprint("other", i)), []modelroute.Route{alias("chat", "mistral", "")}[:i%2]
+		o.Keys, o.Routes = ringOf(t, fmt.Sprint("other", i)), []names.Route{alias("chat", "mistral", "")}[:i%2]
 		if err := s.Reload(o); err != nil {
 			t.Error(err)
 		}
@@ -189,12 +188,12 @@ func TestRouteStatuses(t *testing.T) {
 	models := []regions.ModelStatus{
 		{Name: "down", PoolID: 1}, {Name: "new", PoolID: 2, Pods: up}, {Name: "old", PoolID: 3, Pods: up}, {Name: "retired", PoolID: 4},
 	}
-	routes := []modelroute.Route{
-		{Name: "chat", Targets: []modelroute.Target{{Model: "old", Weight: 1}, {Model: "new", Weight: 2}, {Model: "elsewhere", Weight: 3}}},
+	routes := []names.Route{
+		{Name: "chat", Targets: []names.Target{{Model: "old", Weight: 1}, {Model: "new", Weight: 2}, {Model: "elsewhere", Weight: 3}}},
 		alias("absent", "elsewhere", "new"), alias("down", "down", "new"), alias("old", "new", ""), alias("retired", "new", ""),
 		alias("stranded", "nowhere", "new"),
-		{Name: "survives", Targets: []modelroute.Target{{Model: "down", Weight: 9}, {Model: "new"}, {Model: "old", Weight: 1}}},
-		{Name: "travels", Targets: []modelroute.Target{{Model: "retired", Weight: 9}, {Model: "old", Weight: 1}}},
+		{Name: "survives", Targets: []names.Target{{Model: "down", Weight: 9}, {Model: "new"}, {Model: "old", Weight: 1}}},
+		{Name: "travels", Targets: []names.Target{{Model: "retired", Weight: 9}, {Model: "old", Weight: 1}}},
 	}
 	table := names.Of("eu", listing.Model{Name: "down"}, listing.Model{Name: "new"}, listing.Model{Name: "old"}, listing.Model{Name: "elsewhere"})
 	var got []string

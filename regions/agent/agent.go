@@ -12,7 +12,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
-	"github.com/rhumb-lb/rhumb/internal/access/livetls"
 	"github.com/rhumb-lb/rhumb/internal/access/ticket"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
@@ -60,7 +59,7 @@ type Agent struct {
 	guard           *guard.Guard
 	counts          *keeper.Keeper // usage of the keys that have fleet-wide limits
 	server          *http1.Server
-	tls             *livetls.Config
+	tls             *admin.LiveTLS
 	admin           *admin.Mux
 	records         records
 	files           stateFiles

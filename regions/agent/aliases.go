@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
@@ -79,18 +78,18 @@ func aliasTargets(table *names.Table, own *listing.Listing, find statusFinder, i
 // mainTarget returns the status of the target with the highest weight, or nil if the region lists no target.
 // The fallback counts only if no region does, so that directors prefer those that can serve the route without it.
 // As for requests, a target that is down counts only if all are.
-func mainTarget(table *names.Table, r *modelroute.Route, find statusFinder, isDown downTest) *regions.ModelStatus {
-	if !slices.ContainsFunc(r.Targets, func(t modelroute.Target) bool { return table.Model(t.Model) != nil }) {
+func mainTarget(table *names.Table, r *names.Route, find statusFinder, isDown downTest) *regions.ModelStatus {
+	if !slices.ContainsFunc(r.Targets, func(t names.Target) bool { return table.Model(t.Model) != nil }) {
 		return find(r.Fallback)
 	}
 	best := heaviestListed(r, find)
 	if best == nil || best.Pods.Taking() > 0 || len(r.Targets) == 1 {
 		return best
 	}
-	return cmp.Or(heaviestListed(r.Only(func(t modelroute.Target) bool { return !isDown(t.Model) }), find), best)
+	return cmp.Or(heaviestListed(r.Only(func(t names.Target) bool { return !isDown(t.Model) }), find), best)
 }
 
-func heaviestListed(r *modelroute.Route, find statusFinder) (best *regions.ModelStatus) {
+func heaviestListed(r *names.Route, find statusFinder) (best *regions.ModelStatus) {
 	weight := 0
 	for _, t := range r.Targets {
 		if m := find(t.Model); m != nil && t.Weight > weight {
@@ -112,7 +111,7 @@ func (a *Agent) reportDanglingRoutes(now time.Time) {
 		return model != "" && !table.Has(model) && !slices.ContainsFunc(a.providers.Backends(), isHosted)
 	}
 	for _, r := range a.access.Load().policy.Routes {
-		for _, t := range append(slices.Clip(r.Targets), modelroute.Target{Model: r.Fallback, Weight: 1}) {
+		for _, t := range append(slices.Clip(r.Targets), names.Target{Model: r.Fallback, Weight: 1}) {
 			if t.Weight > 0 && isMissing(t.Model) {
 				dangling = append(dangling, t.Model+" of the route "+r.Name)
 			}

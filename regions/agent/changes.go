@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -27,7 +27,7 @@ type fleetAccess struct {
 	// release cannot enforce.
 	keys     map[string]*keyring.Key
 	graces   map[string]keyring.Grace
-	routes   map[regions.ModelName]modelroute.Route
+	routes   map[regions.ModelName]names.Route
 	book     budget.Book        // replaced rather than changed, because the gateway reads it
 	unusable map[[2]string]bool // by kind and name
 }
@@ -35,7 +35,7 @@ type fleetAccess struct {
 func newFleetAccess() *fleetAccess {
 	return &fleetAccess{
 		applied: new(gossip.ChangeSet), keys: map[string]*keyring.Key{}, graces: map[string]keyring.Grace{},
-		routes: map[regions.ModelName]modelroute.Route{}, unusable: map[[2]string]bool{},
+		routes: map[regions.ModelName]names.Route{}, unusable: map[[2]string]bool{},
 	}
 }
 
@@ -134,7 +134,7 @@ func (f *fleetAccess) applyRoute(c *gossip.Change) error {
 		delete(f.routes, name)
 		return nil
 	}
-	var r modelroute.Route
+	var r names.Route
 	if err := c.ReadRecord(&r); err != nil {
 		return err
 	}
@@ -151,16 +151,16 @@ func (f *fleetAccess) applyRoute(c *gossip.Change) error {
 }
 
 // over returns the configured routes with the fleet's in their place or after them.
-func (f *fleetAccess) over(configured []modelroute.Route) []modelroute.Route {
+func (f *fleetAccess) over(configured []names.Route) []names.Route {
 	routes := slices.Clone(configured)
 	for _, name := range slices.Sorted(maps.Keys(f.routes)) {
-		routes = modelroute.Override(routes, f.routes[name])
+		routes = names.Override(routes, f.routes[name])
 	}
 	return routes
 }
 
 // logOverridden logs the configured keys and routes that have no effect, so that editing them is not ignored silently.
-func (f *fleetAccess) logOverridden(keys *keyring.Ring, routes []modelroute.Route, log *slog.Logger) {
+func (f *fleetAccess) logOverridden(keys *keyring.Ring, routes []names.Route, log *slog.Logger) {
 	var names []string
 	for id, k := range withoutLapsed(f.keys, keys) {
 		if keys.Named(id) != nil && (k == nil || k.Digest() != keys.Named(id).Digest()) {
@@ -180,7 +180,7 @@ func (f *fleetAccess) logOverridden(keys *keyring.Ring, routes []modelroute.Rout
 }
 
 // routesDigest hashes routes, in any order. It leaves out settings that have no effect.
-func routesDigest(routes []modelroute.Route) (sum uint64) {
+func routesDigest(routes []names.Route) (sum uint64) {
 	for _, r := range routes {
 		if r.Fallback == "" {
 			r.FallbackWait = 0

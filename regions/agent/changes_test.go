@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -48,7 +48,7 @@ func TestChangesOverrideFiles(t *testing.T) {
 		m.count = 1
 		m.change(gossip.KeyChange, "leaked", nil) // before the agent starts
 		o, pods := m.options("eu-west", "v1", "v2")
-		o.Keys, o.Routes = ringOf(m.t, "leaked", "team", "future"), []modelroute.Route{alias("chat", "v1", "")}
+		o.Keys, o.Routes = ringOf(m.t, "leaked", "team", "future"), []names.Route{alias("chat", "v1", "")}
 		o.Gossip.ChangesFile = filepath.Join(dir, "changes")
 		s := m.start(o, pods)
 		expect := func(what, key string, status int, model string) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -33,7 +33,7 @@ func TestEachModelOnAStreamIsChecked(t *testing.T) {
 				o, pods := m.options("eu-west", "llama", "mistral")
 				o.resumes(m.t)
 				o.Keys, o.Standalone = ringWith(m.t, keyring.Key{ID: "team", Limits: c.key.Limits}), true
-				o.Routes = []modelroute.Route{{Name: "alias", Targets: []modelroute.Target{{Model: "mistral", Weight: 1}}}}
+				o.Routes = []names.Route{{Name: "alias", Targets: []names.Target{{Model: "mistral", Weight: 1}}}}
 				s := m.start(o, pods)
 				o.Keys = ringWith(m.t, c.key)
 				checkSecondRequest(m.t, s.streamAs(tokenOf("team")), func() error { return s.Reload(o) }, streamRequest(c.model, "second", "hi", 3), c.refusal)

@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -209,7 +209,7 @@ func TestOllamaAPIInAMixedFleet(t *testing.T) {
 		t := m.t
 		o := keyedOptions(t, keyring.Key{ID: "all"}, keyring.Key{ID: "one", Models: []regions.ModelName{"m"}},
 			keyring.Key{ID: "capped", Limits: quota.Limits{TokensPerDay: 30}})
-		o.Routes = []modelroute.Route{{Name: "fast", Targets: []modelroute.Target{{Model: "b:1b", Weight: 1}}}}
+		o.Routes = []names.Route{{Name: "fast", Targets: []names.Target{{Model: "b:1b", Weight: 1}}}}
 		s := m.startOn(o, http.HandlerFunc(otherEngine),
 			fakeOllama{version: "0.24.0", models: []string{"b:1b", "m:latest"}},
 			fakeOllama{version: "0.9.6", models: []string{"m:latest"}, broken: true})

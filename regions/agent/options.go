@@ -31,7 +31,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
@@ -108,7 +108,7 @@ type Options struct {
 	// Origins are the web origins whose pages may call the gateway.
 	Origins []string
 	// Routes are the aliases, splits and fallbacks of model names.
-	Routes []modelroute.Route
+	Routes []names.Route
 	// Book holds the teams and prices of a standalone agent. In a fleet, they come from the operators' changes.
 	Book budget.Book
 	// Providers are the hosted providers that keys may list.

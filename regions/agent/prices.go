@@ -5,14 +5,14 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
+	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 // newPriceKeeper returns the keeper of the agent's totals. In a fleet, the directors adjust the budgets.
-func (a *Agent) newPriceKeeper() *repricing.Keeper {
-	k := &repricing.Keeper{Totals: a.records.totals, Book: a.knownBook, Now: a.opts.Now}
+func (a *Agent) newPriceKeeper() *totals.Backfiller {
+	k := &totals.Backfiller{Totals: a.records.totals, Book: a.knownBook, Now: a.opts.Now}
 	if a.opts.Standalone {
 		k.Days = a.counts.Ledger
 		k.Months = a.counts.Months
@@ -20,7 +20,7 @@ func (a *Agent) newPriceKeeper() *repricing.Keeper {
 	return k
 }
 
-// knownBook implements [repricing.Keeper.Book].
+// knownBook implements [totals.Backfiller.Book].
 func (a *Agent) knownBook() *budget.Book {
 	if a.gossip != nil && a.gossip.ChangesMissing() != nil {
 		return nil

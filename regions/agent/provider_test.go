@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -62,7 +62,7 @@ func (s *hostedSite) start(m *members, providerURL string, roots *x509.CertPool)
 	o.resumes(t)
 	o.Standalone, o.FixedSlots, o.Linger = true, true, 0
 	o.Admit.OverflowAbove, o.Admit.OverflowBelow = 0, 0
-	o.Routes = []modelroute.Route{alias("chat", "llama", "")}
+	o.Routes = []names.Route{alias("chat", "llama", "")}
 	o.Providers = []Provider{{
 		Name: "acme", URL: providerURL + "/openai/v1?api-version=1", Credential: "operator", Roots: roots,
 		Models: map[regions.ModelName]string{"llama": "acme/llama", "hosted-only": "acme/other"}, TokensPerDay: 1000,

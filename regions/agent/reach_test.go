@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -19,9 +19,9 @@ func TestBoundKeyDoesNotWaitForAnotherRegionsModel(t *testing.T) {
 	m.count = 1
 	o, pods := m.options("eu-west", "llama")
 	o.Keys = ringWith(t, keyring.Key{ID: "bound", Regions: []regions.ID{"eu-west"}})
-	o.Routes = []modelroute.Route{
+	o.Routes = []names.Route{
 		alias("far", "big", ""), alias("far-then-near", "big", "llama"), alias("near-then-far", "llama", "big"),
-		{Name: "split", Targets: []modelroute.Target{{Model: "big", Weight: 99}, {Model: "llama", Weight: 1}}},
+		{Name: "split", Targets: []names.Target{{Model: "big", Weight: 99}, {Model: "llama", Weight: 1}}},
 	}
 	eu := m.start(o, pods)
 	m.start(m.options("us-east", "big"))

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -35,8 +35,8 @@ func (a *Agent) isRouted(m regions.ModelName) bool {
 		isFreeShortName := short != "" && name == short && table.Resolve(name) == nil
 		return isFreeShortName || table.Canonical(name) == m
 	}
-	return slices.ContainsFunc(a.access.Load().policy.Routes, func(r modelroute.Route) bool {
-		isTarget := slices.ContainsFunc(r.Targets, func(t modelroute.Target) bool { return spells(t.Model) && t.Weight > 0 })
+	return slices.ContainsFunc(a.access.Load().policy.Routes, func(r names.Route) bool {
+		isTarget := slices.ContainsFunc(r.Targets, func(t names.Target) bool { return spells(t.Model) && t.Weight > 0 })
 		isAliased := isTarget && !spells(r.Name)
 		return isAliased || spells(r.Fallback)
 	})

@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -53,7 +53,7 @@ func TestAdapterIsRetiredWithItsBase(t *testing.T) {
 func TestRetiredModelIsWithdrawnUntilTheRetirementEnds(t *testing.T) {
 	inVirtualTime(t, func(m *members) {
 		o, pods := m.options("eu-west", "llama", "old", "aliased")
-		o.Routes = []modelroute.Route{{Name: "chat", Targets: []modelroute.Target{{Model: "aliased", Weight: 1}}}}
+		o.Routes = []names.Route{{Name: "chat", Targets: []names.Target{{Model: "aliased", Weight: 1}}}}
 		s := m.start(o, pods)
 		m.waitForRegion("eu-west", "it reports", func(*regions.Region) bool { return true })
 		retire(t, m, 10*time.Second, "old", "aliased")

@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
@@ -32,11 +32,11 @@ type rollout struct {
 }
 
 // weights returns the route "chat" over the models "old" and "new", and over "idle" with no weight.
-func weights(old, canary int) []modelroute.Route {
-	return []modelroute.Route{{Name: "chat", Targets: []modelroute.Target{{Model: "old", Weight: old}, {Model: "new", Weight: canary}, {Model: "idle"}}}}
+func weights(old, canary int) []names.Route {
+	return []names.Route{{Name: "chat", Targets: []names.Target{{Model: "old", Weight: old}, {Model: "new", Weight: canary}, {Model: "idle"}}}}
 }
 
-func (m *members) startRollout(id regions.ID, routes []modelroute.Route, change func(*Options), models ...string) *rollout {
+func (m *members) startRollout(id regions.ID, routes []names.Route, change func(*Options), models ...string) *rollout {
 	m.t.Helper()
 	m.count = 0
 	o, _ := m.options(id, models...)
@@ -63,7 +63,7 @@ func (m *members) startRollout(id regions.ID, routes []modelroute.Route, change 
 
 func alone(o *Options) { o.Standalone = true }
 
-func (r *rollout) setRoutes(routes []modelroute.Route) {
+func (r *rollout) setRoutes(routes []names.Route) {
 	r.t.Helper()
 	r.o.Routes = routes
 	if err := r.Reload(r.o); err != nil {
@@ -232,14 +232,14 @@ func TestWaitingRequestsChangeTheirTarget(t *testing.T) {
 	dead := func(r *rollout) { r.kill("new") }
 	rollBack := func(r *rollout) { r.setRoutes(weights(1, 0)) }
 	for name, c := range map[string]struct {
-		routes         []modelroute.Route
+		routes         []names.Route
 		before, change func(*rollout)
 	}{
 		"a full target dies":           {weights(1, 1<<30), full, func(r *rollout) { r.pod["new"].Crash() }},
 		"a full target is rolled back": {weights(1, 1<<30), full, rollBack},
 		"a dead target is rolled back": {weights(0, 1), dead, rollBack},
-		"an alias is changed": {[]modelroute.Route{alias("chat", "new", "")}, dead, func(r *rollout) {
-			r.setRoutes([]modelroute.Route{alias("chat", "old", "")})
+		"an alias is changed": {[]names.Route{alias("chat", "new", "")}, dead, func(r *rollout) {
+			r.setRoutes([]names.Route{alias("chat", "old", "")})
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -351,7 +351,7 @@ func TestHostedTargetIsUpWhileItsProviderIs(t *testing.T) {
 		_, _ = io.WriteString(w, hostedChunk+"data: [DONE]\n\n")
 	})
 	policy := s.access.Load().policy
-	policy.Routes = []modelroute.Route{{Name: "chat", Targets: []modelroute.Target{{Model: "llama", Weight: 1}, {Model: "hosted-only", Weight: 1 << 30}}}}
+	policy.Routes = []names.Route{{Name: "chat", Targets: []names.Target{{Model: "llama", Weight: 1}, {Model: "hosted-only", Weight: 1 << 30}}}}
 	s.gateway.SetPolicy(policy)
 	want := func(key, want string) {
 		t.Helper()

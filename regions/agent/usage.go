@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
-	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
@@ -43,10 +42,10 @@ type Tracing struct {
 
 // records holds the destinations of request records.
 type records struct {
-	ledger   *totals.Store            // nil with Usage.File; see totals
-	file     *usagefile.Shared        // nil without Usage.File
-	tracer   *tracing.Tracer          // nil without Tracing.Endpoint
-	prices   func() *repricing.Keeper // created on first use, when the agent is assembled
+	ledger   *totals.Store             // nil with Usage.File; see totals
+	file     *usagefile.Shared         // nil without Usage.File
+	tracer   *tracing.Tracer           // nil without Tracing.Endpoint
+	prices   func() *totals.Backfiller // created on first use, when the agent is assembled
 	outages  *outage.Watch
 	running  atomic.Int64 // requests in progress
 	receipts atomic.Int64 // directors that have saved the final count

@@ -11,7 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 )
 
@@ -41,7 +41,7 @@ func (p *versionedPod) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func TestRequestsGoToPodsWithTheirVersion(t *testing.T) {
 	inVirtualTime(t, func(m *members) {
 		o, simulated := m.options("us-east", "llama")
-		o.Routes = []modelroute.Route{{Name: "canary", SplitBy: modelroute.ByRequest, Targets: []modelroute.Target{
+		o.Routes = []names.Route{{Name: "canary", SplitBy: names.ByRequest, Targets: []names.Target{
 			{Model: "llama", Version: 1, Weight: 1}, {Model: "llama", Version: 2, Weight: 1},
 		}}}
 		specs, pods := podsOf(m.t, &o), make([]versionedPod, len(simulated))

@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/internal/access/livetls"
+	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
@@ -247,7 +247,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	a.server = &http1.Server{HTTP: gateway.NewServer(handler, o.Head, a.log)}
 	a.guard = guard.New(guard.Options{Limits: o.connections(), Now: o.Now, Logger: parts, Registry: o.Registry})
 	a.guard.Attach(a.server.HTTP)
-	a.tls = livetls.New(o.serverTLS())
+	a.tls = admin.NewLiveTLS(o.serverTLS())
 	a.server.HTTP.TLSConfig = a.tls.HTTPServer(func(name string) bool { return !o.PreferHTTP2 && a.failsOver(name) })
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -21,7 +20,7 @@ func (withAdapter) Names() *names.Table { return names.Of("", listing.Model{Name
 func TestAdapterFromAHeaderReachesThePod(t *testing.T) {
 	e := newEngines(t, gateway.Policy{})
 	e.gateway = gateway.New(gateway.Options{Forward: withAdapter{e}})
-	e.setRoutes(modelroute.Route{Name: "tuned", Targets: []modelroute.Target{{Model: "v2", Weight: 1}}})
+	e.setRoutes(names.Route{Name: "tuned", Targets: []names.Target{{Model: "v2", Weight: 1}}})
 	const file = "--b\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\nx\r\n"
 	large := strings.Repeat("x", 2<<20)
 	for _, c := range []struct{ header, path, body, want string }{

@@ -11,7 +11,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/formats/peek"
-	"github.com/rhumb-lb/rhumb/regions/gateway/affinity"
 	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -154,7 +153,7 @@ func actualBoundary(declared string, body io.Reader) string {
 }
 
 func (inbound *requestState) scanJSON(body *client.Body) error {
-	o := peek.Object{Keep: affinity.PromptBytes, Triton: inbound.fields.Triton}
+	o := peek.Object{Keep: affinityPromptBytes, Triton: inbound.fields.Triton}
 	var native ollamaFields
 	o.Scalar = func(key, value string) {
 		if o.Triton || !o.InParameters() {

@@ -9,10 +9,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -51,7 +50,7 @@ func TestCorrectionReachesBudgetsThroughPartitionAndRestarts(t *testing.T) {
 		expectEverywhere := func(want usage.Money) {
 			t.Helper()
 			for range 2 { // the director may lack counts at first
-				repricing.AdjustBudgets(store, f.director.counts.Months, time.Now)
+				totals.AdjustBudgets(store, f.director.counts.Months, time.Now)
 				for range 30 {
 					f.tick()
 				}
@@ -103,7 +102,7 @@ func TestBudgetDoesNotStopAFreeModel(t *testing.T) {
 			p.Book.Prices[budget.Item{Model: "free"}] = budget.Price{}
 			p.Book.Prices[budget.Item{Model: "down"}] = budget.Price{}
 			for _, fallback := range []regions.ModelName{"llama", "free", "unpriced"} {
-				p.Routes = append(p.Routes, modelroute.Route{Name: "or-" + fallback, Targets: []modelroute.Target{{Model: "down", Weight: 1}}, Fallback: fallback})
+				p.Routes = append(p.Routes, names.Route{Name: "or-" + fallback, Targets: []names.Target{{Model: "down", Weight: 1}}, Fallback: fallback})
 			}
 		})
 		expectOnlyFree := func() {

@@ -21,7 +21,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -247,11 +246,11 @@ func TestRefusalByOneAccountCountsInNoOther(t *testing.T) {
 
 func TestWhichPriceApplies(t *testing.T) {
 	withTeam(t, quota.Limits{Budget: 100 * cent}, quota.Limits{}, func(t *testing.T, g *teamGateway) {
-		route := func(name, model, fallback regions.ModelName) modelroute.Route {
-			return modelroute.Route{Name: name, Targets: []modelroute.Target{{Model: model, Weight: 1}}, Fallback: fallback}
+		route := func(name, model, fallback regions.ModelName) names.Route {
+			return names.Route{Name: name, Targets: []names.Target{{Model: model, Weight: 1}}, Fallback: fallback}
 		}
 		g.edit(func(p *gateway.Policy) {
-			p.Routes = []modelroute.Route{route("falls-back", "down", "llama"), route("to-unpriced", "down", "new"), route("alias", "new", "")}
+			p.Routes = []names.Route{route("falls-back", "down", "llama"), route("to-unpriced", "down", "new"), route("alias", "new", "")}
 			for model, cents := range map[regions.ModelName]usage.Money{"down": 5, "alias": 7, "free": 0} {
 				p.Book.Prices[budget.Item{Model: model}] = budget.Price{Output: 1e6 * cents * cent}
 			}

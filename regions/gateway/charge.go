@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -59,7 +58,7 @@ func (g *Gateway) setCost(inbound *requestState, t tariff, rec *usage.Record) {
 
 // priceOf returns the price of the model and provider that have served a request. If those have none, the highest price of
 // the chosen model applies, so that a fallback is no way around a budget.
-func (g *Gateway) priceOf(inbound *requestState, t tariff, provider string) (budget.Price, pricing.Basis) {
+func (g *Gateway) priceOf(inbound *requestState, t tariff, provider string) (budget.Price, usage.Basis) {
 	sought := inbound.names.Sought(make([]budget.Item, 0, budget.UsualSought), provider, inbound.route.model, inbound.asked)
 	if _, found := budget.Find(t.book, sought); found {
 		return budget.BasisOf(t.book, sought)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
@@ -41,9 +40,9 @@ func (*describingForwarder) Statistics(context.Context) (modelstats.Report, erro
 // openDescribed returns a gateway, and the tokens of a key for all models and of one for llama.
 func openDescribed(t *testing.T) (d *testGateway, all, one string) {
 	keys, tokens := ring(t, keyring.Key{ID: "all"}, keyring.Key{ID: "one", Models: []regions.ModelName{"llama"}})
-	split := modelroute.Route{Name: "split", Targets: []modelroute.Target{{Model: "llama", Version: 2, Weight: 9}, {Model: "mistral", Weight: 1}}}
+	split := names.Route{Name: "split", Targets: []names.Target{{Model: "llama", Version: 2, Weight: 9}, {Model: "mistral", Weight: 1}}}
 	return open(t, func(o *gateway.Options) {
-		o.Forward, o.Policy.Keys, o.Policy.Routes = &describingForwarder{region: o.Region}, keys, []modelroute.Route{split}
+		o.Forward, o.Policy.Keys, o.Policy.Routes = &describingForwarder{region: o.Region}, keys, []names.Route{split}
 	}), tokens[0], tokens[1]
 }
 

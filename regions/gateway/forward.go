@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
@@ -41,9 +41,9 @@ type itinerary struct {
 
 	fleetStatus int // of the latest response from the fleet
 
-	target    modelroute.Target // the route's target, also while the request is with the fallback
-	movesLeft int               // how many more times the request may go to another target
-	next      choice            // where it goes if the present leg fails; route is nil if that is undecided
+	target    names.Target // the route's target, also while the request is with the fallback
+	movesLeft int          // how many more times the request may go to another target
+	next      choice       // where it goes if the present leg fails; route is nil if that is undecided
 }
 
 // maxMoves bounds how often a request changes its target, since each has its own queue timeout.
@@ -286,10 +286,10 @@ func (it *itinerary) renewLaneIfDown() {
 func (it *itinerary) fallBack(waited time.Duration) {
 	route := it.inbound.routing.route
 	it.g.metrics.fallbacks.WithLabelValues(string(route.Name)).Inc()
-	it.changeModel(modelroute.Target{Model: route.Fallback}, waited)
+	it.changeModel(names.Target{Model: route.Fallback}, waited)
 }
 
-func (it *itinerary) changeModel(to modelroute.Target, waited time.Duration) {
+func (it *itinerary) changeModel(to names.Target, waited time.Duration) {
 	inbound := it.inbound
 	inbound.maxWait = remainingWait(inbound.maxWait, waited)
 	it.g.serveBy(inbound, to)
@@ -319,7 +319,7 @@ func mayFallBack(inbound *requestState, req regions.Request) bool {
 	if route == nil || route.Fallback == "" || !inbound.rights().Model(route.Fallback) || inbound.routing.version != "" {
 		return false
 	}
-	return isStateless(req.State) && !inbound.routing.target.Same(modelroute.Target{Model: route.Fallback})
+	return isStateless(req.State) && !inbound.routing.target.Same(names.Target{Model: route.Fallback})
 }
 
 // isStateless reports whether a request needs nothing that a model holds.

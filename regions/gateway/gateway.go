@@ -45,13 +45,12 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/requestlog"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
-	"github.com/rhumb-lb/rhumb/regions/gateway/affinity"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/lanes"
@@ -241,7 +240,7 @@ type Policy struct {
 	// Origins are the web origins whose pages may call the gateway.
 	Origins cors.Origins
 	// Routes are the aliases, splits and fallbacks of model names. They must be valid.
-	Routes []modelroute.Route
+	Routes []names.Route
 	// Book holds the teams and prices.
 	Book budget.Book
 }
@@ -257,7 +256,7 @@ type accessPolicy struct {
 
 	tokens         *issuer.Verifier
 	origins        cors.Origins
-	routes         []modelroute.Route
+	routes         []names.Route
 	names          atomic.Pointer[routedNames]
 	book           budget.Book
 	responses      *responseid.Sealer
@@ -504,7 +503,7 @@ func (g *Gateway) request(inbound *requestState, r *http.Request) regions.Reques
 		Version:     inbound.modelVersion(),
 		Client:      inbound.client,
 		URI:         r.RequestURI,
-		Affinity:    affinity.Of(g.opts.Affinity(inbound.route.model), r, inbound.client, keyLabel(inbound.key), inbound.prompt),
+		Affinity:    affinityOf(g.opts.Affinity(inbound.route.model), r, inbound.client, keyLabel(inbound.key), inbound.prompt),
 		Frontend:    inbound.route.frontend,
 		Engine:      inbound.route.engine,
 		Aside:       inbound.route.takesNoSlot(),

@@ -10,7 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
@@ -31,13 +31,13 @@ type routing struct {
 type splitMemory struct {
 	// targets holds the target of each recent Triton sequence and request ID, so that later steps and
 	// cancellations find it even after the weights have changed.
-	targets *lru.Cache[uint64, modelroute.Target]
+	targets *lru.Cache[uint64, names.Target]
 	// openings holds the hashes of recent first turns of conversations.
 	openings [1024]atomic.Uint64
 }
 
 func newSplitMemory() *splitMemory {
-	targets, _ := lru.New[uint64, modelroute.Target](1 << 16) // fails only for a size below 1
+	targets, _ := lru.New[uint64, names.Target](1 << 16) // fails only for a size below 1
 	return &splitMemory{targets: targets}
 }
 
@@ -55,7 +55,7 @@ func (g *Gateway) resolve(inbound *requestState, r *http.Request) error {
 	inbound.routing.route = route
 	inbound.routing.version = inbound.route.version
 	if route == nil {
-		g.serveBy(inbound, modelroute.Target{Model: model})
+		g.serveBy(inbound, names.Target{Model: model})
 		return nil
 	}
 	if target, ok := g.holder(inbound); ok {
@@ -78,7 +78,7 @@ func (g *Gateway) resolve(inbound *requestState, r *http.Request) error {
 }
 
 // serveBy makes target the model that serves a routed request.
-func (g *Gateway) serveBy(inbound *requestState, target modelroute.Target) {
+func (g *Gateway) serveBy(inbound *requestState, target names.Target) {
 	inbound.routing.target = target
 	inbound.route.model = target.Model
 	inbound.route.version = cmp.Or(inbound.routing.version, versionOf(target))
@@ -89,7 +89,7 @@ func (g *Gateway) serveBy(inbound *requestState, target modelroute.Target) {
 }
 
 // versionOf returns a target's Triton model version, or "" if it has none.
-func versionOf(t modelroute.Target) string {
+func versionOf(t names.Target) string {
 	if t.Version == 0 {
 		return ""
 	}
@@ -110,16 +110,16 @@ func (inbound *requestState) stateHash() (hash uint64, ok bool) {
 }
 
 // holder returns the target that holds the state that a routed request continues, if that is known.
-func (g *Gateway) holder(inbound *requestState) (modelroute.Target, bool) {
+func (g *Gateway) holder(inbound *requestState) (names.Target, bool) {
 	route := inbound.routing.route
 	stored := inbound.routing.stored
 	if began := inbound.continues; began.Model != "" && stored.engine == "" {
-		return route.Find(inbound.rights().Via(route), func(t modelroute.Target) bool {
+		return route.Find(inbound.rights().Via(route), func(t names.Target) bool {
 			return t.Model == began.Model && (t.Version == 0 || int64(t.Version) == began.Version)
 		})
 	}
 	if stored.engine != "" {
-		return route.Find(inbound.rights().Via(route), func(t modelroute.Target) bool { return stored.heldBy(t.Model) })
+		return route.Find(inbound.rights().Via(route), func(t names.Target) bool { return stored.heldBy(t.Model) })
 	}
 	if hash, ok := inbound.stateHash(); ok && !inbound.state.of(inbound.route).Creates {
 		if earlier, known := g.splits.targets.Get(hash); known {
@@ -129,9 +129,9 @@ func (g *Gateway) holder(inbound *requestState) (modelroute.Target, bool) {
 	// A response ID that is not encrypted was issued before the route existed. If the route is named after
 	// one of its targets, that model holds the response.
 	if state := inbound.state.of(inbound.route); state.Kind == regions.StateResponse && state.ID != "" {
-		return route.Find(inbound.rights().Via(route), func(t modelroute.Target) bool { return t.Model == inbound.names.Canonical(route.Name) })
+		return route.Find(inbound.rights().Via(route), func(t names.Target) bool { return t.Model == inbound.names.Canonical(route.Name) })
 	}
-	return modelroute.Target{}, false
+	return names.Target{}, false
 }
 
 // splitHash returns a hash that is equal for the requests that must share a target, and random for others.
@@ -140,12 +140,12 @@ func (g *Gateway) splitHash(inbound *requestState, r *http.Request) uint64 {
 	caller := string(route.Name) + "\x00" + keyLabel(inbound.key)
 	chat := inbound.route.name == routeChat || inbound.route.name == routeMessages || inbound.route.name == routeResponses
 	switch {
-	case route.SplitBy == modelroute.ByKey && inbound.key != nil:
+	case route.SplitBy == names.ByKey && inbound.key != nil:
 		return xxhash.Sum64String(caller)
 	case inbound.state.of(inbound.route).Kind == regions.StateSequence:
 		hash, _ := inbound.stateHash()
 		return hash
-	case route.SplitBy == modelroute.ByConversation && chat:
+	case route.SplitBy == names.ByConversation && chat:
 		text, firstTurn := opening(g.storedBody(r).Content())
 		hash := xxhash.Sum64String(caller + "\x00" + text)
 		// A first turn that repeats, as in a load test, is assigned at random. Otherwise all its copies
@@ -165,7 +165,7 @@ func (g *Gateway) storedBody(r *http.Request) *client.Body {
 }
 
 // versionAt returns the Triton model version that a pod of a target would be asked for, or 0 if there is none.
-func (inbound *requestState) versionAt(t modelroute.Target) int64 {
+func (inbound *requestState) versionAt(t names.Target) int64 {
 	return inbound.versionOr(cmp.Or(inbound.routing.version, versionOf(t)))
 }
 

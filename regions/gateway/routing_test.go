@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
@@ -51,7 +51,7 @@ func (e *engines) restart() {
 	}})
 }
 
-func (e *engines) setRoutes(routes ...modelroute.Route) {
+func (e *engines) setRoutes(routes ...names.Route) {
 	e.policy.Routes = routes
 	e.gateway.SetPolicy(e.policy)
 }
@@ -128,8 +128,8 @@ func (e *engines) respond(key, request, body string) (r response) {
 	return r
 }
 
-func split(name regions.ModelName, v1, v2 int) modelroute.Route {
-	return modelroute.Route{Name: name, Targets: []modelroute.Target{{Model: "v1", Weight: v1}, {Model: "v2", Weight: v2}}}
+func split(name regions.ModelName, v1, v2 int) names.Route {
+	return names.Route{Name: name, Targets: []names.Target{{Model: "v1", Weight: v1}, {Model: "v2", Weight: v2}}}
 }
 
 func keyFor(id string, models ...regions.ModelName) keyring.Key {
@@ -139,7 +139,7 @@ func keyFor(id string, models ...regions.ModelName) keyring.Key {
 const postChat = "POST /v1/chat/completions"
 
 func TestAliasIsReplacedInPathAndBody(t *testing.T) {
-	e := newEngines(t, gateway.Policy{Routes: []modelroute.Route{{Name: "chat", Targets: []modelroute.Target{{Model: "v1", Version: 3, Weight: 1}}}}})
+	e := newEngines(t, gateway.Policy{Routes: []names.Route{{Name: "chat", Targets: []names.Target{{Model: "v1", Version: 3, Weight: 1}}}}})
 	form := func(model string) string {
 		return "--b\r\nContent-Disposition: form-data; name=\"model\"\r\n\r\n" + model + "\r\n--b--\r\n"
 	}
@@ -165,7 +165,7 @@ func TestKeyRestrictionsHoldThroughRoutes(t *testing.T) {
 	chat := split("chat", 1, 0)
 	chat.Fallback = "small"
 	eu := keyring.Key{ID: "eu", Regions: []regions.ID{"eu"}}
-	e := newEngines(t, gateway.Policy{Routes: []modelroute.Route{chat, split("v1", 1, 1<<30)}},
+	e := newEngines(t, gateway.Policy{Routes: []names.Route{chat, split("v1", 1, 1<<30)}},
 		keyFor("alias", "chat"), keyFor("both", "chat", "small"), keyFor("v1", "v1"), keyFor("v2", "v2"), keyFor("small", "small"), eu)
 	for _, tt := range []struct{ key, model, healthy, v1Down, listed string }{
 		{"alias", "chat", "v1", "503", "chat"},
@@ -201,8 +201,8 @@ func TestKeyRestrictionsHoldThroughRoutes(t *testing.T) {
 }
 
 func TestWhenToFallBack(t *testing.T) {
-	e := newEngines(t, gateway.Policy{Routes: []modelroute.Route{
-		{Name: "v1", Targets: []modelroute.Target{{Model: "v1", Weight: 1}}, Fallback: "small", FallbackWait: time.Second},
+	e := newEngines(t, gateway.Policy{Routes: []names.Route{
+		{Name: "v1", Targets: []names.Target{{Model: "v1", Weight: 1}}, Fallback: "small", FallbackWait: time.Second},
 	}})
 	for _, tt := range []struct{ reason, request, body, want string }{
 		{"queue-timeout", postChat, `{"model":"v1"}`, "small"},
@@ -265,7 +265,7 @@ func TestWhenToLeaveATargetThatHasDied(t *testing.T) {
 		{502, "pod-lost", "false", "all", postChat, chat, "502"}, // it kills pods
 		{502, "pod-lost", "", "all", infer, "{}", "502"},         // it may have had effects
 	} {
-		e := newEngines(t, gateway.Policy{Routes: []modelroute.Route{route}}, keyFor("all"), keyFor("narrow", "v2", "small"))
+		e := newEngines(t, gateway.Policy{Routes: []names.Route{route}}, keyFor("all"), keyFor("narrow", "v2", "small"))
 		e.refuse["v2"] = tt.reason
 		e.gateway = gateway.New(gateway.Options{Forward: &failingEngines{e, tt.status, tt.shouldRetry, map[regions.ModelName]bool{}}, Policy: e.policy})
 		if got := e.served(tt.key, tt.request, tt.body); got != tt.want {
@@ -340,7 +340,7 @@ func TestStoredResponseBelongsToItsKey(t *testing.T) {
 
 func TestStoredResponseStaysOnItsModel(t *testing.T) {
 	for name, keys := range map[string][]keyring.Key{"with keys": {keyFor("a", "chat")}, "without keys": nil} {
-		e := newEngines(t, gateway.Policy{Routes: []modelroute.Route{split("chat", 1, 0)}}, keys...)
+		e := newEngines(t, gateway.Policy{Routes: []names.Route{split("chat", 1, 0)}}, keys...)
 		id := e.respond("a", "POST /v1/responses", `{"model":"chat"}`).ID
 		e.setRoutes(split("chat", 0, 1))
 		e.restart()

@@ -3,7 +3,6 @@ package gateway
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -12,16 +11,16 @@ import (
 
 // choice is the target that a route gives a request.
 type choice struct {
-	route  *modelroute.Route
-	target modelroute.Target
+	route  *names.Route
+	target names.Target
 	// passed is the target that the weights alone give, if that is down and another takes its place.
-	passed modelroute.Target
+	passed names.Target
 }
 
 // choose returns a request's target. Those that are down have no weight, unless all are. The hash then spreads their share
 // over the others, and moves no other request.
-func (g *Gateway) choose(inbound *requestState, route *modelroute.Route, allows modelroute.Allows) (choice, bool) {
-	among := func(r *modelroute.Route) (modelroute.Target, bool) {
+func (g *Gateway) choose(inbound *requestState, route *names.Route, allows names.Allows) (choice, bool) {
+	among := func(r *names.Route) (names.Target, bool) {
 		if inbound.routing.looksUp {
 			return r.Heaviest(allows)
 		}
@@ -31,17 +30,17 @@ func (g *Gateway) choose(inbound *requestState, route *modelroute.Route, allows 
 	if !ok || len(route.Targets) == 1 || g.isUp(inbound, first) {
 		return choice{route: route, target: first}, ok
 	}
-	if other, ok := among(route.Only(func(t modelroute.Target) bool { return g.isUp(inbound, t) && g.canCharge(inbound, t.Model) })); ok {
+	if other, ok := among(route.Only(func(t names.Target) bool { return g.isUp(inbound, t) && g.canCharge(inbound, t.Model) })); ok {
 		return choice{route, other, first}, true
 	}
-	if other, ok := among(route.Only(func(t modelroute.Target) bool { return !g.isOutOfReach(inbound, t.Model) })); ok {
+	if other, ok := among(route.Only(func(t names.Target) bool { return !g.isOutOfReach(inbound, t.Model) })); ok {
 		first = other // its pods may return
 	}
 	return choice{route: route, target: first}, true
 }
 
 // isUp reports whether a pod, busy or not, or one of the key's providers has a target for the request.
-func (g *Gateway) isUp(inbound *requestState, t modelroute.Target) bool {
+func (g *Gateway) isUp(inbound *requestState, t names.Target) bool {
 	if !g.isOutOfReach(inbound, t.Model) && !g.forwarder.IsDown(g.needsOf(inbound, t)) {
 		return true
 	}
@@ -50,7 +49,7 @@ func (g *Gateway) isUp(inbound *requestState, t modelroute.Target) bool {
 }
 
 // needsOf returns the part of a request for a target that decides which pods and regions may serve it.
-func (g *Gateway) needsOf(inbound *requestState, t modelroute.Target) regions.Request {
+func (g *Gateway) needsOf(inbound *requestState, t names.Target) regions.Request {
 	return regions.Request{
 		Model: t.Model, Version: inbound.versionAt(t), Frontend: inbound.route.frontend, Engine: inbound.route.engine,
 		Key: keyLabel(inbound.key), Team: g.tariffOf(inbound).team(), Only: inbound.key.Bound(), Residency: g.spillResidency(inbound),
@@ -77,13 +76,13 @@ func (g *Gateway) countPassed(inbound *requestState, c choice) {
 
 // chooseAgain returns a request's target under the present routes, if it should leave the given one for that. It may be
 // called from any goroutine.
-func (g *Gateway) chooseAgain(inbound *requestState, from modelroute.Target) (choice, bool) {
+func (g *Gateway) chooseAgain(inbound *requestState, from names.Target) (choice, bool) {
 	policy := g.policy.Load()
 	table := g.namesUnder(policy)
 	rights := rightsNow(policy, inbound, table)
 	route := rights.Route(inbound.asked)
 	if route == nil { // it has been removed
-		route = &modelroute.Route{Name: inbound.asked, Targets: []modelroute.Target{{Model: table.Canonical(inbound.asked), Weight: 1}}}
+		route = &names.Route{Name: inbound.asked, Targets: []names.Target{{Model: table.Canonical(inbound.asked), Weight: 1}}}
 	}
 	c, ok := g.choose(inbound, route, rights.Via(route))
 	if !ok || c.target.Same(from) || !g.canCharge(inbound, c.target.Model) {
@@ -92,7 +91,7 @@ func (g *Gateway) chooseAgain(inbound *requestState, from modelroute.Target) (ch
 	if g.isUp(inbound, c.target) {
 		return c, true
 	}
-	hasWeight := slices.ContainsFunc(route.Targets, func(t modelroute.Target) bool { return t.Same(from) && t.Weight > 0 })
+	hasWeight := slices.ContainsFunc(route.Targets, func(t names.Target) bool { return t.Same(from) && t.Weight > 0 })
 	return c, !hasWeight && !g.isUp(inbound, from) // it had better wait for the target that the operator wants
 }
 

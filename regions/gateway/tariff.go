@@ -7,8 +7,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
 )
@@ -45,7 +45,7 @@ func (t tariff) payer(user string) (p accounts.Payer) {
 		p.Team = accounts.Account{Name: t.key.Team, IsTeam: true, Limits: t.book.Teams[t.key.Team].Limits}
 	}
 	if limitsUsers(t.key) {
-		p.User = accounts.Account{Name: t.key.ID, User: cmp.Or(user, enduser.Unnamed), Limits: t.key.UserLimits}
+		p.User = accounts.Account{Name: t.key.ID, User: cmp.Or(user, usage.UnnamedUser), Limits: t.key.UserLimits}
 	}
 	return p
 }
@@ -67,7 +67,7 @@ func (g *Gateway) quote(inbound *requestState, t tariff) (highest budget.Price, 
 }
 
 // quoteRoute is like quote for a model and the fallback of its route, which may be nil.
-func (g *Gateway) quoteRoute(inbound *requestState, t tariff, route *modelroute.Route, model regions.ModelName) (highest budget.Price, priced bool) {
+func (g *Gateway) quoteRoute(inbound *requestState, t tariff, route *names.Route, model regions.ModelName) (highest budget.Price, priced bool) {
 	if len(t.book.Prices) == 0 {
 		return highest, false
 	}

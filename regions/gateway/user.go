@@ -3,7 +3,7 @@ package gateway
 import (
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 )
 
@@ -12,12 +12,12 @@ func (inbound *requestState) seekUser(h http.Header) {
 	if inbound.key == nil || inbound.key.UserFrom == "" {
 		return
 	}
-	switch name, isHeader := enduser.Header(inbound.key.UserFrom); {
+	switch name, isHeader := usage.UserHeader(inbound.key.UserFrom); {
 	case inbound.isSpilledIn():
-		inbound.user = enduser.Name(inbound.spilled.User)
+		inbound.user = usage.UserName(inbound.spilled.User)
 	case isHeader:
 		if values := h.Values(name); len(values) > 0 {
-			inbound.user = enduser.Name(values[len(values)-1]) // a proxy adds its value after any of the client's
+			inbound.user = usage.UserName(values[len(values)-1]) // a proxy adds its value after any of the client's
 		}
 	default:
 		inbound.fields.User = new(fields.User)
@@ -27,7 +27,7 @@ func (inbound *requestState) seekUser(h http.Header) {
 // takeUserFromBody completes seekUser once the body has been scanned.
 func (inbound *requestState) takeUserFromBody() {
 	if found := inbound.fields.User; found != nil {
-		inbound.user = enduser.Name(found.Name())
+		inbound.user = usage.UserName(found.Name())
 		inbound.fields.User = nil
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -108,7 +107,7 @@ func TestCorrectionReachesAUsersBudget(t *testing.T) {
 		expectResponse(t, send("ann"), 429)
 		g.edit(func(p *gateway.Policy) { correctToday(&p.Book, cent/2) })
 		store.SetTerms(budget.TermsOf(&g.options.Policy.Book))
-		repricing.AdjustBudgets(store, g.options.Months, time.Now)
+		totals.AdjustBudgets(store, g.options.Months, time.Now)
 		expectResponse(t, send("ann"), 200)
 		expectResponse(t, send("ann"), 429)
 	})

@@ -8,7 +8,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/cachedtokens"
 	"github.com/rhumb-lb/rhumb/regions/caches/cachesize"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
@@ -19,12 +18,12 @@ type cache struct {
 	isOff     bool             // the engine last reported that it caches no prompts
 	owner     *backend         // of the backends that share this cache, the one whose meter measures it
 	meter     *cachesize.Meter // measures the cache's real size; nil until the engine reports on its cache
-	retention kvcache.Retention
-	recent    kvcache.RecentText
+	retention prefix.Retention
+	recent    prefix.RecentText
 	book      cachedtokens.Book
-	lastSent  time.Time     // when this agent last sent the pod a prompt
-	emptied   time.Time     // when the engine last started or loaded another version
-	match     kvcache.Match // scratch space for Claim
+	lastSent  time.Time    // when this agent last sent the pod a prompt
+	emptied   time.Time    // when the engine last started or loaded another version
+	match     prefix.Match // scratch space for Claim
 }
 
 func (b *backend) mayCache() bool { return !b.cache.isOff }
@@ -45,7 +44,7 @@ func (p *Pool) describeCache(now time.Time, b *backend, req *regions.Request, c 
 // describeSharingLocked fills in, for each candidate, how much of req's prompt other conversations share, and how much other
 // text has recently been used in the candidate's cache. It returns the longest leading part of the prompt that any candidate
 // has been sent before.
-func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *regions.Request) (longest kvcache.Match) {
+func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *regions.Request) (longest prefix.Match) {
 	if len(req.Prefix) == 0 {
 		return longest
 	}
@@ -56,7 +55,7 @@ func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *regi
 	}
 	sharedBytes, sharedUses := p.sharedTexts.Find(now, req, longest.Whole.Bytes)
 	for i, b := range choice.backends {
-		var own kvcache.Match
+		var own prefix.Match
 		if b.cache.match.Whole.Bytes == longest.Whole.Bytes {
 			own = b.cache.match
 		}
@@ -78,7 +77,7 @@ func (l *Lease) recordPrompt(now time.Time, req *regions.Request) {
 	l.pool.options.Prefixes.Add(now, string(b.pod.id), req)
 	l.pool.recordHintsLocked(now, b, req)
 	l.startTurn(now, req)
-	l.forecast = &kvcache.Forecast{Match: b.cache.match, PromptBytes: req.PromptBytes, By: l.by}
+	l.forecast = &prefix.Forecast{Match: b.cache.match, PromptBytes: req.PromptBytes, By: l.by}
 	b.cache.lastSent = now
 	b.cache.recent.Add(now, b.cache.match, prefix.Bytes(len(req.Prefix)))
 }
@@ -195,10 +194,10 @@ func (m *model) readingRate() float64 {
 // Caches returns how much of req's prompt the model's pods in rotation are expected to have cached, for comparing this
 // region with others. The result is zero if the caches of all the pods are off. Other regions probably run the same engine,
 // so their caches then attract no requests either.
-func (p *Pool) Caches(now time.Time, req regions.Request) kvcache.Local {
+func (p *Pool) Caches(now time.Time, req regions.Request) prefix.Local {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var out kvcache.Local
+	var out prefix.Local
 	m := p.models[req.Model]
 	if m == nil || !slices.ContainsFunc(m.backends, (*backend).mayCache) {
 		return out

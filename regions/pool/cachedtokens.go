@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/cachedtokens"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
@@ -27,7 +27,7 @@ func (l *Lease) quoteCachedTokens(now time.Time, req *regions.Request, seen int)
 	if len(req.Prefix) > 0 {
 		prompt.Match = b.cache.match
 	} else if _, bypassesCache := b.model.selector.(balance.CacheAware); !bypassesCache {
-		prompt.Match = kvcache.Match{Whole: kvcache.Sent{Bytes: seen}}
+		prompt.Match = prefix.Match{Whole: prefix.Sent{Bytes: seen}}
 	}
 	l.quote, l.entry = b.cache.book.Open(now, prompt)
 }

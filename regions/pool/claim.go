@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/pool/outlier"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
@@ -128,7 +128,7 @@ func (p *Pool) ClaimSilent(now time.Time, req regions.Request) *Lease {
 		return nil
 	}
 	p.claims++
-	best.cache.match = kvcache.Match{} // the stored match belongs to an earlier request
+	best.cache.match = prefix.Match{} // the stored match belongs to an earlier request
 	return p.occupyLocked(now, best, &req, 0)
 }
 

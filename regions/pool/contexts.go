@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -94,7 +94,7 @@ func (p *Pool) Announce(now time.Time, req regions.Request) uint64 {
 
 // usableLocked returns the named pod's backend for req's model if that backend meets req's constraints, and otherwise nil.
 func (p *Pool) usableLocked(name conversations.Name, req *regions.Request) *backend {
-	holder := p.holders[kvcache.Holder(name)]
+	holder := p.holders[prefix.Holder(name)]
 	if holder == nil {
 		return nil
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/cachedtokens"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 	"github.com/rhumb-lb/rhumb/regions/pool/outlier"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
@@ -41,7 +41,7 @@ type Lease struct {
 	claimedAt time.Time
 	size      requestSize
 	unseen    int                 // prompt bytes that the pod probably has not cached, with any selector; 0 if unsure
-	forecast  *kvcache.Forecast   // the expected cache hit; nil unless the request has prompt hashes
+	forecast  *prefix.Forecast    // the expected cache hit; nil unless the request has prompt hashes
 	turn      *conversations.Turn // nil unless the model's ledger counts the request
 	rank      *rank               // the chosen rank of a data-parallel server, or nil
 	ranks     *ranks

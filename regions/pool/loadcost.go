@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
 // examineLoadedLocked fills choice with the pods that may get req, for a model that pods load into memory on demand. It
@@ -65,7 +65,7 @@ func (p *Pool) rereadDelayLocked(now time.Time, warm []*backend, req *regions.Re
 			sent = max(sent, match.Whole.Bytes)
 		}
 		if b.parallel() == 1 {
-			match = kvcache.Within(now.Sub(b.cache.lastSent), match)
+			match = prefix.Within(now.Sub(b.cache.lastSent), match)
 		}
 		kept = max(kept, match.Whole.Bytes)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/cachesize"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 	"github.com/rhumb-lb/rhumb/regions/pool/outlier"
@@ -24,7 +24,7 @@ type pod struct {
 	backends     []*backend
 	byModel      map[regions.ModelName]*backend
 	draw         uint32
-	holder       kvcache.Holder // the hash of id, by which the prefix index and ledgers know the pod
+	holder       prefix.Holder // the hash of id, by which the prefix index and ledgers know the pod
 	lastSlotless uint64
 	spec         *regions.Pod // replaced, never modified
 	engine       string       // the kind of server; empty until it is known
@@ -143,7 +143,7 @@ type model struct {
 	generating  balance.Mean[regions.Micros] // time from the first token of a stream to its end
 	answerBytes balance.Mean[int64]          // mean size of the responses that are not streamed
 	baseline    baseline
-	retention   kvcache.Retention // how long the pods' caches keep prompts, over all pods
+	retention   prefix.Retention // how long the pods' caches keep prompts, over all pods
 	speed       speed
 	seen        seenBlocks // where prompts were sent; zero until a prompt is recorded
 	health      health
@@ -276,7 +276,7 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 	spec.Models = slices.Clone(spec.Models)
 	p.spec = &spec
 	p.id = spec.ID
-	p.holder = kvcache.HolderOf(string(spec.ID))
+	p.holder = prefix.HolderOf(string(spec.ID))
 	kept := make(map[regions.ModelName]bool, len(spec.Models))
 	for _, m := range spec.Models {
 		kept[m.Name] = true

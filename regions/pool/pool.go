@@ -96,8 +96,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
-	"github.com/rhumb-lb/rhumb/regions/caches/sharedtext"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
@@ -112,9 +111,9 @@ type Pool struct {
 
 	mu             sync.Mutex // guards the fields below, including all pods and models
 	pods           map[regions.PodID]*pod
-	holders        map[kvcache.Holder]*pod // the pods by the hash of their ID, which the prefix index and ledgers use
-	crowded        []*pod                  // the pods with so many models that the idle ones rest
-	leaving        []*pod                  // removed pods with requests in flight
+	holders        map[prefix.Holder]*pod // the pods by the hash of their ID, which the prefix index and ledgers use
+	crowded        []*pod                 // the pods with so many models that the idle ones rest
+	leaving        []*pod                 // removed pods with requests in flight
 	models         map[regions.ModelName]*model
 	sorted         []*model                     // the models in order of name; set to nil on a change, never modified
 	awake          []*model                     // the models that the next tick visits
@@ -129,10 +128,10 @@ type Pool struct {
 	compared       time.Time
 	tickedAll      time.Time // when a tick last visited the resting models
 	rng            *rand.Rand
-	sharedTexts    sharedtext.Table
+	sharedTexts    prefix.SharedTexts
 	seen           seenTables
 	shortlist      []*backend          // scratch space: the backends to examine for a request
-	hints          kvcache.Hints       // scratch space: the pods that may have a request's prompt cached
+	hints          prefix.Hints        // scratch space: the pods that may have a request's prompt cached
 	choice         podChoice           // scratch space for Claim
 	rankCandidates []balance.Candidate // scratch space for Claim
 	paces          []regions.Permille  // scratch space for compareLocked
@@ -176,7 +175,7 @@ func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
 	changed := false
 	old := p.pods
 	p.pods = make(map[regions.PodID]*pod, len(pods))
-	p.holders = make(map[kvcache.Holder]*pod, len(pods))
+	p.holders = make(map[prefix.Holder]*pod, len(pods))
 	for _, spec := range pods {
 		if p.pods[spec.ID] != nil {
 			continue // duplicate ID, which discovery rejects; keep the first
@@ -188,7 +187,7 @@ func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
 			known = p.restoreOrCreateLocked(spec)
 		}
 		p.pods[spec.ID] = known
-		p.holders[kvcache.HolderOf(string(spec.ID))] = known
+		p.holders[prefix.HolderOf(string(spec.ID))] = known
 		changed = known.update(now, spec, &p.options, p.modelLocked) || changed
 	}
 	for _, gone := range old {

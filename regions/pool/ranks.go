@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/pool/slots"
@@ -41,8 +40,8 @@ type rank struct {
 	lastClaim   uint64
 	reported    slots.Load // the rank's gauges, as of the server's last report
 	queuedSince time.Time  // zero unless the last report showed a queue
-	recent      kvcache.RecentText
-	match       kvcache.Match // scratch space for Claim
+	recent      prefix.RecentText
+	match       prefix.Match // scratch space for Claim
 }
 
 // SetRanks records the running and waiting requests of each data-parallel rank of the pod id. A rank that reports no numbers
@@ -127,15 +126,15 @@ func (p *Pool) chooseRankLocked(now time.Time, b *backend, req *regions.Request,
 	candidates := p.rankCandidates[:0]
 	longest := 0
 	for _, r := range rs.all {
-		r.match = kvcache.Match{}
+		r.match = prefix.Match{}
 		if b.cache.match.Whole.Bytes > 0 && len(req.Prefix) > 0 {
-			r.match = kvcache.Within(now.Sub(b.cache.emptied), p.options.Prefixes.Find(now, r.holder, req))
+			r.match = prefix.Within(now.Sub(b.cache.emptied), p.options.Prefixes.Find(now, r.holder, req))
 		}
 		longest = max(longest, r.match.Whole.Bytes)
 	}
 	for _, r := range rs.all {
 		c := rs.candidate(now, r, server)
-		var own kvcache.Match
+		var own prefix.Match
 		if r.match.Whole.Bytes == longest {
 			own = r.match
 		}

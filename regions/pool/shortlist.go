@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
@@ -109,19 +109,19 @@ func (p *Pool) readHintsLocked(now time.Time, m *model, req *regions.Request) {
 	p.options.Prefixes.Hints(now, req, p.isHolderLocked, &p.hints)
 }
 
-func (p *Pool) isHolderLocked(h kvcache.Holder) bool { return p.holders[h] != nil }
+func (p *Pool) isHolderLocked(h prefix.Holder) bool { return p.holders[h] != nil }
 
 // matchLocked returns the leading part of req's prompt that b's pod has been sent since its cache was last emptied. The
 // match is empty if the pod's cache is off.
-func (p *Pool) matchLocked(now time.Time, b *backend, req *regions.Request) kvcache.Match {
+func (p *Pool) matchLocked(now time.Time, b *backend, req *regions.Request) prefix.Match {
 	if !b.mayCache() {
-		return kvcache.Match{}
+		return prefix.Match{}
 	}
 	maxAge := now.Sub(b.cache.emptied)
 	if len(b.model.backends) <= scanLimit {
-		return kvcache.Within(maxAge, p.options.Prefixes.Find(now, string(b.pod.id), req))
+		return prefix.Within(maxAge, p.options.Prefixes.Find(now, string(b.pod.id), req))
 	}
-	return kvcache.Within(maxAge, p.options.Prefixes.FindHinted(now, string(b.pod.id), req, &p.hints))
+	return prefix.Within(maxAge, p.options.Prefixes.FindHinted(now, string(b.pod.id), req, &p.hints))
 }
 
 // recordHintsLocked records that req's prompt went to b's pod in the hints, by which a pool too large to scan finds the pods

@@ -12,7 +12,6 @@ import (
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/beat"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/internal/net/probepolicy"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
@@ -155,11 +154,11 @@ type probeHistory struct{ dialed, signed time.Time }
 func (d *directorNode) probeRegion(r *region, known *regions.Region) {
 	began, generation := d.w.clock.Time(), d.generation // without skew, so that a clock jump cannot reorder probes
 	history, trips := &d.probed[r.index], 1
-	isNew := probepolicy.NeedsConnection(history.dialed, began)
+	isNew := mind.NeedsConnection(history.dialed, began)
 	if isNew {
 		history.dialed, trips = began, 3
 	}
-	isSigned := probepolicy.NeedsStatus(d.snapshot, known, history.signed, d.now())
+	isSigned := mind.NeedsStatus(d.snapshot, known, history.signed, d.now())
 	if isSigned {
 		history.signed = d.now()
 	}

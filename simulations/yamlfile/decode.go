@@ -13,7 +13,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/internal/files/yamldoc"
 )
 
 // Shape is a YAML decoder and encoder with custom encodings for some Go types.
@@ -48,7 +47,7 @@ func (s Shape) Decode(name string, data []byte, into any) *Document {
 		d.reject(1, "", fmt.Sprintf("has %d bytes, more than %d", len(data), maxSize), "check that this is the right file")
 		return d
 	}
-	switch root, p := yamldoc.Parse(data); {
+	switch root, p := userfile.ParseYAML(data); {
 	case p != nil:
 		d.reject(p.Line, "", p.What, p.Remedy)
 	case root != nil:
@@ -102,7 +101,7 @@ func (s Shape) mapping(d *Document, n *yaml.Node, v reflect.Value, path string) 
 		if known {
 			key.Value = field.Tag.Get("yaml") // paths use the schema's spelling
 		}
-		at := join(path, yamldoc.QuoteKey(key.Value))
+		at := join(path, userfile.QuoteKey(key.Value))
 		if first, twice := seen[key.Value]; twice {
 			d.reject(key.Line, at, fmt.Sprintf("is already set on line %d", first), "keep one of the two")
 			continue

@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
-	"github.com/rhumb-lb/rhumb/internal/files/yamldoc"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
 // Document holds the key positions and problems of a decoded file.
@@ -93,9 +93,9 @@ func join(prefix, key string) string {
 
 // fieldOf returns the field of struct t that key names.
 func fieldOf(t reflect.Type, key *yaml.Node) (reflect.StructField, bool) {
-	folded := yamldoc.FoldKey(key.Value)
+	folded := userfile.FoldKey(key.Value)
 	for i := range t.NumField() {
-		if f := t.Field(i); key.Kind == yaml.ScalarNode && yamldoc.FoldKey(f.Tag.Get("yaml")) == folded && folded != "" {
+		if f := t.Field(i); key.Kind == yaml.ScalarNode && userfile.FoldKey(f.Tag.Get("yaml")) == folded && folded != "" {
 			return f, true
 		}
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
@@ -22,7 +21,7 @@ import (
 
 // CorrectionPlan is a correction of a price that has been checked, and not yet made.
 type CorrectionPlan struct {
-	repricing.Preview
+	totals.Preview
 	// IsRepeat means that the same correction is in effect already.
 	IsRepeat bool
 
@@ -107,9 +106,9 @@ func (v *survey) cover(c *budget.Correction, models []regions.ModelName) {
 	}
 }
 
-func (p *CorrectionPlan) preview(ctx context.Context) (preview repricing.Preview, err error) {
+func (p *CorrectionPlan) preview(ctx context.Context) (preview totals.Preview, err error) {
 	text, _ := json.Marshal(p.correction) // has only plain values
-	err = p.store.Fetch(ctx, repricing.PreviewPath+"?correction="+url.QueryEscape(string(text)), &preview)
+	err = p.store.Fetch(ctx, totals.PreviewPath+"?correction="+url.QueryEscape(string(text)), &preview)
 	if !errors.Is(err, ErrNoGateway) {
 		return preview, err
 	}
@@ -121,7 +120,7 @@ func (p *CorrectionPlan) preview(ctx context.Context) (preview repricing.Preview
 		}
 	}
 	saved.SetTerms(budget.Terms{Corrections: p.known})
-	return repricing.PreviewOf(saved, p.correction, time.Now()), nil
+	return totals.PreviewOf(saved, p.correction, time.Now()), nil
 }
 
 // budgetWarnings names the teams whose budgets the correction may use up, or cannot lower.

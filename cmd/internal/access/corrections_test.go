@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/billing/repricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
@@ -21,7 +20,7 @@ type totalsStore struct {
 }
 
 func (s totalsStore) Fetch(ctx context.Context, path string, out any) error {
-	preview, isPreview := out.(*repricing.Preview)
+	preview, isPreview := out.(*totals.Preview)
 	if !isPreview {
 		return s.cannedStore.Fetch(ctx, path, out)
 	}
@@ -29,7 +28,7 @@ func (s totalsStore) Fetch(ctx context.Context, path string, out any) error {
 	if err != nil {
 		return err
 	}
-	keeper := repricing.Keeper{Totals: func() (*totals.Store, error) { return s.totals, nil }, Book: func() *budget.Book { return nil }, Now: time.Now}
+	keeper := totals.Backfiller{Totals: func() (*totals.Store, error) { return s.totals, nil }, Book: func() *budget.Book { return nil }, Now: time.Now}
 	*preview, err = keeper.ServePreview(r)
 	return err
 }

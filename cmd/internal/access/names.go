@@ -7,7 +7,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -24,9 +23,9 @@ func ReadNames(ctx context.Context, fetch func(ctx context.Context, path string,
 }
 
 // Routes returns the routes among records that this release can read.
-func (records Records) Routes() (routes []modelroute.Route) {
+func (records Records) Routes() (routes []names.Route) {
 	for name, change := range records {
-		var route modelroute.Route
+		var route names.Route
 		if change.ReadRecord(&route) == nil {
 			route.Name = regions.ModelName(name)
 			routes = append(routes, route)

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -33,7 +33,7 @@ func SortedRefs[V any](all map[Ref]V) []Ref {
 	})
 }
 
-// State holds records. By its kind, each is a [keyring.Key], [budget.Team], [budget.Price] or [modelroute.Route].
+// State holds records. By its kind, each is a [keyring.Key], [budget.Team], [budget.Price] or [names.Route].
 type State map[Ref]any
 
 // Edit replaces a record of a [State], or removes it if Record is nil.
@@ -101,7 +101,7 @@ func readRecord(c *gossip.Change) (record any, err error) {
 		k.ID = c.Name
 		return k, err
 	case gossip.RouteChange:
-		r, err := readAs[modelroute.Route](c)
+		r, err := readAs[names.Route](c)
 		r.Name = regions.ModelName(c.Name)
 		return r, err
 	case gossip.TeamChange:

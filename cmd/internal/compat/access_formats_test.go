@@ -11,11 +11,10 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/internal/fleet/fleetchange"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -88,7 +87,7 @@ func writeFleetImports(t *testing.T) {
 	key := keyring.Key{ID: "imported", Hash: sha256.Sum256([]byte(importedToken)), Imported: true}
 	changes := []gossip.Change{
 		{Kind: gossip.KeyChange, Name: key.ID},
-		{Kind: fleetchange.TokenKind, Name: keysfile.MarkOfToken(key.Hash), Record: []byte("{}")},
+		{Kind: changeset.TokenKind, Name: keysfile.MarkOfToken(key.Hash), Record: []byte("{}")},
 	}
 	check(changes[0].SetRecord(key))
 	storeChanges(t, "imports.json", "imports.changes", changes)
@@ -96,7 +95,7 @@ func writeFleetImports(t *testing.T) {
 
 func readFleetImports(t *testing.T, f *facts) {
 	var key keyring.Key
-	loadChanges(t, f, "imports.json", "imports.changes", map[string]any{gossip.KeyChange: &key, fleetchange.TokenKind: new(struct{})})
+	loadChanges(t, f, "imports.json", "imports.changes", map[string]any{gossip.KeyChange: &key, changeset.TokenKind: new(struct{})})
 	f.add("mark", keysfile.MarkOfToken(key.Hash))
 }
 
@@ -105,7 +104,7 @@ func writeUserTotals(t *testing.T) {
 	dir := t.TempDir()
 	store := recoverAgentTotals(dir, clock)
 	store.Begin("eu/a")
-	for i, user := range []string{"alice@example.test", "Zoë", enduser.Other, ""} {
+	for i, user := range []string{"alice@example.test", "Zoë", usage.OtherUsers, ""} {
 		store.Add(&usage.Record{
 			Time:    written,
 			Key:     "webui",

@@ -8,7 +8,6 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
@@ -73,9 +72,9 @@ func writeCorrectedTotals(t *testing.T) {
 	correction := sampleCorrection()
 	store := recoverAgentTotals(dir, clock)
 	store.Begin("eu/a")
-	for key, basis := range map[string]pricing.Basis{
+	for key, basis := range map[string]usage.Basis{
 		"wrong-price":     {Sought: "llama", Found: true, KeyBudget: true},
-		"inherited-price": {Sought: "tuned" + pricing.Separator + "llama", Found: true, TeamBudget: true},
+		"inherited-price": {Sought: "tuned" + usage.BasisSeparator + "llama", Found: true, TeamBudget: true},
 		"own-price":       {Sought: "tuned", Found: true},
 		"no-price":        {Sought: "llama"},
 		"right-price":     {Sought: "llama", Found: true, Correction: correction.Number},
@@ -105,7 +104,7 @@ func writeCorrectedTotals(t *testing.T) {
 func readCorrectedTotals(t *testing.T, f *facts) {
 	store := recoverAgentTotals(unpackTree(t, "corrected-totals.tree"), clock)
 	query := usage.Query{Since: "2024-01-01", Until: "2024-01-01", By: []string{"key"}}
-	store.Scan(query, nil, func(row *usage.Row, lot *pricing.Lot) { f.add("lots."+row.Key, lot) })
+	store.Scan(query, nil, func(row *usage.Row, lot *usage.Lot) { f.add("lots."+row.Key, lot) })
 	report := must(store.Report(query))
 	f.add("terms", store.Terms())
 	f.add("rows", report.Rows)

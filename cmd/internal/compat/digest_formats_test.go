@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 )
 
 // TestDigestFormats checks what the members of a fleet must compute alike during a rolling upgrade. They compare the digests
@@ -26,7 +26,7 @@ func sampleRecords() map[string]any {
 	return map[string]any{
 		"key":        key,
 		"grace":      sample[keyring.Grace](),
-		"route":      sample[modelroute.Route](),
+		"route":      sample[names.Route](),
 		"team":       sample[budget.Team](),
 		"price":      sample[budget.Price](),
 		"correction": sample[budget.Correction](),

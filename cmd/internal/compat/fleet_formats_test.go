@@ -27,7 +27,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -91,7 +91,7 @@ func writeChanges(t *testing.T) {
 		{Kind: gossip.RouteChange, Name: "removed", Remove: true},
 	}
 	check(changes[0].SetRecord(*sample[keyring.Key]()))
-	check(changes[1].SetRecord(*sample[modelroute.Route]()))
+	check(changes[1].SetRecord(*sample[names.Route]()))
 	storeChanges(t, "changes.json", "director.state.changes", changes)
 }
 
@@ -122,7 +122,7 @@ func storeBatches(t *testing.T, memberFile string, submit func(*gossip.Node) err
 }
 
 func readChanges(t *testing.T, f *facts) {
-	loadChanges(t, f, "changes.json", "director.state.changes", map[string]any{gossip.KeyChange: new(keyring.Key), gossip.RouteChange: new(modelroute.Route)})
+	loadChanges(t, f, "changes.json", "director.state.changes", map[string]any{gossip.KeyChange: new(keyring.Key), gossip.RouteChange: new(names.Route)})
 }
 
 // loadChanges reads the files of storeChanges. records has a value to decode into for each kind of change.

@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/node/statefile"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 )
 
 // Without a tag, renaming a Go field would change a stored format.
@@ -42,7 +42,7 @@ func TestStoredFieldsHaveNameTags(t *testing.T) {
 		}
 	}
 	for _, record := range []any{
-		keyring.Key{}, keyring.Grace{}, modelroute.Route{}, budget.Team{}, budget.Price{}, budget.Correction{},
+		keyring.Key{}, keyring.Grace{}, names.Route{}, budget.Team{}, budget.Price{}, budget.Correction{},
 		statefile.State{}, director.Inputs{}, journal.Decision{},
 	} {
 		check(reflect.TypeOf(record))

@@ -14,7 +14,6 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/internal/access/withdrawal"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -87,7 +86,7 @@ func writeFleetWithdrawals(t *testing.T) {
 				edit(&edited)
 				check(c.SetRecord(edited))
 			}
-			c.Replace([]gossip.Change{created}, member, now, withdrawal.Weight(&key, &edited))
+			c.Replace([]gossip.Change{created}, member, now, keyring.Weight(&key, &edited))
 			return c
 		}
 		byJob = append(byJob, replace(edits.byJob, "ns1", written.Add(-time.Second)))

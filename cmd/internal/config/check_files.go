@@ -14,7 +14,6 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/certificates/certseries"
-	"github.com/rhumb-lb/rhumb/internal/certificates/lastvalid"
 	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -85,7 +84,7 @@ func (c *checker) identity() {
 	if !c.valid("fleet.cert_file", f.CertFile, x, renew, c.fail) {
 		return
 	}
-	validAt := lastvalid.Time(x.Raw, roots, c.now)
+	validAt := fleet.LastValid(x.Raw, roots, c.now)
 	cert, err := roots.Verify(x.Raw, validAt)
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):

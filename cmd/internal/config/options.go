@@ -15,7 +15,6 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
-	"github.com/rhumb-lb/rhumb/internal/certificates/lastvalid"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
@@ -28,7 +27,7 @@ func (c *Config) identity(now time.Time) (*fleet.Identity, *fleet.Roots, error) 
 		return nil, nil, fmt.Errorf("fleet.ca_file: %w", err)
 	}
 	cert, _ := userfile.ReadPEM(c.Fleet.CertFile) // LoadIdentity reports the error
-	id, err := fleet.LoadIdentity(c.Fleet.CertFile, c.Fleet.KeyFile, roots, lastvalid.Time(cert, roots, now))
+	id, err := fleet.LoadIdentity(c.Fleet.CertFile, c.Fleet.KeyFile, roots, fleet.LastValid(cert, roots, now))
 	if err != nil {
 		return nil, nil, fmt.Errorf("fleet.cert_file: %w", err)
 	}

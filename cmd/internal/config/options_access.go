@@ -7,7 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
@@ -16,8 +16,8 @@ import (
 // defaultFallbackWait is long enough for a short burst to clear, and short enough that a user keeps waiting.
 const defaultFallbackWait = 2 * time.Second
 
-var splitUnits = map[string]modelroute.Unit{
-	"conversation": modelroute.ByConversation, "request": modelroute.ByRequest, "key": modelroute.ByKey,
+var splitUnits = map[string]names.Unit{
+	"conversation": names.ByConversation, "request": names.ByRequest, "key": names.ByKey,
 }
 
 // applyAccess puts the issuers, origins and model routes into an agent's options.
@@ -50,16 +50,16 @@ func (i *Issuer) options() issuer.Issuer {
 }
 
 // Options returns the route in the form that the gateway applies.
-func (r *Route) Options() modelroute.Route {
-	o := modelroute.Route{
+func (r *Route) Options() names.Route {
+	o := names.Route{
 		Name: regions.ModelName(r.Name), Host: r.Host, SplitBy: splitUnits[r.SplitBy],
 		Fallback: regions.ModelName(r.Fallback), FallbackWait: cmp.Or(r.FallbackWait, defaultFallbackWait),
 	}
 	for _, t := range r.Split {
-		o.Targets = append(o.Targets, modelroute.Target{Model: regions.ModelName(t.Model), Version: t.Version, Weight: t.Weight})
+		o.Targets = append(o.Targets, names.Target{Model: regions.ModelName(t.Model), Version: t.Version, Weight: t.Weight})
 	}
 	if len(r.Split) == 0 {
-		o.Targets = []modelroute.Target{{Model: regions.ModelName(cmp.Or(r.Model, r.Name)), Weight: 1}}
+		o.Targets = []names.Target{{Model: regions.ModelName(cmp.Or(r.Model, r.Name)), Weight: 1}}
 	}
 	return o
 }

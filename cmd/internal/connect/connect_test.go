@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
@@ -185,7 +185,7 @@ func TestContinuationKeepsItsSideOfASplit(t *testing.T) {
 		second.Name = "next"
 		p.Models = append(p.Models, second)
 		o.Models = append(o.Models, agent.Model{Name: "next", Route: o.Models[0].Route})
-		o.Routes = []modelroute.Route{{Name: "chat", Targets: []modelroute.Target{{Model: "llama", Weight: 1}, {Model: "next", Weight: 1}}}}
+		o.Routes = []names.Route{{Name: "chat", Targets: []names.Target{{Model: "llama", Weight: 1}, {Model: "next", Weight: 1}}}}
 	}
 	withRig(t, func(g *rig) {
 		a := g.region("a", split)

@@ -36,11 +36,9 @@ var pure = []string{
 	"gossip/view",
 	"gossip/wire",
 	"internal/billing/budget",
-	"internal/billing/pricing",
 	"internal/models/listing",
 	"internal/models/names",
 	"internal/models/roster",
-	"internal/net/probepolicy",
 	"regions/caches/cachesize",
 	"regions/caches/conversations",
 	"internal/routing/evict",
@@ -55,9 +53,6 @@ var pure = []string{
 	"internal/status/overload",
 	"regions",
 	"regions/pool/balance",
-	"regions/gateway/affinity",
-	"regions/caches/kvcache",
-	"regions/caches/sharedtext",
 	"regions/engines/modelconfig",
 	"regions/engines/variants",
 	"regions/pool/capacity",
@@ -91,10 +86,9 @@ var impure = []string{
 // typesOnly maps a pure package to an impure import that it needs for constants
 // or for the types of values that its callers supply.
 var typesOnly = map[string]string{
-	"gossip/mesh":              "log/slog",
-	"gossip/ring":              "log/slog",
-	"regions/gateway/affinity": "net/http",
-	"regions/proxy/resume":     "net/http",
+	"gossip/mesh":          "log/slog",
+	"gossip/ring":          "log/slog",
+	"regions/proxy/resume": "net/http",
 }
 
 // commandLine lists the packages that parse commands and flags.

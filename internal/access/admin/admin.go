@@ -20,8 +20,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-
-	"github.com/rhumb-lb/rhumb/internal/access/livetls"
 )
 
 const (
@@ -66,7 +64,7 @@ func Invalid(format string, args ...any) error {
 type Mux struct {
 	mux      *http.ServeMux
 	log      *slog.Logger
-	tls      *livetls.Config
+	tls      *LiveTLS
 	tokens   atomic.Pointer[tokens]       // nil if no token is required
 	live     atomic.Pointer[func() error] // nil until SetLiveness
 	patterns patterns
@@ -84,7 +82,7 @@ type patterns struct {
 // at /healthz (200, or 503 with the error). It has no token or TLS until
 // [Mux.Set].
 func NewMux(registry *prometheus.Registry, check func() error, log *slog.Logger) *Mux {
-	m := &Mux{mux: http.NewServeMux(), log: log, tls: livetls.New(nil)}
+	m := &Mux{mux: http.NewServeMux(), log: log, tls: NewLiveTLS(nil)}
 	m.HandleHTTP("GET "+metricsPath, promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry}))
 	// Kubelets send no token, and the response reveals only the daemon's health.
 	m.HandlePublic("GET /healthz", m.healthHandler(check))

@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -221,7 +221,7 @@ func (k *Key) validateUsers() (setting string, err error) {
 		}
 		return "", nil
 	}
-	if err := enduser.CheckSource(k.UserFrom); err != nil {
+	if err := usage.CheckUserSource(k.UserFrom); err != nil {
 		return "user_from", err
 	}
 	if setting, err := k.UserLimits.Validate(); err != nil {

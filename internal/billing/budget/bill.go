@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -45,8 +44,8 @@ func (t Terms) Union(u Terms) Terms {
 type Bill struct {
 	terms Terms
 
-	lot   pricing.Lot // of the previous row
-	steps []step      // for that lot
+	lot   usage.Lot // of the previous row
+	steps []step    // for that lot
 
 	effects   map[int64]*effect    // by the correction's number
 	obstacles map[int64]obstacle   // likewise
@@ -80,7 +79,7 @@ type Repricing struct {
 }
 
 // Add returns what a row costs after all corrections.
-func (b *Bill) Add(row *usage.Row, lot *pricing.Lot) Repricing {
+func (b *Bill) Add(row *usage.Row, lot *usage.Lot) Repricing {
 	tokens := row.Input + row.Output
 	if tokens == 0 {
 		return Repricing{Cost: row.Cost, IsPriced: true}
@@ -107,7 +106,7 @@ func (b *Bill) Add(row *usage.Row, lot *pricing.Lot) Repricing {
 }
 
 // prepare finds the steps for a row. Consecutive rows mostly share their lot.
-func (b *Bill) prepare(row *usage.Row, lot *pricing.Lot) {
+func (b *Bill) prepare(row *usage.Row, lot *usage.Lot) {
 	all := b.terms.Corrections
 	switch {
 	case !lot.IsRecorded():

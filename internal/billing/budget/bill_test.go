@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -50,8 +49,8 @@ func TestWhichUsageACorrectionCovers(t *testing.T) {
 		"older and without any cost": {model: "new", warning: "had no price"},
 		"the remedy has all flags":   {model: "new", warning: "prices set MODEL --input PRICE --output PRICE --since 2026-12-10"},
 	} {
-		lot := pricing.Lot{
-			Basis: pricing.Basis{Sought: c.sought, Found: c.cost > 0, Correction: c.knew},
+		lot := usage.Lot{
+			Basis: usage.Basis{Sought: c.sought, Found: c.cost > 0, Correction: c.knew},
 			First: "2026-12-" + cmp.Or(c.first, "10"), Last: "2026-12-" + cmp.Or(c.last, c.first, "10"),
 		}
 		bill := NewBill(terms)

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -102,8 +101,8 @@ type step struct {
 }
 
 // stepsFor returns the corrections that concern a lot with a basis, in order.
-func (all Corrections) stepsFor(lot *pricing.Lot) (steps []step) {
-	sought := strings.Split(lot.Sought, pricing.Separator)
+func (all Corrections) stepsFor(lot *usage.Lot) (steps []step) {
+	sought := strings.Split(lot.Sought, usage.BasisSeparator)
 	for i := range all {
 		c := &all[i]
 		rank := slices.Index(sought, c.Item.String())
@@ -120,7 +119,7 @@ func (all Corrections) stepsFor(lot *pricing.Lot) (steps []step) {
 }
 
 // stepsWithoutBasis is like stepsFor for a row of release 0.5.0 or earlier.
-func (all Corrections) stepsWithoutBasis(steps []step, lot *pricing.Lot, row *usage.Row) []step {
+func (all Corrections) stepsWithoutBasis(steps []step, lot *usage.Lot, row *usage.Row) []step {
 	model := regions.ModelName(row.Model)
 	for i := range all {
 		c := &all[i]
@@ -142,10 +141,10 @@ func (all Corrections) stepsWithoutBasis(steps []step, lot *pricing.Lot, row *us
 	return steps
 }
 
-func keptAsWhole(lot *pricing.Lot) string {
+func keptAsWhole(lot *usage.Lot) string {
 	return fmt.Sprintf("the usage from %s to %s is kept only as a whole; correct from the first day of a month", lot.First, lot.Last)
 }
 
-func notRecorded(lot *pricing.Lot, detail string) string {
+func notRecorded(lot *usage.Lot, detail string) string {
 	return fmt.Sprintf("the usage up to %s is from release 0.5.0 or earlier, whose totals do not separate tokens by %s; correct from a later day", lot.Last, detail)
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -41,10 +41,10 @@ func Find(b *Book, sought []Item) (Item, bool) {
 }
 
 // BasisOf returns the price of the first of the items that has one, and how it was found.
-func BasisOf(b *Book, sought []Item) (price Price, basis pricing.Basis) {
+func BasisOf(b *Book, sought []Item) (price Price, basis usage.Basis) {
 	for i, item := range sought {
 		if i > 0 {
-			basis.Sought += pricing.Separator
+			basis.Sought += usage.BasisSeparator
 		}
 		basis.Sought += item.String()
 		basis.Correction = max(basis.Correction, b.corrections.Latest(item).Number)

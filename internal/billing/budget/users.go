@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 // Clients can invent any number of users, and a full ledger forgets accounts. A key's users are therefore numbered as they
@@ -34,7 +34,7 @@ func usersApart(counters int) int64 {
 
 // UserAccount returns the account of a key's user. Requests that name none share one.
 func UserAccount(key, user string) Account {
-	return Account{Name: key, User: cmp.Or(user, enduser.Unnamed)}
+	return Account{Name: key, User: cmp.Or(user, usage.UnnamedUser)}
 }
 
 func (a Account) numberID() string { return a.ID() + "\x00number" }
@@ -54,7 +54,7 @@ func (a Account) Enroll(l *quota.Ledger, now time.Time) {
 // CountedAs returns a user's own account, or the one that the key's further users share.
 func (a Account) CountedAs(l *quota.Ledger, now time.Time) Account {
 	if number := l.Highest(now, a.numberID()) / oneCount; number == 0 || number > usersApart(l.Stats().Counters) {
-		a.User = enduser.Other
+		a.User = usage.OtherUsers
 	}
 	return a
 }

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -55,7 +54,7 @@ func (g *gateway) serveCallers(callers int) {
 		g.Add(&usage.Record{
 			Time: g.time, Key: fmt.Sprintf("sso:%016x%016x", ids.Uint64(), ids.Uint64()), Team: fmt.Sprint("team-", i%100),
 			Model: "llama", Region: "eu-west", Pod: "p", Outcome: usage.Served, Tokens: tokens, Cost: usage.Money(200 * tokens.Total()),
-			Pricing: pricing.Basis{Sought: "llama", Found: true},
+			Pricing: usage.Basis{Sought: "llama", Found: true},
 		})
 	}
 }

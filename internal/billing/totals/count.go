@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -35,9 +34,9 @@ func (c *counter) tableLocked(id sheetID) *table {
 	return t
 }
 
-func (c *counter) addLocked(run string, seq int64, row usage.Row, basis pricing.Basis) {
+func (c *counter) addLocked(run string, seq int64, row usage.Row, basis usage.Basis) {
 	t := c.tableLocked(sheetID{run, period(row.Day)})
-	t.add(row, &pricing.Lot{Basis: basis, CachedEstimated: row.EstimatedCached > 0})
+	t.add(row, &usage.Lot{Basis: basis, CachedEstimated: row.EstimatedCached > 0})
 	t.through = max(t.through, seq)
 }
 

@@ -3,7 +3,6 @@ package totals
 import (
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -31,7 +30,7 @@ func (s *Store) LastUse(keys []string) []string {
 	}
 	for _, sh := range s.selectSheets(func(sh *sheet) bool { return sh.version > l.version && !sh.Period.isMonth() }) {
 		l.version = max(l.version, sh.version)
-		_, _, _ = s.read(sh, func(row usage.Row, _ *pricing.Lot) { // as above
+		_, _, _ = s.read(sh, func(row usage.Row, _ *usage.Lot) { // as above
 			if last := l.days[row.Key]; last != nil {
 				*last = max(*last, sh.Period)
 			}

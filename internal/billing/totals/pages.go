@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -41,15 +40,15 @@ func (s *Store) encodePage(run string, after uint64) ([]byte, error) {
 		}
 		var t table
 		for _, sh := range sheets[day] {
-			_, _, err := s.read(sh, func(row usage.Row, _ *pricing.Lot) {
+			_, _, err := s.read(sh, func(row usage.Row, _ *usage.Lot) {
 				row.Team, row.User, row.Cost = "", "", 0
-				t.add(row, new(pricing.Lot))
+				t.add(row, new(usage.Lot))
 			})
 			if err != nil {
 				return nil, err
 			}
 		}
-		for n, c := range t.lots[pricing.Lot{}] {
+		for n, c := range t.lots[usage.Lot{}] {
 			row := join(n, *c)
 			row.Day = string(day)
 			page.Rows = append(page.Rows, row)
@@ -122,7 +121,7 @@ func (s *Store) mergePage(from *Source, page *usage.Page) error {
 			return err
 		}
 		for _, row := range rows {
-			t.combine(row, new(pricing.Lot), func(a, b int64) int64 { return max(a, b) })
+			t.combine(row, new(usage.Lot), func(a, b int64) int64 { return max(a, b) })
 		}
 		if err := s.putCopy(t.encode(page.Ledger, day)); err != nil {
 			return err

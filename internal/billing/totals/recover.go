@@ -13,7 +13,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 )
@@ -126,7 +125,7 @@ func (r *recovery) importLedger() error {
 	r.learnLocked(r.Ledger, run)
 	for _, row := range saved.Rows {
 		r.oldSeq++
-		r.count(r.oldRun, r.oldSeq, row, pricing.Basis{})
+		r.count(r.oldRun, r.oldSeq, row, usage.Basis{})
 	}
 	return r.settle()
 }
@@ -192,7 +191,7 @@ func (r *recovery) countRecord(run string, seq int64, rec *usage.Record) {
 }
 
 // count adds a row, unless it has been counted.
-func (r *recovery) count(run string, seq int64, row usage.Row, basis pricing.Basis) {
+func (r *recovery) count(run string, seq int64, row usage.Row, basis usage.Basis) {
 	id := sheetID{run, period(row.Day)}
 	if sh := r.find(run, id.period); sh != nil && seq <= sh.Through {
 		return

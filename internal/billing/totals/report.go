@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -19,7 +17,7 @@ func (s *Store) Report(q usage.Query, members ...string) (usage.Report, error) {
 	var gaps []string
 	bill := budget.NewBill(s.Terms())
 	report := q.Sum(func(yield func(usage.Row) bool) {
-		gaps = s.Scan(q, members, func(row *usage.Row, lot *pricing.Lot) {
+		gaps = s.Scan(q, members, func(row *usage.Row, lot *usage.Lot) {
 			row.Cost = bill.Add(row, lot).Cost
 			yield(*row) // Sum never stops early
 		})
@@ -34,7 +32,7 @@ func (s *Store) Report(q usage.Query, members ...string) (usage.Report, error) {
 
 // Scan calls found for the rows with q's key and model in each sheet that has one of q's days. They have their recorded
 // costs, and are valid only during the call. It returns the gaps as [Store.Report] does.
-func (s *Store) Scan(q usage.Query, members []string, found func(*usage.Row, *pricing.Lot)) (gaps []string) {
+func (s *Store) Scan(q usage.Query, members []string, found func(*usage.Row, *usage.Lot)) (gaps []string) {
 	if err := s.settle(); err != nil {
 		gaps = append(gaps, "the latest usage is missing: "+err.Error())
 	}
@@ -51,11 +49,11 @@ func (s *Store) Scan(q usage.Query, members []string, found func(*usage.Row, *pr
 	anyUser.User = ""
 	needsKeys := needsUsers || q.Key != "" || slices.Contains(q.By, "key")
 	var row usage.Row
-	var lot pricing.Lot
+	var lot usage.Lot
 	for _, sh := range sheets {
 		first, last := sh.Period.firstDay(), sh.Period.lastDay()
 		region, overflowed := regionOf[sh.Run], false
-		_, _, err := s.read(sh, func(stored usage.Row, storedLot *pricing.Lot) {
+		_, _, err := s.read(sh, func(stored usage.Row, storedLot *usage.Lot) {
 			row = stored
 			row.Day = first
 			row.Region = cmp.Or(region, row.Region)
@@ -66,8 +64,8 @@ func (s *Store) Scan(q usage.Query, members []string, found func(*usage.Row, *pr
 				row.EstimatedCached = row.Cached
 			}
 			overflowed = overflowed || row.Key == otherKey
-			if needsUsers && row.User == enduser.Other && anyUser.Selects(&row) {
-				gaps = append(gaps, fmt.Sprintf("%s had too many users, so some of the key %s are counted under %s; the usage files name them", sh.Period, row.Key, enduser.Other))
+			if needsUsers && row.User == usage.OtherUsers && anyUser.Selects(&row) {
+				gaps = append(gaps, fmt.Sprintf("%s had too many users, so some of the key %s are counted under %s; the usage files name them", sh.Period, row.Key, usage.OtherUsers))
 			}
 			if q.Selects(&row) {
 				found(&row, &lot)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -100,7 +99,7 @@ func (s *Store) sumDays(sheets []*sheet) (*table, error) {
 		if err != nil {
 			return nil, err
 		}
-		t.each(func(row usage.Row, lot *pricing.Lot) {
+		t.each(func(row usage.Row, lot *usage.Lot) {
 			folded := *lot
 			folded.First = string(days[0].Period)
 			folded.Last = string(days[len(days)-1].Period)

@@ -9,7 +9,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 // The rows of a sheet are grouped by lot, and a list of those sections follows them. Release 0.5.0 must be able to read and
@@ -17,7 +17,7 @@ import (
 
 // section describes consecutive rows. In the sheet of a day, its lot has no days.
 type section struct {
-	pricing.Lot
+	usage.Lot
 	Rows int `json:"rows"`
 	// Users has the user of each row, or is empty if none has one. Release 0.6.0 ignores it, and sums their rows.
 	Users []string `json:"users,omitempty"`

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -20,7 +19,7 @@ func TestSectionsAreHiddenFromOlderReaders(t *testing.T) {
 	var rows table
 	const count, rowBytes = 3000, 11 // the list needs several gzip members
 	for i := range count {
-		rows.add(usage.Row{Requests: 1}, &pricing.Lot{Basis: pricing.Basis{Sought: fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, i)))}})
+		rows.add(usage.Row{Requests: 1}, &usage.Lot{Basis: usage.Basis{Sought: fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, i)))}})
 	}
 	data := rows.encode("a", "2026-01-10").data
 	var decoded table
@@ -52,7 +51,7 @@ func TestCorrectionOutlastsItsDays(t *testing.T) {
 	}
 	for _, cost := range []usage.Money{0, 2, 900, 900} { // from 10 January
 		r := g.record()
-		r.Input, r.Cost, r.Pricing = 1, cost, pricing.Basis{Sought: "m", Found: true}
+		r.Input, r.Cost, r.Pricing = 1, cost, usage.Basis{Sought: "m", Found: true}
 		g.Add(r)
 		g.time = g.time.AddDate(0, 0, 1)
 	}

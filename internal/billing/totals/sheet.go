@@ -12,8 +12,6 @@ import (
 	"math"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -81,21 +79,21 @@ func join(n names, c counts) usage.Row {
 
 // table holds the rows of a sheet while they change. The zero value is empty.
 type table struct {
-	lots       map[pricing.Lot]map[names]*counts
+	lots       map[usage.Lot]map[names]*counts
 	rows, text int // without those of named users
 	users      userRows
 	through    int64
 }
 
-func (t *table) add(r usage.Row, lot *pricing.Lot) { t.combine(r, lot, plus) }
+func (t *table) add(r usage.Row, lot *usage.Lot) { t.combine(r, lot, plus) }
 
 // combine sets each count of the lot's row with r's names to f of it and r's count.
-func (t *table) combine(r usage.Row, lot *pricing.Lot, f func(a, b int64) int64) {
+func (t *table) combine(r usage.Row, lot *usage.Lot, f func(a, b int64) int64) {
 	n, c := split(r)
 	rows := t.rowsOf(*lot)
 	row := rows[n]
 	if row == nil && n.hasNamedUser() && !t.users.hasRoom(r.Key) {
-		n[userAt] = enduser.Other
+		n[userAt] = usage.OtherUsers
 		row = rows[n]
 	}
 	if isFull := t.rows >= maxRows || t.text >= maxText; row == nil && isFull && !n.hasNamedUser() {
@@ -110,9 +108,9 @@ func (t *table) combine(r usage.Row, lot *pricing.Lot, f func(a, b int64) int64)
 	}
 }
 
-func (t *table) rowsOf(lot pricing.Lot) map[names]*counts {
+func (t *table) rowsOf(lot usage.Lot) map[names]*counts {
 	if t.lots == nil {
-		t.lots = map[pricing.Lot]map[names]*counts{}
+		t.lots = map[usage.Lot]map[names]*counts{}
 	}
 	rows := t.lots[lot]
 	if rows == nil {
@@ -141,9 +139,9 @@ func (t *table) insert(rows map[names]*counts, n names) *counts {
 }
 
 // visitor is called for rows. It must not change their lot.
-type visitor func(usage.Row, *pricing.Lot)
+type visitor func(usage.Row, *usage.Lot)
 
-func skipRow(usage.Row, *pricing.Lot) {}
+func skipRow(usage.Row, *usage.Lot) {}
 
 func (t *table) each(visit visitor) {
 	for lot, rows := range t.lots {
@@ -159,7 +157,7 @@ func (t *table) addTable(u *table) {
 }
 
 func (t *table) weight() (sum int64) {
-	t.each(func(row usage.Row, _ *pricing.Lot) { sum = plus(sum, Weight(row)) })
+	t.each(func(row usage.Row, _ *usage.Lot) { sum = plus(sum, Weight(row)) })
 	return sum
 }
 
@@ -185,7 +183,7 @@ func (t *table) encode(run string, p period) *sheet {
 			}
 		}
 		sections = append(sections, s)
-		h.HasSections = h.HasSections || lot != pricing.Lot{} || s.Users != nil
+		h.HasSections = h.HasSections || lot != usage.Lot{} || s.Users != nil
 	}
 	line, _ := json.Marshal(h) // has only plain values
 	data := compress(append(line, '\n'), plain)

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -246,7 +245,7 @@ func TestFullSheetKeepsTheTeamsBill(t *testing.T) {
 // FuzzCopy checks that whatever a member sends leaves a store whose index is valid and whose counts are not negative.
 func FuzzCopy(f *testing.F) {
 	var rows table
-	rows.add(usage.Row{Key: "k", Requests: 1, Input: 300}, new(pricing.Lot))
+	rows.add(usage.Row{Key: "k", Requests: 1, Input: 300}, new(usage.Lot))
 	h, rest, _ := decodeHeader(bytes.NewReader(rows.encode("a", "2026-01-10").data))
 	line, _ := json.Marshal(h)
 	body, _ := io.ReadAll(rest)

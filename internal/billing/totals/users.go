@@ -1,9 +1,9 @@
 package totals
 
-import "github.com/rhumb-lb/rhumb/internal/billing/enduser"
+import "github.com/rhumb-lb/rhumb/internal/billing/usage"
 
 // Clients can invent users, so their rows have room of their own in a sheet, of which one key gets only a part. Further
-// users are counted under their key as [enduser.Other].
+// users are counted under their key as [usage.OtherUsers].
 const (
 	maxUserRowsPerKey = 20_000
 	maxUserRows       = 200_000
@@ -11,7 +11,7 @@ const (
 	maxUserText = 16 << 20
 )
 
-func (n *names) hasNamedUser() bool { return n[userAt] != "" && n[userAt] != enduser.Other }
+func (n *names) hasNamedUser() bool { return n[userAt] != "" && n[userAt] != usage.OtherUsers }
 
 // userRows counts a table's rows of named users, and the bytes of their names.
 type userRows struct {

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -54,7 +53,7 @@ func TestInventedUsersTakeOnlyTheirKeysRows(t *testing.T) {
 	got, err := g.Report(byUser)
 	must(t, err)
 	const rest = invented - maxUserRowsPerKey
-	last := append([]usage.Row{{Key: "k", User: enduser.Other, Requests: rest, Cost: rest}}, later...)
+	last := append([]usage.Row{{Key: "k", User: usage.OtherUsers, Requests: rest, Cost: rest}}, later...)
 	if !slices.Equal(got.Rows[maxUserRowsPerKey:], last) {
 		t.Errorf("got %d rows, want %d and then %+v", len(got.Rows), maxUserRowsPerKey, last)
 	}

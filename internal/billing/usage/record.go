@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"strconv"
 	"time"
-
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 )
 
 // Tokens is the number of tokens that a request used.
@@ -83,9 +81,9 @@ type Record struct {
 	Tokens
 	Cost Money `json:"cost,omitempty"` // of Tokens, at the prices of that time
 	// Pricing says how Cost came about, so that reports can apply later corrections.
-	Pricing pricing.Basis `json:"pricing,omitzero"`
-	Retries int           `json:"retries"`
-	Resumes int           `json:"resumes"`
+	Pricing Basis `json:"pricing,omitzero"`
+	Retries int   `json:"retries"`
+	Resumes int   `json:"resumes"`
 
 	TraceID string `json:"trace_id,omitempty"`
 	// Skipped is the number of refusals that were left out since the previous record of a refusal.

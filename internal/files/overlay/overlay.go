@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/rhumb-lb/rhumb/internal/files/yamldoc"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
 // Merge returns base with the settings of own. Either may be nil. It changes neither, but the result shares their nodes.
@@ -87,7 +87,7 @@ func entries(n *yaml.Node) func(yield func(key, value *yaml.Node) bool) {
 
 func valueOf(mapping *yaml.Node, name string) *yaml.Node {
 	for key, value := range entries(mapping) {
-		if yamldoc.FoldKey(key.Value) == yamldoc.FoldKey(name) {
+		if userfile.FoldKey(key.Value) == userfile.FoldKey(name) {
 			return value
 		}
 	}

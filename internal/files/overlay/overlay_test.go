@@ -5,12 +5,12 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/rhumb-lb/rhumb/internal/files/yamldoc"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
 func tree(t *testing.T, text string) *yaml.Node {
 	t.Helper()
-	n, problem := yamldoc.Parse([]byte(text))
+	n, problem := userfile.ParseYAML([]byte(text))
 	if problem != nil {
 		t.Fatal(problem)
 	}

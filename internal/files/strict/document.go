@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rhumb-lb/rhumb/internal/files/overlay"
-	"github.com/rhumb-lb/rhumb/internal/files/yamldoc"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 )
 
@@ -37,7 +37,7 @@ func New(name string, shape reflect.Type) *Document {
 
 // Decode adds the valid values to the given map and records problems in d. It always returns nil.
 func (d *Document) Decode(data []byte, into map[string]any) error {
-	root, p := yamldoc.Parse(data)
+	root, p := userfile.ParseYAML(data)
 	if p != nil {
 		d.reject(p.Line, "", p.What, p.Remedy) // marks the whole file invalid, so no key is reported missing
 	}
@@ -161,12 +161,12 @@ func (d *Document) mapping(n *yaml.Node, t reflect.Type, path string) bool {
 		key, value := n.Content[i], n.Content[i+1]
 		typ, known := matchKey(fields, key)
 		if first, duplicate := seen[key.Value]; duplicate {
-			d.Fail(key.Line, Join(path, yamldoc.QuoteKey(key.Value)), fmt.Sprintf("is already set on line %d", first%ownLines), "keep one of the two")
+			d.Fail(key.Line, Join(path, userfile.QuoteKey(key.Value)), fmt.Sprintf("is already set on line %d", first%ownLines), "keep one of the two")
 			continue
 		}
 		seen[key.Value] = key.Line
 		if !known {
-			d.Fail(key.Line, Join(path, yamldoc.QuoteKey(key.Value)), "no such key", unknownKeyRemedy(key.Value, t, n.Style))
+			d.Fail(key.Line, Join(path, userfile.QuoteKey(key.Value)), "no such key", unknownKeyRemedy(key.Value, t, n.Style))
 			continue
 		}
 		at := Join(path, key.Value)
@@ -181,7 +181,7 @@ func (d *Document) mapping(n *yaml.Node, t reflect.Type, path string) bool {
 
 // matchKey returns the type of the field that key names, and gives key that field's spelling.
 func matchKey(fields []field, key *yaml.Node) (reflect.Type, bool) {
-	folded := yamldoc.FoldKey(key.Value)
+	folded := userfile.FoldKey(key.Value)
 	for _, f := range fields {
 		if key.Kind == yaml.ScalarNode && f.key == folded {
 			key.Tag, key.Value = "!!str", f.key

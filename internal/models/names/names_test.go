@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -21,10 +20,10 @@ func agentIn(region regions.ID, models ...listing.Model) Source {
 	return Source{region, &listing.Listing{Models: models}, true}
 }
 
-func route(name regions.ModelName, targets ...regions.ModelName) modelroute.Route {
-	r := modelroute.Route{Name: name}
+func route(name regions.ModelName, targets ...regions.ModelName) Route {
+	r := Route{Name: name}
 	for _, model := range targets {
-		r.Targets = append(r.Targets, modelroute.Target{Model: model, Weight: 1})
+		r.Targets = append(r.Targets, Target{Model: model, Weight: 1})
 	}
 	return r
 }
@@ -53,7 +52,7 @@ func TestSpellingsAcrossRegions(t *testing.T) {
 func TestSpellingsWidenNoKey(t *testing.T) {
 	models := Of("eu", onPod("old:latest", "old", ""), onPod("new:latest", "new", ""))
 	for _, c := range []struct {
-		route        modelroute.Route
+		route        Route
 		lists, sends regions.ModelName
 		want         string
 	}{
@@ -67,9 +66,9 @@ func TestSpellingsWidenNoKey(t *testing.T) {
 		{route("old", "new"), "old:latest", "old:latest", "old:latest"},
 		{route("old", "new"), "old:latest", "old", ""},
 		{route("old:latest", "new"), "old", "old", "old:latest"},
-		{modelroute.Route{Name: "n", Targets: route("", "new:latest").Targets, Synonym: true}, "n", "new:latest", "new:latest"},
+		{Route{Name: "n", Targets: route("", "new:latest").Targets, Synonym: true}, "n", "new:latest", "new:latest"},
 	} {
-		table := models.WithRoutes([]modelroute.Route{c.route})
+		table := models.WithRoutes([]Route{c.route})
 		rights := table.RightsOf(func(name regions.ModelName) bool { return name == c.lists })
 		var served []string
 		applied := cmp.Or(rights.Route(c.sends), new(route("", table.Canonical(c.sends))))
@@ -82,14 +81,14 @@ func TestSpellingsWidenNoKey(t *testing.T) {
 			t.Errorf("with %v, a key for %s that sends %s gets %q, want %q", c.route, c.lists, c.sends, got, c.want)
 		}
 	}
-	aliased := models.WithRoutes([]modelroute.Route{route("old", "new")})
+	aliased := models.WithRoutes([]Route{route("old", "new")})
 	if aliased.RightsOf(func(name regions.ModelName) bool { return name == "old" }).Reaches("old:latest") {
 		t.Error("a key for an alias reaches the model that the alias hides")
 	}
 }
 
 func TestEachSpellingKeepsItsOwnRoute(t *testing.T) {
-	routes := []modelroute.Route{route("old", "a"), route("old:latest", "b")}
+	routes := []Route{route("old", "a"), route("old:latest", "b")}
 	for range 2 {
 		got := Of("eu", onPod("old:latest", "old", "")).WithRoutes(routes).Routes()
 		if !got["old"].Leads("a") || !got["old:latest"].Leads("b") {

@@ -3,18 +3,17 @@ package names
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Rights says what one API key may use.
 type Rights struct {
 	table *Table
-	lists modelroute.Allows
+	lists Allows
 }
 
 // RightsOf returns the rights of a key. lists reports whether the key has exactly the given name among its models.
-func (t *Table) RightsOf(lists modelroute.Allows) Rights { return Rights{t, lists} }
+func (t *Table) RightsOf(lists Allows) Rights { return Rights{t, lists} }
 
 // Model reports whether the key lists a model under any spelling. A spelling that is an alias stands for other models.
 func (r Rights) Model(model regions.ModelName) bool {
@@ -26,7 +25,7 @@ func (r Rights) Model(model regions.ModelName) bool {
 }
 
 // Via returns the argument for the methods of a route. Only the operator's own spelling of an alias grants its targets.
-func (r Rights) Via(route *modelroute.Route) modelroute.Allows {
+func (r Rights) Via(route *Route) Allows {
 	return func(name regions.ModelName) bool {
 		if name != route.Name || route.Leads(name) {
 			return r.Model(name)
@@ -37,7 +36,7 @@ func (r Rights) Via(route *modelroute.Route) modelroute.Allows {
 
 // Route returns the route that applies to the key's requests for a name, or nil. A key that may not use the route of
 // another spelling keeps the model.
-func (r Rights) Route(name regions.ModelName) *modelroute.Route {
+func (r Rights) Route(name regions.ModelName) *Route {
 	route := r.table.routes[name]
 	if route == nil || route.Name == name || r.hasTarget(route) {
 		return route
@@ -45,8 +44,8 @@ func (r Rights) Route(name regions.ModelName) *modelroute.Route {
 	return nil
 }
 
-func (r Rights) hasTarget(route *modelroute.Route) bool {
-	return slices.ContainsFunc(route.Targets, func(t modelroute.Target) bool { return route.Permits(r.Via(route), t.Model) })
+func (r Rights) hasTarget(route *Route) bool {
+	return slices.ContainsFunc(route.Targets, func(t Target) bool { return route.Permits(r.Via(route), t.Model) })
 }
 
 // MaySend reports whether the key may send a name, which is that of a model or a route.
@@ -91,7 +90,7 @@ func (r Rights) Names(models []regions.ModelName) []regions.ModelName {
 	}
 	for name, route := range r.table.routes {
 		_, isPermitted := route.Heaviest(r.Via(route))
-		_, isServed := route.Find(r.Via(route), func(t modelroute.Target) bool { return served[t.Model] })
+		_, isServed := route.Find(r.Via(route), func(t Target) bool { return served[t.Model] })
 		if isPermitted && isServed {
 			others = append(others, name)
 		}

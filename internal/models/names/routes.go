@@ -6,15 +6,14 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // WithRoutes returns a table with the same models and the given routes. A route under one spelling of a model applies to
 // the others too, unless they have their own.
-func (t *Table) WithRoutes(routes []modelroute.Route) *Table {
+func (t *Table) WithRoutes(routes []Route) *Table {
 	out := *t
-	out.routes = make(modelroute.Table, len(routes))
+	out.routes = make(Routes, len(routes))
 	out.addSynonyms(routes)
 	for _, r := range routes {
 		if r.Synonym {
@@ -31,7 +30,7 @@ func (t *Table) WithRoutes(routes []modelroute.Route) *Table {
 }
 
 // addSynonyms adds the spellings that another program gives its gateway as routes.
-func (t *Table) addSynonyms(routes []modelroute.Route) {
+func (t *Table) addSynonyms(routes []Route) {
 	added := map[regions.ModelName]*Entry{}
 	for _, r := range routes {
 		if !r.Synonym {
@@ -52,8 +51,8 @@ func (t *Table) addSynonyms(routes []modelroute.Route) {
 }
 
 // resolveTargets returns a route whose targets and fallback have their canonical names.
-func (t *Table) resolveTargets(r modelroute.Route) *modelroute.Route {
-	var targets []modelroute.Target
+func (t *Table) resolveTargets(r Route) *Route {
+	var targets []Target
 	for _, target := range r.Targets {
 		target.Model = t.Canonical(target.Model)
 		if at := slices.IndexFunc(targets, target.Same); at >= 0 {
@@ -67,7 +66,7 @@ func (t *Table) resolveTargets(r modelroute.Route) *modelroute.Route {
 }
 
 // Routes returns the routes under each spelling of their names. The result must not be modified.
-func (t *Table) Routes() modelroute.Table { return t.routes }
+func (t *Table) Routes() Routes { return t.routes }
 
 // IsAlias reports whether the operator has given exactly this name to a route that leads only to other models.
 func (t *Table) IsAlias(name regions.ModelName) bool {
@@ -91,7 +90,7 @@ func (t *Table) Sought(items []budget.Item, provider string, model, asked region
 
 // Has reports whether a name is that of a model, or of a route to one.
 func (t *Table) Has(name regions.ModelName) bool {
-	leadsToModel := func(target modelroute.Target) bool { return t.entries[target.Model] != nil }
+	leadsToModel := func(target Target) bool { return t.entries[target.Model] != nil }
 	if r := t.routes[name]; r != nil {
 		return slices.ContainsFunc(r.Targets, leadsToModel) || t.entries[r.Fallback] != nil
 	}

@@ -21,7 +21,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -73,7 +72,7 @@ type Table struct {
 	agents    []Source
 	described []regions.ID // see [Source.Described]
 
-	routes modelroute.Table // by each spelling, with resolved targets
+	routes Routes // by each spelling, with resolved targets
 }
 
 // Resolve returns the model that a name spells, or nil. It ignores routes.

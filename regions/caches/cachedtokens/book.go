@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
@@ -47,7 +46,7 @@ type Prompt struct {
 	Path string
 	// Bytes is the prompt's size, and Blocks the number of its hashes. Match is what the pod was sent of it before.
 	Bytes, Blocks int
-	Match         kvcache.Match
+	Match         prefix.Match
 }
 
 // Ticket identifies a request in its book. The zero value is a request that is not followed.
@@ -121,7 +120,7 @@ func (b *Book) judge(now time.Time, p *Prompt) (kind, Quote) {
 	share := func(bytes int) int32 { return int32(int64(min(bytes, size)) * whole / int64(size)) }
 
 	matched := p.Match.Whole.Bytes
-	kept := kvcache.Within(b.horizon.maxAge(now), p.Match).Whole.Bytes
+	kept := prefix.Within(b.horizon.maxAge(now), p.Match).Whole.Bytes
 	q := Quote{most: share(endOf(matched)), block: int32(cmp.Or(b.engine.Block, 1))}
 	if kept > 0 {
 		q.expected = share((kept + endOf(kept)) / 2)

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
 )
 
 // A pool with many pods cannot look up each of them. For such a pool the index also keeps hints, which lead
@@ -18,7 +17,7 @@ const (
 
 	// checkBits are the bits of a holder's ID that its entry's position determines. They rule out most
 	// entries that are not hints.
-	checkBits = 1<<32 - 1<<kvcache.HolderBits | (hintWays - 1)
+	checkBits = 1<<32 - 1<<HolderBits | (hintWays - 1)
 
 	// maxHinted is the number of holders at which a search ends.
 	maxHinted = 4
@@ -31,7 +30,7 @@ const (
 func hintBase(block, salt uint64) uint64 { return (block ^ salt) &^ (hintWays - 1) }
 
 // AddHints lets [Index.Hints] find that the request's prompt was sent to holder.
-func (x *Index) AddHints(now time.Time, holder kvcache.Holder, req *regions.Request) {
+func (x *Index) AddHints(now time.Time, holder Holder, req *regions.Request) {
 	if x == nil {
 		return
 	}
@@ -49,7 +48,7 @@ func (x *Index) AddHints(now time.Time, holder kvcache.Holder, req *regions.Requ
 
 // Hints sets out to a few recent holders of the longest parts of the request's prompt. It skips those for
 // which exists is false.
-func (x *Index) Hints(now time.Time, req *regions.Request, exists func(kvcache.Holder) bool, out *kvcache.Hints) {
+func (x *Index) Hints(now time.Time, req *regions.Request, exists func(Holder) bool, out *Hints) {
 	out.Holders, out.Blocks = out.Holders[:0], out.Blocks[:0]
 	if x == nil {
 		return
@@ -66,8 +65,8 @@ func (x *Index) Hints(now time.Time, req *regions.Request, exists func(kvcache.H
 		base, useful := hintBase(req.Prefix[n-1], salt), false
 		for way := range uint64(hintWays) {
 			e := x.entries.get(base + way)
-			switch holder := kvcache.Holder(e.tag ^ uint32(base>>32)); {
-			case holder&checkBits != kvcache.Holder(way) || e.left(seconds) > lifetime:
+			switch holder := Holder(e.tag ^ uint32(base>>32)); {
+			case holder&checkBits != Holder(way) || e.left(seconds) > lifetime:
 			case slices.Contains(out.Holders, holder):
 				useful = useful || len(out.Blocks) < minLengths
 			case exists(holder):
@@ -95,6 +94,6 @@ func (x *Index) Hints(now time.Time, req *regions.Request, exists func(kvcache.H
 }
 
 // FindHinted is like [Index.Find], but looks only at the lengths that hints has for the prompt.
-func (x *Index) FindHinted(now time.Time, holder string, req *regions.Request, hints *kvcache.Hints) kvcache.Match {
+func (x *Index) FindHinted(now time.Time, holder string, req *regions.Request, hints *Hints) Match {
 	return x.find(now, holder, req, hints.Blocks)
 }

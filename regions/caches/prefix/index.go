@@ -8,7 +8,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
 )
 
 const (
@@ -86,7 +85,7 @@ func (x *Index) Match(now time.Time, holder string, req *regions.Request) (bytes
 }
 
 // Find is like [Index.Match], but also reports how long ago the bytes were sent.
-func (x *Index) Find(now time.Time, holder string, req *regions.Request) kvcache.Match {
+func (x *Index) Find(now time.Time, holder string, req *regions.Request) Match {
 	return x.find(now, holder, req, countdown[maxBlocks-min(len(req.Prefix), maxBlocks):])
 }
 
@@ -99,8 +98,8 @@ var countdown = func() (out [maxBlocks]int) {
 }()
 
 // find looks for the prompt's leading parts that have the given numbers of blocks, in descending order.
-func (x *Index) find(now time.Time, holder string, req *regions.Request, lengths []int) kvcache.Match {
-	var m kvcache.Match
+func (x *Index) find(now time.Time, holder string, req *regions.Request, lengths []int) Match {
+	var m Match
 	if x == nil || len(lengths) == 0 {
 		return m
 	}
@@ -119,10 +118,10 @@ func (x *Index) find(now time.Time, holder string, req *regions.Request, lengths
 		switch {
 		case !ok:
 		case m.Whole.Bytes == 0:
-			m.Whole = kvcache.Sent{Bytes: Bytes(n), Age: age}
+			m.Whole = Sent{Bytes: Bytes(n), Age: age}
 			m.Continues = x.hasLocked(seconds, key^endMark)
 		case age < m.Whole.Age:
-			m.Head = kvcache.Sent{Bytes: Bytes(n), Age: age}
+			m.Head = Sent{Bytes: Bytes(n), Age: age}
 			return m
 		}
 	}

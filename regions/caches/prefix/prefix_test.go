@@ -10,7 +10,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
@@ -97,8 +96,8 @@ func TestFindReportsAges(t *testing.T) {
 	x.Add(start, "a", &regions.Request{Prefix: []uint64{1, 2, 3, 4}})
 	x.Add(start.Add(30*time.Second), "a", &regions.Request{Prefix: []uint64{1, 2, 7}})
 	got := x.Find(start.Add(40*time.Second), "a", &regions.Request{Prefix: []uint64{1, 2, 3, 4, 5}})
-	want := kvcache.Match{
-		Whole: kvcache.Sent{Bytes: prefix.Bytes(4), Age: 40 * time.Second}, Head: kvcache.Sent{Bytes: prefix.Bytes(2), Age: 10 * time.Second}, Continues: true,
+	want := prefix.Match{
+		Whole: prefix.Sent{Bytes: prefix.Bytes(4), Age: 40 * time.Second}, Head: prefix.Sent{Bytes: prefix.Bytes(2), Age: 10 * time.Second}, Continues: true,
 	}
 	if got != want {
 		t.Errorf("got %+v, want %+v", got, want)

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
 )
 
 // These methods remain for other programs; the agent follows conversations by their blocks.
@@ -17,7 +16,7 @@ import (
 func turnSalt(req *regions.Request) uint64 { return holderSalt(req.Key, req) }
 
 // AddTurn records that holder was sent the last of the request's [regions.Request.Turns].
-func (x *Index) AddTurn(now time.Time, holder kvcache.Holder, req *regions.Request) {
+func (x *Index) AddTurn(now time.Time, holder Holder, req *regions.Request) {
 	if x == nil || len(req.Turns) == 0 {
 		return
 	}
@@ -29,22 +28,22 @@ func (x *Index) AddTurn(now time.Time, holder kvcache.Holder, req *regions.Reque
 
 // FindTurn returns the holder of the latest earlier turn of the request's conversation, and what that holder was sent.
 // The match is zero if there is none. exists must report whether an ID belongs to a holder.
-func (x *Index) FindTurn(now time.Time, req *regions.Request, exists func(kvcache.Holder) bool) (kvcache.Holder, kvcache.Match) {
+func (x *Index) FindTurn(now time.Time, req *regions.Request, exists func(Holder) bool) (Holder, Match) {
 	if x == nil || len(req.Turns) < 2 {
-		return 0, kvcache.Match{}
+		return 0, Match{}
 	}
 	salt, seconds := turnSalt(req), unixSeconds(now)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.entries == nil {
-		return 0, kvcache.Match{}
+		return 0, Match{}
 	}
 	for _, turn := range slices.Backward(req.Turns[:len(req.Turns)-1]) {
 		key := turn.Hash ^ salt
-		holder := kvcache.Holder(x.entries.get(key).tag ^ uint32(key>>32))
+		holder := Holder(x.entries.get(key).tag ^ uint32(key>>32))
 		if age, ok := x.ageLocked(seconds, key^uint64(holder)<<32); ok && exists(holder) {
-			return holder, kvcache.Match{Whole: kvcache.Sent{Bytes: turn.Bytes, Age: age}, Continues: true}
+			return holder, Match{Whole: Sent{Bytes: turn.Bytes, Age: age}, Continues: true}
 		}
 	}
-	return 0, kvcache.Match{}
+	return 0, Match{}
 }

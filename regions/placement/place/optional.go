@@ -5,7 +5,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/internal/optional"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -55,7 +55,7 @@ type busyJudge interface {
 
 // loadEstimator is a Pool that estimates what its pods have cached and have yet to read, and how busy they are.
 type loadEstimator interface {
-	Caches(now time.Time, req regions.Request) kvcache.Local
+	Caches(now time.Time, req regions.Request) prefix.Local
 	Backlog(now time.Time, model regions.ModelName, cached int) time.Duration
 	SlotInterval(model regions.ModelName) time.Duration
 	Occupancy(now time.Time, model regions.ModelName) (requests, pods int, service time.Duration)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -15,10 +15,10 @@ const unknownRTT = 300 * time.Millisecond
 
 // retentionLocked returns the estimate of how long a region keeps the prompts of the request's model or
 // adapter, creating it if needed.
-func (s *Spiller) retentionLocked(region regions.ID, req *regions.Request) *kvcache.Retention {
+func (s *Spiller) retentionLocked(region regions.ID, req *regions.Request) *prefix.Retention {
 	key := target{region, nameOf(req)}
 	if s.retention[key] == nil {
-		s.retention[key] = new(kvcache.Retention)
+		s.retention[key] = new(prefix.Retention)
 	}
 	return s.retention[key]
 }
@@ -29,7 +29,7 @@ func (l *Lease) recordPromptLocked(now time.Time, req *regions.Request) {
 		return
 	}
 	s, region := l.spiller, l.target.Region
-	l.forecast = kvcache.Forecast{Match: s.opts.Prefixes.Find(now, holder(region), req), PromptBytes: req.PromptBytes, By: sender.Of(req)}
+	l.forecast = prefix.Forecast{Match: s.opts.Prefixes.Find(now, holder(region), req), PromptBytes: req.PromptBytes, By: sender.Of(req)}
 	l.retention = s.retentionLocked(region, req)
 	s.opts.Prefixes.Add(now, holder(region), req)
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
@@ -41,9 +40,9 @@ func serveIn(t *testing.T, s *Spiller, now time.Time, to regions.ID, req regions
 }
 
 // localWith describes local pods that were sent a turn of that many blocks 10 s ago.
-func localWith(blocks int) *kvcache.Local {
-	match := kvcache.Match{Whole: kvcache.Sent{Bytes: prefix.Bytes(blocks), Age: 10 * time.Second}, Continues: blocks > 0}
-	return &kvcache.Local{Outlook: kvcache.Outlook{Longest: match, Cached: match.Whole.Bytes}, BytesPerSecond: 50_000}
+func localWith(blocks int) *prefix.Local {
+	match := prefix.Match{Whole: prefix.Sent{Bytes: prefix.Bytes(blocks), Age: 10 * time.Second}, Continues: blocks > 0}
+	return &prefix.Local{Outlook: prefix.Outlook{Longest: match, Cached: match.Whole.Bytes}, BytesPerSecond: 50_000}
 }
 
 func TestConversationFollowsItsCache(t *testing.T) {

@@ -5,14 +5,14 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
 // Warmer returns the region in which a conversation's next few turns are expected to start
 // soonest, or false if that is the local one. It counts round trips and the time to read the prompt.
 //
 // Deprecated: Package place compares the regions itself, and also counts their load.
-func (s *Spiller) Warmer(now time.Time, req regions.Request, local *kvcache.Local) (regions.ID, bool) {
+func (s *Spiller) Warmer(now time.Time, req regions.Request, local *prefix.Local) (regions.ID, bool) {
 	home := soonest.Region{Cached: local.Cached, Continues: local.Longest.Continues, Evicted: local.Evicted}
 	targets, _ := forwarder{s}.Targets(now, &req, nil)
 	return chosenID(soonest.Choose(&soonest.Request{BytesPerSecond: local.BytesPerSecond}, &home, targets))

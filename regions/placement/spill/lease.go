@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
 )
 
@@ -58,8 +58,8 @@ type Lease struct {
 	released  bool // guarded by the spiller's lock
 
 	// These are set only if the request has prompt hashes.
-	forecast  kvcache.Forecast
-	retention *kvcache.Retention // guarded by the spiller's lock
+	forecast  prefix.Forecast
+	retention *prefix.Retention // guarded by the spiller's lock
 }
 
 // Region returns the peer region's ID.

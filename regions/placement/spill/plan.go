@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 )
 
@@ -80,7 +80,7 @@ func (s *Spiller) forgetRemoved(now time.Time) {
 		return row.withdrawn && now.Sub(row.received) >= row.Lifetime && isRemoved(m)
 	})
 	maps.DeleteFunc(s.usage, func(to target, used *usage) bool { return used.inFlight == 0 && isRemoved(to.model) })
-	maps.DeleteFunc(s.retention, func(to target, _ *kvcache.Retention) bool { return isRemoved(to.model) })
+	maps.DeleteFunc(s.retention, func(to target, _ *prefix.Retention) bool { return isRemoved(to.model) })
 }
 
 // stale reports whether all spillover rows from directors have expired.

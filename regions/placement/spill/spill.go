@@ -21,7 +21,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/kvcache"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
@@ -58,7 +57,7 @@ type Spiller struct {
 	failed    map[regions.ID]time.Time               // latest connection failure
 	links     map[regions.ID]link
 	usage     map[target]*usage
-	retention map[target]*kvcache.Retention
+	retention map[target]*prefix.Retention
 	index     int // this agent's index among the region's live agents
 	agents    int // number of live agents; 0 before Divide
 
@@ -84,7 +83,7 @@ type target struct {
 func New(o Options) *Spiller {
 	return &Spiller{
 		opts: o, rows: map[regions.ModelName]receivedRow{}, failed: map[regions.ID]time.Time{},
-		usage: map[target]*usage{}, retention: map[target]*kvcache.Retention{}, links: map[regions.ID]link{},
+		usage: map[target]*usage{}, retention: map[target]*prefix.Retention{}, links: map[regions.ID]link{},
 		otherWeights: map[target]bool{},
 	}
 }

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/enduser"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 // Spent means that a monthly limit is used up until the next month.
@@ -26,9 +26,9 @@ func (a Account) subject() string {
 	switch {
 	case a.IsTeam:
 		return "the team " + a.Name
-	case a.User == enduser.Other:
+	case a.User == usage.OtherUsers:
 		return "the API key " + a.Name + " has too many users to count apart, so the latest count as one, which"
-	case a.User == enduser.Unnamed:
+	case a.User == usage.UnnamedUser:
 		return "requests of the API key " + a.Name + " that name no user count as one user, which"
 	case a.User != "":
 		return "this user of the API key " + a.Name

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -58,8 +57,8 @@ func appendRecord(b []byte, r *usage.Record) []byte {
 	return append(b, "}\n"...)
 }
 
-func appendBasis(b []byte, basis pricing.Basis) []byte {
-	if basis == (pricing.Basis{}) {
+func appendBasis(b []byte, basis usage.Basis) []byte {
+	if basis == (usage.Basis{}) {
 		return b
 	}
 	b = append(b, `,"pricing":`...)

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -35,7 +34,7 @@ func FuzzAppendRecord(f *testing.F) {
 			}
 		}
 		r.CachedEstimated = set&2 != 0
-		r.Pricing = pricing.Basis{Sought: text, Found: set&1 != 0, Correction: int64(n), KeyBudget: set&2 != 0, TeamBudget: set&4 != 0, UserBudget: set&8 != 0, Counted: set&3 == 1}
+		r.Pricing = usage.Basis{Sought: text, Found: set&1 != 0, Correction: int64(n), KeyBudget: set&2 != 0, TeamBudget: set&4 != 0, UserBudget: set&8 != 0, Counted: set&3 == 1}
 		r.Cost = max(r.Cost, -r.Cost)
 		want, err := json.Marshal(r)
 		if got := appendRecord(nil, &r); err != nil || string(got) != string(want)+"\n" {

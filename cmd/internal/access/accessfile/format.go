@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 )
 
 // Format returns the file that describes a state. Equal states give equal text.
@@ -61,13 +61,13 @@ func formatItem(ref access.Ref, record any) string {
 			fmt.Fprintf(&b, "  provider: %q\n", item.Provider)
 		}
 		fmt.Fprintf(&b, "  input: %v\n  cached: %v\n  output: %v\n", r.Input, r.Cached, r.Output)
-	case modelroute.Route:
+	case names.Route:
 		writeRoute(&b, &r)
 	}
 	return b.String()
 }
 
-func writeRoute(b *strings.Builder, r *modelroute.Route) {
+func writeRoute(b *strings.Builder, r *names.Route) {
 	fmt.Fprintf(b, "- name: %q\n", r.Name)
 	if r.Host != "" {
 		fmt.Fprintf(b, "  host: %q\n", r.Host)
@@ -86,7 +86,7 @@ func writeRoute(b *strings.Builder, r *modelroute.Route) {
 	}
 	if int(r.SplitBy) >= len(splitUnits) { // a later release's; Parse refuses it
 		fmt.Fprintf(b, "  split_by: %d\n", r.SplitBy)
-	} else if r.SplitBy != modelroute.ByConversation {
+	} else if r.SplitBy != names.ByConversation {
 		fmt.Fprintf(b, "  split_by: %s\n", splitUnits[r.SplitBy])
 	}
 	if r.Fallback != "" {

@@ -21,7 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -34,7 +34,7 @@ var kinds = []string{gossip.TeamChange, gossip.PriceChange, gossip.RouteChange, 
 // sectionOf returns the name of the file's list for a kind.
 func sectionOf(kind string) string { return kind + "s" }
 
-var splitUnits = []string{modelroute.ByConversation: "conversation", modelroute.ByRequest: "request", modelroute.ByKey: "key"}
+var splitUnits = []string{names.ByConversation: "conversation", names.ByRequest: "request", names.ByKey: "key"}
 
 // noToken is the hash of a key for which the file gives no token. No token has it.
 var noToken = [keyring.HashSize]byte{1}

@@ -15,10 +15,10 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/fleet/fleetchange"
 )
 
 const (
@@ -106,7 +106,7 @@ func merge(current []gossip.Change) { current[0] = current[0].Merged(current[1:]
 
 // All returns the current changes of each record of any kind, and the name of the member that holds them.
 func (s *Store) All(ctx context.Context) (all [][]gossip.Change, member string, err error) {
-	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange, gossip.GraceChange, gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind, fleetchange.TokenKind} {
+	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange, gossip.GraceChange, gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind, changeset.TokenKind} {
 		ofKind, from, err := s.list(ctx, kind)
 		if kind != gossip.KeyChange && adminclient.HasStatus(err, http.StatusBadRequest) {
 			break // a member of an earlier release knows only the first kinds
@@ -262,7 +262,7 @@ func fitting(changes []gossip.Change) int {
 	const signature = 160 // with the operator's name
 	size := 0
 	for i := range changes {
-		marksPrevious := i > 0 && changes[i].Kind == fleetchange.TokenKind && changes[i-1].Kind == gossip.KeyChange
+		marksPrevious := i > 0 && changes[i].Kind == changeset.TokenKind && changes[i-1].Kind == gossip.KeyChange
 		text, _ := json.Marshal(&changes[i]) // signing reports an error
 		if size += len(text) + signature; size > maxSubmission && i > 0 && !marksPrevious {
 			return i

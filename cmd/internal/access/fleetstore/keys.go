@@ -13,9 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/internal/access/withdrawal"
-	"github.com/rhumb-lb/rhumb/internal/fleet/fleetchange"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 )
 
@@ -139,7 +138,7 @@ func (s *Store) UpdateKey(ctx context.Context, id string, update func(*keyring.K
 		}
 		return next, nil
 	}
-	receipt, err := s.changeWithWeight(ctx, gossip.KeyChange, id, decide, func() int64 { return withdrawal.Weight(&old, &next) })
+	receipt, err := s.changeWithWeight(ctx, gossip.KeyChange, id, decide, func() int64 { return keyring.Weight(&old, &next) })
 	if errors.Is(err, errNeedsGrace) {
 		return s.replaceWithGrace(ctx, id, &old, next)
 	}
@@ -153,7 +152,7 @@ func (s *Store) replaceWithGrace(ctx context.Context, id string, old *keyring.Ke
 	if _, err := s.Change(ctx, gossip.GraceChange, id, func(*gossip.Change) (any, error) { return grace, nil }); err != nil {
 		return access.Receipt{}, fmt.Errorf("the key is unchanged: %w", err)
 	}
-	weight := withdrawal.Weight(old, &next)
+	weight := keyring.Weight(old, &next)
 	next.Previous = keyring.Secret{}
 	decide := func(latest *gossip.Change) (any, error) {
 		if k, err := s.currentKey(id, latest); err != nil || k.Digest() != old.Digest() {
@@ -229,7 +228,7 @@ func (s *Store) Import(ctx context.Context, keys []keyring.Key) (int, *access.De
 	}
 	var marks access.Records
 	if slices.ContainsFunc(keys, func(k keyring.Key) bool { return k.Imported }) {
-		if marks, err = s.Records(ctx, fleetchange.TokenKind); err != nil {
+		if marks, err = s.Records(ctx, changeset.TokenKind); err != nil {
 			return 0, nil, err
 		}
 	}

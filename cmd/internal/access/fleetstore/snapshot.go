@@ -10,10 +10,9 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/internal/access/withdrawal"
-	"github.com/rhumb-lb/rhumb/internal/fleet/fleetchange"
 )
 
 // versions holds the changes that later ones must follow.
@@ -52,7 +51,7 @@ func (s *Store) Snapshot(ctx context.Context) (*access.Snapshot, error) {
 		ref := access.Ref{Kind: current[0].Kind, Name: current[0].Name}
 		held.current[ref] = current
 		snapshot.Add(&current[0])
-		if ref.Kind == fleetchange.TokenKind {
+		if ref.Kind == changeset.TokenKind {
 			snapshot.Used[ref.Name] = true
 		}
 		if k, isKey := snapshot.State[ref].(keyring.Key); isKey && hasLapsed(&k, deployed) {
@@ -113,7 +112,7 @@ func weightOf(e access.Edit, state access.State) int64 {
 	if !existed || !stays {
 		return 0
 	}
-	return withdrawal.Weight(&before, &after)
+	return keyring.Weight(&before, &after)
 }
 
 // signerOrStandIn gives a dry run a signer that no fleet trusts, so that it makes the same checks.
@@ -166,7 +165,7 @@ func (s *Store) prepare(held *versions, state access.State, edits []access.Edit)
 
 // markToken returns the change that must directly follow the first one of an imported key.
 func markToken(k *keyring.Key, member string, now time.Time) gossip.Change {
-	mark := gossip.Change{Kind: fleetchange.TokenKind, Name: keysfile.MarkOfToken(k.Hash), Record: []byte("{}")}
+	mark := gossip.Change{Kind: changeset.TokenKind, Name: keysfile.MarkOfToken(k.Hash), Record: []byte("{}")}
 	mark.Follow(nil, member, now)
 	return mark
 }
@@ -191,11 +190,11 @@ func (v *versions) checkRoom(changes []gossip.Change) error {
 		}
 	}
 	switch records := len(v.current) + newRecords; {
-	case newRoutes > 0 && routes+newRoutes > fleetchange.MaxRoutes:
-		return fmt.Errorf("the fleet would have %d routes, and can have %d; remove some", routes+newRoutes, fleetchange.MaxRoutes)
-	case newRecords > 0 && records > fleetchange.MaxRecords:
+	case newRoutes > 0 && routes+newRoutes > changeset.MaxRoutes:
+		return fmt.Errorf("the fleet would have %d routes, and can have %d; remove some", routes+newRoutes, changeset.MaxRoutes)
+	case newRecords > 0 && records > changeset.MaxRecords:
 		return fmt.Errorf("the fleet would have %d records, with removed ones and two for each imported key, and can have %d; add fewer keys",
-			records, fleetchange.MaxRecords)
+			records, changeset.MaxRecords)
 	}
 	return nil
 }

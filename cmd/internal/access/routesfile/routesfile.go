@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/internal/models/modelroute"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
@@ -52,11 +52,11 @@ func apply(c *gossip.Change, o *agent.Options) error {
 	if budget.Holds(c.Kind) {
 		return o.Book.Set(c.Kind, c.Name, c.ReadRecord)
 	}
-	var r modelroute.Route
+	var r names.Route
 	if err := c.ReadRecord(&r); err != nil {
 		return err
 	}
-	o.Routes = modelroute.Override(o.Routes, r)
+	o.Routes = names.Override(o.Routes, r)
 	return nil
 }
 

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
@@ -149,7 +148,7 @@ func (r *reader) readTotals(now func() time.Time) (stores []string, expected int
 	if store.CheckWindow(q) != nil { // only the records still have those days
 		return stores, 0
 	}
-	gaps := store.Scan(q, nil, func(row *usage.Row, _ *pricing.Lot) { expected += totals.Weight(*row) })
+	gaps := store.Scan(q, nil, func(row *usage.Row, _ *usage.Lot) { expected += totals.Weight(*row) })
 	r.warnings = append(r.warnings, gaps...)
 	return stores, expected
 }

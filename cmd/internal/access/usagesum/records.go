@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/internal/billing/pricing"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
@@ -107,7 +106,7 @@ func (r *reader) read(f file, found func(usage.Row)) error {
 			lost += rec.Lost
 		}
 		if row, counts := rec.Row(); counts && r.overlaps(rec.Time, rec.Time) && r.q.Selects(&row) {
-			row.Cost = r.bill.Add(&row, &pricing.Lot{Basis: rec.Pricing, First: row.Day, Last: row.Day}).Cost
+			row.Cost = r.bill.Add(&row, &usage.Lot{Basis: rec.Pricing, First: row.Day, Last: row.Day}).Cost
 			found(row)
 		}
 	})

@@ -18,11 +18,10 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/internal/access/withdrawal"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
-	"github.com/rhumb-lb/rhumb/internal/fleet/fleetchange"
 )
 
 // Growth follows a gateway from rhumb init, which copies its keys and records, until it has stopped and the fleet has started.
@@ -70,7 +69,7 @@ func ReadGrown(from *home.Installation, now time.Time) (files map[string][]byte,
 }
 
 func isInKeysFile(ref access.Ref) bool {
-	return ref.Kind == gossip.KeyChange || ref.Kind == fleetchange.TokenKind
+	return ref.Kind == gossip.KeyChange || ref.Kind == changeset.TokenKind
 }
 
 func refOf(c *gossip.Change) access.Ref { return access.Ref{Kind: c.Kind, Name: c.Name} }
@@ -93,7 +92,7 @@ func (g *Growth) read() (*keysfile.Version, map[access.Ref]gossip.Change, error)
 		all = append(all, c)
 	}
 	for mark := range keys.Used() {
-		all = append(all, gossip.Change{Kind: fleetchange.TokenKind, Name: mark, Record: []byte("{}")})
+		all = append(all, gossip.Change{Kind: changeset.TokenKind, Name: mark, Record: []byte("{}")})
 	}
 	records := map[access.Ref]gossip.Change{}
 	for _, c := range all {
@@ -223,7 +222,7 @@ func weightOf(before, after *gossip.Change) int64 {
 	if after.Kind != gossip.KeyChange || before.ReadRecord(&old) != nil || after.ReadRecord(&next) != nil {
 		return 0
 	}
-	return withdrawal.Weight(&old, &next)
+	return keyring.Weight(&old, &next)
 }
 
 // Carry gives the gateway's latest changes to the directory of rhumb init, and signs them for the member.

@@ -1,0 +1,77 @@
+package prefix
+
+import (
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
+)
+
+// This file estimates how much of a prompt is still in the prefix cache of a pod or region.
+// The [Index] records what each was sent; [Retention] learns from the engines' reports how long
+// they keep it. It has no clock or lock.
+//
+// recent.go counts the text that a pod has in use.
+
+// Sent is a leading part of a prompt that a pod or region was sent.
+type Sent struct {
+	Bytes int
+	Age   time.Duration // time since it was last sent, in whole seconds
+}
+
+// Match describes what a pod or region was sent of a prompt.
+type Match struct {
+	// Whole is the longest part that was sent.
+	Whole Sent
+	// Head is the longest part that other requests have sent since, such as a system prompt. A cache
+	// keeps it for longer than the rest.
+	Head Sent
+	// Continues reports that Whole was a complete prompt, so that this one is a conversation's next turn.
+	Continues bool
+}
+
+// Within returns the part of a match that may have been sent within maxAge.
+func Within(maxAge time.Duration, m Match) Match {
+	switch { // an age may be up to a second too high
+	case m.Whole.Age-time.Second <= maxAge:
+		return m
+	case m.Head.Age-time.Second <= maxAge:
+		return Match{Whole: m.Head}
+	default:
+		return Match{}
+	}
+}
+
+// Forecast holds what was known about a request when it was sent, to compare with the engine's report.
+type Forecast struct {
+	Match
+	PromptBytes int
+	By          sender.ID
+}
+
+// Outlook describes a region's caches for one request.
+type Outlook struct {
+	// Longest is the longest match on any pod.
+	Longest Match
+	// Cached is the most bytes that any pod is expected to have.
+	Cached int
+	// Evicted is the region's [Retention.Evicted].
+	Evicted float64
+}
+
+// Unread returns the prompt bytes that the region is expected to read for a conversation's current
+// turn, plus those that it will evict and read again in later turns. The second part is the same for all
+// conversations, so those that have the least to lose are the first to leave a region.
+func (o *Outlook) Unread(promptBytes int) float64 {
+	return float64(max(0, promptBytes-o.Cached)) + (soonest.Turns-1)*o.Evicted
+}
+
+// Local is the outlook of the agent's own region.
+type Local struct {
+	Outlook
+	// BytesPerSecond is the rate at which a pod reads prompts, or 0 if it is unknown.
+	BytesPerSecond float64
+	// SharedUses is the number of recent requests that began with the whole of the longest match, as questions on one document do.
+	// It is 0 if the match is a conversation's own history.
+	SharedUses float64
+}
