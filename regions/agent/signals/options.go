@@ -33,10 +33,8 @@ type Options struct {
 	Concurrency int
 	// Renew is how often fingerprints are refreshed.
 	Renew time.Duration
-	// Slots is the assumed slot count if none is reported or configured. Learn
-	// enables estimating a better one from latency.
+	// Slots is the assumed slot count if none is reported or configured.
 	Slots int
-	Learn bool
 	// InFlight returns the request count of each pod. If nil, every pod counts
 	// as busy.
 	InFlight func() map[regions.PodID]int
@@ -80,7 +78,7 @@ type Options struct {
 func DefaultOptions() Options {
 	return Options{
 		Busy: time.Second, Idle: 5 * time.Second, Timeout: 2 * time.Second, Concurrency: 32, Renew: 30 * time.Second,
-		Slots: 8, Learn: true,
+		Slots: 8,
 	}
 }
 

@@ -76,10 +76,7 @@ func (s *Signals) KVUsage() map[regions.Seat]regions.Permille {
 }
 
 func (s *Signals) readingLocked(w *watch, name regions.ModelName, m *model, now time.Time) Reading {
-	r := Reading{Facts: w.factsLocked(name, m), Age: -1, Slots: m.slots.Slots(), Full: -1, Pending: -1, Wait: -1}
-	if m.slots.Learned() {
-		r.Learned = m.slots.Slots()
-	}
+	r := Reading{Facts: w.factsLocked(name, m), Age: -1, Slots: s.options.Slots, Full: -1, Pending: -1, Wait: -1}
 	if r.Facts.Slots > 0 {
 		r.Slots = r.Facts.Slots
 	}
@@ -106,7 +103,7 @@ func (s *Signals) readingLocked(w *watch, name regions.ModelName, m *model, now 
 }
 
 // factsLocked builds the facts for a model. Its slots are the lower of the configured and the reported
-// count or, without either, the estimate.
+// count, or 0 without either.
 func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 	f := regions.Facts{Fingerprint: m.fingerprint, Waiting: -1, Active: -1, At: w.at}
 	f.Batch, f.Engine, f.Sequences = m.layout.Batch, m.layout.Engine, m.layout.Sequences
@@ -120,13 +117,11 @@ func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 	if m.kvReported.After(w.at) {
 		f.At = m.kvReported
 	}
-	switch prior := m.slots.Prior(); {
-	case m.reported > 0 && (prior.Assumed || m.reported <= prior.Slots):
+	switch {
+	case m.reported > 0 && (m.configured == 0 || m.reported <= m.configured):
 		f.Slots, f.Source = m.reported, regions.SlotsReported
-	case !prior.Assumed:
-		f.Slots, f.Source = prior.Slots, regions.SlotsConfigured
-	case m.slots.Learned():
-		f.Slots, f.Source = m.slots.Slots(), regions.SlotsLearned
+	case m.configured > 0:
+		f.Slots, f.Source = m.configured, regions.SlotsConfigured
 	}
 	if kv := w.modelMetricsLocked(name).KV; kv != nil {
 		perBlock := min(kv.PerBlock, maxReported)

@@ -12,7 +12,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
 )
 
 const (
@@ -97,8 +96,8 @@ func (s *Signals) SetPods(pods []regions.Pod) {
 			continue // duplicate ID, which discovery rejects; keep the first
 		}
 		w := s.watches[pod.ID]
-		if w == nil || !w.updateIfSame(pod, s.options.Slots) {
-			w = newWatch(pod, s.options.Slots)
+		if w == nil || !w.updateIfSame(pod) {
+			w = newWatch(pod)
 		}
 		next[pod.ID] = w
 	}
@@ -192,31 +191,6 @@ func (s *Signals) WantsReport(pod regions.PodID, model regions.ModelName) bool {
 		m.reportRequested = now
 	}
 	return wanted
-}
-
-// Observe feeds a finished request to the slot estimator. inFlight is the
-// model's request count on the pod at assignment, including this one. ahead is
-// the number queued at the gateway or inside the pod. Unknown pods are ignored.
-// The caller must not hold any lock that OnFacts takes.
-//
-// Deprecated: The pool estimates slots from all requests, and needs no observations.
-func (s *Signals) Observe(now time.Time, pod regions.PodID, model regions.ModelName, inFlight, ahead int, out regions.Outcome) {
-	w := s.find(pod)
-	if w == nil {
-		return
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	m := w.models[model]
-	if w.stopped || m == nil || m.reported > 0 || !s.options.Learn {
-		return
-	}
-	before := m.slots.Slots()
-	m.slots = slots.DefaultPolicy().Step(m.slots, slots.Observation{InFlight: inFlight, Ahead: ahead, Outcome: out}, now)
-	if after := m.slots.Slots(); after != before {
-		s.options.Logger.Debug("slot estimate changed", "pod", pod, "model", model, "from", before, "to", after)
-		s.publishLocked(w, model, m, now)
-	}
 }
 
 func (s *Signals) find(pod regions.PodID) *watch {

@@ -563,44 +563,31 @@ func TestLoadReportsAreCoalesced(t *testing.T) {
 	})
 }
 
-// TestLearn checks for which pods slot estimates are made and published.
-func TestLearn(t *testing.T) {
+// TestSlotsSource checks which slot count a pod's reading and facts have.
+func TestSlotsSource(t *testing.T) {
 	const assumed, said, reported = "assumed", "said", "reported"
 	for _, c := range []struct {
-		fixed   bool
-		pod     regions.PodID
-		slots   int
-		source  string
-		facts   int
-		learned int
+		pod    regions.PodID
+		slots  int
+		source string
+		facts  int
 	}{
-		{false, assumed, 10, "learned", 10, 10},
-		{false, said, 8, "configured", 8, 10},
-		{false, reported, 64, "reported", 64, 0},
-		{true, assumed, 8, "assumed", 0, 0},
-		{true, said, 8, "configured", 8, 0},
-		{true, reported, 64, "reported", 64, 0},
+		{assumed, 8, "assumed", 0},
+		{said, 8, "configured", 8},
+		{reported, 64, "reported", 64},
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
 			w := newWorld()
 			w.pages = map[string]string{oneAt: busyPage(0, 0), twoAt: busyPage(0, 0), movedAt: enginePage}
-			s := run(t, w, signals.Options{Learn: !c.fixed})
+			s := run(t, w, signals.Options{})
 			s.SetPods([]regions.Pod{
 				pod(assumed, 1, regions.PodModel{Name: "llama"}), pod(said, 2, regions.PodModel{Name: "llama", Slots: 8}),
 				pod(reported, 3, regions.PodModel{Name: "llama", Slots: 128}),
 			})
 			wait(0)
-			for range 3 + 2*8 { // a baseline, and two windows
-				out := regions.Outcome{End: regions.EndServed, TTFT: 100 * time.Millisecond, Took: second, SawBytes: true, Prompt: 1000}
-				s.Observe(time.Now(), c.pod, "llama", 10, 2, out)
-				out.TTFT = 90 * time.Millisecond
-				s.Observe(time.Now(), c.pod, "llama", 2, 0, out)
-			}
-			s.Observe(time.Now(), "stranger", "llama", 1, 0, regions.Outcome{})
-			s.Observe(time.Now(), c.pod, "stranger", 1, 0, regions.Outcome{})
 			r, _ := s.Reading(c.pod, "llama")
-			if got := w.knows(c.pod); got.Slots != c.facts || r.Slots != c.slots || r.SlotsSource() != c.source || r.Learned != c.learned {
-				t.Errorf("fixed %v, %s: got %+v, %+v", c.fixed, c.pod, got, r)
+			if got := w.knows(c.pod); got.Slots != c.facts || r.Slots != c.slots || r.SlotsSource() != c.source || r.Learned != 0 {
+				t.Errorf("%s: got %+v, %+v", c.pod, got, r)
 			}
 			s.SetPods([]regions.Pod{pod("other", 4)})
 			if _, known := s.Reading(c.pod, "llama"); known {

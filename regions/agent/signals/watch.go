@@ -11,7 +11,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
 )
 
 // watch holds the scrape state of one pod.
@@ -36,7 +35,7 @@ type watch struct {
 
 // model holds the data for one model on one pod.
 type model struct {
-	slots           slots.State
+	configured      int // slots set by the operator; 0 if none
 	reported        int // slots reported by the pod; 0 if none
 	layout          modelconfig.Layout
 	layoutFails     bool
@@ -58,19 +57,19 @@ type model struct {
 // batch size.
 const maxReported = 1 << 16
 
-func newWatch(pod regions.Pod, assumed int) *watch {
+func newWatch(pod regions.Pod) *watch {
 	w := &watch{
 		wake:   make(chan struct{}, 1),
 		turn:   make(chan struct{}, 1),
 		ended:  make(chan struct{}),
 		models: map[regions.ModelName]*model{},
 	}
-	w.setPodLocked(pod, assumed)
+	w.setPodLocked(pod)
 	return w
 }
 
 // updateIfSame replaces w.pod and returns true if pod is the same server as w.pod.
-func (w *watch) updateIfSame(pod regions.Pod, assumed int) bool {
+func (w *watch) updateIfSame(pod regions.Pod) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.pod.SameServer(&pod) {
@@ -83,27 +82,20 @@ func (w *watch) updateIfSame(pod regions.Pod, assumed int) bool {
 			m.reported, m.queues, m.wait = 0, false, -1
 		}
 	}
-	w.setPodLocked(pod, assumed)
+	w.setPodLocked(pod)
 	return true
 }
 
-// setPodLocked stores pod and syncs its models. assumed is the initial slot count for models
-// without a configured one.
-func (w *watch) setPodLocked(pod regions.Pod, assumed int) {
+// setPodLocked stores pod and syncs its models.
+func (w *watch) setPodLocked(pod regions.Pod) {
 	w.pod = pod
 	next := make(map[regions.ModelName]*model, len(pod.Models))
 	for _, spec := range pod.Models {
-		prior := slots.Prior{Slots: spec.Slots}
-		if spec.Slots <= 0 {
-			prior = slots.Prior{Slots: assumed, Assumed: true}
-		}
 		m := w.models[spec.Name]
 		if m == nil {
 			m = &model{wait: -1}
 		}
-		if m.slots.Prior() != prior {
-			m.slots = slots.Start(prior)
-		}
+		m.configured = max(0, spec.Slots)
 		next[spec.Name] = m
 	}
 	w.models = next
@@ -293,8 +285,8 @@ func (w *watch) leaveDue(names []regions.ModelName) {
 // is short because streams cannot be resumed without a fingerprint.
 const fingerprintRetry = time.Second
 
-// applyFingerprint records a fetched fingerprint. A changed one resets the slot
-// count.
+// applyFingerprint records a fetched fingerprint. A changed one resets the
+// reported slot count.
 func (s *Signals) applyFingerprint(w *watch, id regions.PodID, name regions.ModelName, got regions.Fingerprint, err error, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -318,7 +310,7 @@ func (s *Signals) applyFingerprint(w *watch, id regions.PodID, name regions.Mode
 		m.last = cmp.Or(m.fingerprint, m.last)
 		if m.last != (regions.Fingerprint{}) && m.last != got {
 			s.options.Logger.Info("model fingerprint changed: its version or configuration differs", "pod", id, "model", name, "from", m.last, "to", got)
-			m.slots, m.reported = slots.Start(m.slots.Prior()), 0
+			m.reported = 0
 		}
 		m.fingerprint = got
 		s.publishLocked(w, name, m, now)

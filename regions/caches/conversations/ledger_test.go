@@ -238,8 +238,8 @@ func TestRoomsCountTheTurnAndConversationsThatHaveJustBegun(t *testing.T) {
 	r.send(r.a, prompt(1, 100*k, 0))
 	r.a.Move(r.now, r.arrive(r.a, prompt(2, 50*k, 0)), "other")
 	advice := r.a.Advise(r.now, r.arrive(r.a, prompt(3, 40*k, 0)), []Target{{"other", 500 * k, 200 * k, 0, 0, false}})
-	tokens, home := RoomAtHome(&advice)
-	if there := RoomIn(&advice, "other"); tokens != 40*k || home.Used != 140*k || there.Size != 500*k || there.Used != 290*k {
+	tokens, home := advice.Tokens, advice.Home
+	if there := advice.Rooms[0]; tokens != 40*k || home.Used != 140*k || there.Size != 500*k || there.Used != 290*k {
 		t.Errorf("a turn of %v tokens finds %+v at home and %+v in the other region", tokens, home, there)
 	}
 }
@@ -262,8 +262,7 @@ func TestNewcomersCountInBothRegions(t *testing.T) {
 		}
 		home.a.Move(home.now, turn, "other")
 		other.send(other.a, prompt(conversation, 50*k, 0))
-		_, room := RoomAtHome(&advice)
-		return room.Used, RoomIn(&advice, "other").Used
+		return advice.Home.Used, advice.Rooms[0].Used
 	}
 	if here, there := compare(20); here != 750*k || there != 750*k {
 		t.Errorf("equal regions seem to use %v and %v tokens, want 750,000 each", here, there)

@@ -48,33 +48,17 @@ type Advice struct {
 	// turn must not spill over.
 	Roomy, Avoided []regions.ID
 
-	// These fields are set only for a long turn, and are read with [RoomAtHome] and [RoomIn]. They are not exported,
-	// because their types would then become part of the released API and could no longer change.
-	tokens float64
-	home   soonest.Room
-	rooms  []targetRoom
+	// Tokens is the length of the turn, and Home is the size and use of this region's caches with the turn included. Rooms
+	// has an entry for each target. All three are set only for a long turn.
+	Tokens float64
+	Home   soonest.Room
+	Rooms  []TargetRoom
 }
 
-type targetRoom struct {
-	region regions.ID
+// TargetRoom is the size of a target region's caches, and their use if the turn went there.
+type TargetRoom struct {
+	Region regions.ID
 	soonest.Room
-}
-
-// RoomAtHome returns the tokens of the turn that advice is for, and the size and use of this region's caches with that turn
-// included. Both results are zero unless the turn is long.
-func RoomAtHome(advice *Advice) (tokens float64, room soonest.Room) {
-	return advice.tokens, advice.home
-}
-
-// RoomIn returns the size of region's caches, and their use if the turn that advice is for went there. It returns the zero
-// value if the turn is not long or region was not among the targets passed to [Ledger.Advise].
-func RoomIn(advice *Advice, region regions.ID) soonest.Room {
-	for _, room := range advice.rooms {
-		if room.region == region {
-			return room.Room
-		}
-	}
-	return soonest.Room{}
 }
 
 // Advise returns in which region t, a turn that has not started, should run. targets lists the regions that t may spill
@@ -86,15 +70,15 @@ func (l *Ledger) Advise(now time.Time, t *Turn, targets []Target) Advice {
 	}
 	keepsPlace := t.resident && !advice.Held && !l.isShared(t) && now.Sub(t.since) < SlotPatience
 	isTight := advice.Held || float64(l.here.with(t)) > tightShare*float64(l.size)
-	advice.tokens = float64(t.Tokens)
-	advice.home = soonest.Room{Size: float64(l.size), Used: float64(l.usedWith(now, t)), Away: float64(l.elsewhere.tokens)}
+	advice.Tokens = float64(t.Tokens)
+	advice.Home = soonest.Room{Size: float64(l.size), Used: float64(l.usedWith(now, t)), Away: float64(l.elsewhere.tokens)}
 	for _, to := range targets {
 		name := NameOf(to.Region)
 		needed := float64(to.ContextTokens) + float64(l.moving[name]) + float64(t.Tokens)
 		// Newcomers count on both sides, or every region would seem fuller than the others while demand rises. The conversations
 		// that are moving are among the target's newcomers as soon as it has reported them.
 		used := needed + max(0, float64(to.NewcomerTokens)-float64(l.moving[name]))
-		advice.rooms = append(advice.rooms, targetRoom{to.Region, soonest.Room{Size: float64(to.CacheTokens), Used: used}})
+		advice.Rooms = append(advice.Rooms, TargetRoom{to.Region, soonest.Room{Size: float64(to.CacheTokens), Used: used}})
 		switch {
 		case name == t.Region && (isTight || !to.OtherWeights):
 			advice.Moved = to.Region

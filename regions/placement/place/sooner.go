@@ -128,10 +128,14 @@ func (s *Search) describeRoom(now time.Time, req *soonest.Request, home *soonest
 		return
 	}
 	advice := s.advice(now)
-	req.Tokens, home.Room = conversations.RoomAtHome(&advice)
+	req.Tokens, home.Room = advice.Tokens, advice.Home
 	for i := range targets {
 		target := &targets[i]
-		target.Room = conversations.RoomIn(&advice, target.ID)
+		for _, room := range advice.Rooms {
+			if room.Region == target.ID {
+				target.Room = room.Room
+			}
+		}
 		target.Relieves = slices.Contains(advice.Roomy, target.ID)
 		target.Barred = slices.Contains(advice.Avoided, target.ID)
 	}

@@ -266,21 +266,12 @@ func TestRelativeServiceTimes(t *testing.T) {
 		median  regions.Permille
 		want    regions.Permille
 	}{
-		{2000, 4, 1000, 2000}, {2000, 3, 1000, 1000}, {1499, 16, 1000, 1000}, {1500, 16, 1000, 1500},
+		{2000, 8, 1000, 2000}, {3000, 8, 1000, 3000}, {3000, 7, 1000, 1000}, {1999, 16, 1000, 1000},
 		{500, 16, 1000, 1000}, {2000, 16, 0, 1000}, {1_000_000, 16, 100, 100_000},
 	} {
-		if got := outlier.Pace(c.own, c.samples, c.median); got != c.want {
+		if got := outlier.ResidencePace(c.own, c.samples, c.median); got != c.want {
 			t.Errorf("%+v: %d", c, got)
 		}
-	}
-	if got := outlier.ResidencePace(1_900, 8, 1_000); got != regions.Whole {
-		t.Errorf("1.9 times the residence is %d", got)
-	}
-	if got := outlier.ResidencePace(3_000, 8, 1_000); got != 3000 {
-		t.Errorf("three times the residence is %d", got)
-	}
-	if got := outlier.ResidencePace(3_000, 7, 1_000); got != regions.Whole {
-		t.Errorf("pace with seven samples: %d", got)
 	}
 	if got := outlier.Median([]int{4, 1, 3, 2}); got != 2 {
 		t.Errorf("median %d, want the lower of the two in the middle", got)

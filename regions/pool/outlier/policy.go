@@ -114,45 +114,23 @@ func (p Policy) Clearly(pace regions.Permille, samples int, median regions.Permi
 
 func (p Policy) isSevere(ratio int64) bool { return ratio > int64(p.Slower)*severeFactor }
 
-// These are the thresholds at which [Pace] and [ResidencePace] treat a pod as slow: 1.5 times the
-// pool's time to first byte (slowPace) or twice the pool's service time (slowResidence). The
-// service time threshold is higher because a full batch slows every response. Service time also
-// needs more samples, because it is noisier: it is compared among responses whose sizes differ by
-// up to a factor of two.
+// [ResidencePace] treats a pod as slow from twice the pool's service time. The threshold is that high because a full batch
+// slows every response. Service time needs many samples, because it is noisy: it is compared among responses whose sizes
+// differ by up to a factor of two.
 const (
-	paceSamples      = 4
-	slowPace         = regions.Permille(1500)
 	residenceSamples = 8
 	slowResidence    = regions.Permille(2000)
 	slowest          = 100 * regions.Whole // prevents overflow in products
 )
 
-// Pace returns a pod's latency weight for balancing: own/median if the pod is slow, and otherwise
-// [regions.Whole]. own and median are the relative times to first byte of the pod and the pool.
-//
-// Deprecated: Time to first byte is too noisy to weight pods by. The pool uses only [ResidencePace].
-func Pace(own regions.Permille, samples int, median regions.Permille) regions.Permille {
-	if samples < paceSamples {
-		return regions.Whole
-	}
-	return proportion(int64(own), int64(median), slowPace)
-}
-
 // ResidencePace returns a pod's latency weight for balancing, based on service time (how long a
 // request holds a slot). own and median are the relative service times of the pod and the pool. The
 // weight is own/median if the pod is slow, and otherwise [regions.Whole].
 func ResidencePace(own regions.Permille, samples int, median regions.Permille) regions.Permille {
-	if samples < residenceSamples {
+	if samples < residenceSamples || median <= 0 || int64(own)*int64(regions.Whole) < int64(median)*int64(slowResidence) {
 		return regions.Whole
 	}
-	return proportion(int64(own), int64(median), slowResidence)
-}
-
-func proportion(own, median int64, from regions.Permille) regions.Permille {
-	if median <= 0 || own*int64(regions.Whole) < median*int64(from) {
-		return regions.Whole
-	}
-	return regions.Permille(min(own*int64(regions.Whole)/median, int64(slowest)))
+	return regions.Permille(min(int64(own)*int64(regions.Whole)/int64(median), int64(slowest)))
 }
 
 // A pod is severely slow if its latency ratio exceeds severeFactor times [Policy.Slower]. Only
