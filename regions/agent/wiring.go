@@ -32,7 +32,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/transport/http1"
@@ -116,7 +116,7 @@ func (a *Agent) assembleProbes() {
 	}
 	a.inventory = inventory.New(dial, a.requestsOn, inventory.Access(o.Upstream), o.probeTimeouts(), a.log)
 	a.inventory.OnCacheUse = a.countScrapedHits
-	a.inventory.OnRanks = func(pod regions.PodID, loads []slots.Load) { a.pool.SetRanks(o.Now(), pod, loads) }
+	a.inventory.OnRanks = func(pod regions.PodID, loads []capacity.Load) { a.pool.SetRanks(o.Now(), pod, loads) }
 	a.inventory.ExtraPaths = func() []string { return *a.extraPaths.Load() }
 
 	scrapes := signals.DefaultOptions()

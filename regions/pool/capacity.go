@@ -7,7 +7,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
 )
 
 const (
@@ -208,7 +207,7 @@ func (b *backend) inferQueue(now time.Time, o *Options) {
 	load := b.streamLoad(now)
 	switch {
 	case !o.Infer, b.streaming == 0, b.facts.Batch > 0, b.mayAwaitLoad(now):
-		load = slots.Load{Service: load.Service} // no evidence, so an old limit may lapse
+		load = capacity.Load{Service: load.Service} // no evidence, so an old limit may lapse
 	case load.Stalled: // the pod may be out of memory: leave a tenth free for running sequences to grow
 		b.estimator.Filled(now, b.running(now))
 		load.Running = max(capacity.MinInferred, load.Running-load.Running/10)
@@ -226,17 +225,21 @@ func (b *backend) inferQueue(now time.Time, o *Options) {
 
 // isBacklog reports whether so many of the streams are overdue that a queue in the pod is a likelier cause than a separate
 // reason for each stream.
-func isBacklog(streams slots.Load) bool { return streams.Waiting >= max(minOverdue, streams.Running/8) }
+func isBacklog(streams capacity.Load) bool {
+	return streams.Waiting >= max(minOverdue, streams.Running/8)
+}
 
 // streamLoad estimates the pod's running and waiting requests from the progress of its streams.
 // Streams whose first token is overdue are taken to be waiting inside the pod.
-func (b *backend) streamLoad(now time.Time) slots.Load { return b.streamLoadOf(now, (*Lease).typical) }
+func (b *backend) streamLoad(now time.Time) capacity.Load {
+	return b.streamLoadOf(now, (*Lease).typical)
+}
 
 // streamLoadOf estimates the pod's running and waiting requests from the progress of its streams. A stream counts as waiting
 // inside the pod if its first token is overdue and counts returns true for its lease.
-func (b *backend) streamLoadOf(now time.Time, counts func(*Lease) bool) slots.Load {
+func (b *backend) streamLoadOf(now time.Time, counts func(*Lease) bool) capacity.Load {
 	m := b.model
-	load := slots.Load{Running: b.inFlight + b.reportedByPeers(now) - len(b.starting), Service: m.residence.Value().Duration()}
+	load := capacity.Load{Running: b.inFlight + b.reportedByPeers(now) - len(b.starting), Service: m.residence.Value().Duration()}
 	stalled := 0
 	for _, l := range b.starting {
 		// Engines start requests in order, so one that a later request has overtaken is not queued.

@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
-	"github.com/rhumb-lb/rhumb/regions/pool/outlier"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -166,7 +166,7 @@ func (p *Pool) occupyLocked(now time.Time, b *backend, req *regions.Request, cac
 	if req.Streams {
 		l.awaitFirstToken(now, max(0, req.PromptBytes-cached))
 	}
-	b.step(now, outlier.Tick, &p.options)
+	b.step(now, verdict.EventTick, &p.options)
 	l.claimedAt = now
 	l.size = sizeOf(req)
 	l.unseen = max(1, req.PromptBytes-cached)

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/pool/outlier"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -24,10 +24,10 @@ const (
 //
 // Slow start pauses while a stream awaits its first token. A response that is not streamed is silent until its end, which
 // can take minutes, so it pauses slow start only on a pod that is being tested after an ejection.
-func (b *backend) step(now time.Time, kind outlier.Kind, o *Options) {
+func (b *backend) step(now time.Time, kind verdict.EventKind, o *Options) {
 	isOnTrial := b.outlier.Trial() && b.record.Waited() > 0
 	waited := len(b.starting) > 0 || isOnTrial
-	b.outlier = o.Outlier.Step(b.outlier, outlier.Event{Kind: kind, Slots: b.slots, Waited: waited}, now)
+	b.outlier = o.Outlier.Step(b.outlier, verdict.Event{Kind: kind, Slots: b.slots, Waited: waited}, now)
 }
 
 // tickLocked runs a tick, unless the last one was less than TickEvery ago. A tick expires peers and ejections, advances slow
@@ -57,7 +57,7 @@ func (p *Pool) tickLocked(now time.Time) {
 			old := b.state()
 			b.sampleOutput(now)
 			if b.outlier.Pod() != regions.PodReady { // time changes nothing for a ready pod
-				b.step(now, outlier.Tick, &p.options)
+				b.step(now, verdict.EventTick, &p.options)
 			}
 			changed = changed || b.state() != old
 		}
@@ -96,7 +96,7 @@ func (p *Pool) checkSaturationLocked(now time.Time, m *model) bool {
 	readmitted := false
 	for _, b := range m.backends {
 		if m.saturated(now) && b.slow && b.state() == regions.PodEjected {
-			b.step(now, outlier.Pardoned, &p.options)
+			b.step(now, verdict.EventPardoned, &p.options)
 			readmitted = true
 		}
 	}
@@ -131,11 +131,11 @@ func (p *Pool) compareLocked(now time.Time, m *model) {
 			p.residences = append(p.residences, b.record.Residence.Value())
 		}
 	}
-	m.median = outlier.Median(p.paces)
+	m.median = verdict.Median(p.paces)
 	m.compared = len(p.paces)
-	residence := outlier.Median(p.residences)
+	residence := verdict.Median(p.residences)
 	for _, b := range m.backends {
-		b.pace = outlier.ResidencePace(b.record.Residence.Value(), b.record.Residence.Samples(now, p.options.HalfLife), residence)
+		b.pace = verdict.ResidencePace(b.record.Residence.Value(), b.record.Residence.Samples(now, p.options.HalfLife), residence)
 	}
 	for _, b := range m.backends {
 		p.maybeEjectLocked(now, b)
@@ -202,11 +202,11 @@ func (l *Lease) plausiblePace(pace regions.Permille) regions.Permille {
 // ejectLocked ejects b and reports whether it did. It does not if more than half of the model's pods would then be ejected.
 // reason is the label for the metric, and why is the explanation for operators.
 func (p *Pool) ejectLocked(now time.Time, b *backend, reason, why string) bool {
-	if !outlier.MayEject(b.model.countEjected()) {
+	if !verdict.MayEject(b.model.countEjected()) {
 		return false
 	}
 	p.wakeLocked(b)
-	b.step(now, outlier.Ejected, &p.options)
+	b.step(now, verdict.EventEjected, &p.options)
 	b.record.Forget()
 	b.why = why
 	b.slow = reason == "slow"
@@ -279,7 +279,7 @@ func (m *model) countEjected() (taking, ejected int) {
 // most half are ejected. It reports whether it readmitted any.
 func (p *Pool) readmitExcessLocked(now time.Time, m *model) bool {
 	readmitted := false
-	for outlier.Excessive(m.countEjected()) {
+	for verdict.TooManyEjected(m.countEjected()) {
 		var first *backend
 		for _, b := range m.backends {
 			if b.state() == regions.PodEjected && b.responsive() && (first == nil || b.outlier.Until().Before(first.outlier.Until())) {
@@ -289,7 +289,7 @@ func (p *Pool) readmitExcessLocked(now time.Time, m *model) bool {
 		if first == nil {
 			return readmitted
 		}
-		first.step(now, outlier.Pardoned, &p.options)
+		first.step(now, verdict.EventPardoned, &p.options)
 		readmitted = true
 	}
 	return readmitted

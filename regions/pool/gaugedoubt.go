@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
 )
 
 // An engine's gauges may report no queue although late first tokens show one. This file decides when the first tokens
@@ -36,7 +35,7 @@ const (
 // the gauges, and streams counts the overdue streams as waiting. The result is queueHidden if the gauges report far too
 // short a queue, and queueReported if they roughly agree. It is noQueueSeen if the first tokens prove no queue, or the two
 // cannot be compared. If queueHidden persists, the gauges are ignored.
-func (b *backend) compareQueue(now time.Time, streams slots.Load, reported int, o *Options) queueEvidence {
+func (b *backend) compareQueue(now time.Time, streams capacity.Load, reported int, o *Options) queueEvidence {
 	isGenerating := b.streaming > 0 && b.stall.silent < silentAfter && !b.mayAwaitLoad(now)
 	showsQueue := streams.Stalled || isBacklog(streams)
 	isRouter := b.workers != nil // a queue at one worker does not mean that all workers are full
@@ -74,7 +73,7 @@ func (b *backend) judgeGauges(now time.Time, evidence queueEvidence) {
 	b.doubt = b.doubt.after(now, evidence)
 	if wereBelieved && b.doubt.holds(now) {
 		b.gauged = time.Time{} // inferQueue takes over
-		b.estimator.Queue = slots.Limit{}
+		b.estimator.Queue = capacity.Limit{}
 		b.estimator.Restore(now, capacity.Proof{})
 		b.estimator.Filled(now, b.running(now))
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
-	"github.com/rhumb-lb/rhumb/regions/pool/outlier"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
@@ -140,7 +139,7 @@ func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions
 	} else if b.plausiblePace == slowestPace {
 		b.plausiblePace = 0 // an earlier stream's confirmation does not extend to requests that have waited
 	}
-	b.step(now, outlier.Answered, &p.options)
+	b.step(now, verdict.EventAnswered, &p.options)
 	if b.outlier.Trial() {
 		p.maybeEjectLocked(now, b)
 	}
@@ -273,7 +272,7 @@ func (l *Lease) Blame(now time.Time) {
 	defer p.mu.Unlock()
 	l.setSuspectLocked(false)
 	b.failed++
-	b.step(now, outlier.Refused, &p.options)
+	b.step(now, verdict.EventRefused, &p.options)
 	p.maybeEjectLocked(now, b)
 }
 
@@ -346,7 +345,7 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 		l.measure(now, out)
 		l.learnRetention(now, out)
 		l.recordConnection(now)
-		b.step(now, outlier.Served, &l.pool.options)
+		b.step(now, verdict.EventServed, &l.pool.options)
 	case regions.EndPodLost, regions.EndPodError, regions.EndTimeout:
 		if out.End == regions.EndTimeout && !out.Parts && b.served > l.served {
 			break // the pod completed others meanwhile, so this request may just be long
@@ -357,9 +356,9 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 		}
 		b.record.Failed(now, l.inFlight, !l.began)
 		if l.began || out.SawBytes {
-			b.step(now, outlier.Failed, &l.pool.options)
+			b.step(now, verdict.EventFailed, &l.pool.options)
 		} else {
-			b.step(now, outlier.Refused, &l.pool.options)
+			b.step(now, verdict.EventRefused, &l.pool.options)
 		}
 		l.pool.maybeEjectLocked(now, b)
 		return
@@ -369,7 +368,7 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 	if !l.began {
 		b.record.Dropped()
 	}
-	b.step(now, outlier.Tick, &l.pool.options)
+	b.step(now, verdict.EventTick, &l.pool.options)
 }
 
 // measure adds a completed request to the latency means. An outcome without a

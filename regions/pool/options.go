@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
-	"github.com/rhumb-lb/rhumb/regions/pool/outlier"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 // Options configure a [Pool].
@@ -35,7 +35,7 @@ type Options struct {
 	// that cannot be retried. Among equally loaded pods, such requests mostly go to a pod that has such a connection.
 	ReuseWithin time.Duration
 	// Outlier configures slow start and ejection.
-	Outlier outlier.Policy
+	Outlier verdict.OutlierPolicy
 	// HalfLife is the half-life of the pool's mean service time and TTFT.
 	HalfLife time.Duration
 	// Selector is called once per model to create its selector. Nil means [balance.CacheAware], which prefers a pod that has
@@ -75,7 +75,7 @@ type Result struct {
 func DefaultOptions() Options {
 	return Options{
 		DefaultSlots: 8,
-		Outlier:      outlier.DefaultPolicy(),
+		Outlier:      verdict.DefaultOutlierPolicy(),
 		HalfLife:     10 * time.Second,
 	}
 }

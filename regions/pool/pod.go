@@ -11,7 +11,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
-	"github.com/rhumb-lb/rhumb/regions/pool/outlier"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
@@ -63,7 +62,7 @@ type backend struct {
 	peerLoads   []peerLoad
 	passing     passingPlace
 	reported    report
-	outlier     outlier.State // the state of ejection and slow start, derived from request results
+	outlier     verdict.OutlierState // the state of ejection and slow start, derived from request results
 
 	model          *model
 	pendingRetries int              // failed requests being retried on another pod
@@ -302,7 +301,7 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 			b.listed = true
 			b.probed = verdict.Checks{}
 			b.suspect = false
-			b.outlier = outlier.State{}
+			b.outlier = verdict.OutlierState{}
 			b.pace = 0
 			changed = true
 			b.facts = regions.Facts{}

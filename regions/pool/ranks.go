@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 // A data-parallel server has several ranks behind one address, each with its own batch and cache. The pool first chooses
@@ -38,15 +38,15 @@ type rank struct {
 	prefill     int // uncached prompt bytes of the starting streams
 	others      int // requests of other agents and clients, as of the server's last report
 	lastClaim   uint64
-	reported    slots.Load // the rank's gauges, as of the server's last report
-	queuedSince time.Time  // zero unless the last report showed a queue
+	reported    capacity.Load // the rank's gauges, as of the server's last report
+	queuedSince time.Time     // zero unless the last report showed a queue
 	recent      prefix.RecentText
 	match       prefix.Match // scratch space for Claim
 }
 
 // SetRanks records the running and waiting requests of each data-parallel rank of the pod id. A rank that reports no numbers
 // has -1 running requests. If the pod has fewer than two ranks, requests to it name no rank.
-func (p *Pool) SetRanks(now time.Time, id regions.PodID, loads []slots.Load) {
+func (p *Pool) SetRanks(now time.Time, id regions.PodID, loads []capacity.Load) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	server := p.pods[id]
@@ -78,7 +78,7 @@ func (p *Pool) SetRanks(now time.Time, id regions.PodID, loads []slots.Load) {
 	}
 }
 
-func (r *rank) recordGauges(now time.Time, load slots.Load) {
+func (r *rank) recordGauges(now time.Time, load capacity.Load) {
 	r.reported = load
 	switch {
 	case load.Waiting <= 0:

@@ -7,7 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 type seat struct {
@@ -31,8 +31,8 @@ func startOnRank(t *testing.T, p *pool.Pool, now time.Time, req regions.Request)
 
 func TestConversationsSpreadOverRanksAndStay(t *testing.T) {
 	p := caching("a=llama:64 b=llama:64")
-	p.SetRanks(epoch, "a", make([]slots.Load, 4))
-	p.SetRanks(epoch, "b", make([]slots.Load, 4))
+	p.SetRanks(epoch, "a", make([]capacity.Load, 4))
+	p.SetRanks(epoch, "b", make([]capacity.Load, 4))
 	homes, loads := map[uint64]seat{}, map[seat]int{}
 	for round := range 3 {
 		now := at(time.Duration(round) * 5 * time.Second)
@@ -60,7 +60,7 @@ func TestConversationsSpreadOverRanksAndStay(t *testing.T) {
 
 func TestRankWithOtherSendersRequestsIsAvoided(t *testing.T) {
 	p := caching("a=llama:64")
-	p.SetRanks(epoch, "a", []slots.Load{{Running: 9}, {}, {Running: 9}})
+	p.SetRanks(epoch, "a", []capacity.Load{{Running: 9}, {}, {Running: 9}})
 	for range 8 {
 		if _, got := startOnRank(t, p, epoch, regions.Request{Model: "llama"}); got.rank != 1 {
 			t.Fatalf("a request went to rank %d", got.rank)
@@ -70,7 +70,7 @@ func TestRankWithOtherSendersRequestsIsAvoided(t *testing.T) {
 
 func TestServerThatRefusesARankChoosesForAWhile(t *testing.T) {
 	p, req := caching("a=llama:64"), regions.Request{Model: "llama"}
-	p.SetRanks(epoch, "a", make([]slots.Load, 2))
+	p.SetRanks(epoch, "a", make([]capacity.Load, 2))
 	refused, _ := startOnRank(t, p, epoch, req)
 	refused.JudgeRank(epoch, false)
 	refused.Done(epoch, regions.Outcome{End: regions.EndNotStarted})
@@ -102,7 +102,7 @@ func TestGaugeOfOneRankSetsNoLimit(t *testing.T) {
 
 func TestBusiestRankKeepsItsConversationsWhileItHasSlots(t *testing.T) {
 	p := caching("a=llama") // states no size, and counts no tokens
-	p.SetRanks(epoch, "a", make([]slots.Load, 4))
+	p.SetRanks(epoch, "a", make([]capacity.Load, 4))
 	homes := map[uint64]seat{}
 	for id := range uint64(16) {
 		l, home := startOnRank(t, p, epoch, conversation(id, 40))
@@ -123,7 +123,7 @@ func TestServerIsFullOnlyIfEveryRankHasAQueue(t *testing.T) {
 	for queues, wantsRoom := range map[int]bool{1: true, 3: true, 4: false} {
 		p := inferring("a=llama")
 		runStreams(t, p, 40)
-		loads := slices.Repeat([]slots.Load{{Running: 10}}, 4)
+		loads := slices.Repeat([]capacity.Load{{Running: 10}}, 4)
 		for i := range queues {
 			loads[i].Waiting = 2
 		}
@@ -141,15 +141,15 @@ func TestServerIsFullOnlyIfEveryRankHasAQueue(t *testing.T) {
 func TestConversationLeavesARankOnlyIfItsQueueLasts(t *testing.T) {
 	for queuedFor, wantsMove := range map[time.Duration]bool{3 * time.Second: false, 6 * time.Second: true} {
 		p := caching("a=llama:64")
-		p.SetRanks(epoch, "a", make([]slots.Load, 4))
+		p.SetRanks(epoch, "a", make([]capacity.Load, 4))
 		var home seat
 		for id := range uint64(16) {
 			l, got := startOnRank(t, p, epoch, conversation(id, 40))
 			home = got
 			l.Done(epoch, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: 20 * time.Second, Parts: true})
 		}
-		loads := slices.Repeat([]slots.Load{{Running: 6}}, 4)
-		loads[home.rank] = slots.Load{Running: 4, Waiting: 4}
+		loads := slices.Repeat([]capacity.Load{{Running: 6}}, 4)
+		loads[home.rank] = capacity.Load{Running: 4, Waiting: 4}
 		p.SetRanks(epoch, "a", loads)
 		p.SetRanks(at(queuedFor), "a", loads)
 		if _, got := startOnRank(t, p, at(queuedFor), conversation(15, 41)); got != home != wantsMove {
@@ -160,7 +160,7 @@ func TestConversationLeavesARankOnlyIfItsQueueLasts(t *testing.T) {
 
 func TestRanksReadTheirPromptsAtTheSameTime(t *testing.T) {
 	p := caching("a=llama:64")
-	p.SetRanks(epoch, "a", make([]slots.Load, 4))
+	p.SetRanks(epoch, "a", make([]capacity.Load, 4))
 	promptBytes := conversation(0, 40).PromptBytes
 	var leases []*pool.Lease
 	for id := range uint64(8) {
@@ -184,7 +184,7 @@ func TestServerMayReadAllItsPromptsOnOneRank(t *testing.T) {
 	silenceAllowed := func(ranks int) time.Duration {
 		r := newRegion(t, "a=llama:64")
 		r.canariesGet(regions.SawTimeout)
-		r.pool.SetRanks(r.now, "a", make([]slots.Load, ranks))
+		r.pool.SetRanks(r.now, "a", make([]capacity.Load, ranks))
 		begun := r.now
 		for range 4 {
 			l := r.start(regions.Request{Streams: true, PromptBytes: 1_000_000})

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -20,9 +20,9 @@ const refusalPause = 250 * time.Millisecond
 type refused struct {
 	by    sender.ID
 	at    time.Time
-	held  int         // the number of other requests that the pod held at that time
-	alone bool        // this sender has a lower limit than the pod's other senders
-	limit slots.Limit // the pod's load at which this sender gets no slot
+	held  int            // the number of other requests that the pod held at that time
+	alone bool           // this sender has a lower limit than the pod's other senders
+	limit capacity.Limit // the pod's load at which this sender gets no slot
 }
 
 // recordRefusal records that the pod refused a request as full. by is the request's sender, and held is the number of other

@@ -8,7 +8,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
@@ -65,8 +64,8 @@ type stall struct {
 	// wasFull means that the requests which the pod got before it fell under suspicion took all its slots, so that a canary
 	// must wait for one of them to end.
 	wasFull bool
-	slots   int         // the backend's slots when the silence began
-	limit   slots.Limit // the limit from the pod's queue when the silence began; restored after a stall
+	slots   int            // the backend's slots when the silence began
+	limit   capacity.Limit // the limit from the pod's queue when the silence began; restored after a stall
 	proof   capacity.Proof
 }
 

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/pool/outlier"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
@@ -143,7 +142,7 @@ func (b *backend) applyChecks(now time.Time, c verdict.Checks, o *Options) (rest
 		b.incarnation = new(incarnation)
 		b.outages++
 		b.emptyCache(now)
-		b.step(now, outlier.Down, o)
+		b.step(now, verdict.EventDown, o)
 	}
 	if c.Pass() {
 		b.admit(now, c.Recovered, o)
@@ -154,11 +153,11 @@ func (b *backend) applyChecks(now time.Time, c verdict.Checks, o *Options) (rest
 // admit puts a pod that passes its checks into rotation, with a slow start if it has recovered.
 func (b *backend) admit(now time.Time, recovered bool, o *Options) {
 	if !recovered {
-		b.step(now, outlier.Known, o)
+		b.step(now, verdict.EventKnown, o)
 		return
 	}
 	wasWarming := b.outlier.Pod() == regions.PodWarming
-	b.step(now, outlier.Up, o)
+	b.step(now, verdict.EventUp, o)
 	if !wasWarming && b.outlier.Pod() == regions.PodWarming {
 		// A recovered pod is a new process, so earlier failures do not count against it.
 		b.record.Forget()

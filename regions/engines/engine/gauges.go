@@ -11,7 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/hitrate"
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 // Metrics locates an engine's gauges. A name is empty if there is no such gauge or label.
@@ -97,7 +97,7 @@ type Page struct {
 	// Cache is the sum of the prefix cache's counters.
 	Cache hitrate.Tokens
 	// RankLoads holds the running and waiting requests by [Metrics.RankLabel].
-	RankLoads map[int]slots.Load
+	RankLoads map[int]capacity.Load
 	// CacheTokens is the reported size of the prefix caches of those replicas, or 0 if there is none.
 	CacheTokens int64
 	// CacheBlock is how many tokens those caches keep together, or 0 if the engine does not say.

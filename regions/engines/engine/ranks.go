@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/common/model"
 
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 // RankHeader names the data-parallel rank that is to serve a request, counted from 0.
@@ -32,7 +32,7 @@ func (p *Page) addRank(m *Metrics, s *model.Sample) {
 		return
 	}
 	if p.RankLoads == nil {
-		p.RankLoads = map[int]slots.Load{}
+		p.RankLoads = map[int]capacity.Load{}
 	}
 	load := p.RankLoads[number]
 	if string(s.Metric[model.MetricNameLabel]) == m.Waiting {
@@ -45,7 +45,7 @@ func (p *Page) addRank(m *Metrics, s *model.Sample) {
 
 // Ranks returns the requests on each rank that [RankHeader] can name. A rank without gauges has -1 running requests. The result
 // is nil if the ranks cannot be told. stated is the count at [Metrics.RanksPath], or 0 if that is unknown.
-func (m Metrics) Ranks(page *Page, stated int) []slots.Load {
+func (m Metrics) Ranks(page *Page, stated int) []capacity.Load {
 	numbers := slices.Sorted(maps.Keys(page.RankLoads))
 	if len(numbers) == 0 {
 		return nil
@@ -57,7 +57,7 @@ func (m Metrics) Ranks(page *Page, stated int) []slots.Load {
 	if count > maxRanks || numbers[len(numbers)-1]-first >= count {
 		return nil
 	}
-	loads := slices.Repeat([]slots.Load{{Running: -1}}, count)
+	loads := slices.Repeat([]capacity.Load{{Running: -1}}, count)
 	for number, load := range page.RankLoads {
 		loads[number-first] = load
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 func TestRanks(t *testing.T) {
@@ -46,7 +46,7 @@ vllm:num_requests_running{engine="1"} 7
 vllm:num_requests_waiting{engine="0"} 0
 vllm:num_requests_waiting{engine="1"} 3
 `))
-	want := []slots.Load{{Running: 5}, {Running: 7, Waiting: 3}}
+	want := []capacity.Load{{Running: 5}, {Running: 7, Waiting: 3}}
 	if got := metrics.Ranks(&page, 0); err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}

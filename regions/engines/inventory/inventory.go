@@ -24,7 +24,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 const (
@@ -49,7 +49,7 @@ type Inventory struct {
 	// OnCacheUse, if set before the first scrape, receives the growth of each pod's prefix cache counters.
 	OnCacheUse func(regions.ModelName, hitrate.Tokens)
 	// OnRanks, if set before the first scrape, receives the result of [engine.Metrics.Ranks] for each scrape.
-	OnRanks func(regions.PodID, []slots.Load)
+	OnRanks func(regions.PodID, []capacity.Load)
 	// ExtraPaths, if set before the first round, returns the further paths that clients may request.
 	ExtraPaths func() []string
 

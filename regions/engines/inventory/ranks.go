@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 // A server's count of its ranks is read again after rankCountLasts, or after rankCountRetry if it is unknown.
@@ -23,7 +23,7 @@ type rankCount struct {
 }
 
 // reportRanks passes a server's ranks to OnRanks, and returns them.
-func (inv *Inventory) reportRanks(ctx context.Context, at netip.AddrPort, s *state, page *engine.Page) []slots.Load {
+func (inv *Inventory) reportRanks(ctx context.Context, at netip.AddrPort, s *state, page *engine.Page) []capacity.Load {
 	metrics := &s.server.Engine.Metrics
 	count := s.rankCount
 	if metrics.RanksPath != "" && len(page.RankLoads) > 0 && time.Now().After(count.due) {

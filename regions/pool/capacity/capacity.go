@@ -33,7 +33,8 @@
 //  1. capacity.go: how all evidence combines into a size, and so when a pod is found full.
 //  2. window.go: when a pod of unknown size gets more requests.
 //  3. proof.go: when a pod has proven its size, and how much of it requests of low priority may use.
-//  4. gauges.go and scheduler.go: limits from an engine's gauges, and from Triton's queue.
+//  4. gauges.go and scheduler.go: limits from an engine's gauges, and from Triton's queue. A [Limit] follows the gauges
+//     (limit.go) or the pod's refusals (refusal.go).
 //  5. throughput.go: the limit of a pod without gauges. It uses the order in which requests arrive (arrivals.go) and end
 //     (order.go), their latency (curve.go), and trials (trial.go).
 //  6. margin.go and weight.go: the extra requests that keep a full pod busy, and the pod's weight for balancing.
@@ -44,8 +45,6 @@ package capacity
 import (
 	"cmp"
 	"time"
-
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
 )
 
 const (
@@ -67,11 +66,11 @@ const (
 // Estimator holds the evidence on how many requests one pod can run for one model. The zero value has no evidence.
 type Estimator struct {
 	// Refusals is the limit learned from requests that the pod has refused because it was full.
-	Refusals slots.Limit
+	Refusals Limit
 	// Queue is the limit learned from seeing a queue inside the engine. Requests beyond this limit would only wait there.
-	Queue slots.Limit
+	Queue Limit
 
-	memory      slots.Limit
+	memory      Limit
 	gauges      gauges
 	scheduler   scheduler
 	throughput  throughput

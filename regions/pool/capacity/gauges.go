@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
 )
 
 const (
@@ -37,7 +36,7 @@ const (
 // Report is one reading of an engine's gauges, together with the agents' own count of requests.
 type Report struct {
 	// Load has the engine's counts of running and waiting requests. Each is -1 if the engine does not report it.
-	slots.Load
+	Load
 	KV regions.Permille
 	// Known counts the agents' requests on the pod.
 	Known int
@@ -79,7 +78,7 @@ func (e *Estimator) Reported(now time.Time, size Size, r Report) (gauged bool) {
 	if values := [...]int{r.Running, r.Waiting, int(r.KV)}; values != g.values || r.Known > 0 || values == [3]int{} {
 		g.values, g.moved = values, now
 	} else if now.Sub(g.moved) > frozenAfter {
-		e.memory, e.Queue = e.memory.Memory(0, 0, now), e.Queue.Queue(slots.Load{}, now)
+		e.memory, e.Queue = e.memory.Memory(0, 0, now), e.Queue.Queue(Load{}, now)
 		return false
 	}
 	if r.Running < 0 {

@@ -3,8 +3,6 @@ package capacity
 import (
 	"testing"
 	"time"
-
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
 )
 
 func TestGaugesOutweighACountOfStreams(t *testing.T) {
@@ -12,7 +10,7 @@ func TestGaugesOutweighACountOfStreams(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	report := func(running, waiting int) {
 		now = now.Add(time.Second)
-		load := slots.Load{Running: running, Waiting: waiting}
+		load := Load{Running: running, Waiting: waiting}
 		e.Reported(now, e.Size(now, Given{Gauged: true, Default: 8}), Report{Load: load, KV: 100, Known: running + waiting})
 	}
 	for range 20 {

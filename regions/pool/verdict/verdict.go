@@ -1,5 +1,8 @@
-// Package verdict decides whether a pod gets requests for a model, and why. [Of] is the whole decision. Other
-// packages only gather its [Evidence]: probe and inventory check the pod, and pool follows its requests.
+// Package verdict decides whether a pod gets requests for a model, and why. [Of] is the whole decision, and rests on
+// [Evidence]: probe and inventory check the pod, and pool follows its requests.
+//
+// [OutlierPolicy] turns the results of those requests into [Evidence.Requests]. It is a state machine, driven by
+// each [Event] and by time.
 package verdict
 
 import (

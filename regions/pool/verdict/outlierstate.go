@@ -1,4 +1,4 @@
-package outlier
+package verdict
 
 import (
 	"time"
@@ -6,26 +6,26 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Kind is the type of an [Event].
-type Kind uint8
+// EventKind is the type of an [Event].
+type EventKind uint8
 
 // Event kinds.
 const (
-	Tick     Kind = iota // time passed
-	Down                 // probes took the pod out of rotation
-	Up                   // probes found the pod ready again
-	Known                // probes found the pod ready, with no need for slow start
-	Answered             // the first byte of a response arrived
-	Served               // a request completed
-	Failed               // the pod failed a request after the first response byte
-	Refused              // the pod failed a request before the first response byte
-	Ejected              // the pool ejects the pod
-	Pardoned             // the pool readmits the pod early, for lack of capacity
+	EventTick     EventKind = iota // time passed
+	EventDown                      // probes took the pod out of rotation
+	EventUp                        // probes found the pod ready again
+	EventKnown                     // probes found the pod ready, with no need for slow start
+	EventAnswered                  // the first byte of a response arrived
+	EventServed                    // a request completed
+	EventFailed                    // the pod failed a request after the first response byte
+	EventRefused                   // the pod failed a request before the first response byte
+	EventEjected                   // the pool ejects the pod
+	EventPardoned                  // the pool readmits the pod early, for lack of capacity
 )
 
-// Event is an input to [Policy.Step].
+// Event is an input to [OutlierPolicy.Step].
 type Event struct {
-	Kind Kind
+	Kind EventKind
 	// Slots is the pod's full capacity, ignoring slow start.
 	Slots int
 	// Waited is true if, after the event, a pending first byte should pause
@@ -33,38 +33,38 @@ type Event struct {
 	Waited bool
 }
 
-// State is the passive health state of one model on one pod. The zero value is
+// OutlierState is the passive health state of one model on one pod. The zero value is
 // out of rotation.
-type State struct {
+type OutlierState struct {
 	pod    regions.PodState // gone, warming, ready or ejected
 	opened int64            // slow start capacity, in millionths of a slot
 	at     time.Time        // time of the last update
 	waited bool             // a request has been awaiting its first byte since the last update
 
 	errors    int // consecutive failures
-	refusals  int // consecutive Refused events; reset by Answered
+	refusals  int // consecutive EventRefused events; reset by EventAnswered
 	trial     bool
 	ejections int
 	until     time.Time // the end of the newest ejection
 }
 
-// slot is the value of State.opened that represents one slot. Counting in millionths keeps the
+// slot is the value of OutlierState.opened that represents one slot. Counting in millionths keeps the
 // small growth between two closely spaced events on a busy pod from being rounded away.
 const slot = 1_000_000
 
 // Pod returns the state according to request results: gone, warming, ready or
 // ejected.
-func (s *State) Pod() regions.PodState { return s.pod }
+func (s *OutlierState) Pod() regions.PodState { return s.pod }
 
 // Trial reports whether the pod is on trial: it was readmitted after an ejection and has not
 // completed a request since.
-func (s *State) Trial() bool { return s.trial }
+func (s *OutlierState) Trial() bool { return s.trial }
 
 // Until returns the end of the latest ejection.
-func (s *State) Until() time.Time { return s.until }
+func (s *OutlierState) Until() time.Time { return s.until }
 
 // Open returns how many of the pod's slots are currently usable.
-func (s *State) Open(slots int) int {
+func (s *OutlierState) Open(slots int) int {
 	switch s.pod {
 	case regions.PodReady:
 		return slots
@@ -81,7 +81,7 @@ func (s *State) Open(slots int) int {
 // A pod that starts rejecting requests may still complete older streams. A run
 // of rejections is therefore reset only by a new first byte, and a run of
 // mid-response failures by a complete response.
-func (p Policy) Errs(s *State) bool {
+func (p OutlierPolicy) Errs(s *OutlierState) bool {
 	return p.Errors > 0 && s.pod.Takes() && (max(s.errors, s.refusals) >= p.Errors || s.trial && s.errors > 0)
 }
 
@@ -91,35 +91,35 @@ func (p Policy) Errs(s *State) bool {
 // round of requests, and a failure halves it. Capacity also grows with time, so
 // that idle pods and pods with long streams become ready. That growth pauses
 // while a first byte is pending, so a stalled pod gets no extra requests.
-func (p Policy) Step(s State, e Event, now time.Time) State {
+func (p OutlierPolicy) Step(s OutlierState, e Event, now time.Time) OutlierState {
 	s = p.passTime(s, e.Slots, now)
 	s.waited = e.Waited
 	switch e.Kind {
-	case Tick:
-	case Down:
-		s = State{at: now} // a pod that returns is a new process
-	case Known:
+	case EventTick:
+	case EventDown:
+		s = OutlierState{at: now} // a pod that returns is a new process
+	case EventKnown:
 		if s.pod == regions.PodGone {
-			s = State{pod: regions.PodReady, at: now, waited: e.Waited}
+			s = OutlierState{pod: regions.PodReady, at: now, waited: e.Waited}
 		}
-	case Up:
+	case EventUp:
 		if s.pod == regions.PodGone || s.pod == regions.PodReady {
-			s = State{pod: regions.PodWarming, opened: p.initialCapacity(e.Slots), at: now, waited: e.Waited}
+			s = OutlierState{pod: regions.PodWarming, opened: p.initialCapacity(e.Slots), at: now, waited: e.Waited}
 		}
-	case Answered:
+	case EventAnswered:
 		s.opened += slot
 		s.refusals = 0
-	case Served:
+	case EventServed:
 		s.errors, s.trial = 0, false
-	case Failed, Refused:
+	case EventFailed, EventRefused:
 		s.errors++
-		if e.Kind == Refused {
+		if e.Kind == EventRefused {
 			s.refusals++
 		}
 		s.opened = max(slot, s.opened/2)
-	case Ejected:
+	case EventEjected:
 		s = p.eject(s, now)
-	case Pardoned:
+	case EventPardoned:
 		if s.pod == regions.PodEjected {
 			s = s.readmit(now)
 		}
@@ -130,9 +130,9 @@ func (p Policy) Step(s State, e Event, now time.Time) State {
 	return s
 }
 
-// initialCapacity returns the value of State.opened at the beginning of slow
+// initialCapacity returns the value of OutlierState.opened at the beginning of slow
 // start.
-func (p Policy) initialCapacity(slots int) int64 {
+func (p OutlierPolicy) initialCapacity(slots int) int64 {
 	if p.SlowStart <= 0 {
 		return int64(slots) * slot
 	}
@@ -140,7 +140,7 @@ func (p Policy) initialCapacity(slots int) int64 {
 }
 
 // passTime ends an expired ejection or advances slow start.
-func (p Policy) passTime(s State, slots int, now time.Time) State {
+func (p OutlierPolicy) passTime(s OutlierState, slots int, now time.Time) OutlierState {
 	passed := now.Sub(s.at).Truncate(time.Microsecond)
 	if passed <= 0 {
 		return s
@@ -160,13 +160,13 @@ func (p Policy) passTime(s State, slots int, now time.Time) State {
 }
 
 // readmit returns an ejected pod to rotation with one slot.
-func (s State) readmit(now time.Time) State {
+func (s OutlierState) readmit(now time.Time) OutlierState {
 	s.pod, s.opened, s.trial, s.errors, s.refusals, s.until, s.at = regions.PodWarming, slot, true, 0, 0, now, now
 	return s
 }
 
 // eject removes the pod from rotation, with exponential backoff.
-func (p Policy) eject(s State, now time.Time) State {
+func (p OutlierPolicy) eject(s OutlierState, now time.Time) OutlierState {
 	if !s.pod.Takes() {
 		return s
 	}

@@ -1,10 +1,4 @@
-// Package outlier implements passive health checking: slow start for new pods,
-// ejection for errors or latency, and readmission. It is a pure state machine
-// driven by request results and time.
-//
-// Its decisions rest on few requests, so active probes take precedence. Their
-// results arrive as [Down] and [Up] events.
-package outlier
+package verdict
 
 import (
 	"cmp"
@@ -14,8 +8,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Policy holds the thresholds for slow start and ejection.
-type Policy struct {
+// OutlierPolicy holds the thresholds of passive health checking: slow start for new pods, ejection for errors or latency,
+// and readmission. Its decisions rest on few requests, so active probes take precedence. Their results arrive as
+// [EventDown] and [EventUp].
+type OutlierPolicy struct {
 	// SlowStart is how long an idle warming pod takes to reach full capacity.
 	// Zero disables slow start.
 	SlowStart time.Duration
@@ -39,7 +35,7 @@ type Policy struct {
 	Samples, Pods int
 }
 
-// DefaultPolicy ejects a pod after five consecutive errors. With a 10% error
+// DefaultOutlierPolicy ejects a pod after five consecutive errors. With a 10% error
 // rate, only one request in 100,000 starts such a run. A pod that fails
 // everything is ejected after five requests, each of which was retried
 // elsewhere.
@@ -53,8 +49,8 @@ type Policy struct {
 // that fails or is slow, the duration doubles, up to five minutes. With trials that far apart, a
 // bad pod affects only one request in thousands. Each healthy minute undoes one doubling, so a pod
 // that fails once an hour is not ejected for longer each time.
-func DefaultPolicy() Policy {
-	return Policy{
+func DefaultOutlierPolicy() OutlierPolicy {
+	return OutlierPolicy{
 		SlowStart: 10 * time.Second, FirstShare: 100,
 		Errors: 5,
 		Hold:   5 * time.Second, HoldMax: 5 * time.Minute, Forget: time.Minute,
@@ -64,7 +60,7 @@ func DefaultPolicy() Policy {
 }
 
 // hold returns the duration of the nth ejection.
-func (p Policy) hold(n int) time.Duration {
+func (p OutlierPolicy) hold(n int) time.Duration {
 	hold := p.Hold
 	for range n - 1 {
 		if hold *= 2; hold >= p.HoldMax {
@@ -79,9 +75,9 @@ func (p Policy) hold(n int) time.Duration {
 // may be ejected, so the last pod never is.
 func MayEject(taking, ejected int) bool { return 2*(ejected+1) <= taking }
 
-// Excessive reports whether more than half of the pods are ejected, which can happen after other
+// TooManyEjected reports whether more than half of the pods are ejected, which can happen after other
 // pods go down.
-func Excessive(taking, ejected int) bool { return 2*ejected > taking }
+func TooManyEjected(taking, ejected int) bool { return 2*ejected > taking }
 
 // Slow reports whether a pod is a latency outlier. pace is its recent time to first byte relative
 // to similar requests, median is the pool's median pace, pods is the number of pods in that median,
@@ -89,7 +85,7 @@ func Excessive(taking, ejected int) bool { return 2*ejected > taking }
 // just readmitted.
 //
 // The comparison is relative, so a uniformly slow pool has no outliers.
-func (p Policy) Slow(s *State, pace regions.Permille, samples int, median regions.Permille, pods int, typical regions.Micros) bool {
+func (p OutlierPolicy) Slow(s *OutlierState, pace regions.Permille, samples int, median regions.Permille, pods int, typical regions.Micros) bool {
 	if p.Slower <= 0 || !s.pod.Takes() || pods < p.Pods || median <= 0 {
 		return false
 	}
@@ -106,13 +102,13 @@ func (p Policy) Slow(s *State, pace regions.Permille, samples int, median region
 }
 
 // Clearly reports whether a pod is severely slow: its pace relative to median exceeds twice
-// [Policy.Slower] over a full set of samples. Random variation in a saturated pool cannot explain
+// [OutlierPolicy.Slower] over a full set of samples. Random variation in a saturated pool cannot explain
 // that, and such a pod does so little work that ejecting it costs almost no capacity.
-func (p Policy) Clearly(pace regions.Permille, samples int, median regions.Permille) bool {
+func (p OutlierPolicy) Clearly(pace regions.Permille, samples int, median regions.Permille) bool {
 	return samples >= p.Samples && p.isSevere(int64(pace)*int64(regions.Whole)/int64(max(1, median)))
 }
 
-func (p Policy) isSevere(ratio int64) bool { return ratio > int64(p.Slower)*severeFactor }
+func (p OutlierPolicy) isSevere(ratio int64) bool { return ratio > int64(p.Slower)*severeFactor }
 
 // [ResidencePace] treats a pod as slow from twice the pool's service time. The threshold is that high because a full batch
 // slows every response. Service time needs many samples, because it is noisy: it is compared among responses whose sizes
@@ -133,7 +129,7 @@ func ResidencePace(own regions.Permille, samples int, median regions.Permille) r
 	return regions.Permille(min(int64(own)*int64(regions.Whole)/int64(median), int64(slowest)))
 }
 
-// A pod is severely slow if its latency ratio exceeds severeFactor times [Policy.Slower]. Only
+// A pod is severely slow if its latency ratio exceeds severeFactor times [OutlierPolicy.Slower]. Only
 // severeSamples samples are needed to eject it, since such a pod may finish no more than three
 // requests in two minutes.
 const (

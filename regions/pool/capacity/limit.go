@@ -1,4 +1,4 @@
-package slots
+package capacity
 
 import (
 	"time"
@@ -24,10 +24,6 @@ const (
 	// grow.
 	raiseIdle = 10 * time.Second
 	raiseFull = time.Second
-
-	// maxSlots is the largest slot estimate. It is vLLM's default limit on concurrent sequences on
-	// the largest GPUs.
-	maxSlots = 1024
 
 	// minBatch is the smallest maximum batch size that is recognized as one. A pod that runs only a
 	// few long prompts often queues twice at the same count by chance.
@@ -149,7 +145,7 @@ func (l Limit) Queue(load Load, now time.Time) Limit {
 	case since >= max(raiseIdle, 2*service):
 		l.byQueue, l.step, l.adjusted = l.byQueue+max(1, l.byQueue/16), 0, now
 	}
-	if l.byQueue > maxSlots {
+	if l.byQueue > maxGuess {
 		l.byQueue = 0
 	}
 	l = l.Started(running)
@@ -175,7 +171,7 @@ func (l Limit) Batch() int { return l.batch }
 
 // Guess returns a maximum slot count for pods that have no configured or reported one: twice the
 // most sequences that this pod has run.
-func (l Limit) Guess() int { return min(2*l.proven, maxSlots) }
+func (l Limit) Guess() int { return min(2*l.proven, maxGuess) }
 
 // Slots returns how many sequences fit now, at most ceiling.
 func (l Limit) Slots(ceiling int) int {

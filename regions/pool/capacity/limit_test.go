@@ -1,11 +1,11 @@
-package slots_test
+package capacity_test
 
 import (
 	"testing"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/pool/slots"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 func TestLimit(t *testing.T) {
@@ -36,10 +36,10 @@ func TestLimit(t *testing.T) {
 		"stalled":         {{0, 40, 0, 0, 256}, {1, 3, 2, 0, 256}, {2, 2, 4, 0, 2}, {3, 6, 0, 0, 30}},
 		"never no slot":   {{0, 0, 1, 0, 256}, {1, 0, 1, 0, 1}, {2, 1, 1, 1000, 1}},
 	} {
-		var l slots.Limit
+		var l capacity.Limit
 		for _, r := range reports {
 			now := time.Unix(int64(1_700_000_000+r.at), 0)
-			l = l.Memory(r.running, r.kv, now).Queue(slots.Load{Running: r.running, Waiting: r.waiting, Stalled: name == "stalled", Service: time.Second}, now)
+			l = l.Memory(r.running, r.kv, now).Queue(capacity.Load{Running: r.running, Waiting: r.waiting, Stalled: name == "stalled", Service: time.Second}, now)
 			if got := l.Slots(256); got != r.want {
 				t.Errorf("%s: %d slots after %+v", name, got, r)
 			}
@@ -57,10 +57,10 @@ func TestBatchSize(t *testing.T) {
 		"a larger pod":          {{0, 40, 0, 256}, {1, 32, 1, 256}},
 		"a queue at other size": {{0, 31, 1, 256}},
 	} {
-		var l slots.Limit
+		var l capacity.Limit
 		for _, r := range reports {
 			now := time.Unix(int64(1_700_000_000+r.at), 0)
-			l = l.Queue(slots.Load{Running: r.running, Waiting: r.waiting, Service: time.Second, Plateau: 32}, now)
+			l = l.Queue(capacity.Load{Running: r.running, Waiting: r.waiting, Service: time.Second, Plateau: 32}, now)
 			if got := l.Slots(256); got != r.want {
 				t.Errorf("%s: %d slots after %+v", name, got, r)
 			}
