@@ -11,18 +11,17 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/process/overlap"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/cachecopy"
 )
 
-// Overlap returns the means by which rhumb restart replaces a standalone agent. Its type is private to that command.
-func (a *Agent) Overlap() any { return overlap.Gateway(&a.overlap) }
+// Overlap returns the means by which rhumb restart replaces a standalone agent.
+func (a *Agent) Overlap() overlap.Gateway { return &a.overlap }
 
 // overlapping implements [overlap.Gateway]. The two processes share counts, loads and prompt hashes as two agents of a region do.
 type overlapping struct {
 	agent        *Agent
 	beforeClose  func() error
 	retired      atomic.Bool
-	caches       *cachecopy.Copier
+	caches       *cacheCopier
 	cacheWarning sync.Once
 
 	mu      sync.Mutex
@@ -32,7 +31,7 @@ type overlapping struct {
 // attach connects o to an agent whose pool exists.
 func (o *overlapping) attach(a *Agent) {
 	o.agent = a
-	o.caches = cachecopy.New(cachecopy.IndexOf(&a.prefixes), cachecopy.PoolOf(a.pool), a.opts.Now)
+	o.caches = newCacheCopier(&a.prefixes, a.pool, a.opts.Now)
 	o.replies = map[string][]quota.Message{}
 }
 

@@ -27,7 +27,7 @@ func (p *Pool) SetContexts(listed map[regions.Seat]int64) {
 // preferLargeContexts acts if the context size of any candidate seems too small for req. It then keeps only the candidates
 // that are likeliest to hold the request; see backend.contextRank.
 func (choice *podChoice) preferLargeContexts(m *model, req *regions.Request) {
-	if !m.contextsDiffer || len(req.Blocks)+len(req.Turns) == 0 { // the size of a batch or a file says little about its context
+	if !m.contextsDiffer || len(req.Blocks) == 0 { // the size of a batch or a file says little about its context
 		return
 	}
 	tokens := meter.Estimate(req.PromptBytes) + req.MaxTokens

@@ -7,33 +7,37 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/cachecopy"
 )
 
-func init() {
-	cachecopy.PoolOf = func(pool any) cachecopy.Pool { return copiedPool{pool.(*Pool)} }
+// This file lets "rhumb restart" copy what a pool knows of the pods' caches to the process that replaces it.
+
+// PodCache describes the prefix cache of one model on one pod.
+type PodCache struct {
+	// ID is a hash of the pod and the model.
+	ID          uint64              `json:"id"`
+	Fingerprint regions.Fingerprint `json:"fingerprint"`
+	// Emptied is the last time at which the cache may have been empty.
+	Emptied time.Time `json:"emptied"`
 }
 
-// copiedPool implements [cachecopy.Pool], through which "rhumb restart" copies a pool's knowledge of the pods' caches to
-// the process that replaces it.
-type copiedPool struct{ *Pool }
-
-func (p copiedPool) PodCaches() (caches []cachecopy.PodCache) {
+// PodCaches describes the cache of each model on each pod.
+func (p *Pool) PodCaches() (caches []PodCache) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.sortedModelsLocked() {
 		for _, b := range m.backends {
-			caches = append(caches, cachecopy.PodCache{ID: b.cacheID(), Fingerprint: b.facts.Fingerprint, Emptied: b.cache.emptied})
+			caches = append(caches, PodCache{ID: b.cacheID(), Fingerprint: b.facts.Fingerprint, Emptied: b.cache.emptied})
 		}
 	}
 	return caches
 }
 
-func (p copiedPool) AdoptPodCaches(caches []cachecopy.PodCache) {
+// AdoptPodCaches makes the pool count text that its pods were sent before the pool discovered them.
+func (p *Pool) AdoptPodCaches(caches []PodCache) {
 	if len(caches) == 0 {
 		return
 	}
-	byID := make(map[uint64]cachecopy.PodCache, len(caches))
+	byID := make(map[uint64]PodCache, len(caches))
 	for _, c := range caches {
 		byID[c.ID] = c
 	}
@@ -48,7 +52,8 @@ func (p copiedPool) AdoptPodCaches(caches []cachecopy.PodCache) {
 	}
 }
 
-func (p copiedPool) AllContexts(now time.Time) (report []byte) {
+// AllContexts is like [Pool.ReportContexts], but also includes the turns that have not changed, and those of other processes.
+func (p *Pool) AllContexts(now time.Time) (report []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.sortedModelsLocked() {

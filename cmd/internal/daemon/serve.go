@@ -301,7 +301,7 @@ func (s *Server) start(o agent.Options, k *daemonEnv) (daemon[agent.Options], er
 		a.Kill()
 		return nil, err
 	}
-	s.env, s.overlap, s.adminAddr = k, a.Overlap().(overlap.Gateway), s.AdminAddr()
+	s.env, s.overlap, s.adminAddr = k, a.Overlap(), s.AdminAddr()
 	reloadBoth := func(ctx context.Context) error {
 		own := k.reload(ctx)
 		return cmp.Or(s.process.ReloadOther(ctx), own)

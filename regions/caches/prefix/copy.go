@@ -1,22 +1,22 @@
 package prefix
 
-import (
-	"time"
+import "time"
 
-	"github.com/rhumb-lb/rhumb/regions/caches/cachecopy"
-)
+// This file lets "rhumb restart" copy an index to the process that replaces this one.
 
 // sectionSize is the number of entries that are copied while the index is locked once.
 const sectionSize = indexSize / 32
 
-func init() {
-	cachecopy.IndexOf = func(index any) cachecopy.Index { return copiedIndex{index.(*Index)} }
+// CopiedEntry is one entry of an [Index], in a form that another process can store.
+type CopiedEntry struct {
+	Key    uint64
+	Stored uint32 // in Unix seconds
+	Owner  uint8
 }
 
-// copiedIndex implements [cachecopy.Index], for rhumb restart.
-type copiedIndex struct{ *Index }
-
-func (x copiedIndex) Entries(now time.Time, start int) (entries []cachecopy.Entry, next int) {
+// Entries returns the valid entries in a section of the table, and the start of the next section. The first section starts at 0,
+// and next is 0 after the last one.
+func (x *Index) Entries(now time.Time, start int) (entries []CopiedEntry, next int) {
 	seconds := unixSeconds(now)
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -31,7 +31,8 @@ func (x copiedIndex) Entries(now time.Time, start int) (entries []cachecopy.Entr
 	return entries, (start + sectionSize) % indexSize
 }
 
-func (x copiedIndex) AddEntries(now time.Time, entries []cachecopy.Entry) {
+// AddEntries stores entries with their ages. It skips an entry that has expired, or whose place holds a newer one.
+func (x *Index) AddEntries(now time.Time, entries []CopiedEntry) {
 	seconds := unixSeconds(now)
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -46,13 +47,13 @@ func (x copiedIndex) AddEntries(now time.Time, entries []cachecopy.Entry) {
 }
 
 // entryLocked returns the entry at a position of the table, or false if that is unused or has expired.
-func (x copiedIndex) entryLocked(now uint32, position uint64) (cachecopy.Entry, bool) {
+func (x *Index) entryLocked(now uint32, position uint64) (CopiedEntry, bool) {
 	if x.entries == nil {
-		return cachecopy.Entry{}, false
+		return CopiedEntry{}, false
 	}
 	e := x.entries.get(position)
 	key := uint64(e.tag)<<32 | position // the index ignores the bits in between
 	age, isValid := x.ageLocked(now, key)
-	copied := cachecopy.Entry{Key: key, Stored: now - uint32(age/time.Second), Owner: uint8(e.owner())}
+	copied := CopiedEntry{Key: key, Stored: now - uint32(age/time.Second), Owner: uint8(e.owner())}
 	return copied, isValid && e.owner() != noOwner
 }

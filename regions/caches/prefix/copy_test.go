@@ -5,8 +5,6 @@ import (
 	"reflect"
 	"testing"
 	"time"
-
-	"github.com/rhumb-lb/rhumb/regions/caches/cachecopy"
 )
 
 var copiedAt = time.Unix(1e9, 0)
@@ -19,8 +17,8 @@ func TestCopyKeepsAnyKeyWithItsAgeAndOwner(t *testing.T) {
 		old.storeLocked(write{now: unixSeconds(stored), by: peers + owner(rng.IntN(255))}, rng.Uint64())
 	}
 	for start := 0; start < indexSize; start += sectionSize {
-		entries, _ := copiedIndex{&old}.Entries(copiedAt, start)
-		copiedIndex{&next}.AddEntries(copiedAt, entries)
+		entries, _ := old.Entries(copiedAt, start)
+		next.AddEntries(copiedAt, entries)
 	}
 	if !reflect.DeepEqual(old.entries, next.entries) || old.owned != next.owned {
 		t.Error("the copy differs")
@@ -28,10 +26,10 @@ func TestCopyKeepsAnyKeyWithItsAgeAndOwner(t *testing.T) {
 }
 
 func TestCopySkipsExpiredFutureAndOutdatedEntries(t *testing.T) {
-	x := copiedIndex{new(Index)}
+	x := new(Index)
 	x.Merge(copiedAt, []uint64{1})
 	now := unixSeconds(copiedAt)
-	x.AddEntries(copiedAt, []cachecopy.Entry{
+	x.AddEntries(copiedAt, []CopiedEntry{
 		{Key: 1, Stored: now - 1, Owner: 7},
 		{Key: 2, Stored: now + 60, Owner: 7},
 		{Key: 3, Stored: unixSeconds(copiedAt.Add(-lifetime)), Owner: 7},

@@ -12,40 +12,40 @@ import (
 )
 
 // This file tells the text with which many conversations begin, such as a system prompt, from one conversation's own
-// history. It counts how often each shared text is used. It stores only hashes, and has no clock or lock.
+// history. It counts how often each shared text is used.
 
-// tableSize is the number of texts that a [SharedTexts] holds, in 96 KiB. Only the most used texts matter.
-const tableSize = 2048
+// maxSharedTexts is the number of texts that a [SharedTexts] holds, in 96 KiB. Only the most used texts matter.
+const maxSharedTexts = 2048
 
 // sharedHalfLife is the time in which a use loses half its weight. It is about the duration of a request, so a burst
 // counts for more than as many uses that never overlap.
 const sharedHalfLife = 5 * time.Second
 
 // SharedTexts counts the recent uses of shared texts. The zero value is ready to use.
-type SharedTexts struct{ texts *[tableSize]text }
+type SharedTexts struct{ texts *[maxSharedTexts]sharedText }
 
-// text is a leading part of prompts, up to the end of a block.
-type text struct {
+// sharedText is a leading part of prompts, up to the end of a block.
+type sharedText struct {
 	key           uint64
 	longestPrompt int // in bytes, of the prompts whose match ended with the text
 	uses          float64
 	counted       time.Time // when uses was last updated
 }
 
-func (t *text) usesAt(now time.Time) float64 {
+func (t *sharedText) usesAt(now time.Time) float64 {
 	if t.uses == 0 || !now.After(t.counted) {
 		return t.uses
 	}
 	return t.uses * math.Exp2(-float64(now.Sub(t.counted))/float64(sharedHalfLife))
 }
 
-func (t *text) addUses(now time.Time, count float64) {
+func (t *sharedText) addUses(now time.Time, count float64) {
 	t.uses = t.usesAt(now) + count
 	t.counted = now
 }
 
-// saltOf keeps the texts of each model and adapter apart.
-func saltOf(req *regions.Request) uint64 {
+// modelSalt keeps the texts of each model and adapter apart.
+func modelSalt(req *regions.Request) uint64 {
 	return xxhash.Sum64String(string(cmp.Or(req.Adapter, req.Model)))
 }
 
@@ -74,23 +74,23 @@ func (t *SharedTexts) Add(now time.Time, req *regions.Request, longest Match) {
 
 // claim returns the entry for the leading bytes of a prompt, or nil if it has none. If another text in use has the entry,
 // that text loses one use instead, so the more frequent of the two ends up with the entry.
-func (t *SharedTexts) claim(now time.Time, req *regions.Request, bytes int) *text {
+func (t *SharedTexts) claim(now time.Time, req *regions.Request, bytes int) *sharedText {
 	blocks := blocksWithin(req, bytes)
 	if len(blocks) == 0 {
 		return nil
 	}
 	if t.texts == nil {
-		t.texts = new([tableSize]text)
+		t.texts = new([maxSharedTexts]sharedText)
 	}
-	key := blocks[len(blocks)-1] ^ saltOf(req)
-	entry := &t.texts[key%tableSize]
+	key := blocks[len(blocks)-1] ^ modelSalt(req)
+	entry := &t.texts[key%maxSharedTexts]
 	switch {
 	case entry.key == key:
 	case entry.usesAt(now) > 1:
 		entry.addUses(now, -1)
 		return nil
 	default:
-		*entry = text{key: key}
+		*entry = sharedText{key: key}
 	}
 	return entry
 }
@@ -101,10 +101,10 @@ func (t *SharedTexts) Find(now time.Time, req *regions.Request, matched int) (by
 	if t.texts == nil {
 		return 0, 0
 	}
-	salt := saltOf(req)
+	salt := modelSalt(req)
 	for i, block := range blocksWithin(req, matched) {
 		key := block ^ salt
-		entry := &t.texts[key%tableSize]
+		entry := &t.texts[key%maxSharedTexts]
 		if entry.key != key {
 			continue
 		}

@@ -18,11 +18,6 @@ import (
 // bench-routing".
 type CacheAware struct{}
 
-// RereadCost is a weight for prompt bytes that a pod must read although another has them cached.
-//
-// Deprecated: The weight that [CacheAware] uses depends on the pod's load.
-const RereadCost = 3
-
 const (
 	// rereadWeight is the full cost of a byte that another pod has cached, relative to a byte that all pods would have to read.
 	// The copy also evicts other prompts. With a low weight, a busy region tips into a state in which requests move because

@@ -1,5 +1,3 @@
-// Package prefix remembers where prompts were sent, so that a request can go to the pod or region
-// whose KV cache probably holds the start of its prompt. It stores only hashes, never text.
 package prefix
 
 import "github.com/cespare/xxhash/v2"

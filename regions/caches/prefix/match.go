@@ -7,12 +7,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
-// This file estimates how much of a prompt is still in the prefix cache of a pod or region.
-// The [Index] records what each was sent; [Retention] learns from the engines' reports how long
-// they keep it. It has no clock or lock.
-//
-// recent.go counts the text that a pod has in use.
-
 // Sent is a leading part of a prompt that a pod or region was sent.
 type Sent struct {
 	Bytes int

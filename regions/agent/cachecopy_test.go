@@ -1,4 +1,4 @@
-package cachecopy_test
+package agent
 
 import (
 	"fmt"
@@ -9,13 +9,12 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/cachecopy"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// site is the clock and the pods that all processes share.
-type site struct {
+// cacheSite is the clock and the pods that all processes share.
+type cacheSite struct {
 	tb        testing.TB
 	now       time.Time
 	pods      []regions.Pod
@@ -23,8 +22,8 @@ type site struct {
 	processes uint64
 }
 
-func newSite(tb testing.TB, pods uint16) *site {
-	s := &site{tb: tb, now: time.Unix(1e9, 0), version: 1}
+func newCacheSite(tb testing.TB, pods uint16) *cacheSite {
+	s := &cacheSite{tb: tb, now: time.Unix(1e9, 0), version: 1}
 	for i := range pods {
 		s.pods = append(s.pods, regions.Pod{
 			ID:     regions.PodID(fmt.Sprint("pod-", i)),
@@ -35,16 +34,16 @@ func newSite(tb testing.TB, pods uint16) *site {
 	return s
 }
 
-func (s *site) pass(d time.Duration) { s.now = s.now.Add(d) }
+func (s *cacheSite) pass(d time.Duration) { s.now = s.now.Add(d) }
 
-type process struct {
-	*site
-	*cachecopy.Copier
+type cacheProcess struct {
+	*cacheSite
+	*cacheCopier
 	pool *pool.Pool
 }
 
 // start lets ten seconds pass, and returns a process that has just found the pods.
-func (s *site) start() *process {
+func (s *cacheSite) start() *cacheProcess {
 	s.pass(10 * time.Second)
 	s.processes++
 	options := pool.DefaultOptions()
@@ -56,14 +55,16 @@ func (s *site) start() *process {
 		p.SetState(s.now, pod.ID, "llama", regions.PodReady)
 		p.Learn(s.now, pod.ID, "llama", regions.Facts{At: s.now, CacheTokens: 1e6, Fingerprint: regions.Fingerprint{Version: s.version}})
 	}
-	copier := cachecopy.New(cachecopy.IndexOf(options.Prefixes), cachecopy.PoolOf(p), func() time.Time { return s.now })
-	return &process{site: s, Copier: copier, pool: p}
+	copier := newCacheCopier(options.Prefixes, p, func() time.Time { return s.now })
+	return &cacheProcess{cacheSite: s, cacheCopier: copier, pool: p}
 }
 
 // messages returns what the old process sends before the new one accepts connections.
-func (p *process) messages() [][]byte { return slices.AppendSeq([][]byte{p.Changes()}, p.Snapshot()) }
+func (p *cacheProcess) messages() [][]byte {
+	return slices.AppendSeq([][]byte{p.Changes()}, p.Snapshot())
+}
 
-func (p *process) receive(messages ...[]byte) {
+func (p *cacheProcess) receive(messages ...[]byte) {
 	for _, m := range messages {
 		if err := p.Merge(m); err != nil {
 			p.tb.Fatal(err)
@@ -71,21 +72,21 @@ func (p *process) receive(messages ...[]byte) {
 	}
 }
 
-func (p *process) restart() *process {
+func (p *cacheProcess) restart() *cacheProcess {
 	next := p.start()
 	next.receive(p.messages()...)
 	return next
 }
 
-// turn returns a conversation's nth request.
-func turn(conversation, n int) regions.Request {
+// nthTurn returns a conversation's nth request.
+func nthTurn(conversation, n int) regions.Request {
 	text := strings.Repeat(fmt.Sprintf("%10d", conversation), 4000+500*n)
 	var h prefix.Hasher
 	_, _ = h.Write([]byte(text))
 	return regions.Request{Model: "llama", Streams: true, PromptBytes: len(text), Prefix: h.Blocks()}
 }
 
-func (p *process) serve(req regions.Request) regions.PodID {
+func (p *cacheProcess) serve(req regions.Request) regions.PodID {
 	lease, refusal := p.pool.Claim(p.now, req)
 	if refusal != pool.Claimed {
 		p.tb.Fatalf("claim: %v", refusal)
@@ -94,27 +95,27 @@ func (p *process) serve(req regions.Request) regions.PodID {
 	return lease.Pod().ID
 }
 
-func (p *process) seePodRestart() {
+func (p *cacheProcess) seePodRestart() {
 	p.pool.SetState(p.now, "pod-0", "llama", regions.PodGone)
 	p.pool.SetState(p.now, "pod-0", "llama", regions.PodReady)
 }
 
-func (p *process) contextTokens() uint64 { return p.pool.Models(p.now, nil)[0].ContextTokens }
+func (p *cacheProcess) contextTokens() uint64 { return p.pool.Models(p.now, nil)[0].ContextTokens }
 
 func TestConversationsKeepTheirPodsThroughTwoRestarts(t *testing.T) {
 	for _, pods := range []uint16{4, 300} {
-		old := newSite(t, pods).start()
+		old := newCacheSite(t, pods).start()
 		var homes []regions.PodID
 		for conversation := range 12 {
-			old.serve(turn(conversation, 1))
-			homes = append(homes, old.serve(turn(conversation, 2)))
+			old.serve(nthTurn(conversation, 1))
+			homes = append(homes, old.serve(nthTurn(conversation, 2)))
 		}
 		last := old.restart().restart()
 		if got, want := last.contextTokens(), old.contextTokens(); got != want || want == 0 {
 			t.Errorf("%d pods: the conversations have %d tokens, want %d", pods, got, want)
 		}
 		for conversation, home := range slices.Backward(homes) {
-			if got := last.serve(turn(conversation, 3)); got != home {
+			if got := last.serve(nthTurn(conversation, 3)); got != home {
 				t.Errorf("%d pods: conversation %d moved from %s to %s", pods, conversation, home, got)
 			}
 		}
@@ -122,36 +123,36 @@ func TestConversationsKeepTheirPodsThroughTwoRestarts(t *testing.T) {
 }
 
 func TestOverlappingProcessesShareNewConversations(t *testing.T) {
-	old := newSite(t, 4).start()
-	both := []*process{old, old.restart()}
+	old := newCacheSite(t, 4).start()
+	both := []*cacheProcess{old, old.restart()}
 	for conversation := range 8 {
 		first := both[conversation%2]
 		second := both[1-conversation%2]
-		req := turn(conversation, 1)
+		req := nthTurn(conversation, 1)
 		req.Pods = []regions.PodID{"pod-2"}
 		first.serve(req)
 		second.receive(first.Changes())
-		if got := second.serve(turn(conversation, 2)); got != "pod-2" {
+		if got := second.serve(nthTurn(conversation, 2)); got != "pod-2" {
 			t.Errorf("conversation %d moved to %s", conversation, got)
 		}
 	}
 }
 
-func TestDelayMakesNothingYounger(t *testing.T) {
-	for name, send := range map[string]func(*process) [][]byte{
-		"snapshot": func(p *process) [][]byte { return slices.Collect(p.Snapshot()) },
-		"changes":  func(p *process) [][]byte { return [][]byte{p.Changes()} },
+func TestDelayedCacheCopyMakesNothingYounger(t *testing.T) {
+	for name, send := range map[string]func(*cacheProcess) [][]byte{
+		"snapshot": func(p *cacheProcess) [][]byte { return slices.Collect(p.Snapshot()) },
+		"changes":  func(p *cacheProcess) [][]byte { return [][]byte{p.Changes()} },
 	} {
-		s := newSite(t, 1)
+		s := newCacheSite(t, 1)
 		old := s.start()
 		next := old.restart()
-		old.serve(turn(1, 1))
-		old.serve(turn(1, 2))
+		old.serve(nthTurn(1, 1))
+		old.serve(nthTurn(1, 2))
 		s.pass(5 * time.Second)
 		messages := send(old)
 		s.pass(55 * time.Second)
 		next.receive(messages...)
-		if age := next.pool.Caches(s.now, turn(1, 3)).Longest.Whole.Age; age != time.Minute {
+		if age := next.pool.Caches(s.now, nthTurn(1, 3)).Longest.Whole.Age; age != time.Minute {
 			t.Errorf("%s: the prompt is %v old, want a minute", name, age)
 		}
 		if tokens := next.contextTokens(); tokens != 0 {
@@ -161,53 +162,53 @@ func TestDelayMakesNothingYounger(t *testing.T) {
 }
 
 func TestLostCacheGetsNoCredit(t *testing.T) {
-	nothing := func(*process) {}
+	nothing := func(*cacheProcess) {}
 	for name, c := range map[string]struct {
-		inOld, inNew func(*process)
+		inOld, inNew func(*cacheProcess)
 		isCached     bool
 	}{
 		"no change":                     {nothing, nothing, true},
-		"the old process saw a restart": {(*process).seePodRestart, nothing, false},
-		"the new process saw a restart": {nothing, (*process).seePodRestart, false},
-		"another version":               {func(p *process) { p.version++ }, nothing, false},
-		"another address":               {func(p *process) { p.pods[0].HTTP = netip.MustParseAddrPort("192.0.2.2:80") }, nothing, false},
+		"the old process saw a restart": {(*cacheProcess).seePodRestart, nothing, false},
+		"the new process saw a restart": {nothing, (*cacheProcess).seePodRestart, false},
+		"another version":               {func(p *cacheProcess) { p.version++ }, nothing, false},
+		"another address":               {func(p *cacheProcess) { p.pods[0].HTTP = netip.MustParseAddrPort("192.0.2.2:80") }, nothing, false},
 	} {
-		s := newSite(t, 1)
+		s := newCacheSite(t, 1)
 		old := s.start()
-		old.serve(turn(1, 1))
+		old.serve(nthTurn(1, 1))
 		s.pass(time.Minute)
 		c.inOld(old)
 		next := s.start()
 		c.inNew(next)
 		next.receive(old.messages()...)
-		if got := next.pool.Caches(s.now, turn(1, 2)).Cached; got > 0 != c.isCached {
+		if got := next.pool.Caches(s.now, nthTurn(1, 2)).Cached; got > 0 != c.isCached {
 			t.Errorf("%s: %d bytes count as cached", name, got)
 		}
 	}
 }
 
-func TestMissingOrDamagedMessages(t *testing.T) {
-	p := newSite(t, 2).start()
+func TestMissingOrDamagedCacheMessages(t *testing.T) {
+	p := newCacheSite(t, 2).start()
 	p.receive(nil, []byte(`{"field_of_a_later_release": 1}`))
 	for _, damaged := range []string{`{"pods": [`, `7`, `{"entries": "!"}`, `{"entries": "AAAA"}`, `{"contexts": "AAAA"}`} {
 		if p.Merge([]byte(damaged)) == nil {
 			t.Errorf("%s was accepted", damaged)
 		}
 	}
-	p.serve(turn(1, 1))
+	p.serve(nthTurn(1, 1))
 }
 
-func FuzzMerge(f *testing.F) {
-	old := newSite(f, 2).start()
-	old.serve(turn(1, 1))
+func FuzzCacheCopy(f *testing.F) {
+	old := newCacheSite(f, 2).start()
+	old.serve(nthTurn(1, 1))
 	for _, m := range old.messages()[:4] {
 		f.Add(m)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		p := newSite(t, 2).start()
+		p := newCacheSite(t, 2).start()
 		_ = p.Merge(data)
-		p.serve(turn(2, 1))
-		if p.pool.Caches(p.now, turn(2, 2)).Cached == 0 {
+		p.serve(nthTurn(2, 1))
+		if p.pool.Caches(p.now, nthTurn(2, 2)).Cached == 0 {
 			t.Error("the message keeps new prompts from counting as cached")
 		}
 	})
