@@ -38,8 +38,8 @@ func (s *cacheSite) pass(d time.Duration) { s.now = s.now.Add(d) }
 
 type cacheProcess struct {
 	*cacheSite
-	*cacheCopier
-	pool *pool.Pool
+	copier *cacheCopier
+	pool   *pool.Pool
 }
 
 // start lets ten seconds pass, and returns a process that has just found the pods.
@@ -56,17 +56,17 @@ func (s *cacheSite) start() *cacheProcess {
 		p.Learn(s.now, pod.ID, "llama", regions.Facts{At: s.now, CacheTokens: 1e6, Fingerprint: regions.Fingerprint{Version: s.version}})
 	}
 	copier := newCacheCopier(options.Prefixes, p, func() time.Time { return s.now })
-	return &cacheProcess{cacheSite: s, cacheCopier: copier, pool: p}
+	return &cacheProcess{cacheSite: s, copier: copier, pool: p}
 }
 
 // messages returns what the old process sends before the new one accepts connections.
 func (p *cacheProcess) messages() [][]byte {
-	return slices.AppendSeq([][]byte{p.Changes()}, p.Snapshot())
+	return slices.AppendSeq([][]byte{p.copier.Changes()}, p.copier.Snapshot())
 }
 
 func (p *cacheProcess) receive(messages ...[]byte) {
 	for _, m := range messages {
-		if err := p.Merge(m); err != nil {
+		if err := p.copier.Merge(m); err != nil {
 			p.tb.Fatal(err)
 		}
 	}
@@ -131,7 +131,7 @@ func TestOverlappingProcessesShareNewConversations(t *testing.T) {
 		req := nthTurn(conversation, 1)
 		req.Pods = []regions.PodID{"pod-2"}
 		first.serve(req)
-		second.receive(first.Changes())
+		second.receive(first.copier.Changes())
 		if got := second.serve(nthTurn(conversation, 2)); got != "pod-2" {
 			t.Errorf("conversation %d moved to %s", conversation, got)
 		}
@@ -140,8 +140,8 @@ func TestOverlappingProcessesShareNewConversations(t *testing.T) {
 
 func TestDelayedCacheCopyMakesNothingYounger(t *testing.T) {
 	for name, send := range map[string]func(*cacheProcess) [][]byte{
-		"snapshot": func(p *cacheProcess) [][]byte { return slices.Collect(p.Snapshot()) },
-		"changes":  func(p *cacheProcess) [][]byte { return [][]byte{p.Changes()} },
+		"snapshot": func(p *cacheProcess) [][]byte { return slices.Collect(p.copier.Snapshot()) },
+		"changes":  func(p *cacheProcess) [][]byte { return [][]byte{p.copier.Changes()} },
 	} {
 		s := newCacheSite(t, 1)
 		old := s.start()
@@ -191,7 +191,7 @@ func TestMissingOrDamagedCacheMessages(t *testing.T) {
 	p := newCacheSite(t, 2).start()
 	p.receive(nil, []byte(`{"field_of_a_later_release": 1}`))
 	for _, damaged := range []string{`{"pods": [`, `7`, `{"entries": "!"}`, `{"entries": "AAAA"}`, `{"contexts": "AAAA"}`} {
-		if p.Merge([]byte(damaged)) == nil {
+		if p.copier.Merge([]byte(damaged)) == nil {
 			t.Errorf("%s was accepted", damaged)
 		}
 	}
@@ -206,7 +206,7 @@ func FuzzCacheCopy(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		p := newCacheSite(t, 2).start()
-		_ = p.Merge(data)
+		_ = p.copier.Merge(data)
 		p.serve(nthTurn(2, 1))
 		if p.pool.Caches(p.now, nthTurn(2, 2)).Cached == 0 {
 			t.Error("the message keeps new prompts from counting as cached")

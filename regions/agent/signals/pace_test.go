@@ -16,7 +16,7 @@ func TestDescriptionsOfManyModelsArePaced(t *testing.T) {
 	for i := range models {
 		pod.Models = append(pod.Models, regions.PodModel{Name: regions.ModelName(fmt.Sprint("m", i))})
 	}
-	w, now := newWatch(pod, 8), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	w, now := newWatch(pod), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, m := range w.models {
 		m.taking = true
 	}
