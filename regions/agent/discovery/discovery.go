@@ -2,7 +2,7 @@
 // rather than changes, so a lost or repeated update cannot leave a stale pod
 // behind. An unavailable source emits nothing; it never empties the set.
 //
-// servers.go tells apart the backends at one address. Pass such an address through podaddr.Plain before dialing or showing it.
+// servers.go tells apart the backends at one address. Pass such an address through regions.PlainAddr before dialing or showing it.
 package discovery
 
 import (

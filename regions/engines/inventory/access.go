@@ -14,7 +14,6 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/engines/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
@@ -55,7 +54,7 @@ func (inv *Inventory) dialWith(ctx context.Context, network, addr string, dial D
 	}
 	pod := inv.podAt(at)
 	if pod.ID == "" { // without the pod, there is no way to tell whether to use TLS
-		return nil, fmt.Errorf("%s is no longer the address of a pod", podaddr.Plain(at))
+		return nil, fmt.Errorf("%s is no longer the address of a pod", regions.PlainAddr(at))
 	}
 	return inv.dialPod(ctx, network, &pod, at, dial)
 }
@@ -63,12 +62,12 @@ func (inv *Inventory) dialWith(ctx context.Context, network, addr string, dial D
 // dialPod connects to one of a pod's addresses.
 func (inv *Inventory) dialPod(ctx context.Context, network string, pod *regions.Pod, at netip.AddrPort, dial DialFunc) (net.Conn, error) {
 	access := inv.access.Load()
-	conn, err := dial(ctx, network, podaddr.Plain(at).String())
+	conn, err := dial(ctx, network, regions.PlainAddr(at).String())
 	if err != nil || !access.encrypts(pod, at) {
 		return conn, err
 	}
 	config := cmp.Or(access.TLS.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
-	config.ServerName = cmp.Or(config.ServerName, pod.Host, podaddr.Plain(at).Addr().WithZone("").String())
+	config.ServerName = cmp.Or(config.ServerName, pod.Host, regions.PlainAddr(at).Addr().WithZone("").String())
 	config.NextProtos = []string{"http/1.1"}
 	if at == pod.GRPC {
 		config.NextProtos = []string{"h2"}
@@ -104,7 +103,7 @@ func (inv *Inventory) Prepare(r *http.Request) {
 	switch {
 	case host == "" && at.Addr().Zone() == "":
 	case host == "":
-		r.Host = podaddr.Host(at)
+		r.Host = regions.HostHeader(at)
 	case secure && at.Port() == 443, !secure && at.Port() == 80:
 		r.Host = host
 	default:

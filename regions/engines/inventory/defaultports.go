@@ -12,7 +12,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/engines/podaddr"
 )
 
 // tritonHTTPPort is Triton's default. If a pod has another, the other default ports are likely a second server's.
@@ -84,7 +83,7 @@ func (inv *Inventory) verify(ctx context.Context, pod regions.Pod, port defaultP
 	}
 	at := netip.AddrPortFrom(pod.HTTP.Addr(), port.number)
 	if other := inv.otherPodAt(at, pod.ID); other != "" {
-		return unmatched, fmt.Errorf("%s belongs to the pod %s", podaddr.Plain(at), other)
+		return unmatched, fmt.Errorf("%s belongs to the pod %s", regions.PlainAddr(at), other)
 	}
 	before, err := inv.readHTTPCounters(ctx, pod.HTTP)
 	if err != nil || len(before) == 0 {
@@ -116,7 +115,7 @@ func (inv *Inventory) otherPodAt(at netip.AddrPort, own regions.PodID) regions.P
 	inv.mu.RLock()
 	defer inv.mu.RUnlock()
 	for other, e := range inv.byAddr {
-		if e.pod.ID != own && podaddr.Plain(other) == podaddr.Plain(at) {
+		if e.pod.ID != own && regions.PlainAddr(other) == regions.PlainAddr(at) {
 			return e.pod.ID
 		}
 	}
@@ -147,7 +146,7 @@ func (inv *Inventory) recordMatch(e *entry, index int, found match, err error) {
 	inv.mu.Unlock()
 	switch {
 	case err == nil && changed:
-		inv.log.Info("found a default port of Triton", "pod", pod.ID, "port", port.key, "address", podaddr.Plain(at))
+		inv.log.Info("found a default port of Triton", "pod", pod.ID, "port", port.key, "address", regions.PlainAddr(at))
 	case known.warned && !last.warned:
 		inv.log.Warn("a port of Triton is not used; to name it, list the pod as "+
 			"{name: NAME, http: HOST:PORT, grpc: HOST:PORT, metrics: HOST:PORT} in a joined machine's pods.yaml, or set "+

@@ -14,7 +14,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
-	"github.com/rhumb-lb/rhumb/regions/engines/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
@@ -120,7 +119,7 @@ func callWithoutFields(ctx context.Context, dial DialFunc, at netip.AddrPort, me
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return conn, nil },
 	}
 	transport.Protocols.SetUnencryptedHTTP2(true)
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+podaddr.Host(at)+method, bytes.NewReader(prefix[:]))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+regions.HostHeader(at)+method, bytes.NewReader(prefix[:]))
 	if err != nil {
 		return nil, err
 	}

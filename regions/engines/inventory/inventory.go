@@ -22,7 +22,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/hitrate"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/engines/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
@@ -138,7 +137,7 @@ func (inv *Inventory) SetPods(pods []regions.Pod) {
 	old := inv.byID
 	inv.entries, inv.byID = nil, map[regions.PodID]*entry{}
 	for _, p := range pods {
-		p = podaddr.Label(p)
+		p = regions.LabelPod(p)
 		e := old[p.ID]
 		if e != nil && e.pod.FindPorts && p.FindPorts && e.pod.HTTP == p.HTTP {
 			p.GRPC, p.Metrics = e.pod.GRPC, e.pod.Metrics

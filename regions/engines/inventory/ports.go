@@ -14,7 +14,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/engines/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/transport/grpcunary"
 )
@@ -147,7 +146,7 @@ func (inv *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
 		return &requestError{transportSight(ctx, err, regions.SawClosed), err}
 	}
 	if header[frameType] != grpcunary.EmptySettings[frameType] {
-		return fmt.Errorf("%s does not speak HTTP/2", podaddr.Plain(at))
+		return fmt.Errorf("%s does not speak HTTP/2", regions.PlainAddr(at))
 	}
 	return nil
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/engines/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
 
@@ -42,11 +41,11 @@ func (inv *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Me
 	inv.updateAt(at, func(s *state) { s.asleep, s.survey.slots = gauges.Asleep, gauges.Slots })
 	models := gauges.Models
 	if parseErr != nil {
-		return triton.Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", podaddr.Plain(at), parseErr)
+		return triton.Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", regions.PlainAddr(at), parseErr)
 	}
 	if len(models) == 0 && (err != nil || e.Metrics.ModelLabel == "" || e.Router == nil) { // a router's series begin with a model's first request
 		inv.noticeRouter(&s, at, page)
-		err = cmp.Or(err, fmt.Errorf("pod %s does not export %s", podaddr.Plain(at), e.Metrics.Running))
+		err = cmp.Or(err, fmt.Errorf("pod %s does not export %s", regions.PlainAddr(at), e.Metrics.Running))
 		return triton.Metrics{}, fmt.Errorf("%w; start %s with its metrics enabled, or a full pod is detected only by late first tokens", err, e.Name)
 	}
 	if e.Metrics.Lagging {
@@ -111,7 +110,7 @@ func (inv *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model 
 	}
 	m, listed := s.server.Engine.Find(s.listed, s.ownName(model))
 	if !listed {
-		return regions.Fingerprint{}, fmt.Errorf("pod %s does not list model %q", podaddr.Plain(at), model)
+		return regions.Fingerprint{}, fmt.Errorf("pod %s does not list model %q", regions.PlainAddr(at), model)
 	}
 	e := s.list.Engine
 	if !s.infoIsFresh {
@@ -185,7 +184,7 @@ func (inv *Inventory) Canary(ctx context.Context, pod regions.Pod, model regions
 		Choices []json.RawMessage `json:"choices"`
 	}
 	if json.Unmarshal(body, &response) != nil || len(response.Choices) == 0 {
-		return regions.SawNotReady, fmt.Errorf("pod %s returned a completion without choices", podaddr.Plain(pod.OpenAI))
+		return regions.SawNotReady, fmt.Errorf("pod %s returned a completion without choices", regions.PlainAddr(pod.OpenAI))
 	}
 	return regions.SawReady, nil
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/engines/podaddr"
 )
 
 // queueErrors are the messages with which Triton's scheduler rejects a request
@@ -41,7 +40,7 @@ func (c *Client) Canary(ctx context.Context, at netip.AddrPort, model regions.Mo
 	sight, err := c.canary(ctx, at, "/v2/models/"+url.PathEscape(string(model)), text)
 	took := time.Since(began)
 	if err != nil {
-		return sight, took, fmt.Errorf("canary probe of pod %s, model %q: %w", podaddr.Plain(at), string(model), err)
+		return sight, took, fmt.Errorf("canary probe of pod %s, model %q: %w", regions.PlainAddr(at), string(model), err)
 	}
 	return sight, took, nil
 }

@@ -19,7 +19,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/engines/podaddr"
 )
 
 // Options configure a [Client].
@@ -79,7 +78,7 @@ func New(o Options) *Client {
 func (c *Client) ModelReady(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Sight, time.Duration, error) {
 	sight, took, err := c.ready(ctx, at, "/v2/models/"+url.PathEscape(string(model))+"/ready")
 	if err != nil {
-		return sight, took, fmt.Errorf("check readiness of pod %s, model %q: %w", podaddr.Plain(at), string(model), err)
+		return sight, took, fmt.Errorf("check readiness of pod %s, model %q: %w", regions.PlainAddr(at), string(model), err)
 	}
 	return sight, took, nil
 }
@@ -90,7 +89,7 @@ func (c *Client) ModelReady(ctx context.Context, at netip.AddrPort, model region
 func (c *Client) ServerReady(ctx context.Context, at netip.AddrPort) (regions.Sight, time.Duration, error) {
 	sight, took, err := c.ready(ctx, at, "/v2/health/ready")
 	if err != nil {
-		return sight, took, fmt.Errorf("check readiness of pod %s: %w", podaddr.Plain(at), err)
+		return sight, took, fmt.Errorf("check readiness of pod %s: %w", regions.PlainAddr(at), err)
 	}
 	return sight, took, nil
 }
@@ -121,7 +120,7 @@ func (c *Client) FetchInto(ctx context.Context, at netip.AddrPort, path, body st
 	if f, ok := errors.AsType[*failure](err); ok {
 		sight = f.sight
 	}
-	return sight, fmt.Errorf("%s %s%s: %w", method, podaddr.Plain(at), c.prepared(at, method).URL.Path+path, err)
+	return sight, fmt.Errorf("%s %s%s: %w", method, regions.PlainAddr(at), c.prepared(at, method).URL.Path+path, err)
 }
 
 // fetch sends a request and returns the body of a 200 response.

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/engines/podaddr"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 
@@ -167,7 +166,7 @@ func (c *Client) request(at netip.AddrPort, req call) []byte {
 
 // prepared returns a request with the host, the headers and the path prefix for a pod.
 func (c *Client) prepared(at netip.AddrPort, method string) *http.Request {
-	r := &http.Request{Method: method, URL: &url.URL{Host: at.String()}, Host: podaddr.Host(at), Header: http.Header{}}
+	r := &http.Request{Method: method, URL: &url.URL{Host: at.String()}, Host: regions.HostHeader(at), Header: http.Header{}}
 	maps.Copy(r.Header, c.options.Header)
 	if c.options.Prepare != nil {
 		c.options.Prepare(r)

@@ -16,7 +16,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
-	"github.com/rhumb-lb/rhumb/regions/engines/podaddr"
 )
 
 // metadata holds the fields used from a KServe model metadata response.
@@ -67,7 +66,7 @@ func (m *metadata) version() (uint32, error) {
 func (c *Client) Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error) {
 	mark, err := c.fingerprint(ctx, at, model)
 	if err != nil {
-		return regions.Fingerprint{}, fmt.Errorf("fetch fingerprint from pod %s, model %q: %w", podaddr.Plain(at), string(model), err)
+		return regions.Fingerprint{}, fmt.Errorf("fetch fingerprint from pod %s, model %q: %w", regions.PlainAddr(at), string(model), err)
 	}
 	return mark, nil
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/engines/podaddr"
 )
 
 // Metrics holds the GPU, queue and backend metrics of a Triton server. Missing
@@ -126,11 +125,11 @@ func (c *Client) Metrics(ctx context.Context, at netip.AddrPort) (Metrics, error
 		err = errors.New("the response is empty; check that this is Triton's metrics port")
 	}
 	if err != nil {
-		return Metrics{}, fmt.Errorf("scrape metrics of pod %s: %w", podaddr.Plain(at), err)
+		return Metrics{}, fmt.Errorf("scrape metrics of pod %s: %w", regions.PlainAddr(at), err)
 	}
 	m, err := DecodeMetrics(page)
 	if err != nil {
-		return Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", podaddr.Plain(at), err)
+		return Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", regions.PlainAddr(at), err)
 	}
 	return m, nil
 }

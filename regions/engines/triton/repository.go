@@ -8,7 +8,6 @@ import (
 	"net/netip"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/engines/podaddr"
 )
 
 // ModelState is Triton's state of one model version in a repository.
@@ -37,11 +36,11 @@ type IndexEntry struct {
 func (c *Client) Index(ctx context.Context, at netip.AddrPort) ([]IndexEntry, error) {
 	body, err := c.fetch(ctx, at, call{method: http.MethodPost, path: "/v2/repository/index", body: "{}"})
 	if err != nil {
-		return nil, fmt.Errorf("fetch repository index of pod %s: %w", podaddr.Plain(at), err)
+		return nil, fmt.Errorf("fetch repository index of pod %s: %w", regions.PlainAddr(at), err)
 	}
 	entries, err := decodeIndex(body)
 	if err != nil {
-		return nil, fmt.Errorf("read the repository index of pod %s: %w", podaddr.Plain(at), err)
+		return nil, fmt.Errorf("read the repository index of pod %s: %w", regions.PlainAddr(at), err)
 	}
 	return entries, nil
 }
