@@ -11,7 +11,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
-	"github.com/rhumb-lb/rhumb/regions/formats/eventtype"
 	"github.com/rhumb-lb/rhumb/regions/formats/keepalive"
 	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -68,7 +67,7 @@ func (r *relay) Hear(b []byte) (h Heard) {
 		case tooLong != nil:
 			if event = r.split.Drain(); !p.partial {
 				event = keepalive.Trim(event)
-				p.begun, p.partial, p.kind = true, true, eventtype.Peek(event)
+				p.begun, p.partial, p.kind = true, true, sse.PeekType(event)
 				p.output = p.output || !isPreamble(p.kind)
 				p.meter.Document(event[max(0, bytes.IndexByte(event, '{')):])
 			} else {
@@ -105,7 +104,7 @@ func (r *relay) inspect(h *Heard, event []byte) {
 		Error any    `json:"error"`
 	}
 	_ = json.Unmarshal(data, &e) // events need not be JSON
-	kind := cmp.Or(e.Type, eventtype.Peek(event))
+	kind := cmp.Or(e.Type, sse.PeekType(event))
 	r.meterEvent(kind, data)
 	if kind == "error" || kind == "response.failed" || e.Error != nil {
 		h.Told++

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/eventtype"
 	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 )
 
@@ -106,7 +105,7 @@ func typeOf(o object, event []byte) []byte {
 	if raw := o.value("type"); len(raw) > 1 && raw[0] == '"' {
 		return raw[1 : len(raw)-1]
 	}
-	return []byte(eventtype.Peek(event))
+	return []byte(sse.PeekType(event))
 }
 
 // blockEvent is [Session.Event] for a stream of blocks.
@@ -187,7 +186,7 @@ func (s *Session) relayError(event []byte, e sse.Event, o object, failed *PodErr
 	held := s.queue.events
 	s.queue = queue{}
 	d := s.request.dialect
-	if d == Messages().dialect && eventtype.Peek(event) != "error" {
+	if d == Messages().dialect && sse.PeekType(event) != "error" {
 		return s.Terminal(failed.Text) // Anthropic's SDKs ignore an error by any other name
 	}
 	if len(held) == 0 && !s.blocks.spliced {
@@ -308,7 +307,7 @@ func (s *Session) Piece(piece []byte, first, last bool) ([]byte, error) {
 		return out, err
 	}
 	if first {
-		t.begun, t.piece = true, eventtype.Peek(piece)
+		t.begun, t.piece = true, sse.PeekType(piece)
 		s.meter.Document(piece[max(0, bytes.IndexByte(piece, '{')):])
 	} else {
 		s.meter.Scan(piece)

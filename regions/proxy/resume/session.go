@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions/formats/eventtype"
 	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
@@ -252,7 +251,7 @@ func withData(event []byte, e sse.Event, data []byte) []byte {
 		return replaceData(event, e, data)
 	}
 	data = bytes.ReplaceAll(data, []byte("\n"), []byte(" "))
-	if name := eventtype.Peek(event); e.Named && name != "" {
+	if name := sse.PeekType(event); e.Named && name != "" {
 		return sse.Append([]byte("event: "+name+"\n"), data)
 	}
 	return sse.Append(nil, data)

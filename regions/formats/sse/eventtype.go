@@ -1,5 +1,4 @@
-// Package eventtype finds the type of a server-sent event of an inference API without parsing its data.
-package eventtype
+package sse
 
 import (
 	"bytes"
@@ -11,9 +10,9 @@ var (
 	leadingType = regexp.MustCompile(`(?:^|[\r\n])data: ?\{\s*"type"\s*:\s*"([\w.]+)"`)
 )
 
-// Peek returns the type that an event declares in its first bytes, or "". It skips leading comments, of which a long
-// silence leaves many.
-func Peek(event []byte) string {
+// PeekType returns the type that an event of an inference API declares in its first bytes, or "". It does not parse the
+// data, and skips leading comments, of which a long silence leaves many.
+func PeekType(event []byte) string {
 	for len(event) > 0 && event[0] == ':' && bytes.IndexByte(event, '\n') > 0 {
 		_, event, _ = bytes.Cut(event, []byte("\n"))
 	}
