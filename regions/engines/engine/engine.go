@@ -1,7 +1,7 @@
 // Package engine describes how inference servers differ. All that is specific to one is a field of its row in the
 // table below.
 //
-// cachesize.go reads the size of an engine's cache from its metrics, and ranks.go finds the ranks of a data-parallel server.
+// cachegauges.go reads the size of an engine's cache from its metrics, and ranks.go finds the ranks of a data-parallel server.
 package engine
 
 import (

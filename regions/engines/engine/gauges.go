@@ -132,7 +132,7 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 	page, awake := Page{Models: map[regions.ModelName]Gauges{}}, false
 	caches := map[regions.ModelName]float64{}
 	scheduled, isPipelined := map[regions.ModelName]float64{}, false
-	var size cacheSize
+	var size cacheGauges
 	for _, s := range m.byReplica(samples) {
 		name, value := string(s.Metric[model.MetricNameLabel]), float64(s.Value)
 		if page.addCounter(&m, name, value) || size.add(&m, s) {

@@ -16,8 +16,8 @@ const (
 	maxBlockTokens = 1 << 16
 )
 
-// cacheSize derives the size that a pod reports for its prefix cache. That is the first guess of package cachesize.
-type cacheSize struct {
+// cacheGauges derives the size that a pod reports for its prefix cache. That is the first guess of package cachesize.
+type cacheGauges struct {
 	total    float64
 	perUnit  float64 // tokens in a unit of total, if that is not one
 	block    int64   // tokens that are cached together
@@ -27,7 +27,7 @@ type cacheSize struct {
 }
 
 // add records a sample if it describes the cache, and reports whether it does.
-func (c *cacheSize) add(m *Metrics, s *model.Sample) bool {
+func (c *cacheGauges) add(m *Metrics, s *model.Sample) bool {
 	switch string(s.Metric[model.MetricNameLabel]) {
 	case m.CacheConfig:
 		c.addVLLM(s.Metric)
@@ -45,7 +45,7 @@ func (c *cacheSize) add(m *Metrics, s *model.Sample) bool {
 }
 
 // addVLLM records the CacheConfig of one data-parallel engine.
-func (c *cacheSize) addVLLM(config model.Metric) {
+func (c *cacheGauges) addVLLM(config model.Metric) {
 	c.block = int64(min(countIn(config["block_size"]), maxBlockTokens))
 	switch {
 	case isSet(config["kv_offloading_size"]):
@@ -60,7 +60,7 @@ func (c *cacheSize) addVLLM(config model.Metric) {
 }
 
 // tokens returns the size, or 0 if the metrics give none. lookups covers the engine's whole life.
-func (c *cacheSize) tokens(m *Metrics, lookups hitrate.Tokens) int64 {
+func (c *cacheGauges) tokens(m *Metrics, lookups hitrate.Tokens) int64 {
 	total := c.total
 	if m.BlockTokens != "" {
 		total *= c.perUnit
@@ -74,7 +74,7 @@ func (c *cacheSize) tokens(m *Metrics, lookups hitrate.Tokens) int64 {
 }
 
 // keepsNothing reports whether the engine says that it keeps no prefixes, and nothing contradicts that.
-func (c *cacheSize) keepsNothing(lookups hitrate.Tokens) bool {
+func (c *cacheGauges) keepsNothing(lookups hitrate.Tokens) bool {
 	return c.isOff && !c.offloads && lookups.Cached == 0
 }
 
