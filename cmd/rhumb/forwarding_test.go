@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/agent"
+	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 )
 
 // These tests send requests to the first region of a fleet, which has only the model "near".
@@ -46,7 +46,7 @@ func (c *comparison) hostBig() {
 		r.Header.Set("X-Takes", "1s")
 		hosted.ServeHTTP(w, r)
 	})})
-	c.providers = []agent.Provider{{
+	c.providers = []provider.Config{{
 		Name: "acme", URL: "http://" + c.single.addr.String() + ":9100/v1", Credential: "operator", Concurrency: 1,
 		Models: map[regions.ModelName]string{"big": hosted.model},
 	}}

@@ -30,6 +30,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
+	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -45,7 +46,7 @@ type comparison struct {
 
 	pods      unlikePods
 	models    []string
-	providers []agent.Provider
+	providers []provider.Config
 	state     podsState
 	victim    *unlikePod // the pod, or its region, to which the state applies
 

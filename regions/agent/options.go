@@ -35,6 +35,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
+	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
@@ -112,7 +113,7 @@ type Options struct {
 	// Book holds the teams and prices of a standalone agent. In a fleet, they come from the operators' changes.
 	Book budget.Book
 	// Providers are the hosted providers that keys may list.
-	Providers []Provider
+	Providers []provider.Config
 	// Balance is the default balancing algorithm, one of [balance.Names].
 	Balance string
 	// CacheOverflow is what happens when conversations outgrow the caches: "spill", "wait" or "ignore". Empty means "spill".

@@ -9,16 +9,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 )
 
-// Provider is a hosted provider of OpenAI's API, which serves the keys that list it when the fleet has no room.
-type Provider = provider.Config
-
 func (o *Options) checkProviders() error {
 	var errs []error
 	for i, p := range o.Providers {
 		if setting, err := p.Validate(); err != nil {
 			errs = append(errs, fmt.Errorf("provider %q: %s: %w", p.Name, setting, err))
 		}
-		if slices.ContainsFunc(o.Providers[:i], func(other Provider) bool { return other.Name == p.Name }) {
+		if slices.ContainsFunc(o.Providers[:i], func(other provider.Config) bool { return other.Name == p.Name }) {
 			errs = append(errs, fmt.Errorf("two providers have the name %q", p.Name))
 		}
 	}

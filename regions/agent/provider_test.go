@@ -20,6 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -63,7 +64,7 @@ func (s *hostedSite) start(m *members, providerURL string, roots *x509.CertPool)
 	o.Standalone, o.FixedSlots, o.Linger = true, true, 0
 	o.Admit.OverflowAbove, o.Admit.OverflowBelow = 0, 0
 	o.Routes = []names.Route{alias("chat", "llama", "")}
-	o.Providers = []Provider{{
+	o.Providers = []provider.Config{{
 		Name: "acme", URL: providerURL + "/openai/v1?api-version=1", Credential: "operator", Roots: roots,
 		Models: map[regions.ModelName]string{"llama": "acme/llama", "hosted-only": "acme/other"}, TokensPerDay: 1000,
 		Drop: []string{"top_k"},

@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -60,7 +61,7 @@ func (m *members) steeringRegion(id regions.ID, e *steerable) *site {
 	}
 	setPods(m.t, &o, specs)
 	o.Controls = []string{"x-smg-tenant-id"}
-	o.Providers = []Provider{{
+	o.Providers = []provider.Config{{
 		Name: "acme", URL: "http://" + m.serve(e).String(), Models: map[regions.ModelName]string{"hosted": "llama"}, TokensPerDay: 20_000_000,
 	}}
 	key := func(id string, limits quota.Limits) keyring.Key {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/agent"
+	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 )
 
 // Provider is a hosted provider of OpenAI's API.
@@ -118,8 +118,8 @@ func (c *checker) providersOfKeys(path string, keys []keyring.Key) {
 }
 
 // settings returns the provider's options that need no file.
-func (p *Provider) settings() agent.Provider {
-	o := agent.Provider{
+func (p *Provider) settings() provider.Config {
+	o := provider.Config{
 		Name: p.Name, URL: p.URL, Header: p.Header, Models: map[regions.ModelName]string{},
 		Geographies: p.Geographies, Concurrency: p.Concurrency, TokensPerDay: p.TokensPerDay,
 		Preset: p.Preset, Drop: p.Drop, Rename: map[string]string{},
@@ -133,7 +133,7 @@ func (p *Provider) settings() agent.Provider {
 	return o
 }
 
-func (a *Agent) providerOptions() (all []agent.Provider, err error) {
+func (a *Agent) providerOptions() (all []provider.Config, err error) {
 	for i, p := range a.Providers {
 		o := p.settings()
 		if o.Credential, err = readIfSet(p.CredentialFile, ReadCredential); err != nil {
