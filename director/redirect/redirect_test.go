@@ -23,7 +23,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -129,7 +128,7 @@ func TestModelIsNamedByPathHostHeaderOrBody(t *testing.T) {
 		return "GET " + path + " HTTP/1.1\r\nHost: " + host + "\r\n" + header + "\r\n"
 	}
 	const jsonType, host = "Content-Type: application/json\r\n", "route.inference.test"
-	filler := strings.Repeat("x", peek.Most)
+	filler := strings.Repeat("x", 64<<10)
 	for _, c := range []struct {
 		name, request string
 		want          regions.ModelName

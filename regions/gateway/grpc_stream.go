@@ -63,7 +63,7 @@ func (inbound *requestState) readStream(r *http.Request, limits client.Limits) e
 	inbound.stream = &limitedStream{limits: limits, firstMessage: first.Reader(), ReadCloser: struct {
 		io.Reader
 		io.Closer
-	}{inbound.withOwnSequences(io.MultiReader(first.Reader(), closeOnRead{first}, peek.Whole(nil, messages, scanner))), messages}}
+	}{inbound.withOwnSequences(io.MultiReader(first.Reader(), closeOnRead{first}, peek.Scan(messages, scanner))), messages}}
 	r.Body = inbound.stream
 	first.Forget()
 	return nil

@@ -64,9 +64,9 @@ func TestObject(t *testing.T) {
 			"at once": strings.NewReader(tt.body), "byte by byte": iotest.OneByteReader(strings.NewReader(tt.body)),
 		} {
 			var o peek.Object
-			head, err := peek.Head(in, &o, peek.Most)
-			if err == nil { // scan the bytes after the object
-				_, err = io.ReadAll(peek.Whole(head, io.NopCloser(in), &o))
+			_, err := io.ReadAll(peek.Scan(in, &o))
+			if err == nil && !o.Enough() {
+				err = io.ErrUnexpectedEOF
 			}
 			if o.Model != tt.model || o.Stream != tt.stream || (err == nil) != (tt.bad == "") || err != nil && !strings.Contains(err.Error(), tt.bad) {
 				t.Errorf("%.80s %s: model %q, stream %v, %v; want %q, %v, %q", tt.body, name, o.Model, o.Stream, err, tt.model, tt.stream, tt.bad)
@@ -89,48 +89,38 @@ func TestPromptOfObject(t *testing.T) {
 			"at once": strings.NewReader(tt.body), "byte by byte": iotest.OneByteReader(strings.NewReader(tt.body)),
 		} {
 			o := peek.Object{Keep: 8}
-			if _, err := peek.Head(in, &o, peek.Most); err != nil || string(o.Prompt) != tt.want {
+			if _, err := io.Copy(&o, in); err != nil || !o.Enough() || string(o.Prompt) != tt.want {
 				t.Errorf("%s %s: %q, %v; want %q", tt.body, name, o.Prompt, err, tt.want)
 			}
 		}
 	}
 }
 
-// TestWhole checks that the body is reproduced exactly, and that a later duplicate model fails
+// TestScan checks that the body is reproduced exactly, and that a later duplicate model fails
 // it.
-func TestWhole(t *testing.T) {
-	fill := strings.Repeat("x", 3*peek.Most)
+func TestScan(t *testing.T) {
+	fill := strings.Repeat("x", 192<<10)
 	for name, body := range map[string]string{
 		"small": `{"model":"a"}`, "large": `{"model":"a","prompt":"` + fill + `"}`, "last": `{"prompt":"` + fill[:1000] + `","model":"a"} `,
 	} {
 		var o peek.Object
-		in := strings.NewReader(body)
-		head, err := peek.Head(in, &o, peek.Most)
-		if err != nil || o.Model != "a" || len(head) > peek.Most {
-			t.Fatalf("%s: %q in %d bytes, %v", name, o.Model, len(head), err)
-		}
-		if got, err := io.ReadAll(peek.Whole(head, io.NopCloser(in), &o)); err != nil || string(got) != body {
+		if got, err := io.ReadAll(peek.Scan(strings.NewReader(body), &o)); err != nil || string(got) != body || o.Model != "a" {
 			t.Errorf("%s: %d bytes of %d, %v", name, len(got), len(body), err)
 		}
 	}
 	var o peek.Object
 	body := `{"model":"a","prompt":"` + fill + `","model":"b"}`
-	in := strings.NewReader(body)
-	head, err := peek.Head(in, &o, peek.Most)
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := io.ReadAll(peek.Whole(head, io.NopCloser(in), &o))
+	got, err := io.ReadAll(peek.Scan(strings.NewReader(body), &o))
 	var bad peek.BodyError
 	if !errors.As(err, &bad) || strings.Contains(string(got), `"b"`) {
 		t.Errorf("a second name: %v after %d of %d bytes", err, len(got), len(body))
 	}
 }
 
-func TestHeadPropagatesErrors(t *testing.T) {
+func TestScanPropagatesErrors(t *testing.T) {
 	broken := errors.New("broken")
 	var o peek.Object
-	head, err := peek.Head(io.MultiReader(strings.NewReader(`{"mod`), iotest.ErrReader(broken)), &o, peek.Most)
+	head, err := io.ReadAll(peek.Scan(io.MultiReader(strings.NewReader(`{"mod`), iotest.ErrReader(broken)), &o))
 	if !errors.Is(err, broken) || string(head) != `{"mod` {
 		t.Errorf("%q, %v", head, err)
 	}

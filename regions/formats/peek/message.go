@@ -7,7 +7,7 @@ import (
 )
 
 // ErrCompressed is returned for a compressed message. The caller of [Messages]
-// must decompress messages first. The text is part of the public API and cannot change.
+// must decompress messages first.
 const ErrCompressed = BodyError("compressed messages are not taken: send without grpc-encoding")
 
 const (

@@ -58,12 +58,12 @@ func TestMessages(t *testing.T) {
 		stream := bytes.Join(tt.stream, nil)
 		for way, in := range map[string]io.Reader{"at once": bytes.NewReader(stream), "byte by byte": iotest.OneByteReader(bytes.NewReader(stream))} {
 			var m peek.Messages
-			head, err := peek.Head(in, &m, peek.Most)
-			if err == nil {
-				var got []byte
-				if got, err = io.ReadAll(peek.Whole(head, io.NopCloser(in), &m)); err == nil && !bytes.Equal(got, stream) {
-					t.Errorf("%s %s: the stream is not what it was", name, way)
-				}
+			got, err := io.ReadAll(peek.Scan(in, &m))
+			if err == nil && !bytes.Equal(got, stream) {
+				t.Errorf("%s %s: the stream is not what it was", name, way)
+			}
+			if err == nil && !m.Enough() {
+				err = io.ErrUnexpectedEOF
 			}
 			if m.Model != tt.model || (err == nil) != (tt.bad == "") || err != nil && !strings.Contains(err.Error(), tt.bad) {
 				t.Errorf("%s %s: %q, %v; want %q, %q", name, way, m.Model, err, tt.model, tt.bad)
@@ -72,15 +72,12 @@ func TestMessages(t *testing.T) {
 	}
 }
 
-// TestHeadOfStream checks that Head does not block on a second message.
-func TestHeadOfStream(t *testing.T) {
-	in, out := io.Pipe()
-	go func() { _, _ = out.Write(framed(0, named("llama"))) }()
+// TestFirstMessageIsEnough checks that a caller need not wait for a second message.
+func TestFirstMessageIsEnough(t *testing.T) {
 	var m peek.Messages
-	if _, err := peek.Head(in, &m, peek.Most); err != nil || m.Model != "llama" {
+	if _, err := m.Write(framed(0, named("llama"))); err != nil || !m.Enough() || m.Model != "llama" {
 		t.Errorf("%q, %v", m.Model, err)
 	}
-	_ = in.Close()
 }
 
 // oracleOf reads a message by the library; more than one name or none is not ok.
