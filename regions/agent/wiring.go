@@ -23,7 +23,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/agent/signals"
 	"github.com/rhumb-lb/rhumb/regions/agent/voucher"
 	"github.com/rhumb-lb/rhumb/regions/engines/inventory"
-	"github.com/rhumb-lb/rhumb/regions/engines/profiles"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
@@ -35,6 +34,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
+	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/transport/http1"
 )
 
@@ -133,7 +133,7 @@ func (a *Agent) assembleProbes() {
 	scrapes.Timeout = time.Minute // the inventory sets a shorter one, by the pod's distance
 	scrapes.Pause = a.scrapePause
 	a.profiles = &profileBook{
-		log: a.log, choose: profiles.Choose, asksEngine: o.Usage.AskEngine, conflicts: map[regions.ModelName]string{},
+		log: a.log, choose: resume.ChooseProfile, asksEngine: o.Usage.AskEngine, conflicts: map[regions.ModelName]string{},
 		publish: func(routes map[regions.ModelName]proxy.Route) { a.proxy.SetRoutes(routes) },
 	}
 	reader := podReader{a.inventory, a.catalog.Load, a.profiles}

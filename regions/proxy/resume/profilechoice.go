@@ -1,46 +1,44 @@
-// Package profiles chooses the profile of a Triton model from the model's configuration and the operator's.
-package profiles
+package resume
 
 import (
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
-	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
-// Choose returns the profile that suits all of a model's pods, given their formats. configured may be zero. If a pod
-// contradicts it, conflict says how.
-func Choose(configured resume.Profile, formats []modelconfig.Format) (chosen resume.Profile, conflict string) {
-	if len(formats) == 0 || configured.Name == resume.OpenAI().Name { // that one describes another port
+// ChooseProfile returns the profile that suits all of a model's pods, given their formats. configured is the operator's
+// choice, and may be zero. If a pod contradicts it, conflict says how.
+func ChooseProfile(configured Profile, formats []modelconfig.Format) (chosen Profile, conflict string) {
+	if len(formats) == 0 || configured.Name == OpenAI().Name { // that one describes another port
 		return configured, ""
 	}
 	for i, f := range formats {
 		p := configured
 		if p.Name == "" {
-			p = derive(f)
+			p = deriveProfile(f)
 		} else if why := contradiction(p, f); why != "" {
-			p, conflict = derive(f), max(conflict, why) // whatever the order of the pods
+			p, conflict = deriveProfile(f), max(conflict, why) // whatever the order of the pods
 		}
 		if p.Name != "" {
 			p.Counted, p.Coupled, p.OmitsPrompt = f.Counts && !p.Uncounted, !f.Decoupled, f.OmitsPrompt
 		}
 		if i > 0 {
-			p = common(chosen, p)
+			p = commonProfile(chosen, p)
 		}
 		chosen = p
 	}
 	return chosen, conflict
 }
 
-func derive(f modelconfig.Format) resume.Profile {
-	p, err := resume.NewProfile(string(f.Family))
+func deriveProfile(f modelconfig.Format) Profile {
+	p, err := NewProfile(string(f.Family))
 	if err != nil { // the model is not recognized
-		return resume.Profile{}
+		return Profile{}
 	}
 	p.Cumulative = f.Events == modelconfig.AllText
 	p.Uncounted = f.Family == modelconfig.VLLM && !f.Counts
 	return p
 }
 
-func contradiction(p resume.Profile, f modelconfig.Format) string {
+func contradiction(p Profile, f modelconfig.Format) string {
 	switch family := modelconfig.Family(p.Name); {
 	case !f.TakesText:
 		return "it has no input text_input"
@@ -59,10 +57,10 @@ func contradiction(p resume.Profile, f modelconfig.Format) string {
 	}
 }
 
-// common returns a profile that asks only for what both a and b offer.
-func common(a, b resume.Profile) resume.Profile {
+// commonProfile returns a profile that asks only for what both a and b offer.
+func commonProfile(a, b Profile) Profile {
 	if a.Name != b.Name || a.Cumulative != b.Cumulative {
-		return resume.Profile{}
+		return Profile{}
 	}
 	a.Counted = a.Counted && b.Counted
 	a.Uncounted = a.Uncounted || b.Uncounted

@@ -1,4 +1,4 @@
-package profiles
+package resume
 
 import (
 	"strings"
@@ -6,17 +6,16 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
-	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
-func model(inputs, rest string) string {
+func modelConfig(inputs, rest string) string {
 	list := func(names string) string {
 		return `[{"name":"` + strings.ReplaceAll(names, " ", `"},{"name":"`) + `"}]`
 	}
 	return `{"input":` + list(inputs) + `,"output":` + list("text_output num_input_tokens num_output_tokens") + rest + `}`
 }
 
-func TestChoose(t *testing.T) {
+func TestChooseProfile(t *testing.T) {
 	const (
 		decoupled = `,"model_transaction_policy":{"decoupled":true}`
 		steps     = `,"ensemble_scheduling":{"step":[{"model_name":"tensorrt_llm"}]}`
@@ -25,15 +24,15 @@ func TestChoose(t *testing.T) {
 		vllm      = "text_input stream sampling_parameters exclude_input_in_output"
 	)
 	configs := map[regions.ModelName]string{
-		"tensorrt_llm": model("input_ids", decoupled+`,"backend":"tensorrtllm","parameters":{"exclude_input_in_output":{"string_value":"True"}}`),
-		"ensemble":     model(trtllm+asks, steps),
-		"old-ensemble": model(trtllm, steps),
-		"bls":          model(trtllm, decoupled+`,"parameters":{"accumulate_tokens":{"string_value":"true"},"tensorrt_llm_model_name":{"string_value":"${name}"}}`),
-		"llmapi":       model("text_input streaming sampling_param_max_tokens return_finish_reason", ""),
-		"vllm":         model(vllm+asks, decoupled),
-		"old-vllm":     model(vllm, decoupled),
-		"custom":       model(trtllm, decoupled),
-		"echo":         model("text_input", ""),
+		"tensorrt_llm": modelConfig("input_ids", decoupled+`,"backend":"tensorrtllm","parameters":{"exclude_input_in_output":{"string_value":"True"}}`),
+		"ensemble":     modelConfig(trtllm+asks, steps),
+		"old-ensemble": modelConfig(trtllm, steps),
+		"bls":          modelConfig(trtllm, decoupled+`,"parameters":{"accumulate_tokens":{"string_value":"true"},"tensorrt_llm_model_name":{"string_value":"${name}"}}`),
+		"llmapi":       modelConfig("text_input streaming sampling_param_max_tokens return_finish_reason", ""),
+		"vllm":         modelConfig(vllm+asks, decoupled),
+		"old-vllm":     modelConfig(vllm, decoupled),
+		"custom":       modelConfig(trtllm, decoupled),
+		"echo":         modelConfig("text_input", ""),
 	}
 	for _, c := range []struct{ configured, pods, want, traits string }{
 		{"", "ensemble", "trtllm", "counted omits"},
@@ -62,10 +61,10 @@ func TestChoose(t *testing.T) {
 			formats = append(formats, l.Format)
 		}
 		has := func(trait string) bool { return strings.Contains(c.traits, trait) }
-		configured, _ := resume.NewProfile(c.configured)
-		want, _ := resume.NewProfile(c.want)
+		configured, _ := NewProfile(c.configured)
+		want, _ := NewProfile(c.want)
 		want.Counted, want.Coupled, want.OmitsPrompt = has("counted"), has("coupled"), has("omits")
-		if got, conflict := Choose(configured, formats); got != want || (conflict != "") != has("conflict") {
+		if got, conflict := ChooseProfile(configured, formats); got != want || (conflict != "") != has("conflict") {
 			t.Errorf("%+v: got %+v, %q", c, got, conflict)
 		}
 	}
