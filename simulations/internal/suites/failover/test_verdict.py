@@ -14,6 +14,9 @@ class MissesTest(unittest.TestCase):
         for sdk, fault, requests, passes in (
             (OPENAI, "restart", [SERVED, FAILED], False),
             (OPENAI, "crash", [SERVED, LATE], True),
+            (OPENAI, "crash", [FAILED, SERVED], True),
+            (OPENAI, "crash", [FAILED, FAILED], False),
+            (OPENAI, "crash", [SERVED, FAILED], False),
             (OPENAI, "freeze", [SERVED, HUNG], False),
             (OPENAI, "drop", [HUNG, FAILED, SERVED], True),
             (OPENAI, "drop", [HUNG, HUNG, FAILED], False),

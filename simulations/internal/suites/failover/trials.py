@@ -22,7 +22,6 @@ FAST_TOKEN_SECONDS = 0.02  # the default of rhumb pod
 SLOW_SECONDS = 20  # a healthy response that takes this long must not be mistaken for a lost region
 BURST = 3  # requests at once before the fault, which leave idle connections
 MAX_LATE_SECONDS = 2
-CRASH_ARRIVES_SECONDS = 0.05  # until then, a request meets the crash on the wire, like one that was sent before it
 INTERVAL_SECONDS = 0.75
 SEND_SECONDS = 15  # longer than CoreDNS names a lost region
 WATCH_SECONDS = 45
@@ -100,8 +99,6 @@ def run_fault(rhumb: Path, unit: Path, sdks: list[SDK], fault: str, age: int) ->
                 raise Failure(f"streams ended before the fault: {broken}")
             FAULTS[fault](site)
             began = time.monotonic()
-            if fault == "crash":
-                time.sleep(CRASH_ARRIVES_SECONDS)
             sent = send_steadily(clients)
         wait(itertools.chain(streams.values(), *sent.values()), began + WATCH_SECONDS - time.monotonic())
 

@@ -33,6 +33,8 @@ def bounds(outcome: Outcome, fault: str) -> tuple[int | None, int | None]:
     if not outcome.sdk.retries:
         # One request can go into the connection to the previous process.
         return (1 if fault == "restart" else None), None
+    if fault == "crash" and not outcome.requests[0].served:
+        return 1, None  # the first request meets the crash on the wire, which uses up one attempt at once
     return (outcome.idle, DROP_SECONDS) if fault == "drop" else (0, None)
 
 
