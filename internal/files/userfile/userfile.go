@@ -64,6 +64,9 @@ func ReadLine(path string) (string, error) {
 	if strings.Contains(line, "\n") {
 		return "", fmt.Errorf("%s must contain exactly one line", path)
 	}
+	if strings.Contains(line, "\uFFFD") { // what remains of damaged UTF-16
+		return "", fmt.Errorf("%s contains a damaged character; write the file again", path)
+	}
 	return line, nil
 }
 

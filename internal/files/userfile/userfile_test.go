@@ -36,14 +36,12 @@ var readers = map[string]func(string, int64) ([]byte, error){
 
 func TestOrdinaryFormsGiveTheSameText(t *testing.T) {
 	for form, content := range map[string]string{
-		"clean":               "aé\nb\n",
-		"CRLF":                "aé\r\nb\r\n",
-		"CR":                  "aé\rb\r",
-		"UTF-8 with a mark":   "\xef\xbb\xbfaé\r\nb\n",
-		"UTF-16LE":            "\xff\xfea\x00\xe9\x00\r\x00\n\x00b\x00\n\x00",
-		"UTF-16BE":            "\xfe\xff\x00a\x00\xe9\x00\n\x00b\x00\n",
-		"UTF-16LE of no mark": "a\x00\xe9\x00\n\x00b\x00\n\x00",
-		"UTF-16BE of no mark": "\x00a\x00\xe9\x00\n\x00b\x00\n",
+		"clean":             "aé\nb\n",
+		"CRLF":              "aé\r\nb\r\n",
+		"CR":                "aé\rb\r",
+		"UTF-8 with a mark": "\xef\xbb\xbfaé\r\nb\n",
+		"UTF-16LE":          "\xff\xfea\x00\xe9\x00\r\x00\n\x00b\x00\n\x00",
+		"UTF-16BE":          "\xfe\xff\x00a\x00\xe9\x00\n\x00b\x00\n",
 	} {
 		for name, read := range readers {
 			if got, err := read(writeFile(t, content), int64(len(content))); err != nil || string(got) != "aé\nb\n" {
@@ -63,6 +61,7 @@ func TestErrorsNameTheFileAndTheCause(t *testing.T) {
 		{writeFile(t, "\xef\xbb\xbf"), ErrEmpty, "is empty"},
 		{writeFile(t, strings.Repeat("x", 1025)), ErrTooLarge, "the limit is 1 KiB"},
 		{writeFile(t, "\x1f\x8b\x08\x00\x00"), ErrNotText, "compressed"},
+		{writeFile(t, "a\x00b\x00"), ErrNotText, "save it as UTF-8"}, // UTF-16 without a byte order mark
 		{filepath.Join(t.TempDir(), "missing"), fs.ErrNotExist, "no such file"},
 		{t.TempDir(), nil, "is a directory"},
 	} {
@@ -83,8 +82,17 @@ func TestReadLine(t *testing.T) {
 	if got, err := ReadLine(writeFile(t, "\ufeff token \r\n\r\n")); err != nil || got != "token" {
 		t.Errorf("got %q, %v", got, err)
 	}
-	if _, err := ReadLine(writeFile(t, "hush\rhush")); err == nil || strings.Contains(err.Error(), "hush") {
-		t.Errorf("two lines: got %v, want an error without the contents", err)
+	if got, err := ReadLine(writeFile(t, "t\xe9\xff")); err != nil || got != "t\xe9\xff" {
+		t.Errorf("bytes that are not UTF-8 must be kept: got %q, %v", got, err)
+	}
+	for form, content := range map[string]string{
+		"two lines":        "hush\rhush",
+		"truncated UTF-16": "\xff\xfeh\x00u\x00s\x00h\x00h",
+		"lone surrogate":   "\xff\xfeh\x00u\x00s\x00h\x00\x00\xd8h\x00",
+	} {
+		if _, err := ReadLine(writeFile(t, content)); err == nil || strings.Contains(err.Error(), "hush") {
+			t.Errorf("%s: got %v, want an error without the contents", form, err)
+		}
 	}
 }
 
