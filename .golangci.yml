@@ -56,10 +56,10 @@ linters:
               desc: configuration is read in cmd/internal/config and handed on as plain data
         yaml:
           list-mode: lax
-          files: ["!**/cmd/internal/config/**", "!**/simulations/yamlfile/**", "!**/internal/files/strict/**", "!**/internal/files/overlay/**", "!**/internal/files/userfile/**"]
+          files: ["!**/cmd/internal/config/**", "!**/internal/files/strict/**", "!**/internal/files/overlay/**"]
           deny:
             - pkg: go.yaml.in/yaml
-              desc: YAML is read strictly, in cmd/internal/config, and for drills in simulations/yamlfile
+              desc: YAML is read in internal/files/strict
         dns:
           list-mode: lax
           files: ["!**/dnsserver/**", "!**/simulations/**", "!**/internal/net/resolver/**", "!**/regions/agent/discovery/*_test.go"]

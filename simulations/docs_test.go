@@ -74,7 +74,7 @@ func TestDocs(t *testing.T) {
 			continue // described in words, or absent from the default drill
 		}
 		is := fmt.Sprint(v.Interface())
-		if text, ok := shape.Texts[v.Type()]; ok {
+		if text, ok := codec.Texts[v.Type()]; ok {
 			is = text.Format(v.Interface(), "")
 		}
 		if d, err := time.ParseDuration(documented); err == nil && v.Type() == reflect.TypeFor[time.Duration]() {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/simulations/yamlfile"
 )
 
 // Takes lists the required (Needs) and optional (May) keys of a kind of fault, besides "at" and "do".
@@ -95,7 +95,7 @@ func (c *checker) fault(path string, f *Fault) {
 		"shorten the fault, or remove the key to keep it until the end")
 	i := slices.IndexFunc(Faults, func(t Takes) bool { return t.Do == f.Do })
 	if i < 0 {
-		c.fail(path+".do", fmt.Sprintf("unknown fault %q", f.Do), yamlfile.DidYouMean(string(f.Do), Dos()))
+		c.fail(path+".do", fmt.Sprintf("unknown fault %q", f.Do), spelling.DidYouMean(string(f.Do), Dos()))
 		return
 	}
 	c.fields(path, f, Faults[i])
@@ -210,5 +210,5 @@ func (c *checker) regionNamed(path, name string) bool {
 
 // named checks that name is one of the known names of regions or directors, and reports whether it is.
 func (c *checker) named(path, name, what string, known []string) bool {
-	return c.require(slices.Contains(known, name), path, fmt.Sprintf("%q is not a %s in this drill", name, what), yamlfile.DidYouMean(name, known))
+	return c.require(slices.Contains(known, name), path, fmt.Sprintf("%q is not a %s in this drill", name, what), spelling.DidYouMean(name, known))
 }

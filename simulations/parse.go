@@ -8,13 +8,16 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/simulations/yamlfile"
 )
 
-// shape tells package yamlfile how to decode and encode the types in a drill.
-var shape = yamlfile.Shape{
-	Texts: map[reflect.Type]yamlfile.Text{
+// codec has the syntax of the types in a drill.
+var codec = strict.Codec{
+	NilLists: true,
+	Texts: map[reflect.Type]strict.Text{
+		reflect.TypeFor[float64]():          {Like: "a number, like 0.5", Parse: parseNumber, Format: func(value any, _ reflect.StructTag) string { return fmt.Sprint(value) }},
 		reflect.TypeFor[regions.Permille](): {Like: "a fraction, like 0.7 or 70%", Parse: parsePermille, Format: formatPermille},
 		reflect.TypeFor[Bound](): {
 			Like:   `a bound, like "<1.5s" for durations, "<=1%" or ">=0.3" for fractions, 0 or "<=3" for counts`,
@@ -27,7 +30,7 @@ var shape = yamlfile.Shape{
 }
 
 // Parse decodes and validates a drill. Omitted keys get the defaults of [DefaultDrill] and
-// docs/drill-format.md. The error is a [yamlfile.Problems] that gives the file, line and remedy of
+// docs/drill-format.md. The error is a [strict.Problems] that gives the file, line and remedy of
 // each problem. Validation runs only if decoding succeeds.
 func Parse(name string, data []byte) (*Drill, error) { return ParseWithTrace(name, data, "") }
 
@@ -36,7 +39,7 @@ func Parse(name string, data []byte) (*Drill, error) { return ParseWithTrace(nam
 func ParseWithTrace(name string, data []byte, trace string) (*Drill, error) {
 	d := DefaultDrill()
 	d.Name = ""
-	doc := shape.Decode(name, data, d)
+	doc := codec.Read(name, data, d)
 	if err := doc.Err(); err != nil {
 		return nil, err // validation would only add follow-on errors
 	}
@@ -45,7 +48,11 @@ func ParseWithTrace(name string, data []byte, trace string) (*Drill, error) {
 	if !doc.Has("name") {
 		d.Name = base
 	}
-	c := &checker{doc: doc, drill: d, given: func(path string, _ bool) bool { return doc.Has(path) }}
+	c := &checker{
+		drill: d,
+		fail:  func(path, what, remedy string) { doc.Fail(doc.Line(path), path, what, remedy) },
+		given: func(path string, _ bool) bool { return doc.Has(path) },
+	}
 	if d.Name != base {
 		c.fail("name", fmt.Sprintf("%q does not match the file name %q", d.Name, filepath.Base(name)), "set it to "+base+", or remove the line")
 	}
@@ -70,13 +77,19 @@ func ParseWithTrace(name string, data []byte, trace string) (*Drill, error) {
 
 // Check validates a drill built in Go by the same rules as [Parse].
 func (d *Drill) Check() error {
-	doc := &yamlfile.Document{}
-	(&checker{doc: doc, drill: d, given: func(_ string, set bool) bool { return set }}).all()
-	return doc.Err()
+	var problems strict.Problems
+	fail := func(path, what, remedy string) {
+		problems = append(problems, strict.Problem{Path: path, What: what, Remedy: remedy})
+	}
+	(&checker{drill: d, fail: fail, given: func(_ string, set bool) bool { return set }}).all()
+	if problems == nil {
+		return nil
+	}
+	return problems
 }
 
 // YAML encodes the drill, including defaults. Parsing the output gives an equal drill.
-func (d *Drill) YAML() ([]byte, error) { return shape.Encode(*d) }
+func (d *Drill) YAML() ([]byte, error) { return codec.Encode(*d) }
 
 // Locate resolves the name of one of the drill's regions, or anything that [places.Lookup]
 // accepts.
@@ -86,6 +99,15 @@ func (d *Drill) Locate(at string) (regions.Location, error) {
 		at = d.World.Regions[i].At
 	}
 	return places.Lookup(at)
+}
+
+// parseNumber refuses the percentages that other files accept, because "rate: 50%" or "by: 50%" would be misread.
+func parseNumber(text string, _ reflect.StructTag) (any, error) {
+	n, ok := userfile.ParseFloat(text)
+	if !ok {
+		return nil, fmt.Errorf("%q is not a number", text)
+	}
+	return n, nil
 }
 
 // parsePlaces parses the scalar form of clients.places, which must be "world".

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
+	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
-	"github.com/rhumb-lb/rhumb/simulations/yamlfile"
 )
 
 // Limits on the size of a drill. A fleet of 200 regions with 1,000 pods each is twenty times the largest
@@ -24,17 +24,15 @@ const (
 	maxItems    = 1000 // for all other lists
 )
 
-// checker collects a drill's validation errors.
+// checker validates a drill.
 type checker struct {
-	doc   *yamlfile.Document
 	drill *Drill
+	// fail records a problem with the key at path, and how to correct it.
+	fail func(path, what, remedy string)
 	// given reports whether a key is set: present in the file or, for a drill built in Go,
 	// non-zero.
 	given func(path string, set bool) bool
 }
-
-// fail records a problem with the key at path, and how to correct it.
-func (c *checker) fail(path, what, remedy string) { c.doc.Fail(path, what, remedy) }
 
 // require records an error unless ok, and returns ok.
 func (c *checker) require(ok bool, path, what, remedy string) bool {
@@ -287,7 +285,7 @@ func (c *checker) model(path string, name regions.ModelName, region regions.ID) 
 	if region != "" {
 		where = string(region)
 	}
-	c.require(slices.Contains(known, string(name)), path, fmt.Sprintf("model %q is not served by %s", name, where), yamlfile.DidYouMean(string(name), known))
+	c.require(slices.Contains(known, string(name)), path, fmt.Sprintf("model %q is not served by %s", name, where), spelling.DidYouMean(string(name), known))
 }
 
 func (c *checker) place(path, at string) {
@@ -304,7 +302,7 @@ func (c *checker) badPlace(path, at string, err error) {
 		for i, p := range clouds {
 			codes[i] = p.Code
 		}
-		if near := yamlfile.DidYouMean(at, codes); strings.HasPrefix(near, "did you mean") {
+		if near := spelling.DidYouMean(at, codes); strings.HasPrefix(near, "did you mean") {
 			remedy = near
 		}
 	}
@@ -312,7 +310,7 @@ func (c *checker) badPlace(path, at string, err error) {
 }
 
 func (c *checker) oneOf(path, value string, known []string) {
-	c.require(slices.Contains(known, value), path, fmt.Sprintf("unknown value %q", value), yamlfile.DidYouMean(value, known))
+	c.require(slices.Contains(known, value), path, fmt.Sprintf("unknown value %q", value), spelling.DidYouMean(value, known))
 }
 
 func (c *checker) between(path string, n, low, high int) {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 	"github.com/rhumb-lb/rhumb/simulations"
-	"github.com/rhumb-lb/rhumb/simulations/yamlfile"
 )
 
 //go:embed data/*.yaml
@@ -27,7 +27,7 @@ func Names() []string {
 func Source(name string) ([]byte, error) {
 	data, err := files.ReadFile("data/" + name + ".yaml")
 	if err != nil {
-		return nil, fmt.Errorf("unknown drill %q; %s", name, yamlfile.DidYouMean(name, Names()))
+		return nil, fmt.Errorf("unknown drill %q; %s", name, spelling.DidYouMean(name, Names()))
 	}
 	return data, nil
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
-	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
 // settings lists every setting in the schema.
@@ -54,9 +53,9 @@ func applySettings(v *viper.Viper, doc *strict.Document, src Source) map[string]
 		s, known := byPath[path]
 		switch {
 		case !found:
-			doc.Report(Problem{Source: "flag --set", What: "no \"=\" in " + userfile.QuoteKey(entry), Remedy: "write --set zone.ttl=30s"})
+			doc.Report(Problem{Source: "flag --set", What: "no \"=\" in " + strict.QuoteKey(entry), Remedy: "write --set zone.ttl=30s"})
 		case !known:
-			doc.Report(Problem{Source: "flag --set", Path: userfile.QuoteKey(path), What: "no such setting", Remedy: "use the full path of a setting, like zone.ttl"})
+			doc.Report(Problem{Source: "flag --set", Path: strict.QuoteKey(path), What: "no such setting", Remedy: "use the full path of a setting, like zone.ttl"})
 		default:
 			apply(v, doc, origins, "flag --set", s, text)
 		}

@@ -1,5 +1,5 @@
 // Package overlay combines an operator's own settings with a generated configuration, and finds the settings that edits to
-// such a configuration amount to. It works on the trees of package yamldoc, and performs no I/O.
+// such a configuration amount to. It works on trees without aliases, as strict.ParseYAML returns them, and performs no I/O.
 //
 // Mappings are merged by key, and lists of named items by name. Any other value replaces the one below it, and null removes it.
 package overlay
@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/rhumb-lb/rhumb/internal/files/userfile"
+	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 )
 
 // Merge returns base with the settings of own. Either may be nil. It changes neither, but the result shares their nodes.
@@ -87,7 +87,7 @@ func entries(n *yaml.Node) func(yield func(key, value *yaml.Node) bool) {
 
 func valueOf(mapping *yaml.Node, name string) *yaml.Node {
 	for key, value := range entries(mapping) {
-		if userfile.FoldKey(key.Value) == userfile.FoldKey(name) {
+		if spelling.FoldKey(key.Value) == spelling.FoldKey(name) {
 			return value
 		}
 	}

@@ -4,17 +4,18 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
 func tree(t *testing.T, text string) *yaml.Node {
 	t.Helper()
-	n, problem := userfile.ParseYAML([]byte(text))
-	if problem != nil {
-		t.Fatal(problem)
+	var doc yaml.Node
+	if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
+		t.Fatal(err)
 	}
-	return n
+	if len(doc.Content) == 0 {
+		return nil
+	}
+	return doc.Content[0]
 }
 
 const generated = "{log: {level: info}, agent: {listen: [a, b], models: [{name: x, slots: 1}, {name: y}]}}"

@@ -1,7 +1,21 @@
-// Package spelling suggests corrections for misspelled names.
+// Package spelling compares names as users write them, and suggests corrections.
 package spelling
 
 import "strings"
+
+// FoldKey returns the form in which the keys of a YAML file are compared: lower case, with "_" in place of "-".
+func FoldKey(key string) string { return strings.ReplaceAll(strings.ToLower(key), "-", "_") }
+
+// DidYouMean returns a hint for an unknown name: the closest known name, or else the full list.
+func DidYouMean(name string, known []string) string {
+	if best := Nearest(name, known); best != "" {
+		return "did you mean " + best + "?"
+	}
+	if len(known) == 0 {
+		return "none are defined"
+	}
+	return "use one of " + strings.Join(known, ", ")
+}
 
 // Nearest returns the known name closest to name, ignoring case, or "" if none
 // is close.

@@ -30,3 +30,12 @@ func TestDistance(t *testing.T) {
 		}
 	})
 }
+
+func TestDidYouMean(t *testing.T) {
+	known := []string{"region", "director"}
+	for name, want := range map[string]string{"regoin": "did you mean region?", "zzz": "use one of region, director", strings.Repeat("r", 99): "use one of region, director"} {
+		if got := DidYouMean(name, known); got != want {
+			t.Errorf("%q: %q, want %q", name, got, want)
+		}
+	}
+}

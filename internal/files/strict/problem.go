@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Problem is one configuration error or warning.
+// Problem is one error or warning.
 type Problem struct {
-	Source string `json:"source"`         // the file, "env RHUMB_X" or "flag --set"
+	Source string `json:"source"`         // the file, "env RHUMB_X" or "flag --set"; empty for a value built in Go
 	Line   int    `json:"line,omitempty"` // 1-based; 0 for a variable or flag
 	Path   string `json:"path,omitempty"` // the key, as in zone.ns[0].name; empty for the file as a whole
 	What   string `json:"what"`           // description of the problem
@@ -23,7 +23,9 @@ func (p Problem) String() string {
 	if p.Line > 0 {
 		fmt.Fprintf(&b, ":%d", p.Line)
 	}
-	b.WriteString(": ")
+	if p.Source != "" {
+		b.WriteString(": ")
+	}
 	if p.Path != "" {
 		b.WriteString(p.Path + ": ")
 	}

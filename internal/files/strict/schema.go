@@ -1,11 +1,12 @@
 package strict
 
 import (
+	"cmp"
 	"encoding"
 	"fmt"
-	"math"
 	"net/netip"
 	"reflect"
+	"strconv"
 	"strings"
 	"time"
 
@@ -14,9 +15,10 @@ import (
 
 // field is one key of a mapping.
 type field struct {
-	key      string
-	typ      reflect.Type
-	fallback string // the default as text; empty for none
+	key   string
+	index int // in the struct
+	tag   reflect.StructTag
+	typ   reflect.Type // of a pointer, the type that it points to
 }
 
 var (
@@ -28,14 +30,15 @@ var (
 func fieldsOf(t reflect.Type) []field {
 	fields := make([]field, 0, t.NumField())
 	for f := range t.Fields() {
-		if !f.IsExported() {
+		key := cmp.Or(f.Tag.Get("mapstructure"), f.Tag.Get("yaml"))
+		if key == "" {
 			continue
 		}
 		typ := f.Type
 		if typ.Kind() == reflect.Pointer {
 			typ = typ.Elem()
 		}
-		fields = append(fields, field{f.Tag.Get("mapstructure"), typ, f.Tag.Get("default")})
+		fields = append(fields, field{key, f.Index[0], f.Tag, typ})
 	}
 	return fields
 }
@@ -65,7 +68,7 @@ func settingsOf(t reflect.Type, prefix string) []Setting {
 			all = append(all, settingsOf(f.typ, path)...)
 			continue
 		}
-		all = append(all, Setting{Path: path, Key: f.key, Type: f.typ, Default: f.fallback})
+		all = append(all, Setting{Path: path, Key: f.key, Type: f.typ, Default: f.tag.Get("default")})
 	}
 	return all
 }
@@ -99,7 +102,7 @@ func Sample(t reflect.Type) string {
 	switch t.Kind() {
 	case reflect.Bool:
 		return "true or false"
-	case reflect.Int, reflect.Int64:
+	case reflect.Int, reflect.Int64, reflect.Uint64:
 		return "a whole number, like 8"
 	case reflect.Uint32:
 		return "a whole number from 0 to 4294967295"
@@ -125,21 +128,36 @@ func keysOf(t reflect.Type) []string {
 // ParseScalar parses text as type t. Durations and TextUnmarshalers are validated but returned as
 // strings, because mapstructure decodes them later.
 func ParseScalar(t reflect.Type, text string) (any, error) {
+	return setScalar(reflect.New(t).Elem(), text)
+}
+
+// setScalar parses text into v, and returns the value as [ParseScalar] does. An error leaves v unchanged.
+func setScalar(v reflect.Value, text string) (any, error) {
+	t := v.Type()
 	value, ok := parseScalar(t, text)
 	if !ok {
 		return nil, fmt.Errorf("%q is not %s", text, noun(t))
 	}
-	return value, nil
+	v.Set(reflect.ValueOf(value).Convert(t))
+	switch {
+	case t == durationType:
+		return fmt.Sprint(value), nil
+	case reflect.PointerTo(t).Implements(textType):
+		return text, nil
+	default:
+		return value, nil
+	}
 }
 
+// parseScalar returns a value that is convertible to t.
 func parseScalar(t reflect.Type, text string) (value any, ok bool) {
 	switch {
 	case t == durationType:
-		d, ok := userfile.ParseDuration(text)
-		return d.String(), ok
+		return userfile.ParseDuration(text)
 	case reflect.PointerTo(t).Implements(textType):
-		v := reflect.New(t).Interface().(encoding.TextUnmarshaler)
-		return text, text != "" && v.UnmarshalText([]byte(text)) == nil
+		v := reflect.New(t)
+		ok := text != "" && v.Interface().(encoding.TextUnmarshaler).UnmarshalText([]byte(text)) == nil
+		return v.Elem().Interface(), ok
 	}
 	switch t.Kind() {
 	case reflect.String:
@@ -149,9 +167,12 @@ func parseScalar(t reflect.Type, text string) (value any, ok bool) {
 	case reflect.Int, reflect.Int64:
 		n, ok := userfile.ParseInt(text)
 		return int(n), ok && int64(int(n)) == n
-	case reflect.Uint32:
+	case reflect.Uint32, reflect.Uint64:
+		if n, err := strconv.ParseUint(text, 10, t.Bits()); err == nil { // may exceed an int64
+			return n, true
+		}
 		n, ok := userfile.ParseInt(text)
-		return uint64(n), ok && n >= 0 && n <= math.MaxUint32
+		return uint64(n), ok && n >= 0 && !t.OverflowUint(uint64(n))
 	case reflect.Float64:
 		if percent, found := strings.CutSuffix(text, "%"); found {
 			n, ok := userfile.ParseFloat(percent)

@@ -5,7 +5,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/rhumb-lb/rhumb/internal/files/userfile"
+	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 )
 
 // ownLines is added to the line numbers of an overlay, so that a number also tells the file. No file has so many lines.
@@ -16,7 +16,7 @@ const noFile = "flags and environment"
 
 // Overlay makes [Document.Decode] merge the settings of a second file over those that it is given.
 func (d *Document) Overlay(name string, data []byte) {
-	root, p := userfile.ParseYAML(data)
+	root, p := ParseYAML(data)
 	d.ownName, d.own = name, root
 	if p != nil {
 		d.reject(ownLines+p.Line, "", p.What, p.Remedy)
@@ -46,7 +46,7 @@ func (d *Document) withImplied(root *yaml.Node) *yaml.Node {
 		root = &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Line: 1}
 	}
 	for i := 0; i < len(root.Content); i += 2 {
-		if slices.Contains(d.implied, userfile.FoldKey(root.Content[i].Value)) {
+		if slices.Contains(d.implied, spelling.FoldKey(root.Content[i].Value)) {
 			return root
 		}
 	}

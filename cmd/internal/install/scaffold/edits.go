@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/rhumb-lb/rhumb/internal/files/overlay"
-	"github.com/rhumb-lb/rhumb/internal/files/userfile"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
 )
 
@@ -60,8 +60,8 @@ func (j Join) moveEdits(updates map[string][]byte, previous joinState, fleet *Sp
 }
 
 func hasSameSettings(first, second []byte) bool {
-	a, _ := userfile.ParseYAML(first) // the templates are valid
-	b, _ := userfile.ParseYAML(second)
+	a, _ := strict.ParseYAML(first) // the templates are valid
+	b, _ := strict.ParseYAML(second)
 	return overlay.Equal(a, b)
 }
 
@@ -98,9 +98,9 @@ func (j Join) renderAgain(previous joinState, present *Spec) map[string][]byte {
 // hide a part of the update. Unless the original is certain, only added settings count as edits: any other difference may be a
 // change of the fleet.
 func ownSettings(originalText, editedText, updateText []byte, isOriginalCertain bool) (text []byte, isFaithful bool) {
-	original, _ := userfile.ParseYAML(originalText) // the templates are valid
-	update, _ := userfile.ParseYAML(updateText)
-	edited, problem := userfile.ParseYAML(editedText)
+	original, _ := strict.ParseYAML(originalText) // the templates are valid
+	update, _ := strict.ParseYAML(updateText)
+	edited, problem := strict.ParseYAML(editedText)
 	if problem != nil || edited == nil {
 		return nil, false
 	}

@@ -1,4 +1,4 @@
-package yamlfile
+package strict
 
 import (
 	"bytes"
@@ -10,9 +10,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Encode writes a struct so that Decode reads it back.
-func (s Shape) Encode(v any) ([]byte, error) {
-	n, err := s.encode(reflect.ValueOf(v), "")
+// Encode writes a struct so that [Codec.Read] reads it back.
+func (c Codec) Encode(v any) ([]byte, error) {
+	n, err := c.encode(reflect.ValueOf(v), "")
 	if err != nil {
 		return nil, err
 	}
@@ -25,21 +25,21 @@ func (s Shape) Encode(v any) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-func (s Shape) encode(v reflect.Value, tag reflect.StructTag) (*yaml.Node, error) {
-	if text, ok := s.Texts[v.Type()]; ok {
+func (c Codec) encode(v reflect.Value, tag reflect.StructTag) (*yaml.Node, error) {
+	if text, ok := c.Texts[v.Type()]; ok {
 		if written := text.Format(v.Interface(), tag); written != "" || v.Kind() != reflect.Slice {
 			return &yaml.Node{Kind: yaml.ScalarNode, Value: written}, nil
 		}
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
-		return s.encode(v.Elem(), tag)
+		return c.encode(v.Elem(), tag)
 	case reflect.Struct:
-		return s.encodeStruct(v)
+		return c.encodeStruct(v)
 	case reflect.Slice:
 		n := &yaml.Node{Kind: yaml.SequenceNode}
 		for i := range v.Len() {
-			item, err := s.encode(v.Index(i), tag)
+			item, err := c.encode(v.Index(i), tag)
 			if err != nil {
 				return nil, err
 			}
@@ -51,19 +51,18 @@ func (s Shape) encode(v reflect.Value, tag reflect.StructTag) (*yaml.Node, error
 	}
 }
 
-func (s Shape) encodeStruct(v reflect.Value) (*yaml.Node, error) {
+func (c Codec) encodeStruct(v reflect.Value) (*yaml.Node, error) {
 	n := &yaml.Node{Kind: yaml.MappingNode}
-	for i := range v.NumField() {
-		f := v.Type().Field(i)
-		key := f.Tag.Get("yaml")
-		if key == "" || v.Field(i).IsZero() && (f.Type.Kind() == reflect.Pointer || s.Terse[v.Type()]) {
+	for _, f := range fieldsOf(v.Type()) {
+		member := v.Field(f.index)
+		if member.IsZero() && (member.Kind() == reflect.Pointer || c.Terse[v.Type()]) {
 			continue
 		}
-		value, err := s.encode(v.Field(i), f.Tag)
+		value, err := c.encode(member, f.tag)
 		if err != nil {
 			return nil, err
 		}
-		n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, value)
+		n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: f.key}, value)
 	}
 	return n, nil
 }

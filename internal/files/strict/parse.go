@@ -1,4 +1,4 @@
-package userfile
+package strict
 
 import (
 	"bytes"
@@ -11,29 +11,21 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
-
-// This file parses the YAML that users write into a plain tree. It is the common first step
-// of the configuration and drill readers, which then check the tree against their schemas.
-
-// Problem is the reason why a file could not be parsed.
-type Problem struct {
-	Line   int    // starts at 1
-	What   string // description of the problem
-	Remedy string // how to fix it
-}
 
 // ParseYAML returns the root of the only document in data, or nil if there is none. Empty documents,
 // such as the one after a final "---", do not count.
 //
 // The tree contains no aliases or merge keys: they are replaced by copies of their targets.
 // Top-level keys that start with "x-" and define an anchor are removed, so that files have a place
-// for shared values.
+// for shared values. A problem has no source.
 func ParseYAML(data []byte) (*yaml.Node, *Problem) {
-	text, err := Text(data)
+	text, err := userfile.Text(data)
 	if err != nil {
 		what, remedy, _ := strings.Cut(err.Error(), "; ")
-		return nil, &Problem{1, what, remedy}
+		return nil, problemAt(1, what, remedy)
 	}
 	if p := checkUTF8(text); p != nil {
 		return nil, p
@@ -48,11 +40,15 @@ func ParseYAML(data []byte) (*yaml.Node, *Problem) {
 			return nil, syntaxProblem(err, text)
 		case len(doc.Content) == 0 || doc.Content[0].Tag == "!!null":
 		case root != nil:
-			return nil, &Problem{doc.Line, "a second YAML document", "keep one document per file"}
+			return nil, problemAt(doc.Line, "a second YAML document", "keep one document per file")
 		default:
 			root = doc.Content[0]
 		}
 	}
+}
+
+func problemAt(line int, what, remedy string) *Problem {
+	return &Problem{Line: line, What: what, Remedy: remedy}
 }
 
 // checkUTF8 returns a problem for the first line that is not valid UTF-8, or nil. The YAML parser
@@ -61,7 +57,7 @@ func checkUTF8(text []byte) *Problem {
 	number := 0
 	for line := range bytes.Lines(text) {
 		if number++; !utf8.Valid(line) {
-			return &Problem{number, "is not UTF-8 text", "save the file with the UTF-8 encoding"}
+			return problemAt(number, "is not UTF-8 text", "save the file with the UTF-8 encoding")
 		}
 	}
 	return nil
@@ -90,7 +86,7 @@ func syntaxProblem(err error, text []byte) *Problem {
 		line, _ = strconv.Atoi(m[1]) // the pattern matches only digits
 		what = strings.TrimPrefix(what, m[0])
 	}
-	p := &Problem{line, "invalid YAML: " + what, "fix the syntax at or just above this line"}
+	p := problemAt(line, "invalid YAML: "+what, "fix the syntax at or just above this line")
 	if strings.Contains(what, "did not find expected key") || strings.Contains(what, "did not find expected '-' indicator") {
 		// The parser reports the start of the block, not the offending line.
 		p.Remedy = "check this and the following lines for wrong indentation or a missing quote or colon"
@@ -109,9 +105,6 @@ func syntaxProblem(err error, text []byte) *Problem {
 	}
 	return p
 }
-
-// FoldKey returns the form in which keys are compared: lower case, with "_" in place of "-".
-func FoldKey(key string) string { return strings.ReplaceAll(strings.ToLower(key), "-", "_") }
 
 // plainKey matches keys that need no quoting.
 var plainKey = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[\w-]{1,64}$`) })

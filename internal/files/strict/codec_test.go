@@ -1,4 +1,4 @@
-package yamlfile
+package strict
 
 import (
 	"errors"
@@ -26,7 +26,7 @@ type tree struct {
 	secret int
 }
 
-var small = Shape{
+var small = Codec{
 	Texts: map[reflect.Type]Text{reflect.TypeFor[color](): {
 		Like: "a color, like red",
 		Parse: func(text string, _ reflect.StructTag) (any, error) {
@@ -50,16 +50,15 @@ func TestDecode(t *testing.T) {
 		"on: true\nON: false":                    "on: is already set on line 1",
 		"half: .inf":                             "half: \".inf\" is not a number",
 		"half: {}":                               "half: is not a single value; set it to a number, like 0.5",
-		"secret: 1":                              "secret: unknown key",
-		"? [a]\n: 1":                             "unknown key",
+		"secret: 1":                              "secret: no such key",
+		"? [a]\n: 1":                             "no such key",
 		"leaves: [{color: loud}]":                "leaves[0].color: is no color; write a color, like red",
 		"leaves: [{deep: {deep: 3}}]":            "leaves[0].deep.deep: is not a mapping",
 		"a: !!binary x\nleaves":                  "invalid YAML",
-		"\"" + strings.Repeat("k", 70) + "\": 1": "unknown key; use one of on, count",
-		strings.Repeat("# long\n", 200_000):      "has 1400000 bytes, more than 1048576",
+		"\"" + strings.Repeat("k", 70) + "\": 1": "no such key; valid keys are on, count",
 	} {
 		var into tree
-		err := small.Decode("f", []byte(text), &into).Err()
+		err := small.Read("f", []byte(text), &into).Err()
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%.60q: %v, want %q", text, err, want)
 		}
@@ -70,7 +69,7 @@ func TestOrdinaryFormsDecodeLikeCleanOnes(t *testing.T) {
 	want := tree{On: true, Count: 10, Seed: 1000, Half: 0.5, Leaves: []leaf{{Name: "true", Wait: 24 * time.Hour}, {Name: "b", Wait: 24 * time.Hour}}}
 	text := "\ufeffOn: Yes\r\nCOUNT: 010\r\nseed: 1e3\r\nhalf: '0.5'\r\nleaves: [&a {name: true, wait: 1 day}, {<<: *a, name: b}]\r\n---\r\n"
 	var got tree
-	doc := small.Decode("f", []byte(text), &got)
+	doc := small.Read("f", []byte(text), &got)
 	if err := doc.Err(); err != nil || !reflect.DeepEqual(got, want) || !doc.Has("count") {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}
@@ -83,7 +82,7 @@ func TestEncode(t *testing.T) {
 		t.Fatal(err)
 	}
 	var back tree
-	if err := small.Decode("f", data, &back).Err(); err != nil {
+	if err := small.Read("f", data, &back).Err(); err != nil {
 		t.Fatalf("%v\nof\n%s", err, data)
 	}
 	if v.secret = 0; !reflect.DeepEqual(v, back) {
@@ -93,14 +92,5 @@ func TestEncode(t *testing.T) {
 		F func() `yaml:"f"`
 	}{}); err == nil {
 		t.Error("encoding a function succeeded")
-	}
-}
-
-func TestDidYouMean(t *testing.T) {
-	known := []string{"region", "director"}
-	for name, want := range map[string]string{"regoin": "did you mean region?", "zzz": "use one of region, director", strings.Repeat("r", 99): "use one of region, director"} {
-		if got := DidYouMean(name, known); got != want {
-			t.Errorf("%q: %q, want %q", name, got, want)
-		}
 	}
 }

@@ -1,4 +1,4 @@
-package userfile
+package strict
 
 import (
 	"fmt"
@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 )
 
 // Nested aliases can make a tiny file expand exponentially, so the copies are limited to
@@ -35,7 +37,7 @@ func expand(root *yaml.Node) (*yaml.Node, *Problem) {
 	if root.Kind == yaml.MappingNode {
 		var kept []*yaml.Node
 		for pair := range slices.Chunk(root.Content, 2) {
-			if !strings.HasPrefix(FoldKey(pair[0].Value), "x_") || !hasAnchor(pair[1]) {
+			if !strings.HasPrefix(spelling.FoldKey(pair[0].Value), "x_") || !hasAnchor(pair[1]) {
 				kept = append(kept, pair...)
 			}
 		}
@@ -46,7 +48,7 @@ func expand(root *yaml.Node) (*yaml.Node, *Problem) {
 
 func hasAnchor(n *yaml.Node) bool { return n.Anchor != "" || slices.ContainsFunc(n.Content, hasAnchor) }
 
-// knownTags lists the tags that the readers understand. Ignoring any other, such as !ENV or
+// knownTags lists the tags that the decoder understands. Ignoring any other, such as !ENV or
 // !include, would misread its value.
 var knownTags = []string{"!!str", "!!int", "!!float", "!!bool", "!!timestamp", "!!null", "!!map", "!!seq", "!!merge"}
 
@@ -61,10 +63,10 @@ func (e *expander) walk(n *yaml.Node) *Problem {
 		return e.replaceAlias(n)
 	}
 	if !slices.Contains(knownTags, n.ShortTag()) {
-		return &Problem{n.Line, fmt.Sprintf("the YAML tag %.64s is not supported", n.ShortTag()), "remove the tag and write the value itself"}
+		return problemAt(n.Line, fmt.Sprintf("the YAML tag %.64s is not supported", n.ShortTag()), "remove the tag and write the value itself")
 	}
 	if n.Style == 0 && brokenKey.MatchString(n.Value) {
-		return &Problem{n.Line, "a non-breaking space follows the key", nonBreakingRemedy}
+		return problemAt(n.Line, "a non-breaking space follows the key", nonBreakingRemedy)
 	}
 	e.open[n] = true
 	defer delete(e.open, n)
@@ -82,12 +84,12 @@ func (e *expander) walk(n *yaml.Node) *Problem {
 func (e *expander) replaceAlias(n *yaml.Node) *Problem {
 	line := n.Line
 	if e.open[n.Alias] {
-		return &Problem{line, fmt.Sprintf("the alias *%.64s is inside its own anchor", n.Value), "write the value out"}
+		return problemAt(line, fmt.Sprintf("the alias *%.64s is inside its own anchor", n.Value), "write the value out")
 	}
 	*n = *e.copy(n.Alias)
 	n.Line = line
 	if e.copied > maxExpansion {
-		return &Problem{line, fmt.Sprintf("YAML aliases add more than %d MiB to the file", maxExpansion>>20), "use fewer or smaller aliases"}
+		return problemAt(line, fmt.Sprintf("YAML aliases add more than %d MiB to the file", maxExpansion>>20), "use fewer or smaller aliases")
 	}
 	return nil
 }
@@ -120,17 +122,17 @@ func merge(n *yaml.Node) *Problem {
 		}
 	}
 	// setBy maps each key to the mapping that supplies it. A key that one mapping repeats is kept
-	// twice, so that the reader reports the duplicate.
+	// twice, so that the decoder reports the duplicate.
 	setBy := map[string]*yaml.Node{}
 	for pair := range slices.Chunk(entries, 2) {
-		setBy[FoldKey(pair[0].Value)] = n
+		setBy[spelling.FoldKey(pair[0].Value)] = n
 	}
 	for _, source := range sources {
 		if source.Kind != yaml.MappingNode {
-			return &Problem{source.Line, "the value of << is not a mapping", "name the anchor of a mapping, as in <<: *defaults"}
+			return problemAt(source.Line, "the value of << is not a mapping", "name the anchor of a mapping, as in <<: *defaults")
 		}
 		for pair := range slices.Chunk(source.Content, 2) {
-			if key := FoldKey(pair[0].Value); setBy[key] == nil || setBy[key] == source {
+			if key := spelling.FoldKey(pair[0].Value); setBy[key] == nil || setBy[key] == source {
 				entries, setBy[key] = append(entries, pair...), source
 			}
 		}
