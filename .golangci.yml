@@ -136,10 +136,10 @@ linters:
               desc: the command line stays in cmd/rhumb
         exposition:
           list-mode: lax
-          files: ["$all", "!$test", "!**/regions/engines/triton/*.go", "!**/regions/engines/engine/*.go", "!**/simulations/attrition/*.go"]
+          files: ["$all", "!$test", "!**/regions/engines/triton/*.go", "!**/regions/engines/engine/*.go"]
           deny:
             - pkg: github.com/prometheus/common
-              desc: only regions/engines/triton, regions/engines/engine and drills parse metrics
+              desc: only regions/engines/triton and regions/engines/engine parse metrics
         tests:
           list-mode: lax
           files: ["$all", "!$test", "!**/gossip/gossiptest/**"]

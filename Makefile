@@ -24,7 +24,7 @@ HELP_GROUPS := \
 	'Check:check.*|test|race.*|lint.*|compat|fuzz' \
 	'Regenerate:docs|plot|dashboard|manifests|geodata|tidy' \
 	'Test with real programs:test-.*' \
-	'Run drills and inject faults:drill-.*|hunt|attrition|abuse' \
+	'Run drills and inject faults:drill-.*|hunt|abuse' \
 	'Measure:.*'
 
 .PHONY: help
@@ -106,7 +106,7 @@ failover-times: build ## measure how long faults affect clients, RUNS times; NET
 # In virtual time: the same on every machine.
 .PHONY: balance
 balance: ## compare balancing algorithms in virtual time
-	go test -count=1 -timeout 30m -v -run TestTable ./simulations/balancing -args -seeds $(SEEDS)
+	$(SCORECARD) -run TestAlgorithmsWith
 
 .PHONY: balance-sweep
 balance-sweep: ## compare the default balancer with round-robin from 8 to 512 slots, in virtual time; SEEDS=3
@@ -159,13 +159,6 @@ plan-scale: ## measure directors' plans for fleets that grow from ten regions to
 	mkdir -p bin
 	go test -c -o bin/speed.test ./simulations/internal/speed
 	bin/speed.test -test.run TestPlans -test.timeout 30m -whole -plot simulations/plans.svg
-
-FAULT ?= kill
-FRONTEND ?= stream
-
-.PHONY: attrition
-attrition: ## remove pods under 300 streams for a minute; FAULT=kill|term|stop FRONTEND=stream|unary|grpc
-	go test -count=1 -timeout 10m -v -run TestAttrition ./simulations/attrition -args -whole -fault $(FAULT) -frontend $(FRONTEND) $(ARGS)
 
 .PHONY: abuse
 abuse: ## run abusive clients against an agent process and print its peak memory
@@ -489,7 +482,7 @@ test-browser: build ## test the dashboard in Chromium; SCREENSHOTS=folder keeps 
 # NO_RACE: source checks, single-goroutine simulations, and tests of subprocesses, which are built
 # without it. Single tests opt out with slowtest.SkipSlow.
 CONCURRENT := ^[[:space:]]*go |\.Go\(|AfterFunc|httptest\.New[A-Za-z]*Server
-NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|demo/live|attrition|stage/wan|internal/(abuse|scorecard|speed)))$$
+NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|demo/live|stage/wan|internal/(abuse|scorecard|speed)))$$
 # make race leaves these to race-all: the commands and the test tools, whose daemons are raced in their own packages
 # and as a fleet in simulations/demo/world.
 RACE_LATER := /(cmd/rhumb|cmd/internal/install/scaffold|simulations/.*)$$

@@ -7,8 +7,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"strings"
-	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -19,40 +17,27 @@ import (
 )
 
 // grpcRequester sends each request on a new ModelStreamInfer stream.
-type grpcRequester struct {
-	conns []*grpc.ClientConn
-	sent  atomic.Uint64 // requests so far
-}
+type grpcRequester struct{ conn *grpc.ClientConn }
 
-// NewGRPC returns a requester that uses the given number of connections in turn.
-func NewGRPC(gateway netip.AddrPort, dial DialFunc, conns int) (Requester, error) {
-	c := new(grpcRequester)
+// NewGRPC returns a requester that uses one connection.
+func NewGRPC(gateway netip.AddrPort, dial DialFunc) (Requester, error) {
 	dialTCP := func(ctx context.Context, address string) (net.Conn, error) { return dial(ctx, "tcp", address) }
-	for range conns {
-		conn, err := grpc.NewClient("passthrough:///"+gateway.String(),
-			grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(dialTCP))
-		if err != nil {
-			c.Close()
-			return nil, err
-		}
-		c.conns = append(c.conns, conn)
+	conn, err := grpc.NewClient("passthrough:///"+gateway.String(),
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(dialTCP))
+	if err != nil {
+		return nil, err
 	}
-	return c, nil
+	return &grpcRequester{conn}, nil
 }
 
-func (c *grpcRequester) Close() {
-	for _, conn := range c.conns {
-		_ = conn.Close()
-	}
-}
+func (c *grpcRequester) Close() { _ = c.conn.Close() }
 
 func (c *grpcRequester) Generate(ctx context.Context, q Request) (Response, error) {
 	var a Response
-	conn := c.conns[c.sent.Add(1)%uint64(len(c.conns))]
 	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(ctx, metadata.New(q.Header)))
 	defer cancel()
 	// Without a retry buffer, gRPC cannot repeat even a request that the server has refused unread.
-	stream, err := inferencepb.NewGRPCInferenceServiceClient(conn).ModelStreamInfer(ctx, grpc.MaxRetryRPCBufferSize(0))
+	stream, err := inferencepb.NewGRPCInferenceServiceClient(c.conn).ModelStreamInfer(ctx, grpc.MaxRetryRPCBufferSize(0))
 	if err != nil {
 		return a, err
 	}
@@ -86,19 +71,16 @@ func (a *Response) readStream(q Request, stream grpc.BidiStreamingClient[inferen
 			return nil
 		}
 		if err != nil {
-			a.Interrupted = strings.Contains(err.Error(), interruptedCode)
 			return err
 		}
 		if msg := r.GetErrorMessage(); msg != "" {
-			a.addEvent(q, "")
-			a.Interrupted = strings.Contains(msg, interruptedCode)
 			return errors.New(msg)
 		}
 		part, err := textOf(r.GetInferResponse())
 		if err != nil {
 			return err
 		}
-		a.addEvent(q, part)
+		a.addText(q, part)
 	}
 }
 

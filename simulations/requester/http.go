@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/netip"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -47,13 +46,8 @@ func (api API) encode(q Request) (path, body string) {
 	return "/v2/models/" + q.Model + "/" + string(api), fmt.Sprintf(format, q.Prompt, api == GenerateStream, q.Tokens)
 }
 
-// NewHTTP returns a requester that keeps up to idleConns idle connections.
-func NewHTTP(gateway netip.AddrPort, dial DialFunc, api API, idleConns int) Requester {
-	return NewHTTPAt("http://"+gateway.String(), &http.Transport{DialContext: dial, MaxIdleConnsPerHost: idleConns}, api)
-}
-
-// NewHTTPAt returns a requester for a base URL.
-func NewHTTPAt(base string, transport *http.Transport, api API) Requester {
+// NewHTTP returns a requester for a base URL.
+func NewHTTP(base string, transport *http.Transport, api API) Requester {
 	return &httpRequester{base: base, api: api, http: &http.Client{Transport: transport}}
 }
 
@@ -131,9 +125,8 @@ func (a *Response) readBody(q Request, body io.Reader) error {
 		for _, choice := range event.Choices {
 			event.Text += choice.Text + choice.Delta.Content
 		}
-		a.addEvent(q, event.Text)
+		a.addText(q, event.Text)
 		if event.Error != nil {
-			a.Interrupted = strings.Contains(data, `"code":"`+interruptedCode+`"`)
 			return errors.New(data)
 		}
 	}

@@ -5,7 +5,6 @@ package requester
 import (
 	"context"
 	"net"
-	"time"
 )
 
 // Requester requests text over one protocol.
@@ -33,23 +32,12 @@ type Request struct {
 
 // Response is the outcome of one request.
 type Response struct {
-	Text        string
-	Resumed     bool
-	Interrupted bool          // ended with a stream_interrupted event
-	Pause       time.Duration // longest gap between two events
-
-	lastEvent time.Time
+	Text    string
+	Resumed bool
 }
 
-const interruptedCode = "stream_interrupted"
-
-// addEvent records an event of the response to q. Its text may be empty.
-func (a *Response) addEvent(q Request, text string) {
-	now := time.Now()
-	if !a.lastEvent.IsZero() {
-		a.Pause = max(a.Pause, now.Sub(a.lastEvent))
-	}
-	a.lastEvent = now
+// addText records the text of an event of the response to q, which may be empty.
+func (a *Response) addText(q Request, text string) {
 	a.Text += text
 	if text != "" && q.OnText != nil {
 		q.OnText()

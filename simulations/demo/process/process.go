@@ -7,8 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,8 +14,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-
-	"github.com/rhumb-lb/rhumb/simulations/internal/jsonapi"
 )
 
 // Process is a restartable child process.
@@ -190,12 +186,4 @@ func Run(ctx context.Context, dir, bin string, args ...string) error {
 		return fmt.Errorf("%s %s: %w: %s", filepath.Base(bin), strings.Join(args, " "), err, strings.TrimSpace(string(out)))
 	}
 	return nil
-}
-
-// Get fetches path from a daemon's admin API. It always opens a new connection, because a
-// pooled one may predate a restart.
-func Get(ctx context.Context, at netip.AddrPort, path string) ([]byte, error) {
-	var body []byte
-	err := jsonapi.Client{}.Call(ctx, http.MethodGet, "http://"+at.String()+path, nil, &body)
-	return body, err
 }

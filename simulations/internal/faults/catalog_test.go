@@ -1,6 +1,9 @@
 package faults
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // fault is one event that a fleet must survive.
 type fault struct {
@@ -59,4 +62,7 @@ var catalog = []fault{
 	{"drain-target", drain(frankfurt, ""), directors},
 	{"upgrade-region", upgrade, paris.hosts()},
 	{"upgrade-target", upgrade, frankfurt.gateways},
+
+	{"kill-pods-in-turn", inTurn(kill, 2*time.Second), paris.pods},
+	{"freeze-pods-in-turn", inTurn(freeze, 3750*time.Millisecond), paris.pods},
 }

@@ -4,13 +4,14 @@ import (
 	"errors"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/stage/wan"
 )
 
-// action injects a fault into some hosts. It lasts until [fleet.repair], except for an upgrade, which ends by itself.
+// action injects a fault into some hosts. It lasts until [fleet.repair], except for [upgrade] and [inTurn], which end by themselves.
 type action func(f *fleet, hosts []string)
 
 func kill(f *fleet, hosts []string) {
@@ -36,6 +37,29 @@ func freeze(f *fleet, hosts []string) {
 			f.signal(host, syscall.SIGSTOP)
 		}
 	}
+}
+
+// inTurn returns an action that takes one pod down every 5 s, each twice, and restores it after the given time. Requests
+// therefore move to pods that have just returned, or that are about to fail.
+func inTurn(takeDown action, down time.Duration) action {
+	const every = 5 * time.Second
+	return func(f *fleet, hosts []string) {
+		for _, host := range slices.Repeat(hosts, 2) {
+			takeDown(f, []string{host})
+			client.Pause(f.Context(), down)
+			f.expectNoError(f.restore(f.pods[host]))
+			client.Pause(f.Context(), every-down)
+		}
+	}
+}
+
+// restore ends a pod's faults, and starts it if it has crashed.
+func (f *fleet) restore(pod *tritontest.Pod) error {
+	pod.Heal()
+	if err := pod.Start(f.Context()); !errors.Is(err, tritontest.ErrRunning) {
+		return err
+	}
+	return nil
 }
 
 // stall makes pods generate nothing, and breakPods makes them fail every request. Both still pass their health checks.
@@ -101,10 +125,7 @@ func (f *fleet) repair() {
 	_, err := f.wan.Apply(wan.Order{Do: "heal"})
 	f.must(err)
 	for _, pod := range f.pods {
-		pod.Heal()
-		if err := pod.Start(f.Context()); !errors.Is(err, tritontest.ErrRunning) {
-			f.must(err)
-		}
+		f.must(f.restore(pod))
 	}
 	for host, daemon := range f.daemons {
 		f.must(daemon.Start())

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -133,11 +134,11 @@ func (c *clients) send(r *request, key string) {
 func (c *clients) generate(ctx context.Context, r *request, q requester.Request) (requester.Response, error) {
 	entry, dial := c.fleet.entry(r.Entry), c.fleet.dialFrom(viaConnect)
 	if r.Protocol != grpcProtocol {
-		overHTTP := requester.NewHTTP(entry, dial, requester.API(r.Protocol), 1)
+		overHTTP := requester.NewHTTP("http://"+entry.String(), &http.Transport{DialContext: dial}, requester.API(r.Protocol))
 		defer overHTTP.Close()
 		return overHTTP.Generate(ctx, q)
 	}
-	overGRPC, err := requester.NewGRPC(entry, dial, 1)
+	overGRPC, err := requester.NewGRPC(entry, dial)
 	if err != nil {
 		return requester.Response{}, err
 	}

@@ -18,6 +18,7 @@ type call struct {
 	chat           bool    // of the second key
 	tenant         *tenant // only in a Contest or Crowd
 	user           string  // the kind of user in a Crowd or Mixture
+	session        int     // what the hashing algorithms know the client by, or 0
 	// document names the text of so many shared tokens with which the prompt begins, or is 0.
 	document uint64
 	shared   int

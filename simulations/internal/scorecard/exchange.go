@@ -3,6 +3,8 @@ package scorecard
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -69,6 +71,10 @@ func (r *run) request(c call) regions.Request {
 	}
 	if c.tenant != nil {
 		req.Key, req.Team = c.tenant.nextKey()
+	}
+	if c.session != 0 {
+		req.Affinity, req.URI = fmt.Sprint(c.session), fmt.Sprint("/", c.session)
+		req.Client = netip.AddrFrom4([4]byte{198, 51, 100, byte(c.session)})
 	}
 	if c.chat {
 		req.Key = "chat"

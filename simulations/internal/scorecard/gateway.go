@@ -43,6 +43,9 @@ func (r *run) newGateway(policy Policy) *gateway {
 	o.CacheOverflow = func(regions.ModelName) conversations.Overflow { return r.Overflow }
 	o.OnFree = func(m regions.ModelName) { g.queues.Free(r.clock.Time(), m) }
 	o.WantGauges = func(id regions.PodID) { r.clock.After(scrapeTime, func() { g.scrape(r.pod(id)) }) }
+	for _, tune := range r.tune {
+		tune(&o)
+	}
 	g.pool = pool.New(o)
 	g.places = place.Places{Pool: g.pool, Guests: new(place.Guests)}
 	g.limits.Rand = func(most time.Duration) time.Duration { return most / 2 }
@@ -135,7 +138,7 @@ func (g *gateway) scrape(p *pod) {
 }
 
 func (g *gateway) peers() []*gateway {
-	return slices.DeleteFunc(slices.Clone(g.run.gateways), func(other *gateway) bool { return other == g })
+	return slices.DeleteFunc(slices.Clone(g.run.gateways), func(other *gateway) bool { return other == g || g.run.isolated })
 }
 
 func (g *gateway) shareStatus() {

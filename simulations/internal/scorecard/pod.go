@@ -27,6 +27,7 @@ type pod struct {
 	slowdown   int // a factor
 	frozen     bool
 	listed     bool
+	jobs, peak int // that it has received, in all and at once
 }
 
 // minKV is the smallest KV cache, in tokens.
@@ -64,6 +65,8 @@ func (p *pod) add(j *job) {
 		j.conversation = 0
 	}
 	slices.MinFunc(p.schedulers, func(a, b *scheduler) int { return a.load() - b.load() }).add(j)
+	p.jobs++
+	p.peak = max(p.peak, p.load())
 }
 
 func (p *pod) load() (total int) {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/simulations/engine/clock"
 )
 
@@ -50,6 +51,8 @@ type run struct {
 	proxies  []proxy
 	gateways []*gateway
 	order    Order
+	tune     []func(*pool.Options) // changes to the default settings
+	isolated bool                  // the gateways do not hear each other
 
 	open     int // calls that have yet to end
 	outcomes []outcome

@@ -39,7 +39,7 @@ func newCrowd(p *Plan, e *Environment) *crowd {
 	c := &crowd{plan: p, started: make([]int, len(p.gateways))}
 	c.nonce.Store(rand.Uint64N(noncesPerTest)) //nolint:gosec // it only keeps prompts from being cached
 	for _, g := range p.gateways {
-		c.requesters = append(c.requesters, requester.NewHTTPAt(g.url, g.transport(e.TLS), requester.ChatStream))
+		c.requesters = append(c.requesters, requester.NewHTTP(g.url, g.transport(e.TLS), requester.ChatStream))
 		c.talks = append(c.talks, newConversations(rand.Uint64N(noncesPerTest))) //nolint:gosec // likewise
 	}
 	return c
