@@ -110,7 +110,7 @@ func newFleet(t *testing.T) fleet {
 
 func (f fleet) init(t *testing.T, args ...string) {
 	t.Helper()
-	if out, err := exec.CommandContext(t.Context(), f.rhumb, append([]string{"init", "--out", f.dir}, args...)...).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), f.rhumb, append([]string{"init", "--dir", f.dir}, args...)...).CombinedOutput(); err != nil {
 		t.Fatalf("rhumb init %v: %v: %s", args, err, out)
 	}
 }

@@ -32,7 +32,6 @@ type changeSearch struct {
 	doubted  time.Time // when the fleet last did not seem to be without changes
 	missing  time.Time // when the changes were last missing
 	reported bool      // a peer has sent the digest of some changes
-	answered bool      // a director has taken part in the exchange
 	warned   bool
 	stage    fleetstage.Stage
 }
@@ -47,17 +46,13 @@ type fleetSigns struct {
 	allReached bool // no seed and no known member is unreachable
 	expired    bool // this member's certificate has expired, so its peers' silence proves nothing
 	upgraded   bool // the director's state is from a release that saved no empty set
-	// oldDirectors is true if directors send records, and none responds in the exchange, as before release 0.3.0.
-	oldDirectors bool
 }
 
-// unchanged reports whether the fleet seems to have no changes. An agent leaves that to any director that can tell.
+// unchanged reports whether the fleet seems to have no changes. An agent leaves that to the directors.
 func (f fleetSigns) unchanged(now time.Time) bool {
 	switch {
-	case f.changes, f.expired && !f.upgraded:
+	case f.role == RoleAgent, f.changes, f.expired && !f.upgraded:
 		return false
-	case f.role == RoleAgent:
-		return f.oldDirectors
 	case f.upgraded, f.stage == fleetstage.New:
 		return true
 	case f.stage == fleetstage.Unknown && f.started.Sub(f.created) < rolloutPeriod:
@@ -111,10 +106,9 @@ func (n *Node) searchChanges(allReached bool) {
 		return
 	}
 	s.missing = now
-	sendsRecords := func(e *member) bool { return e.Role == RoleDirector && now.Sub(e.lastContact) < catchUpWait/2 }
 	signs := fleetSigns{
 		role: n.opts.role(), changes: n.changesReported(), created: n.opts.Roots.LastToExpire().NotBefore, started: s.started,
-		allReached: allReached, upgraded: n.opts.Memory.Complete, oldDirectors: !s.answered && len(n.members.filter(sendsRecords)) > 0,
+		allReached: allReached, upgraded: n.opts.Memory.Complete,
 	}
 	signs.expired = now.After(n.cert().NotAfter)
 	if rotatesCA := len(n.opts.Roots.IDs()) > 1; rotatesCA || signs.changes || signs.expired {
@@ -155,10 +149,9 @@ func (n *Node) notePeerChanges(m *changeMessage, sender *fleet.Cert, set *Change
 		return
 	}
 	s, fromDirector := n.changeSync, sender.Role == fleet.RoleDirector
-	s.search.answered = s.search.answered || fromDirector
 	s.search.reported = s.search.reported || isOfChanges(m.Digest)
 	contradicted := set.Len() == 0 && n.changesReported()
-	// Release 0.3.0 does not tell whether it has just lost its state, so its agents' empty sets prove nothing.
+	// A member without RequireChanges does not tell whether it has just lost its state, so such an agent's empty set proves nothing.
 	complete := !contradicted && (fromDirector || set.Len() > 0)
 	if m.Complete != nil {
 		complete = *m.Complete

@@ -11,7 +11,6 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
 )
 
@@ -179,7 +178,7 @@ func TestEmptyMembersDoNotConfirmEachOther(t *testing.T) {
 		f.start("eu/a")
 		f.expectWaiting("eu/a")
 		f.start("ns1")
-		f.keeper("us/a", "") // does not wait, like release 0.3.0
+		f.keeper("us/a", "") // does not wait
 		f.expectWaiting("ns1", "eu/a")
 		f.kill("us/a")
 
@@ -302,21 +301,5 @@ func TestRestoreEndsTheWaitAndKeepsLaterRevocations(t *testing.T) {
 		f.kill("ns1")
 		f.start("ns1", "eu/a") // with its own state, the director takes only revocations of former operators
 		f.until(converge, "the survivor's revocation spreads", f.everywhere("team", "revoked"))
-	})
-}
-
-func TestAgentStartsUnderADirectorThatTakesNoChanges(t *testing.T) {
-	withGuardedFleet(t, month, 1, func(f *guardedFleet) {
-		ns1 := f.add("ns1", nil)
-		advance(time.Millisecond)
-		ns1.IgnoreChanges()
-		f.start("eu/a")
-		f.expectWaiting("eu/a") // the director may as well have failed
-		f.until(converge, "the agent is complete", func() bool {
-			if err := ns1.Publish(gossip.Record{Kind: wire.Kind_RECORD, Key: "k"}); err != nil {
-				t.Fatal(err)
-			}
-			return f.complete()
-		})
 	})
 }

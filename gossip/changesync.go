@@ -55,8 +55,7 @@ const (
 type changeMessage struct {
 	From   string `json:"from"`
 	Digest uint64 `json:"digest"`
-	// Complete is false while the sender waits for the fleet's changes. Members that would not wait, such as those of
-	// release 0.3.0, omit it.
+	// Complete is false while the sender waits for the fleet's changes. Members that would not wait omit it.
 	Complete *bool `json:"complete,omitempty"`
 	// Ask requests the recipient's digest if that is equal, and otherwise its sums.
 	Ask      bool               `json:"ask,omitempty"`

@@ -26,6 +26,3 @@ func (n *Node) SetChanges(set *ChangeSet) {
 func (n *Node) PushUnverified(b *ChangeBatch) {
 	n.sendChangeMessage("push", changeMessage{Batch: b}, n.members.audience(n.opts.Name, Audience{}))
 }
-
-// IgnoreChanges makes a member drop the exchange of changes, as releases before 0.3.0 do. Call it after synctest.Wait.
-func (n *Node) IgnoreChanges() { n.changeSync.inbox, n.changeSync.digests = nil, nil }

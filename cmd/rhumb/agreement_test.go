@@ -21,8 +21,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
 
-// formerFlags maps the flags of earlier releases to their successors.
-var formerFlags = map[string]string{"for": "expires", "valid": "expires", "days": "expires", "timeout": "wait", "minutes": "since", "out": "dir"}
+// preferredFlags maps names that no flag should have to those that other commands use.
+var preferredFlags = map[string]string{"for": "expires", "valid": "expires", "days": "expires", "timeout": "wait", "minutes": "since", "out": "dir"}
 
 func TestCommandsAgree(t *testing.T) {
 	for _, cmd := range withDescendants(newRoot()) {
@@ -30,10 +30,8 @@ func TestCommandsAgree(t *testing.T) {
 			name := cmd.CommandPath() + " --" + f.Name
 			// These are not a lifetime and the fleet's directory, but a running time and any file.
 			isKeygenOutput := f.Name == "out" && cmd.Parent().Name() == "keygen"
-			if successor := formerFlags[f.Name]; successor != "" && name != "rhumb drill fuzz --for" && !isKeygenOutput {
-				if f.Usage != formerHelp+successor || cmd.Flag(successor) == nil || strings.Contains(cmd.Long+cmd.Example, "--"+f.Name+" ") {
-					t.Errorf("%s: use --%s", name, successor)
-				}
+			if preferred := preferredFlags[f.Name]; preferred != "" && name != "rhumb drill fuzz --for" && !isKeygenOutput {
+				t.Errorf("%s: use --%s", name, preferred)
 			}
 			if f.Value.Type() == "duration" {
 				if err := f.Value.Set("2d"); err != nil || f.Value.String() != "48h0m0s" || f.Value.Set("2") == nil {
@@ -115,34 +113,19 @@ func TestPastTime(t *testing.T) {
 	}
 }
 
-func TestFormerFlagsSetTheirSuccessors(t *testing.T) {
-	for line, want := range map[string]string{
-		"freeze --for 2d": "48h0m0s", "invite --valid 5m": "5m0s", "renew --days 1k": "24000h0m0s", "status errors --minutes 5": "5m", "init --out 010": "010",
-	} {
-		cmd, args, err := newRoot().Find(strings.Fields(line))
-		if err != nil || cmd.ParseFlags(args) != nil {
-			t.Fatal(line, err)
-		}
-		if f := cmd.Flag(formerFlags[args[0][2:]]); !f.Changed || f.Value.String() != want {
-			t.Errorf("%s: --%s is %s", line, f.Name, f.Value)
-		}
-	}
-}
-
 func TestDrainWait(t *testing.T) {
 	for line, want := range map[string]string{
-		"eu --wait":              "[eu] true <nil>",
-		"--wait 5m":              "[5m] true <nil>", // a region may have that name
-		"eu --wait=false":        "[eu] false <nil>",
-		"eu --wait 1d":           "[eu] true 24h0m0s",
-		"--wait 5m eu":           "[eu] true 5m0s",
-		"--wait=5m eu":           "[eu] true 5m0s",
-		"eu --wait --timeout 0s": "[eu] true 0s",
-		"eu --timeout 5m":        "[eu] false 5m0s",
-		"eu --wait us":           "refused",
-		"eu 5m --wait":           "refused",
-		"5m eu":                  "refused",
-		"eu --wait=soon":         "refused",
+		"eu --wait":       "[eu] true <nil>",
+		"--wait 5m":       "[5m] true <nil>", // a region may have that name
+		"eu --wait=false": "[eu] false <nil>",
+		"eu --wait 1d":    "[eu] true 24h0m0s",
+		"--wait 5m eu":    "[eu] true 5m0s",
+		"--wait=5m eu":    "[eu] true 5m0s",
+		"eu --wait 0s":    "[eu] true 0s",
+		"eu --wait us":    "refused",
+		"eu 5m --wait":    "refused",
+		"5m eu":           "refused",
+		"eu --wait=soon":  "refused",
 	} {
 		var cmd cobra.Command
 		var w drainWait

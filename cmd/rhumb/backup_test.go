@@ -66,12 +66,12 @@ func TestOnlyAFleetOfJoinedMachinesAdoptsKeysUnasked(t *testing.T) {
 	createKey(t, "default")
 	for flags, adopts := range map[string]bool{"--deploy join": true, "--deploy join --from-serve=false": false, "--deploy helm": false, "--deploy helm --from-serve": true} {
 		dir := t.TempDir()
-		mustRun(t, "", strings.Fields("init --out "+dir+" "+flags+describe)...)
+		mustRun(t, "", strings.Fields("init --dir "+dir+" "+flags+describe)...)
 		_, keys, _ := rhumb(t, "keys", "list", "--keys", filepath.Join(dir, "keys", home.KeysName))
 		if home.SameContent("home/pepper", filepath.Join(dir, "keys", "pepper")) != adopts || strings.Contains(keys, "fleet-default") != adopts {
 			t.Errorf("%s: the fleet has\n%s", flags, keys)
 		}
-		expectFailure(t, exitUsage, "already has a fleet", "init --from-serve --out "+dir)
+		expectFailure(t, exitUsage, "already has a fleet", "init --from-serve --dir "+dir)
 	}
 }
 

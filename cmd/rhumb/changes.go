@@ -19,8 +19,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
 )
 
-var errNoChanges = errors.New("the daemon at the admin address takes no changes to keys and routes, because it is in no fleet " +
-	"or its release is older; choose an upgraded director with --admin")
+var errNoChanges = errors.New("the daemon at the admin address takes no changes to keys and routes, because it is in no fleet; " +
+	"choose a director with --admin")
 
 // changeFlags are the flags of a command that reads or changes the fleet's keys or routes.
 type changeFlags struct {
@@ -87,6 +87,9 @@ func (c *changer) run(do func(c *changer, args []string) error, args []string) (
 	if c.zone != "" {
 		err = access.CheckZone(c.cmd.Context(), c, c.zone)
 	}
+	if err == nil && needsSupportedMembers(c.cmd) {
+		err = c.checkReleases()
+	}
 	if err == nil {
 		err = do(c, args)
 	}
@@ -95,6 +98,29 @@ func (c *changer) run(do func(c *changer, args []string) error, args []string) (
 	}
 	if errors.As(err, new(access.InputError)) {
 		return fmt.Errorf("%s: %w", c.cmd.CommandPath(), err)
+	}
+	return err
+}
+
+// anyRelease is the annotation of a command that no older member may prevent: a revocation, or a recovery. Its result
+// still names the agents that have not applied it.
+const anyRelease = "any-release"
+
+// needsSupportedMembers reports whether a command, or its dry run, is refused beside a member that is too old.
+func needsSupportedMembers(cmd *cobra.Command) bool {
+	return cmd.Flag("wait") != nil && cmd.Annotations[anyRelease] == ""
+}
+
+// checkReleases returns an error while a member is too old. An agent cannot tell, and takes changes while no director does.
+func (c *changer) checkReleases() error {
+	// A director lists its changes only when it has met the fleet.
+	if _, err := c.Records(c.cmd.Context(), gossip.RouteChange); err != nil {
+		return err
+	}
+	warnings, err := access.CheckReleases(c.cmd.Context(), c.Fetch)
+	c.cmd.PrintErr(terminalWarnings(warnings))
+	if isAgent := adminclient.HasStatus(err, http.StatusNotFound); isAgent {
+		return nil
 	}
 	return err
 }

@@ -81,7 +81,6 @@ type drainWait struct {
 
 func (w *drainWait) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.Func("timeout", formerHelp+"wait", w.setLimit)
 	flags.BoolFunc("wait", "wait until the region is idle, for 10m or the duration that follows", func(text string) (err error) {
 		w.nextArg = flags.NArg()
 		if w.enabled, err = strconv.ParseBool(text); err == nil {

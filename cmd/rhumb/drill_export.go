@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -74,7 +73,7 @@ func fetchFleetWithout(ctx context.Context, c *adminclient.Client, since time.Ti
 	}
 	f, err := fetchFleetLayout(ctx, c, since, query)
 	if err == nil && without.isSet() && !f.Peaks.RecordsUses {
-		return nil, errors.New("--without-key and --without-time need a director that is newer than release 0.6.0; upgrade it, or choose one with --admin")
+		return nil, errors.New("--without-key and --without-time need a director that has recorded what clients use; try again later, or choose another with --admin")
 	}
 	return f, err
 }
@@ -91,7 +90,7 @@ func fetchFleetLayout(ctx context.Context, c *adminclient.Client, since time.Tim
 	}
 	f.TTL = time.Duration(plan.TTL) * time.Millisecond
 	err = c.Get(ctx, "/api/v1/peaks?since="+since.Format(time.RFC3339)+"&"+peakQuery.Encode(), &f.Peaks)
-	if err != nil && !adminclient.HasStatus(err, http.StatusNotFound) { // release 0.5.0 lacks the route
+	if err != nil {
 		return nil, err
 	}
 	return f, c.Get(ctx, "/api/v1/members", &f.Members)
@@ -119,7 +118,7 @@ func fetchLastHour(ctx context.Context, c *adminclient.Client, f *drillexport.Fl
 				var sample usage.Requests
 				query := url.Values{"region": {r.ID}, "model": {m.Model}, "adapters": {"true"}, "limit": {strconv.Itoa(requestrecords.MaxListed)}}
 				if err := c.Get(ctx, "/api/v1/requests?"+query.Encode(), &sample); err != nil {
-					sample.Warnings = []string{"the lengths of requests are unknown: " + describeOldDaemon(err).Error()}
+					sample.Warnings = []string{"the lengths of requests are unknown: " + err.Error()}
 				}
 				mu.Lock()
 				defer mu.Unlock()

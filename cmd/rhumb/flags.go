@@ -97,19 +97,6 @@ func (v listValue) Set(text string) error {
 // String implements [pflag.Value]. It returns "" for an empty list.
 func (v listValue) String() string { return strings.TrimPrefix(v.Value.String(), "[]") }
 
-// formerHelp begins the help of a flag that is kept for compatibility.
-const formerHelp = "former way to set the `value` of --"
-
-// keepFormer adds a flag of an earlier release, which sets its successor. unit is that of its value, if that is a number.
-func keepFormer(flags *pflag.FlagSet, former, successor, unit string) {
-	flags.Func(former, formerHelp+successor, func(text string) error {
-		if n, ok := userfile.ParseInt(text); ok && unit != "" {
-			text = strconv.FormatInt(n, 10) + unit
-		}
-		return flags.Set(successor, text)
-	})
-}
-
 // pastSyntax describes the values that pastTime accepts.
 const pastSyntax = "an age like 30m or 7d, a date like 2026-12-01, or an RFC 3339 time"
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -77,9 +76,6 @@ func (f *realFleet) Requests(ctx context.Context, region string, limit int) ([]u
 func (f *realFleet) Adapters(ctx context.Context) (map[string]string, error) {
 	var all []names.Summary
 	err := f.c.Get(ctx, names.Path, &all)
-	if adminclient.HasStatus(err, http.StatusNotFound) { // release 0.5.0 lacks the route
-		err = nil
-	}
 	bases := map[string]string{}
 	for _, s := range all {
 		if s.Base != "" {

@@ -57,7 +57,6 @@ merged and deleted it. See deploy/README.md for the fields and files.`,
 	}
 	flags, change := cmd.Flags(), &f.change
 	flags.StringVar(&f.dir, "dir", home.DefaultFleetDir, "the fleet's `directory`")
-	keepFormer(flags, "out", "dir", "")
 	flags.StringVar(&change.Zone, "zone", "", "`domain` that will be delegated to the directors")
 	flags.StringVar(&change.Deploy, "deploy", "", "`kind` of deployment: helm, join or copy (default: the files for both helm and copy)")
 	flags.StringArrayVar(&change.Models, "model", nil, "a model, `NAME[,KEY=VALUE...]` with the keys service, namespace, port, profile and host; optional on machines; can be repeated")

@@ -44,7 +44,7 @@ func TestInitThenCheckFleet(t *testing.T) {
 	a := layout.Random().Net.Addr().As4()
 	address := func(host byte) string { return netip.AddrFrom4([4]byte{a[0], a[1], 8, host}).String() }
 	director, agent, dir := address(1), address(2), filepath.Join(t.TempDir(), "my fleet")
-	code, stdout, stderr := rhumb(t, "init", "--out", dir, "--zone", "inference.test", "--model", "llama",
+	code, stdout, stderr := rhumb(t, "init", "--dir", dir, "--zone", "inference.test", "--model", "llama",
 		"--region", "eu,location=aws/eu-west-1,address="+agent, "--director", "ns1,address="+director)
 	if code != exitOK || !strings.Contains(stdout, "-f '"+dir+"/eu/secrets.yaml'") || !strings.Contains(stdout, "only one director") {
 		t.Fatalf("init: exit %d\n%s%s", code, stdout, stderr)
@@ -84,7 +84,7 @@ func TestInitThenCheckFleet(t *testing.T) {
 	}
 
 	write("eu/values.yaml", "# mine\n")
-	if code, _, stderr = rhumb(t, "init", "--out", dir, "--routed"); code != exitFailed || !strings.Contains(stderr, "eu/values.yaml; merge") {
+	if code, _, stderr = rhumb(t, "init", "--dir", dir, "--routed"); code != exitFailed || !strings.Contains(stderr, "eu/values.yaml; merge") {
 		t.Errorf("init with an edited file: exit %d, %s", code, stderr)
 	}
 }
@@ -92,7 +92,7 @@ func TestInitThenCheckFleet(t *testing.T) {
 func TestInitUsageErrors(t *testing.T) {
 	dir := t.TempDir()
 	for want, args := range map[string][]string{
-		"give --zone":           {"init", "--out", dir},
+		"give --zone":           {"init", "--dir", dir},
 		"that rhumb init wrote": {"check", "fleet", dir},
 	} {
 		if code, _, stderr := rhumb(t, args...); code != exitUsage || !strings.Contains(stderr, want) {

@@ -43,7 +43,6 @@ func (f *inviteFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&f.listen, "listen", withPort("", invitationPort), "`address` on which to wait for the invited machines")
 	flags.StringVar(&f.advertise, "advertise", "", "`HOST[:PORT]` at which the invited machines reach this one (default: as given to rhumb init, or else an address of this machine)")
 	flags.DurationVar(&f.valid, "expires", 30*time.Minute, "`lifetime` of the invitations, at most 24h")
-	keepFormer(flags, "valid", "expires", "")
 }
 
 func newInvite() *cobra.Command {

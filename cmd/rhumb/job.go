@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/credential"
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/fleetstore"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
@@ -72,13 +71,10 @@ func (f *changeFlags) connectAsJob(cmd *cobra.Command) (*changer, error) {
 	}
 	sayTarget(cmd, fmt.Sprintf("the fleet, through %s, as %s", address, cert.Name))
 	c := &changer{changeFlags: f, cmd: cmd, Store: &fleetstore.Store{Client: client, Wait: f.wait}}
-	if !makesChanges(cmd) {
-		return c, nil
+	if makesChanges(cmd) {
+		c.Signer = job.Identity
 	}
-	c.Signer = job.Identity
-	warnings, err := access.CheckJobsAreTrusted(cmd.Context(), c)
-	cmd.PrintErr(terminalWarnings(warnings))
-	return c, err
+	return c, nil
 }
 
 // noteIgnoredCredential tells a job whose command has failed that its credential does not cover the command.

@@ -181,7 +181,7 @@ func TestInitPrintsTheStepsOfItsDeployment(t *testing.T) {
 	t.Setenv(home.Variable, "home")
 	steps := map[string]string{"helm": "helm upgrade", "copy": "systemctl enable --now rhumb-director", "join": "rhumb invite --dir join"}
 	for deploy := range steps {
-		_, stdout, stderr := rhumb(t, "init", "--out", deploy, "--deploy", deploy, "--zone", "z.test", "--model", "llama", "--director", "ns1,address=192.0.2.1",
+		_, stdout, stderr := rhumb(t, "init", "--dir", deploy, "--deploy", deploy, "--zone", "z.test", "--model", "llama", "--director", "ns1,address=192.0.2.1",
 			"--region", "eu,location=aws/eu-west-1,address=192.0.2.10", "--region", "us,location=aws/us-east-1,address=192.0.2.20")
 		for other, step := range steps {
 			if strings.Contains(stdout, step) != (other == deploy) {
@@ -189,7 +189,7 @@ func TestInitPrintsTheStepsOfItsDeployment(t *testing.T) {
 			}
 		}
 	}
-	mustRun(t, "no longer used: copy/machines/us\n\nStop what you removed", "init", "--out", "copy", "--remove", "us")
+	mustRun(t, "no longer used: copy/machines/us\n\nStop what you removed", "init", "--dir", "copy", "--remove", "us")
 	mustRun(t, "copy/keys/revoked.pem", "keygen", "revoke", "--fleet", "copy/keys/fleet.pem", "us")
 }
 
@@ -202,8 +202,8 @@ func TestJoinUsageErrors(t *testing.T) {
 		"--backend 1 of 1":       "join " + invitation + " --backend ftp://x",
 		"run rhumb join first":   "run",
 		"run rhumb init":         "invite",
-		"at most 24h":            "invite --valid 48h",
-		"need --invite":          "init --valid 5m",
+		"at most 24h":            "invite --expires 48h",
+		"need --invite":          "init --expires 5m",
 		"with --deploy helm; re": "init --invite --deploy helm",
 	} {
 		if code, _, stderr := rhumb(t, strings.Fields(args)...); code != exitUsage || !strings.Contains(stderr, want) {

@@ -115,7 +115,6 @@ has not run yet.`,
 	cmd.Flags().StringVar(&dir, "out", ".", "output `directory`")
 	cmd.Flags().DurationVar(&life, "expires", scaffold.CALifetime, "`lifetime` of the CA, which none of its certificates outlasts")
 	cmd.Flag("expires").DefValue = fmt.Sprintf("%dd", scaffold.CALifetime/day)
-	keepFormer(cmd.Flags(), "days", "expires", "d")
 	return cmd
 }
 

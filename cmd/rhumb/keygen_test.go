@@ -36,7 +36,7 @@ func TestKeygen(t *testing.T) {
 	must("keygen", "region", "eu-west", "--fleet", ca, "--fleet-key", key, "--out", dir,
 		"--endpoint", "https://eu.example.com=192.0.2.1,2001:db8::1", "--endpoint", "http://192.0.2.2:8080", "--max-slots", "64")
 	must("keygen", "director", "ns1", "--fleet", ca, "--fleet-key", key, "--out", dir)
-	must("keygen", "operator", "alice", "--fleet", ca, "--fleet-key", key, "--out", dir, "--days", "30")
+	must("keygen", "operator", "alice", "--fleet", ca, "--fleet-key", key, "--out", dir, "--expires", "30d")
 
 	shared := filepath.Join(dir, "gossip.key")
 	must("keygen", "gossip", "--out", shared)
@@ -76,7 +76,7 @@ func TestKeygen(t *testing.T) {
 		{"keygen revoke " + key + " --fleet " + ca + " --fleet-key " + key + " --list " + list, "not a certificate of this fleet"},
 		{"keygen revoke " + ca + " --fleet " + ca + " --fleet-key " + key + " --list " + shared, "parse revocation list"},
 		{"keygen fleet --out " + dir, "file exists"},
-		{"keygen fleet --days 0 --out " + t.TempDir(), "--expires 0s: must be 1"},
+		{"keygen fleet --expires 0s --out " + t.TempDir(), "--expires 0s: must be 1"},
 		{"keygen region us --fleet " + dir + "/none --fleet-key " + key + " --endpoint http://192.0.2.1 --out " + dir, "rhumb keygen fleet"},
 		{"keygen region us --fleet " + ca + " --fleet-key " + key + " --out " + dir, "endpoint"},
 		{"keygen region US --fleet " + ca + " --fleet-key " + key + " --endpoint http://192.0.2.1 --out " + dir, "label"},

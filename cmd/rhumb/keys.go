@@ -60,6 +60,7 @@ those in the keys.yaml beside the operator's certificate, or else in the agents'
 func newKeysRevoke(t *keyTarget) *cobra.Command {
 	return &cobra.Command{
 		Use: "revoke ID", Short: "Revoke an API key", Args: cobra.ExactArgs(1),
+		Annotations: map[string]string{anyRelease: "true"},
 		Long: `Make agents refuse an API key. Responses that are already running finish, and
 queued requests get 401. In a fleet, this also applies to a key that the agents'
 keys file lists. If this machine's member is down, the command tries the others

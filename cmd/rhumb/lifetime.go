@@ -16,13 +16,12 @@ const day = 24 * time.Hour
 // addLifetime adds the flags for the lifetime of a member's or operator's certificate.
 func addLifetime(flags *pflag.FlagSet, life *time.Duration) {
 	flags.DurationVar(life, "expires", 0, "`lifetime` of the certificate (default: that of rhumb init --cert-expires, or else until the fleet's CA expires)")
-	keepFormer(flags, "days", "expires", "d")
 }
 
 // chooseLifetime returns the value of --expires, or else the default of the fleet whose CA is in caFile. Zero means until
 // the CA expires.
 func chooseLifetime(cmd *cobra.Command, given time.Duration, caFile string) (time.Duration, error) {
-	if cmd.Flags().Changed("expires") || cmd.Flags().Changed("days") {
+	if cmd.Flags().Changed("expires") {
 		return given, checkLifetime("--expires", given)
 	}
 	return scaffold.DirOf(caFile).CertLifetime()

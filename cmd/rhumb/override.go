@@ -68,7 +68,6 @@ func (op *issuer) addIdentityFlags(cmd *cobra.Command) {
 // addCreateFlags adds the flags that apply when creating an override but not when removing one.
 func (op *issuer) addCreateFlags(cmd *cobra.Command) {
 	cmd.Flags().DurationVar(&op.expiry, "expires", day, "`lifetime` of the override, at most 31d")
-	keepFormer(cmd.Flags(), "for", "expires", "")
 	cmd.Flags().BoolVar(&op.force, "force", false, "apply even if regions would be overloaded")
 }
 

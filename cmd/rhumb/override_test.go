@@ -77,7 +77,7 @@ func TestOverrideCommands(t *testing.T) {
 		{"freeze --as carol", exitUsage, "carol.pem: no such file or directory; create the certificate and key with rhumb keygen operator"},
 		{"freeze --as ns1 --reason audit", exitUsage, "overrides require an operator certificate"},
 		{"freeze --as alice", exitUsage, "needs a reason"},
-		{"freeze --as alice --reason audit --for 800h", exitUsage, "at most 31 days"},
+		{"freeze --as alice --reason audit --expires 800h", exitUsage, "at most 31 days"},
 		{"unfreeze --as alice", exitUsage, "no matching override"},
 		{"freeze --as alice --reason audit", exitOK, "freeze, until "},
 		{"freeze --as bob --reason holiday", exitOK, "by alice: audit"},

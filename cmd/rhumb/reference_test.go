@@ -96,9 +96,6 @@ func writeCommand(w io.Writer, top *cobra.Command, common []string) {
 			subcommands = append(subcommands, tableRow(codeSpan(name+strings.TrimPrefix(cmd.Use, cmd.Name())), cmd.Short))
 		}
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			if strings.HasPrefix(f.Usage, formerHelp) {
-				return
-			}
 			row := flagRow(f)
 			if takenBy[row] == nil && !slices.Contains(common, row) {
 				flags = append(flags, row)

@@ -40,7 +40,7 @@ func TestOperatorIsWarnedAndRenewed(t *testing.T) {
 		if got := warning(); (got == "") != (c.warning == "") || !strings.Contains(got, c.warning) {
 			t.Errorf("after %d days: %q, want %q", c.days, got, c.warning)
 		}
-		_, _, stderr := rhumb(t, "invite", "eu", "--listen", "127.0.0.1:0", "--valid", "1ns")
+		_, _, stderr := rhumb(t, "invite", "eu", "--listen", "127.0.0.1:0", "--expires", "1ns")
 		if strings.Contains(stderr, "renewed the operator's") != c.renewed || warning() != "" {
 			t.Errorf("after %d days, invite printed %q, and the warning is %q", c.days, stderr, warning())
 		}

@@ -41,7 +41,7 @@ func TestRenew(t *testing.T) {
 	}
 	expired, stolen, director := loadMemberCert(t, f, "eu", past), loadMemberCert(t, f, "stolen", f.Now), loadMemberCert(t, f, "ns1", f.Now)
 
-	for _, args := range []string{"ns1 missing", "ns1 stolen", "ns1 tls", "fleet", "--days 0"} {
+	for _, args := range []string{"ns1 missing", "ns1 stolen", "ns1 tls", "fleet", "--expires 0s"} {
 		code, _, stderr := rhumb(t, append([]string{"renew", "--dir", f.Dir}, strings.Fields(args)...)...)
 		if code != exitUsage || loadMemberCert(t, f, "ns1", f.Now).KeyID != director.KeyID {
 			t.Errorf("renew %s: exit %d, %s; want a usage error and no change", args, code, stderr)
@@ -59,7 +59,7 @@ func TestRenew(t *testing.T) {
 		})
 	}))
 	defer s.Close()
-	code, stdout, stderr := rhumb(t, "renew", "--dir", f.Dir, "--days", "30", "--apply", "echo delivered", "--wait", "1ns", "--admin", strings.TrimPrefix(s.URL, "http://"))
+	code, stdout, stderr := rhumb(t, "renew", "--dir", f.Dir, "--expires", "30d", "--apply", "echo delivered", "--wait", "1ns", "--admin", strings.TrimPrefix(s.URL, "http://"))
 	if code != exitFailed || !strings.Contains(stderr, "delivered") || !strings.Contains(stderr, "new certificate: eu-west/a\nnot renewed: elsewhere, foreign, for") || strings.Count(stdout, "\n") != 3 {
 		t.Errorf("exit %d\n%s%s", code, stdout, stderr)
 	}
@@ -73,7 +73,7 @@ func TestRenew(t *testing.T) {
 	if _, err := os.Stat(f.Path("replaced/eu-west-" + expired.KeyID.String() + ".pem")); err != nil {
 		t.Errorf("the old certificate was not kept: %v", err)
 	}
-	if code, _, stderr := rhumb(t, "renew", "ns1", "--dir", f.Dir, "--days", "9000"); code != exitOK || !strings.Contains(stderr, "expire with the fleet's CA") {
+	if code, _, stderr := rhumb(t, "renew", "ns1", "--dir", f.Dir, "--expires", "9000d"); code != exitOK || !strings.Contains(stderr, "expire with the fleet's CA") {
 		t.Errorf("a lifetime beyond the CA's: exit %d, %s", code, stderr)
 	}
 }

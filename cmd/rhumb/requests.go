@@ -86,9 +86,6 @@ func addFilterFlags(cmd *cobra.Command, names ...string) {
 	}
 }
 
-// errOldDaemon is the error for a daemon that lacks the routes about pods and recent requests.
-var errOldDaemon = errors.New("the daemon at the admin address is too old to report pods and recent requests; upgrade it")
-
 const howToKnowUsers = "note: a key's users are recorded only after rhumb keys limit KEY --user-from says where requests name them"
 
 var errNoUserFilter = errors.New("the daemon at the admin address is too old to filter by user; upgrade it, or omit --user")
@@ -103,7 +100,7 @@ func getFiltered(cmd *cobra.Command, c *adminclient.Client, path string, params 
 	if _, err := usage.ParseFilter(params); err != nil {
 		return badInput{fmt.Errorf("%s: %w", cmd.CommandPath(), err)}
 	}
-	return describeOldDaemon(getForModel(cmd.Context(), c, path, params, out))
+	return getForModel(cmd.Context(), c, path, params, out)
 }
 
 // getForModel reads a route whose parameter "model" may have any spelling.
@@ -116,14 +113,6 @@ func getForModel(ctx context.Context, c *adminclient.Client, path string, params
 		params.Set("model", string(table.Canonical(regions.ModelName(params.Get("model")))))
 	}
 	return c.Get(ctx, path+"?"+params.Encode(), out)
-}
-
-// describeOldDaemon replaces the error for a missing route with errOldDaemon.
-func describeOldDaemon(err error) error {
-	if adminclient.HasStatus(err, http.StatusNotFound) {
-		return errOldDaemon
-	}
-	return err
 }
 
 // terminalWarnings formats warnings that may quote an agent.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -29,31 +28,18 @@ func TestRequestsOnOneMachine(t *testing.T) {
 		code int
 		text string
 	}{
-		"requests unknown":           {exitFailed, "no record of request unknown"},
-		"requests <id>":              {exitUsage, "is not a request ID"},
-		"requests --limit 501":       {exitUsage, "from 1 to 500"},
-		"status errors --minutes 60": {exitOK, ""},
-		"status errors --minutes 61": {exitUsage, "from 1 to 60"},
-		"status errors --since 61m":  {exitOK, "only the last hour"},
-		"status errors --minutes 0":  {exitUsage, "not in the past"},
-		"status pods --region mars":  {exitUsage, "this agent is in region local"},
+		"requests unknown":          {exitFailed, "no record of request unknown"},
+		"requests <id>":             {exitUsage, "is not a request ID"},
+		"requests --limit 501":      {exitUsage, "from 1 to 500"},
+		"status errors --since 60m": {exitOK, ""},
+		"status errors --since 61m": {exitOK, "only the last hour"},
+		"status errors --since 0m":  {exitUsage, "not in the past"},
+		"status pods --region mars": {exitUsage, "this agent is in region local"},
 	} {
 		if code, _, errs := rhumb(t, strings.Fields(args)...); code != want.code || !strings.Contains(errs, want.text) {
 			t.Errorf("%s: exit %d, %s", args, code, errs)
 		}
 	}
-}
-
-func TestRequestsAndPodsOfAnOldAgent(t *testing.T) {
-	mux := http.NewServeMux()
-	mux.HandleFunc("/api/v1/pods", func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = w.Write([]byte(`[{"id":"p","model":"m","state":"ready","slots":8}]`))
-	})
-	old := httptest.NewServer(mux)
-	defer old.Close()
-	admin := " --admin " + old.Listener.Addr().String()
-	expectOutput(t, "status pods"+admin, `(?s)p +m +ready.*older version`)
-	expectOutput(t, "requests"+admin, `too old to report`)
 }
 
 func TestRequestSaysWhyItLeftItsRegion(t *testing.T) {

@@ -37,7 +37,7 @@ that a terminal or a script has started needs --detach.`,
 		var result restarted
 		err := c.Post(cmd.Context(), daemon.RestartPath, request, &result)
 		if adminclient.HasStatus(err, http.StatusNotFound) || adminclient.HasStatus(err, http.StatusMethodNotAllowed) {
-			return fmt.Errorf("the daemon at %s cannot replace itself, which only rhumb serve of a release after 0.4.0 can; "+
+			return fmt.Errorf("the daemon at %s cannot replace itself, which only rhumb serve can; "+
 				"stop and start it, as with systemctl restart", admin.Address)
 		} else if err != nil {
 			return err

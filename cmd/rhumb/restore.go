@@ -25,6 +25,7 @@ func newRestore() *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
 		Use: "restore FILE [NAME...]", Short: "Rebuild a fleet or a gateway from a backup", Args: cobra.MinimumNArgs(1),
+		Annotations: map[string]string{anyRelease: "true"},
 		Long: `Restore what rhumb backup has saved. Files that exist are kept, and so is every
 later change that a member knows. The command fails if the result does not load.
 

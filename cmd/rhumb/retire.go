@@ -23,9 +23,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// errOldDirector is returned if the director's release cannot check or carry out a retirement.
-var errOldDirector = errors.New("this director's release does not support that; upgrade it, or choose another with --admin")
-
 func newRetire() *cobra.Command {
 	return newGroup("retire", "Remove a model, a region or a director for good", newRetireModel(), newRetireRegion(), newRetireDirector())
 }
@@ -201,8 +198,8 @@ still have it.`, func(name string) error {
 }
 
 func (r *retirement) retireModel(name string) error {
-	if len(r.seen.NameServers) == 0 {
-		return errOldDirector
+	if _, err := access.CheckReleases(r.cmd.Context(), r.client.Get); err != nil {
+		return err
 	}
 	name, err := r.resolveModel(regions.ModelName(name))
 	if err != nil {
@@ -224,7 +221,7 @@ func (r *retirement) retireModel(name string) error {
 		if err != nil {
 			return err
 		}
-		r.out.done("retired it in the fleet; only members of release 0.2.0 or earlier go on serving it")
+		r.out.done("retired it in the fleet")
 		r.out.next("change any route in agent.routes that leads to it; until then, that agent goes on serving it")
 		r.out.next("stop its pods and remove it from agent.models, or it returns on %s", result.Expires.Local().Format(time.DateOnly))
 	}

@@ -36,9 +36,8 @@ its certificates. The other directors then drop its name server from the zone,
 without a restart. The command asks each of them by DNS, and fails unless all
 have done so. It lists the secrets that the director still holds.
 
-Remove its NS record from the parent zone first. Directors of release 0.3.0 or
-earlier need their new configuration and a restart; see --apply. Connect to
-another director. Needs the fleet's key, and is safe to rerun.`, r.retireDirector)
+Remove its NS record from the parent zone first. Connect to another director.
+Needs the fleet's key, and is safe to rerun.`, r.retireDirector)
 	cmd.Example = "  rhumb retire director ns3"
 	r.addRevocationFlags(cmd)
 	cmd.Flags().StringVar(&r.apply, "apply", "", "shell `command` to run before the revocation, such as one that updates the parent zone")
@@ -48,11 +47,8 @@ another director. Needs the fleet's key, and is safe to rerun.`, r.retireDirecto
 }
 
 func (r *directorRetirement) retireDirector(name string) error {
-	switch {
-	case r.seen.Director == name:
+	if r.seen.Director == name {
 		return badInput{fmt.Errorf("this is the admin API of %s itself; choose a director that stays with --admin", name)}
-	case len(r.seen.NameServers) == 0 && !r.force:
-		return errOldDirector
 	}
 	change := scaffold.RetireDirector(name)
 	described, err := r.checkDescription(change)
@@ -91,7 +87,7 @@ func (r *directorRetirement) retireDirector(name string) error {
 	case err == nil:
 		r.out.done("the other directors no longer list it as a name server")
 	case !r.force || r.cmd.Context().Err() != nil:
-		return fmt.Errorf("%w; run the command again once they are reachable. If one runs release 0.3.0 or earlier, %s and restart it", err, deliver)
+		return fmt.Errorf("%w; run the command again once they are reachable", err)
 	default:
 		r.out.next("%v; %s", err, deliver)
 	}

@@ -122,7 +122,7 @@ func (r *rotation) throughGossip() (string, error) {
 		return "", err
 	}
 	if !oldDirector {
-		// A write can fail although the file looked writable, and older members do not report read-only files.
+		// A write can fail although the file looked writable.
 		err := awaitMembers(r.cmd, r.wait, "saved the new key", func() ([]string, error) {
 			return r.members(func(k operator.Keyring) bool { return !slices.Contains(k.File, added.ID) })
 		})

@@ -89,7 +89,7 @@ func printStatus(cmd *cobra.Command, c *adminclient.Client, out io.Writer, keeps
 		return err
 	}
 	var warnings []string
-	_ = c.Get(cmd.Context(), "/api/v1/warnings", &warnings) // older directors do not have this route
+	_ = c.Get(cmd.Context(), "/api/v1/warnings", &warnings) // the status is useful without them
 	var overview adminapi.Overview
 	_ = c.Get(cmd.Context(), overviewPath, &overview) // nor this one
 	attention := formatProviders(overview.Providers) + formatLeftOut(overview.LeftOut) + formatBusy(&overview) + formatFindings(overview.Attention, warnings)
@@ -208,7 +208,7 @@ that long after a change. -o json prints the full views.`,
 				return err
 			}
 			var overview adminapi.Overview
-			_ = c.Get(cmd.Context(), overviewPath, &overview) // agents and older directors do not have this route
+			_ = c.Get(cmd.Context(), overviewPath, &overview) // agents do not have this route
 			for i, m := range s.Members {
 				if j := slices.IndexFunc(overview.Members, func(x diagnostics.Member) bool { return x.Name == m.Name }); j >= 0 {
 					s.Members[i].Report = overview.Members[j].Report

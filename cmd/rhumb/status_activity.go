@@ -38,7 +38,6 @@ failed attempts after which a request went on. Pass an EXAMPLE to rhumb requests
 func withActivity(daemon *adminclient.Options, format func(usage.Activity) fmt.Stringer, cmd *cobra.Command) *cobra.Command {
 	addFilterFlags(cmd, "region", "model")
 	cmd.Flags().String("since", "15m", "`start` of the period, within the last hour: "+pastSyntax)
-	keepFormer(cmd.Flags(), "minutes", "since", "m")
 	cmd.Args = cobra.NoArgs
 	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		const keptMinutes = 60
@@ -52,9 +51,6 @@ func withActivity(daemon *adminclient.Options, format func(usage.Activity) fmt.S
 			return badInput{fmt.Errorf("--since %s: that is not in the past", cmd.Flag("since").Value)}
 		}
 		if minutes > keptMinutes {
-			if cmd.Flags().Changed("minutes") {
-				return badInput{fmt.Errorf("--minutes %d: want a number from 1 to %d", minutes, keptMinutes)}
-			}
 			cmd.PrintErrln("warning: this covers only the last hour, which is all that agents keep")
 		}
 		var a usage.Activity

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"net/url"
 
@@ -20,16 +18,7 @@ func newStatusPods(daemon *adminclient.Options) *cobra.Command {
 		Example: "  rhumb status pods\n  rhumb status pods --region eu-west --model llama",
 		RunE: withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 			var all adminapi.Verdicts
-			err := getFiltered(cmd, c, "/api/v1/verdicts", url.Values{}, &all)
-			var old []oldPod
-			if errors.Is(err, errOldDaemon) && c.Get(cmd.Context(), "/api/v1/pods", &old) == nil {
-				err, all.Warnings = nil, []string{"this agent runs an older version, so all its pods are listed, with their states"}
-				all.Pods = mapSlice(old, func(p oldPod) adminapi.Pod {
-					p.Verdict = cmp.Or(p.Verdict, p.State)
-					return p.Pod
-				})
-			}
-			if err != nil {
+			if err := getFiltered(cmd, c, "/api/v1/verdicts", url.Values{}, &all); err != nil {
 				return err
 			}
 			cmd.PrintErr(terminalWarnings(all.Warnings))
@@ -38,12 +27,6 @@ func newStatusPods(daemon *adminclient.Options) *cobra.Command {
 	}
 	addFilterFlags(cmd, "region", "model")
 	return cmd
-}
-
-// oldPod is a pod as listed by an agent that has no verdicts.
-type oldPod struct {
-	adminapi.Pod
-	State string `json:"state"`
 }
 
 // podList is the output of rhumb status pods.

@@ -164,8 +164,8 @@ func formatSlots(slots float64, proven *float64) string {
 }
 
 func formatTTFT(m *adminapi.Model) string {
-	if ms := cmp.Or(m.ClientTTFT, m.TTFT+m.Wait); ms > 0 { // older directors send only the parts
-		return fmt.Sprintf("%.0fms", ms)
+	if m.ClientTTFT > 0 {
+		return fmt.Sprintf("%.0fms", m.ClientTTFT)
 	}
 	return ""
 }

@@ -15,7 +15,7 @@ func formatVersions(members []diagnostics.Member) string {
 	names := map[string][]string{}
 	for _, m := range members {
 		if !m.Down {
-			version := cmp.Or(m.Version, "unknown (not received yet, or 0.4.0 or earlier)")
+			version := cmp.Or(m.Version, "unknown (not received yet)")
 			names[version] = append(names[version], m.Name)
 		}
 	}

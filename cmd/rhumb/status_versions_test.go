@@ -13,7 +13,7 @@ func TestVersionsNameMembersOnlyIfTheyDiffer(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	members[2].Down = false
-	if got := formatVersions(members); got != "version 1.0 on ns1, eu/a\nversion unknown (not received yet, or 0.4.0 or earlier) on us/a\n" {
+	if got := formatVersions(members); got != "version 1.0 on ns1, eu/a\nversion unknown (not received yet) on us/a\n" {
 		t.Errorf("got %q", got)
 	}
 }

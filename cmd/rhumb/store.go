@@ -45,6 +45,12 @@ func (f *changeFlags) runOn(t target, do storeCommand, cmd *cobra.Command, args 
 		}
 		return filestore.SaveSecret(t.Pepper, keyring.HashSize)
 	}
+	if needsSupportedMembers(cmd) {
+		// The files can be edited whether or not their gateway responds.
+		if _, err := access.CheckReleases(cmd.Context(), files.Fetch); err != nil && !errors.Is(err, access.ErrUnchecked) {
+			return err
+		}
+	}
 	err := t.work(cmd, func() error { return do(cmd.Context(), store{files, cmd, t}, args) })
 	if makesChanges(cmd) { // even one that has failed may have saved some
 		err = errors.Join(err, carryChanges(cmd, ""))

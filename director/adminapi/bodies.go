@@ -15,8 +15,7 @@ type Preflight struct {
 	Strains []string `json:"strains"` // the overloads that the overrides would cause or worsen
 	// Unproven warns of the models that may not fit. They do not prevent an override.
 	Unproven []string `json:"unproven,omitempty"`
-	// GameDay is absent in release 0.6.0 and earlier.
-	GameDay *GameDay `json:"game_day,omitempty"`
+	GameDay  *GameDay `json:"game_day,omitempty"`
 }
 
 // SignedOverride is the request body of POST /api/v1/overrides.

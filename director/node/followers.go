@@ -7,7 +7,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/director/internal/spillfeed"
 	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
@@ -117,15 +116,4 @@ func (n *Node) reportLeftOut(w *routingState) {
 	diagnostics.Set(n.log, "fleet names", diagnostics.Problem{
 		Kind: diagnostics.Other, Title: "The fleet has too many names", Remedy: "Unload adapters or models, or split the fleet.",
 	}, tooMany)
-
-	var unsent error
-	for _, p := range w.table.Regions {
-		if len(w.table.Services) > spillfeed.EarlierReleaseRows+1 && spillfeed.HasEarlierRelease(w.inputs.Snapshot, p.ID) {
-			unsent = fmt.Errorf("an agent of %s runs release 0.4.0 or earlier, which takes spillover targets for %d of the fleet's %d planned models",
-				p.ID, spillfeed.EarlierReleaseRows, len(w.table.Services)-1)
-		}
-	}
-	diagnostics.Set(n.log, "earlier release", diagnostics.Problem{
-		Kind: diagnostics.Other, Title: "A region cannot spill over all models", Remedy: "Upgrade its agents.",
-	}, unsent)
 }

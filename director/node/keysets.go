@@ -101,14 +101,10 @@ func describeSets(statuses []*regions.Status, hashOf func(*regions.Status) uint6
 }
 
 // keySetWarnings returns a warning if the live agents do not all accept the same API keys and token issuers. A revoked
-// key then still works in some regions, and a new one cannot spill over to them. Agents of older releases report only a
-// hash of their files, or none.
+// key then still works in some regions, and a new one cannot spill over to them.
 func keySetWarnings(s regions.Snapshot, now time.Time) []string {
 	live := liveStatuses(s, now)
 	sets := describeSets(live, func(s *regions.Status) uint64 { return s.Access.Keys })
-	if sets == "" && slices.ContainsFunc(live, func(s *regions.Status) bool { return s.Access.Keys == 0 }) {
-		sets = describeSets(live, func(s *regions.Status) uint64 { return s.ConfigHash })
-	}
 	sets = cmp.Or(sets, describeSets(live, func(s *regions.Status) uint64 { return s.Access.Audiences }))
 	if sets == "" {
 		return nil
@@ -130,11 +126,8 @@ func uncoveredWarnings(live []*regions.Status, set *gossip.ChangeSet) []string {
 	if set.Len() == 0 {
 		return nil
 	}
-	return slices.Concat(
-		warnOf(agentsWith(live, func(a regions.Access) bool { return a.Changes == 0 }),
-			"not covered by rhumb keys and rhumb routes: a revoked key may still work there; upgrade, or edit the files there"),
-		warnOf(agentsWith(live, func(a regions.Access) bool { return a.Unusable > 0 }),
-			"cannot read the settings of some keys or routes, and will refuse those keys; upgrade to the operator's release"))
+	return warnOf(agentsWith(live, func(a regions.Access) bool { return a.Unusable > 0 }),
+		"cannot read the settings of some keys or routes, and will refuse those keys; upgrade to the operator's release")
 }
 
 // maxConflictWarnings bounds the warnings about concurrent changes. Resolving those brings up the others.

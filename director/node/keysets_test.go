@@ -16,9 +16,9 @@ func TestKeySetWarnings(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	report := func(agent string, hash uint64, age time.Duration) regions.Report {
 		region, _, _ := strings.Cut(agent, "/")
-		return regions.Report{Heard: now.Add(-age), Status: &regions.Status{Region: regions.ID(region), Agent: regions.AgentID(agent), ConfigHash: hash << 32}}
+		return regions.Report{Heard: now.Add(-age), Status: &regions.Status{Region: regions.ID(region), Agent: regions.AgentID(agent), Access: regions.Access{Keys: hash << 32}}}
 	}
-	reports := []regions.Report{report("eu/a", 1, 0), report("us/a", 1, 0), report("us/older-release", 0, 0), report("us/stopped", 3, time.Minute)}
+	reports := []regions.Report{report("eu/a", 1, 0), report("us/a", 1, 0), report("us/without-a-hash", 0, 0), report("us/stopped", 3, time.Minute)}
 	if got := keySetWarnings(regions.NewSnapshot(reports), now); got != nil {
 		t.Errorf("got %q for live agents that agree", got)
 	}
@@ -46,7 +46,7 @@ func TestAccessProblems(t *testing.T) {
 	expect(keysDiffer, "different key sets", regions.Access{Changes: 1, Keys: 1, Routes: 1, Audiences: 2})
 	expect(routesDiffer, "different model routes", regions.Access{Changes: 1, Keys: 1, Routes: 2})
 	if found := d.accessProblems()[keysDiffer]; found != nil {
-		t.Errorf("got %q for a release that reports no audiences", found)
+		t.Errorf("got %q for an agent that reports no audiences", found)
 	}
 	expect(keysDiffer, "different key sets", regions.Access{Changes: 1, Keys: 2, Routes: 1})
 	if found := d.accessWarnings(); len(found) != 1 {
@@ -62,7 +62,6 @@ func TestAccessProblems(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(changesConflict, "the key k was changed concurrently: the removal by alice", same)
-	expect(agentsUncovered, "not covered", regions.Access{})
 	expect(agentsUncovered, "cannot read", regions.Access{Changes: 1, Unusable: 1})
 	expect(changesUnsaved, "us-east/", regions.Access{Changes: 1, Unsaved: true})
 }

@@ -120,7 +120,7 @@ func (n *Node) assess(traffic func(*director.Table, *director.Inputs, []adminapi
 		o.NameServers = append(o.NameServers, x)
 	}
 	o.Members = n.gossip.Reports()
-	o.Attention = overview.Attention(o, w.table, w.inputs.Cells, slices.Concat(n.findings(w), failingPods, overview.Members(o.Members), n.correctionFindings(o.Members)))
+	o.Attention = overview.Attention(o, w.table, w.inputs.Cells, slices.Concat(n.findings(w), failingPods, overview.Members(o.Members)))
 	w.noteSharers(o.Attention)
 	d.onsets.Stamp(o.Attention, o.Time)
 	return o

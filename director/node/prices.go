@@ -5,12 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/director/internal/overview"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
-	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
 // fleetPrices follows the prices and corrections among the fleet's changes.
@@ -65,18 +62,4 @@ func (n *Node) adminPreview(r *http.Request) (any, error) {
 	preview, err := n.prices.ServePreview(r, members...)
 	preview.Warnings = append(preview.Warnings, unread...)
 	return preview, err
-}
-
-// correctionFindings names the members that have joined with an older release after a price was corrected.
-func (n *Node) correctionFindings(members []diagnostics.Member) []adminapi.Finding {
-	if len(n.totals.Terms().Corrections) == 0 {
-		return nil
-	}
-	var texts []string
-	for _, m := range members {
-		if m.Version != "" && !m.CorrectsPrices && !m.Down {
-			texts = append(texts, m.Name+" runs release 0.5.0, whose reports and budgets ignore the corrections of prices; upgrade it")
-		}
-	}
-	return overview.AccessDrift.Warnings(texts)
 }

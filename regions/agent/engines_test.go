@@ -147,11 +147,6 @@ func TestAdapters(t *testing.T) {
 	if state, passes := eu.checkHealth("sql", ""); state != "serving" || !passes {
 		t.Errorf("the adapter's health is %q", state)
 	}
-	m.sends(eu, spillRowFrom("eu-west", "org/base:8b"))
-	m.waitForRegion("eu-west", "an earlier release's director gets an entry for the adapter", func(r *regions.Region) bool {
-		base, sql := r.Model("org/base:8b"), r.Model("sql")
-		return sql != nil && sql.Slots == regions.Slots(3) && sql.PoolID == base.PoolID && sql.Arrivals == 0
-	})
 
 	// No pod of this region has the adapter, and its credential must stay here.
 	o, _ = m.options("us-east")

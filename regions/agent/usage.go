@@ -192,7 +192,6 @@ func (a *Agent) withUsagePages(h http.Handler) http.Handler {
 			}
 		})
 	})
-	mux.HandleFunc("GET "+usage.PagePath, a.serveTotals)
 	mux.HandleFunc("GET "+totals.Prefix, a.serveTotals)
 	mux.HandleFunc("POST "+totals.ReceiptPath, func(http.ResponseWriter, *http.Request) { a.records.receipts.Add(1) })
 	return mux

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"net"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
@@ -48,13 +48,17 @@ func TestUsageSurvivesRestart(t *testing.T) {
 
 	inVirtualTime(t, func(m *members) {
 		t, s := m.t, start(m)
-		w := get(s.withUsagePages(http.NotFoundHandler()), usage.PagePath)
-		var page usage.Page
-		if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil || len(page.Rows) != 1 {
-			t.Fatalf("a director would get %s", w.Body)
+		director, pages := totals.New("", time.Now), s.withUsagePages(http.NotFoundHandler())
+		from := totals.Source{Get: func(target string) ([]byte, error) { return get(pages, target).Body.Bytes(), nil }}
+		if err := director.Copy(from, new(totals.Cursor)); err != nil {
+			t.Fatal(err)
+		}
+		copied, err := director.Report(usage.Query{Since: "0000-01-01", Until: "9999-12-31", By: []string{"day"}})
+		if err != nil || len(copied.Rows) != 1 {
+			t.Fatalf("a director would get %+v, %v", copied, err)
 		}
 		const want = `"rows":[{"model":"llama","requests":1,"input_tokens":7,"cached_tokens":0,"output_tokens":2,"estimated_tokens":0}]`
-		if got := get(s.admin, "/api/v1/usage?since="+page.Rows[0].Day).Body.String(); !strings.Contains(got, want) {
+		if got := get(s.admin, "/api/v1/usage?since="+copied.Rows[0].Day).Body.String(); !strings.Contains(got, want) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 		if status := get(s.admin, "/api/v1/usage?by=pod").Code; status != http.StatusBadRequest {

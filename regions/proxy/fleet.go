@@ -38,7 +38,7 @@ type regionError struct{ error }
 // Unwrap returns the cause.
 func (e regionError) Unwrap() error { return e.error }
 
-// errOtherWeights is the error for a continuation that a region of an earlier release has served without checking.
+// errOtherWeights is the error for a continuation whose region has not confirmed its weights.
 var errOtherWeights = errors.New("the region does not confirm that it has the same weights")
 
 // chooseRegion claims a region of the exchange's Fleet.

@@ -6,7 +6,6 @@ import (
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
-	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
 // A client's proxy leaves the probes of an OpenAI stream to the region that continues it; see package resume.
@@ -49,13 +48,4 @@ func (s *stream) serveHandover() (*http.Response, error) {
 // refusesHandover reports whether a region's probes have shown that the stream cannot be continued.
 func refusesHandover(res *http.Response) bool {
 	return res.Header.Get(ReasonHeader) == notResumableReason
-}
-
-// ignoredHandover reports whether a region of an earlier release has passed a handover on to its pod, which has run or
-// rejected it. err is the result of sending it.
-func (s *stream) ignoredHandover(err error) bool {
-	if s.openai == nil || !s.openai.HandedOver() {
-		return false
-	}
-	return err == nil || errors.As(err, new(*resume.RefusalError)) && !refusesHandover(s.x.current.res)
 }

@@ -174,12 +174,6 @@ func (x *exchange) needWeightsOf(a *attempt, s *stream) {
 // launch sends the probes, if any, and then the continuation.
 func (s *stream) launch() error {
 	err := s.relaunch()
-	if s.ignoredHandover(err) {
-		s.release()
-		if err = s.openai.Advance(); err == nil {
-			err = s.relaunch()
-		}
-	}
 	for err == nil && s.openai != nil && s.openai.Probing() {
 		if err = s.finishProbe(); err == nil {
 			err = s.relaunch()

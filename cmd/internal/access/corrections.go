@@ -32,13 +32,13 @@ type CorrectionPlan struct {
 	savedTotals string
 }
 
-// PlanCorrection finds out what a price changes if it applies from a past day on. It fails unless all members and the stored
+// PlanCorrection finds out what a price changes if it applies from a past day on. It fails unless the stored
 // totals allow that. savedTotals is the path of the totals of a gateway that may be stopped, or "".
 func PlanCorrection(ctx context.Context, s Store, item budget.Item, price budget.Price, since time.Time, savedTotals string) (*CorrectionPlan, error) {
 	if err := cmp.Or(item.Validate(), price.Validate()); err != nil {
 		return nil, Invalid(err)
 	}
-	v, err := surveyFor(ctx, s, correctsPrices)
+	v, err := takeSurvey(ctx, s)
 	if err != nil {
 		return nil, err
 	}

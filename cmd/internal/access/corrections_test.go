@@ -33,19 +33,11 @@ func (s totalsStore) Fetch(ctx context.Context, path string, out any) error {
 	return err
 }
 
-func TestCorrectionAndOlderReleases(t *testing.T) {
-	const current = `"version":"v2","corrects_prices":true`
-	for _, c := range []struct{ member, provider, want string }{
-		{member: current, want: "lab 1000000 0 2"},
-		{member: current + `,"down":true`, want: "lab 1000000 0 2"},
-		{member: current, provider: "acme", want: "do not separate tokens by provider"},
-		{member: `"version":"v1"`, want: "later release than 0.5.0; upgrade and restart eu/a"},
-		{member: `"version":"v2"},{"name":"ns1","version":"v1"`, want: "upgrade and restart ns1"},
-		{member: `"version":"v1","down":true`, want: "eu/a; start or retire"},
-	} {
+func TestCorrectionOfUsageWithoutABasis(t *testing.T) {
+	for _, c := range []struct{ provider, want string }{{"", "lab 1000000 0 2"}, {"acme", "do not separate tokens by provider"}} {
 		now := time.Now()
 		s := totalsStore{cannedStore{teams: oneTeam, bodies: map[string]string{
-			overviewPath:    `{"director":"ns1","members":[{"name":"eu/a",` + c.member + `}]}`,
+			overviewPath:    `{}`,
 			"/api/v1/names": `[{"name":"llama"},{"name":"tuned","base":"llama"}]`,
 		}}, totals.New("", time.Now)}
 		s.totals.Begin("")

@@ -19,8 +19,7 @@ const (
 	Applied     DeliveryState = "applied"
 	Pending     DeliveryState = "pending"
 	Unreachable DeliveryState = "unreachable"
-	Expired     DeliveryState = "expired"     // its certificate
-	NotCovered  DeliveryState = "not covered" // an older release
+	Expired     DeliveryState = "expired" // its certificate
 )
 
 // AgentDelivery is one agent's state and latest report.
@@ -76,8 +75,6 @@ func (d *Delivery) update(latest operator.Coverage) {
 			state = Applied
 		case a.Expired:
 			state = Expired
-		case a.Changes == "":
-			state = NotCovered
 		case !a.Live:
 			state = Unreachable
 		}
@@ -136,7 +133,6 @@ func (d *Delivery) String() string {
 		{"pending in %s", isIn(Pending)},
 		{"warning: unreachable, and will apply it on returning: %s", isIn(Unreachable)},
 		{"warning: not applied in %s, where a certificate has expired", isIn(Expired)},
-		{"warning: not covered: %s; an older release runs there, so edit its files or upgrade it", isIn(NotCovered)},
 		{"warning: some settings are too new for %s, where such keys are refused and such routes ignored", func(a AgentDelivery) bool { return a.Unusable > 0 }},
 	} {
 		if where := d.where(line.matches); where != "" {

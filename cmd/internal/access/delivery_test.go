@@ -12,13 +12,13 @@ func TestDelivery(t *testing.T) {
 		region, _, _ := strings.Cut(name, "/")
 		return operator.AgentCoverage{Agent: name, Region: region, Changes: changes, Live: live}
 	}
-	away, old := agent("ap/a", "before", false), agent("sa/a", "", true)
+	away, mute := agent("ap/a", "before", false), agent("sa/a", "", true)
 	d := NewDelivery(operator.Coverage{Changes: "mine", Agents: []operator.AgentCoverage{away, agent("eu/a", "mine", true)}})
 	// Another operator's change follows before all agents have reported.
 	d.update(operator.Coverage{Changes: "later", Agents: []operator.AgentCoverage{
-		away, agent("eu/a", "latest", true), agent("eu/b", "later", true), old, agent("us/a", "mine", true), agent("us/b", "before", true),
+		away, agent("eu/a", "latest", true), agent("eu/b", "later", true), mute, agent("us/a", "mine", true), agent("us/b", "before", true),
 	}})
-	for _, want := range []string{"applied in eu, us/a\n", "pending in us/b\n", "on returning: ap\n", "not covered: sa;"} {
+	for _, want := range []string{"applied in eu, us/a\n", "pending in sa, us/b\n", "on returning: ap"} {
 		if !strings.Contains(d.String(), want) || d.Complete {
 			t.Errorf("want %q in an incomplete delivery:\n%s", want, d)
 		}

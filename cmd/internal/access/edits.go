@@ -54,7 +54,7 @@ func (p *Preview) Records(ctx context.Context, kind string) (Records, error) {
 // Fetch implements [Store].
 func (p *Preview) Fetch(ctx context.Context, path string, out any) error {
 	body, known := p.bodies[path]
-	if !known || path == overviewPath { // which is polled
+	if !known {
 		if err := p.Store.Fetch(ctx, path, &body); err != nil {
 			return err
 		}
@@ -63,7 +63,7 @@ func (p *Preview) Fetch(ctx context.Context, path string, out any) error {
 	return json.Unmarshal(body, out)
 }
 
-// Check returns an error unless every daemon can apply all the edits, and the warnings of the single commands.
+// Check returns an error unless all the edits can be applied, and the warnings of the single commands.
 func (p *Preview) Check(ctx context.Context) (warnings []string, err error) {
 	for _, check := range []func(context.Context) ([]string, error){p.checkKeys, p.checkBook, p.checkGrants} {
 		more, err := check(ctx)
@@ -118,8 +118,7 @@ func (p *Preview) checkBook(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	v.readNames(ctx, p)
-	warnings := v.warnings
-	v.warnings = nil
+	var warnings []string
 	mayLackPrices := false
 	for _, e := range p.edits {
 		switch record := e.Record.(type) {

@@ -3,20 +3,18 @@ package access
 import (
 	"context"
 	"errors"
-	"net/http"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // ReadNames returns a daemon's table of models, without routes. fetch reads a path of its admin API. The table is empty
-// for release 0.5.0 or earlier, so that each name means itself, as it does to that daemon.
+// if no gateway can be asked, so that each name means itself.
 func ReadNames(ctx context.Context, fetch func(ctx context.Context, path string, out any) error) (*names.Table, error) {
 	var all []names.Summary
 	err := fetch(ctx, names.Path, &all)
-	if errors.Is(err, ErrNoGateway) || adminclient.HasStatus(err, http.StatusNotFound) {
+	if errors.Is(err, ErrNoGateway) {
 		err = nil
 	}
 	return names.FromSummaries(all), err
@@ -35,7 +33,7 @@ func (records Records) Routes() (routes []names.Route) {
 }
 
 // knownNames returns every spelling in a table, and the names that only the regions' statuses have: the routes in
-// configuration files, and all names if the daemon is too old to have a table.
+// configuration files.
 func knownNames(table *names.Table, all []adminapi.Region) (known []string) {
 	for _, e := range table.Entries() {
 		for _, name := range table.SpellingsOf(e.Name) {

@@ -34,7 +34,7 @@ func (v *survey) setPrice(ctx context.Context, s Store, item budget.Item, price 
 	if len(unused) == 0 {
 		unused = slices.Concat(v.shadowed(item), v.unhosted(item))
 	}
-	return slices.Concat(v.warnings, unit, unused)
+	return slices.Concat(unit, unused)
 }
 
 const (
@@ -127,7 +127,7 @@ func (v *survey) unhosted(item budget.Item) []string {
 // than the name's own. It is silent if no price is set.
 func CheckRoutePrices(ctx context.Context, s Store, name regions.ModelName) []string {
 	book, err := readBook(ctx, s)
-	if err != nil || len(book.Prices) == 0 { // release 0.4.0 has no prices
+	if err != nil || len(book.Prices) == 0 {
 		return nil
 	}
 	v := &survey{book: book}

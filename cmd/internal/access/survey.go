@@ -16,16 +16,10 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-const (
-	overviewPath = "/api/v1/overview"
-	// reportWait is how long members may take to report their versions to a director that has just started.
-	reportWait = 7 * time.Second
-)
+const overviewPath = "/api/v1/overview"
 
 // survey is what a change to teams, prices or monthly limits depends on.
 type survey struct {
@@ -34,58 +28,20 @@ type survey struct {
 	overview *adminapi.Overview // nil if no gateway can be asked
 	names    names.Table
 	namesErr error
-	warnings []string
 }
 
-// feature is something that earlier releases cannot apply.
-type feature struct {
-	name        string
-	lastWithout string // release
-	isIn        func(diagnostics.Report) bool
-	// outlastsOutage lets operators go on using it while members of unknown releases are down.
-	outlastsOutage bool
-}
-
-var (
-	hasBudgets     = feature{name: "teams, prices and monthly limits", lastWithout: "0.4.0", isIn: hasVersion, outlastsOutage: true}
-	correctsPrices = feature{name: "corrections of prices", lastWithout: "0.5.0", isIn: func(r diagnostics.Report) bool { return r.CorrectsPrices }}
-	namesUsers     = feature{name: "keys that name their users", lastWithout: "0.6.0", isIn: func(r diagnostics.Report) bool { return r.NamesUsers }}
-	importsTokens  = feature{name: "keys with a sha256", lastWithout: "0.6.0", isIn: namesUsers.isIn} // one release added both
-)
-
-func hasVersion(r diagnostics.Report) bool { return r.Version != "" }
-
-// takeSurvey fails unless every daemon can apply teams, prices and monthly limits.
-func takeSurvey(ctx context.Context, s Store) (*survey, error) { return surveyFor(ctx, s, hasBudgets) }
-
-// surveyFor fails unless every daemon has a feature.
-func surveyFor(ctx context.Context, s Store, needed feature) (*survey, error) {
+// takeSurvey reads the teams, prices and models.
+func takeSurvey(ctx context.Context, s Store) (*survey, error) {
 	book, bookErr := readBook(ctx, s) // this also waits for a director that is starting
 	v := &survey{book: book, onlyKeys: errors.Is(bookErr, ErrOnlyKeys)}
 	if v.onlyKeys {
 		bookErr = nil
 	}
-	o, err := awaitVersions(ctx, s)
-	if errors.Is(err, ErrNoGateway) {
-		v.readNames(ctx, s)
-		return v, bookErr
-	} else if err != nil {
+	if err := s.Fetch(ctx, overviewPath, &v.overview); err != nil && !errors.Is(err, ErrNoGateway) {
 		// The cause is not wrapped, because an agent's 404 would be taken for that of a daemon without changes.
-		return nil, cmp.Or(bookErr, errors.New("nothing was changed, because the members' releases could not be checked: "+err.Error()))
+		return nil, cmp.Or(bookErr, fmt.Errorf("%w: %s", ErrUnchecked, err.Error()))
 	}
-	v.overview = o
 	v.readNames(ctx, s)
-	older, down := membersWithout(o, needed.isIn)
-	// Once teams or prices are in use, an outage must not keep an operator from changing them.
-	mayBeDown := needed.outlastsOutage && len(book.Teams)+len(book.Prices) > 0
-	switch {
-	case len(older) > 0:
-		return nil, fmt.Errorf("nothing was changed, because %s need a later release than %s; upgrade and restart %s", needed.name, needed.lastWithout, strings.Join(older, ", "))
-	case len(down) > 0 && !mayBeDown:
-		return nil, fmt.Errorf("nothing was changed, because these members are down, and may run release %s or earlier: %s; start or retire them", needed.lastWithout, strings.Join(down, ", "))
-	case len(down) > 0:
-		v.warnings = []string{"these members are down, and must return with a later release than " + needed.lastWithout + ": " + strings.Join(down, ", ")}
-	}
 	return v, bookErr
 }
 
@@ -95,49 +51,6 @@ func (v *survey) readNames(ctx context.Context, s Store) {
 	routes, routesErr := s.Records(ctx, gossip.RouteChange)
 	v.names = *table.WithRoutes(routes.Routes())
 	v.namesErr = cmp.Or(tableErr, routesErr)
-}
-
-// awaitVersions returns the overview once all running members have reported a version, or have had the time to.
-func awaitVersions(ctx context.Context, s Store) (*adminapi.Overview, error) {
-	for end := time.Now().Add(reportWait); ; {
-		o := new(adminapi.Overview)
-		if err := s.Fetch(ctx, overviewPath, o); err != nil {
-			return nil, err
-		}
-		if older, _ := membersWithout(o, hasVersion); len(older) == 0 || len(o.Members) == 0 || time.Now().After(end) {
-			return o, nil
-		}
-		if !wakeup.Sleep(ctx, time.Second/2) {
-			return nil, ctx.Err()
-		}
-	}
-}
-
-// membersWithout names the members whose reports lack a feature. It omits agents that others have replaced.
-func membersWithout(o *adminapi.Overview, has func(diagnostics.Report) bool) (running, down []string) {
-	switch {
-	case len(o.Members) == 0 && o.Standalone:
-		return []string{"the running gateway"}, nil
-	case len(o.Members) == 0:
-		return []string{o.Director}, nil
-	}
-	for _, m := range o.Members {
-		replaces := func(other diagnostics.Member) bool {
-			return m.Role == "agent" && other.Role == "agent" && other.Region == m.Region && !other.Down
-		}
-		switch {
-		case has(m.Report):
-		case o.Standalone:
-			running = append(running, "the running gateway")
-		case m.Name == o.Director: // it drops what it does not know from the reports of the others
-			return []string{m.Name}, nil
-		case !m.Down:
-			running = append(running, m.Name)
-		case !slices.ContainsFunc(o.Members, replaces):
-			down = append(down, m.Name)
-		}
-	}
-	return running, down
 }
 
 // readBook returns the teams and prices as a gateway has them.
@@ -214,29 +127,16 @@ func countingNotes(before, after quota.Limits, now time.Time) (notes []string) {
 	return notes
 }
 
-// CheckBudgets returns an error unless the teams of new keys exist, and all daemons can apply those, their monthly
-// limits, imported tokens and settings for users.
+// CheckBudgets returns an error unless the teams of new keys exist, and warns of the models that their budgets exclude.
 func CheckBudgets(ctx context.Context, s Store, keys ...keyring.Key) (warnings []string, err error) {
-	usesBudgets := func(k keyring.Key) bool { return k.Team != "" || k.Limits.Budget != 0 || k.Limits.TokensPerMonth != 0 }
-	hasUsers := func(k keyring.Key) bool { return k.UserFrom != "" }
-	hasUserBudget := func(k keyring.Key) bool { return k.UserLimits.Budget != 0 }
-	isImported := func(k keyring.Key) bool { return k.Imported || k.Previous.Imported }
-	var needed feature
-	switch {
-	case slices.ContainsFunc(keys, isImported):
-		needed = importsTokens
-	case slices.ContainsFunc(keys, hasUsers):
-		needed = namesUsers
-	case slices.ContainsFunc(keys, usesBudgets), slices.ContainsFunc(keys, hasUserBudget):
-		needed = hasBudgets
-	default:
+	hasBudget := func(k keyring.Key) bool { return k.Limits.Budget != 0 || k.UserLimits.Budget != 0 }
+	if !slices.ContainsFunc(keys, func(k keyring.Key) bool { return k.Team != "" || k.Limits.TokensPerMonth != 0 || hasBudget(k) }) {
 		return nil, nil
 	}
-	v, err := surveyFor(ctx, s, needed)
+	v, err := takeSurvey(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	warnings = v.warnings
 	for _, k := range keys {
 		team, exists := v.book.Teams[k.Team]
 		switch {
@@ -246,7 +146,7 @@ func CheckBudgets(ctx context.Context, s Store, keys ...keyring.Key) (warnings [
 		default:
 			return nil, Invalid(noSuchTeam(k.Team, slices.Sorted(maps.Keys(v.book.Teams))))
 		}
-		if k.Limits.Budget != 0 || team.Limits.Budget != 0 || hasUserBudget(k) {
+		if hasBudget(k) || team.Limits.Budget != 0 {
 			warnings = append(warnings, v.unpriced(&k)...)
 		}
 	}

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -10,44 +11,23 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
-	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 var oneTeam = Records{"lab": {Kind: gossip.TeamChange, Name: "lab", Record: []byte("{}")}}
 
 // A write to the canned store would panic.
-func TestNothingChangesBesideAnOlderMember(t *testing.T) {
-	for overview, want := range map[string]string{
-		`{"standalone":true}`: "restart the running gateway",
-		`{"director":"ns1"}`:  "restart ns1",
-		`{"members":[{"name":"ns1","version":"v1"},{"name":"eu/a"}]}`:            "restart eu/a",
-		`{"members":[{"name":"ns1","version":"v1"},{"name":"ns2","down":true}]}`: "ns2; start or retire",
-		`unreadable`: "could not be checked",
-	} {
-		virtualtime.Test(t, func(t *testing.T) {
-			ctx, s := t.Context(), cannedStore{bodies: map[string]string{overviewPath: overview}}
-			_, _, team := SetTeam(ctx, s, "lab", func(*quota.Limits) {})
-			_, price := SetPrice(ctx, s, budget.Item{Model: "m"}, budget.Price{})
-			_, create := CreateKey(ctx, s, keyring.Key{ID: "k", Limits: quota.Limits{TokensPerMonth: 1}})
-			_, limit := LimitKey(ctx, s, "k", func(k *keyring.Key) { k.Limits.Budget = budget.Unit })
-			for i, err := range []error{team, price, create, limit} {
-				if err == nil || !strings.Contains(err.Error(), want) {
-					t.Errorf("%s: operation %d: %v, want %q", overview, i, err, want)
-				}
-			}
-		})
-	}
-}
-
-func TestAnOutageDoesNotBlockBudgetsThatAreInUse(t *testing.T) {
-	s := cannedStore{teams: oneTeam, bodies: map[string]string{overviewPath: `{"members":[
-		{"name":"eu/new","role":"agent","region":"eu","version":"v1"},
-		{"name":"eu/replaced","role":"agent","region":"eu","down":true},
-		{"name":"us/a","role":"agent","region":"us","down":true}]}`}}
-	warnings, err := CheckBudgets(t.Context(), s, keyring.Key{Team: "lab"})
-	if err != nil || len(warnings) != 1 || !strings.HasSuffix(warnings[0], ": us/a") {
-		t.Errorf("got %q, %v", warnings, err)
+func TestBudgetsNeedTheOverview(t *testing.T) {
+	ctx, s := t.Context(), cannedStore{bodies: map[string]string{overviewPath: "unreadable"}}
+	_, _, team := SetTeam(ctx, s, "lab", func(*quota.Limits) {})
+	_, price := SetPrice(ctx, s, budget.Item{Model: "m"}, budget.Price{})
+	_, create := CreateKey(ctx, s, keyring.Key{ID: "k", Limits: quota.Limits{TokensPerMonth: 1}})
+	_, limit := LimitKey(ctx, s, "k", func(k *keyring.Key) { k.Limits.Budget = budget.Unit })
+	_, apply := NewPreview(s, []Edit{{KeyRef("k"), keyring.Key{Team: "lab"}}}).Check(ctx)
+	for i, err := range []error{team, price, create, limit, apply} {
+		if !errors.Is(err, ErrUnchecked) {
+			t.Errorf("operation %d: %v", i, err)
+		}
 	}
 }
 
@@ -74,18 +54,5 @@ func TestUnpricedModels(t *testing.T) {
 	}
 	if got := v.unpriced(&keyring.Key{Models: []regions.ModelName{"adapter"}}); got != nil {
 		t.Errorf("for a key whose models have prices: %q", got)
-	}
-}
-
-func TestUsersNeedEveryMember(t *testing.T) {
-	const current = `{"name":"ns1","version":"v2","names_users":true}`
-	k := keyring.Key{ID: "k", UserFrom: "body"}
-	s := cannedStore{bodies: map[string]string{overviewPath: `{"members":[` + current + `]}`}}
-	if _, err := CheckBudgets(t.Context(), s, k); err != nil {
-		t.Error(err)
-	}
-	s.bodies[overviewPath] = `{"members":[` + current + `,{"name":"eu/a","version":"v1"}]}`
-	if _, err := CreateKey(t.Context(), s, k); err == nil || !strings.Contains(err.Error(), "0.6.0; upgrade and restart eu/a") {
-		t.Errorf("beside an older member: %v", err)
 	}
 }

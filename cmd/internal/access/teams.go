@@ -58,7 +58,6 @@ func SetTeam(ctx context.Context, s Store, name string, set func(*quota.Limits))
 		return quota.Limits{}, Receipt{}, err
 	}
 	r.Notes = countingNotes(before.Limits, after.Limits, time.Now())
-	r.Warnings = append(r.Warnings, v.warnings...)
 	if after.Limits.Budget != 0 {
 		r.Warnings = append(r.Warnings, v.unpriced(nil)...)
 	}

@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -76,35 +73,6 @@ func TestStreamThatIsHandedBackIsBilledOnlyWhereItEnds(t *testing.T) {
 			g.Errorf("billed %+v, want one charge of %d tokens", got, due.Total())
 		}
 	})
-}
-
-func TestStreamContinuesInARegionThatCannotMeasureIt(t *testing.T) {
-	for _, podRejects := range []bool{false, true} {
-		withRig(t, func(g *rig) {
-			a, b := g.region("a"), g.region("b")
-			g.endpoints = g.endpoints[:1]
-			transport := &http.Transport{DialContext: g.network.dial}
-			g.Cleanup(transport.CloseIdleConnections)
-			toB := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: b.addr.String()})
-			toB.Transport = transport
-			g.scripted("old", func(w http.ResponseWriter, r *http.Request) {
-				body, _ := io.ReadAll(r.Body)
-				if before, _, found := bytes.Cut(body, []byte(`,"rhumb_output"`)); found && podRejects {
-					http.Error(w, "unknown field", http.StatusBadRequest)
-					return
-				} else if found {
-					body = append(before, '}')
-				}
-				r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-				toB.ServeHTTP(w, r)
-			})
-			g.connect()
-			time.AfterFunc(10*tokenGap+tokenGap/2, a.kill)
-			if r := g.complete(""); r.text != wholeText("llama", "a prompt") || r.pause > time.Second {
-				g.Errorf("after a pause of %v, got %s", r.pause, r.body)
-			}
-		})
-	}
 }
 
 func TestMadeUpHandoverIsBilledInFull(t *testing.T) {

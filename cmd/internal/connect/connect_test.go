@@ -166,7 +166,7 @@ func TestContinuationSkipsRegionsThatDoNotConfirmTheWeights(t *testing.T) {
 	withRig(t, func(g *rig) {
 		a := g.region("a")
 		g.region("b", otherWeights)
-		g.list("earlier-release", g.serve(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		g.list("unconfirmed", g.serve(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "text/event-stream")
 			fmt.Fprint(w, `data: {"text_output":"wrong","num_output_tokens":1,"finish_reason":"stop"}`+"\n\n")
 		})))
@@ -247,7 +247,7 @@ func (g *rig) scripted(id string, serve http.HandlerFunc) (*listener, *atomic.In
 	l := g.serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case termsPath:
-			http.NotFound(w, r)
+			fmt.Fprint(w, "{}")
 		case livePath:
 		default:
 			count.Add(1)

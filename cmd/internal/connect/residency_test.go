@@ -11,14 +11,14 @@ func TestPromptGoesOnlyToItsGeographies(t *testing.T) {
 	for _, c := range []struct {
 		name, path, terms string
 		route             map[string]any
-		old               bool   // the outside region is of an earlier release
+		unknown           bool   // the outside region does not know the key
 		want              string // the header that the region must get
 		only              string // likewise, unless it is *
 	}{
 		{name: "request", path: "/v1/completions?rhumb_geography=eu", want: "eu"},
 		{name: "request for an unknown path", path: "/score?rhumb_geography=eu", want: "eu"},
 		{name: "key", path: "/v1/completions", terms: "eu"},
-		{name: "key that the nearest region does not know", path: "/v1/completions", terms: "eu", old: true},
+		{name: "key that the nearest region does not know", path: "/v1/completions", terms: "eu", unknown: true},
 		{name: "name", path: "/v1/completions", route: map[string]any{"geography": "eu"}, want: "eu"},
 		{name: "name with only", path: "/v1/completions", route: map[string]any{"only": "inside"}, only: "inside"},
 		{name: "request with only", path: "/v1/completions?rhumb_only=inside", route: map[string]any{"only": "*"}, only: "inside"},
@@ -37,7 +37,7 @@ func TestPromptGoesOnlyToItsGeographies(t *testing.T) {
 					fmt.Fprintf(w, `{"geography":%q}`, geography)
 				})
 				var other http.Handler = region
-				if c.old {
+				if c.unknown {
 					other = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
 				}
 				outside, inside := g.serve(other), g.serve(region)

@@ -48,10 +48,6 @@ type routeResponse struct {
 	} `json:"endpoints"`
 }
 
-// errBarred means that the directors know the model, and allow no region for it. Only earlier releases refuse
-// in this way.
-var errBarred = errors.New("every region is drained or excluded by a routing rule")
-
 // Start fetches the fleet's default route, and returns its regions.
 func (p *Proxy) Start(ctx context.Context) ([]regions.ID, error) {
 	r, err := p.cachedRoute(ctx, "")
@@ -71,8 +67,8 @@ func (p *Proxy) routeFor(ctx context.Context, model regions.ModelName, wait time
 		if slices.ContainsFunc(p.known.all(), (*region).hasGeographies) {
 			limited = ctx
 		}
-		if r, err = p.cachedRoute(limited, model); err == nil || errors.Is(err, errBarred) {
-			return r, err == nil, err
+		if r, err = p.cachedRoute(limited, model); err == nil {
+			return r, true, nil
 		}
 	}
 	r, err = p.cachedRoute(ctx, "")
@@ -93,7 +89,7 @@ func (p *Proxy) fetchRoute(ctx context.Context, model regions.ModelName) (*route
 	ctx, cancel := context.WithTimeout(ctx, p.opts.RegionTimeout)
 	defer cancel()
 	u := p.opts.URL.JoinPath("v1", "route")
-	query := url.Values{"drained": {"true"}} // directors of earlier releases ignore it
+	query := url.Values{"drained": {"true"}}
 	if model != "" {
 		query.Set("model", string(model))
 	}
@@ -110,15 +106,10 @@ func (p *Proxy) fetchRoute(ctx context.Context, model regions.ModelName) (*route
 		return r, time.Duration(min(ranking.TTL, int64(maxRouteLifetime.Seconds()))) * time.Second, err
 	case json.Unmarshal(body, &refusal) != nil, refusal.Error == "", refusal.Error == "Not Found":
 		return nil, 0, fmt.Errorf("status %d without a route; use the URL of a director's redirector, not of a region (port 8443 if a machine runs both without rhumb run)", status)
-	case status == http.StatusServiceUnavailable && refusal.Error == barredText:
-		return nil, 0, errBarred
 	default:
 		return nil, 0, fmt.Errorf("status %d: %.200q", status, refusal.Error)
 	}
 }
-
-// barredText is the redirector's message for errBarred. Its response has no code.
-const barredText = "every region is drained; retry later"
 
 // adopt records the endpoints of a ranking and returns its route. It skips regions that cannot be used, because the
 // others still serve.

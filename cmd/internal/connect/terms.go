@@ -80,9 +80,6 @@ func (t *trip) currentTerms(ctx context.Context) (terms, error) {
 	return found, nil
 }
 
-// errNoTerms means that a region is of a release that has no terms.
-var errNoTerms = errors.New("the region gives no terms")
-
 // keyError is a region's refusal of a credential.
 type keyError struct{ response shape.Error }
 
@@ -93,11 +90,9 @@ func (e keyError) write(w http.ResponseWriter, r *http.Request, f regions.Fronte
 	e.response.WriteFor(w, f, r)
 }
 
-// fetchTerms asks one region after another, because a key may be known only where it is served. Regions that have
-// no terms restrict nothing, unless a region with geographies has not responded: the key may be bound to that one.
+// fetchTerms asks one region after another, because a key may be known only where it is served.
 func (t *trip) fetchTerms(ctx context.Context) (terms, time.Duration, error) {
 	var failures error
-	mayBeBound := false
 	for _, id := range t.Regions() {
 		found, err := t.askForTerms(ctx, id)
 		if err == nil {
@@ -105,13 +100,6 @@ func (t *trip) fetchTerms(ctx context.Context) (terms, time.Duration, error) {
 		}
 		failures = errors.Join(failures, err)
 		t.hurried = true
-		_, refused := errors.AsType[keyError](err)
-		if !refused && !errors.Is(err, errNoTerms) && t.proxy.known.get(id).hasGeographies() {
-			mayBeBound = true
-		}
-	}
-	if errors.Is(failures, errNoTerms) && !mayBeBound {
-		return terms{}, termsLifetime / 2, nil
 	}
 	return terms{}, 0, fmt.Errorf("no region says where this API key is served: %w", failures)
 }
@@ -135,8 +123,6 @@ func (t *trip) askForTerms(ctx context.Context, id regions.ID) (terms, error) {
 		Error     string            `json:"error"`
 	}
 	switch err := json.Unmarshal(w.body.Bytes(), &response); {
-	case w.status == http.StatusNotFound:
-		return terms{}, errNoTerms
 	case w.status == http.StatusUnauthorized, w.status == http.StatusForbidden:
 		return terms{}, keyError{shape.Error{Status: w.status, Text: cmp.Or(response.Error, http.StatusText(w.status))}}
 	case ctx.Err() != nil:

@@ -46,7 +46,7 @@ func (t *trip) Regions() []regions.ID {
 // candidates returns the regions of [trip.ranked] that the request's residency allows.
 func (t *trip) candidates(only []regions.ID) []regions.ID {
 	if t.asksTerms {
-		// A region without geographies may be of an earlier release, which cannot tell that a key is bound to some.
+		// A region without geographies may not know a key that is bound to some.
 		return moveToEnd(t.ranked(only), func(id regions.ID) bool { return !t.proxy.known.get(id).hasGeographies() })
 	}
 	if t.residency() == "" {
@@ -74,7 +74,7 @@ func (r *region) hasGeographies() bool {
 }
 
 // ranked returns the regions of the route, or those among only if that is not empty. These come last if they have
-// left the route: directors of earlier releases omit a drained region, which still serves.
+// left the route, because they may still serve.
 func (t *trip) ranked(only []regions.ID) []regions.ID {
 	if len(only) == 0 {
 		return t.route.ranked

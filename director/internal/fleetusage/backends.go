@@ -35,9 +35,6 @@ func (c *Collector) Backends(ctx context.Context, f usage.Filter) backends.List 
 			p.Region = string(r.from.Region)
 			all.Pressure = append(all.Pressure, p)
 		}
-		if len(r.body.Pressure) == 0 {
-			all.Unreported = append(all.Unreported, fmt.Sprintf("agent %s is not included: it runs 0.6.0 or earlier; upgrade it", r.from.Name))
-		}
 		all.Fields = append(all.Fields, r.body.Fields...)
 		for _, warning := range r.body.Warnings {
 			if !slices.Contains(all.Warnings, warning) { // the agents of a region have the same

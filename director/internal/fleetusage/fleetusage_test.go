@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -100,45 +99,19 @@ func TestReportIsWholeOrNamesTheGap(t *testing.T) {
 	}
 }
 
-func TestOlderAgentIsCountedOnceAcrossItsUpgrade(t *testing.T) {
+func TestImportedLedgerIsCountedOnce(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w := newWorld(t, "ns1")
-		routes := http.NewServeMux()
-		old := &testAgent{Agent: Agent{Name: "eu/a", Region: "eu"}, dir: t.TempDir(), handler: routes}
-		w.agents = []*testAgent{old}
-		w.want(0, "does not count usage")
-
-		newLedger := usage.NewLedger //nolint:staticcheck // agents of 0.4.0 use it
-		ledger := newLedger("")
-		routes.HandleFunc(usage.PagePath, func(out http.ResponseWriter, r *http.Request) {
-			version, _ := strconv.ParseUint(r.FormValue("version"), 10, 64)
-			_ = json.NewEncoder(out).Encode(ledger.Since(r.FormValue("run"), version))
-		})
-		serve := func(region string) {
-			ledger.Add(&usage.Record{Time: w.time, Region: region, Pod: "p", Outcome: usage.Served})
+		stopped := &testAgent{dir: t.TempDir()}
+		rows := []usage.Row{{Day: w.time.UTC().Format(time.DateOnly), Region: "former-name", Requests: 2}}
+		saved, _ := json.Marshal(map[string]any{"format": 1, "ledger": "imported", "rows": rows})
+		w.must(os.WriteFile(stopped.file()+totals.LedgerSuffix, saved, 0o600))
+		for _, requests := range []int64{3, 4} {
+			a := w.start("eu/a", stopped.dir)
+			w.serve(a, usage.Record{})
+			w.want(requests, "")
+			w.stop(a)
 		}
-		serve("former-name")
-		w.want(1, "")
-		ledger = newLedger("") // a restart without a file
-		serve("former-name")
-		serve("eu")
-		w.want(3, "no final count")
-
-		w.pass(24 * time.Hour)
-		serve("eu")
-		w.want(1, "")
-		serve("eu")
-		saved, _ := json.Marshal(map[string]any{"format": 1, "ledger": ledger.All().Ledger, "rows": ledger.All().Rows})
-		w.must(os.WriteFile(old.file()+totals.LedgerSuffix, saved, 0o600))
-		w.kill(old)
-		upgraded := w.start(old.Name, old.dir)
-		w.serve(upgraded, usage.Record{})
-		w.want(3, "")
-
-		w.stop(upgraded)
-		w.agents = []*testAgent{old}
-		serve("eu") // it reads the upgraded agent's record
-		w.want(3, "rolled back")
 	})
 }
 

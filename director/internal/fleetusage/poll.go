@@ -33,9 +33,8 @@ const (
 )
 
 var (
-	errLost     = errors.New("it is unreachable")
-	errSilent   = errors.New("it did not respond in time")
-	errOldAgent = errors.New("it runs a version that does not count usage")
+	errLost   = errors.New("it is unreachable")
+	errSilent = errors.New("it did not respond in time")
 )
 
 // progress says how far a member's totals have been read.
@@ -229,15 +228,12 @@ func (c *Collector) copy(ctx context.Context, a Agent, at *totals.Cursor) error 
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotFirstResponseByte: func() { silent.Stop() }})
 	transport := c.conns.To(a.Name)
 	from := totals.Source{Agent: a.Name, Region: string(a.Region), Get: func(target string) ([]byte, error) {
-		return exchange(ctx, transport, http.MethodGet, target, nil, totals.MaxSheet, errOldAgent)
+		return exchange(ctx, transport, http.MethodGet, target, nil, totals.MaxSheet)
 	}}
 	wasFinished := at.Finished
 	err := c.store.Copy(from, at)
-	if errors.Is(err, errOldAgent) {
-		return c.store.CopyPages(from, at)
-	}
 	if at.Finished && !wasFinished && c.store.Save() == nil { // Run reports a failure
-		_, _ = exchange(ctx, transport, http.MethodPost, totals.ReceiptPath, nil, 0, errOldAgent) // or else the agent waits a little longer
+		_, _ = exchange(ctx, transport, http.MethodPost, totals.ReceiptPath, nil, 0) // or else the agent waits a little longer
 	}
 	return err
 }

@@ -19,8 +19,6 @@ import (
 // maxReply bounds the bytes of an agent's response to a query. A list of 10,000 pods has about 2 MB.
 const maxReply = 8 << 20
 
-var errOldRoutes = errors.New("it runs an older version; upgrade it, or read its log and its /api/v1/pods")
-
 var errInvalidReply = errors.New("its response is invalid or too large")
 
 // reply is one agent's response to a query.
@@ -96,15 +94,15 @@ func (c *Collector) send(ctx context.Context, a Agent, method, target string, bo
 	if a.Lost {
 		return nil, errLost
 	}
-	response, err := exchange(ctx, c.conns.To(a.Name), method, target, body, maxReply, errOldRoutes)
+	response, err := exchange(ctx, c.conns.To(a.Name), method, target, body, maxReply)
 	if err != nil {
 		c.conns.Close(a.Name)
 	}
 	return response, err
 }
 
-// exchange returns up to limit bytes of an agent's successful response. If the agent lacks the route, it returns notFound.
-func exchange(ctx context.Context, via http.RoundTripper, method, target string, body io.Reader, limit int64, notFound error) ([]byte, error) {
+// exchange returns up to limit bytes of an agent's successful response.
+func exchange(ctx context.Context, via http.RoundTripper, method, target string, body io.Reader, limit int64) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "https://agent"+target, body)
 	if err != nil {
 		return nil, err
@@ -116,9 +114,6 @@ func exchange(ctx context.Context, via http.RoundTripper, method, target string,
 	defer func() { _ = res.Body.Close() }()
 	if res.StatusCode == http.StatusOK {
 		return io.ReadAll(io.LimitReader(res.Body, limit))
-	}
-	if res.StatusCode == http.StatusNotFound {
-		return nil, notFound
 	}
 	return nil, fmt.Errorf("it responded with status %d", res.StatusCode)
 }

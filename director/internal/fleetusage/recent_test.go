@@ -36,18 +36,20 @@ func fakeFleet(responses map[string]any, known ...regions.ID) (*Collector, *atom
 	respond := func(conn net.Conn, response any) {
 		defer conn.Close()
 		r, err := http.ReadRequest(bufio.NewReader(conn))
-		_, isPage := response.(usage.Page)
-		switch { // they serve their totals as release 0.4.0 does
-		case err != nil || response == hangs{}:
-		case strings.HasPrefix(r.URL.Path, totals.Prefix):
-			response = notFound{}
-		case r.URL.Path == usage.PagePath && !isPage:
-			response = usage.Page{Ledger: "empty"}
+		if err == nil && response != (hangs{}) && strings.HasPrefix(r.URL.Path, totals.Prefix) {
+			store, has := response.(*totals.Store)
+			if !has {
+				store = totals.New("", time.Now)
+			}
+			body, _ := store.Get(r.URL.RequestURI())
+			response = body
 		}
 		requests.Add(1)
-		switch response.(type) {
+		switch body := response.(type) {
 		case hangs:
 			_, _ = io.Copy(io.Discard, conn)
+		case []byte:
+			_, _ = fmt.Fprintf(conn, "HTTP/1.0 200 OK\r\n\r\n%s", body)
 		case notFound:
 			_, _ = io.WriteString(conn, "HTTP/1.0 404 Not Found\r\n\r\n")
 		default:
@@ -83,7 +85,7 @@ func TestRequestIsFoundDespiteMissingAgents(t *testing.T) {
 			"eu/a":     record(usage.Record{ID: "x", SpilledTo: "ap", Time: time.Now()}),
 			"us/hung":  hangs{},
 			"us/lost":  nil,
-			"us/old":   notFound{},
+			"us/other": notFound{},
 			"us/wrong": "text",
 		}, "ap", "eu", "sa", "us")
 		var readers sync.WaitGroup
@@ -95,7 +97,7 @@ func TestRequestIsFoundDespiteMissingAgents(t *testing.T) {
 				}
 				all := strings.Join(got.Warnings, "\n")
 				for _, want := range []string{"hung is not included: it did not respond", "lost is not included: it is unreachable",
-					"old is not included: it runs an older version", "wrong is not included: its response is invalid", "region sa is not included"} {
+					"other is not included: it responded with status 404", "wrong is not included: its response is invalid", "region sa is not included"} {
 					if !strings.Contains(all, want) {
 						t.Errorf("no %q in:\n%s", want, all)
 					}

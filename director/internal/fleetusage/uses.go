@@ -11,12 +11,10 @@ import (
 )
 
 // Uses returns what the fleet's requests have needed within a period, and a warning for each agent that is missing. An agent
-// of an earlier release, or with too long a response, makes the list incomplete; the others can be asked again.
+// with too long a response makes the list incomplete; the others can be asked again.
 func (c *Collector) Uses(ctx context.Context, period time.Duration) (all requirements.List, warnings []string) {
 	replies, warnings := query[requirements.List](ctx, c, "/api/v1/uses", usage.Filter{Limit: 1, Minutes: int(period.Minutes())})
-	all.Incomplete = slices.ContainsFunc(warnings, func(w string) bool {
-		return strings.HasSuffix(w, errOldRoutes.Error()) || strings.HasSuffix(w, errInvalidReply.Error())
-	})
+	all.Incomplete = slices.ContainsFunc(warnings, func(w string) bool { return strings.HasSuffix(w, errInvalidReply.Error()) })
 	for _, r := range replies {
 		all.Rows = append(all.Rows, r.body.Rows...)
 		all.Incomplete = all.Incomplete || r.body.Incomplete

@@ -117,7 +117,7 @@ func (t *Trial) obstacles(e *names.Entry, holder regions.ID) (out []string) {
 	for _, p := range t.After.Regions {
 		takesPart := isOpen(p) || p.ID == holder
 		if takesPart && !known.IsAble(p.ID) && !known.IsUnable(p.ID) {
-			out = append(out, fmt.Sprintf("requests may not reach the last copies in %s unless %s runs release 0.6.0 or later", holder, p.ID))
+			out = append(out, fmt.Sprintf("requests may not reach the last copies in %s because %s has not described its models", holder, p.ID))
 		}
 	}
 	return out
@@ -141,7 +141,7 @@ func lacking(e *names.Entry, h names.Holder, open []names.Holder) (out []adminap
 	for _, other := range open {
 		others = others.Merge(*other.Model)
 	}
-	if len(others.Versions)+len(others.Contexts) == 0 { // release 0.5.0 and earlier list neither
+	if len(others.Versions)+len(others.Contexts) == 0 { // the open regions have not described it
 		return nil
 	}
 	for _, v := range h.Versions {

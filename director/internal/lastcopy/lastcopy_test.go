@@ -20,10 +20,10 @@ import (
 
 // site is a region with ten slots for each model.
 type site struct {
-	models                     []listing.Model
-	load                       uint32
-	geographies                []string
-	isOld, isDrained, hasNoPod bool
+	models                             []listing.Model
+	load                               uint32
+	geographies                        []string
+	isUndescribed, isDrained, hasNoPod bool
 }
 
 func (s *site) status(id regions.ID) *regions.Status {
@@ -53,8 +53,8 @@ func try(do override.Do, eu, us site, hosts ...director.Host) *adminapi.GameDay 
 	trial := Trial{
 		Targets: []regions.ID{"us"}, After: after, Hosts: hosts,
 		Names: names.Build(names.Sources{Agents: []names.Source{
-			{Region: "eu", Listing: &listing.Listing{Models: eu.models}, Described: !eu.isOld},
-			{Region: "us", Listing: &listing.Listing{Models: us.models}, Described: !us.isOld},
+			{Region: "eu", Listing: &listing.Listing{Models: eu.models}, Described: !eu.isUndescribed},
+			{Region: "us", Listing: &listing.Listing{Models: us.models}, Described: !us.isUndescribed},
 		}}, now),
 		HasPods: func(id regions.ID, m regions.ModelName) bool { return roster.HasPods(nil, in.Snapshot.Region(id), m) },
 	}
@@ -75,14 +75,14 @@ func TestFindsLastCopies(t *testing.T) {
 	}{
 		{plain, plain, nil, ""},
 		{site{models: withBig}, plain, nil, ""},
-		{site{models: chat, isOld: true}, plain, nil, ""},
+		{site{models: chat, isUndescribed: true}, plain, nil, ""},
 		{plain, site{models: withBig}, nil, "the model big"},
 		{site{models: chat, hasNoPod: true}, plain, nil, "the model chat"},
 		{plain, site{models: []listing.Model{chat[0], {Name: "legal", Base: "chat"}}}, nil, "the adapter legal"},
 		{plain, site{models: []listing.Model{{Name: "chat", Versions: []int64{1, 2}}}}, nil, "version 2 of chat"},
 		{plain, site{models: []listing.Model{{Name: "chat", Contexts: []int64{2048}}}}, nil, ""},
 		{plain, site{models: []listing.Model{{Name: "chat", Contexts: []int64{8192}}}}, nil, "chat with a context of 8192 tokens"},
-		{site{models: []listing.Model{{Name: "chat"}}, isOld: true}, plain, nil, ""},
+		{site{models: []listing.Model{{Name: "chat"}}, isUndescribed: true}, plain, nil, ""},
 		{plain, site{models: chat, geographies: []string{"usa"}}, []director.Host{{Label: "here", Geographies: []string{"usa"}}}, "chat in the geography usa"},
 		{plain, plain, []director.Host{{Label: "here", Model: "chat", Only: []regions.ID{"us"}}}, "chat at the host here"},
 	} {
@@ -101,7 +101,7 @@ func TestRefusesHarm(t *testing.T) {
 	for want, eu := range map[string]site{
 		"eu would be at 160 % of its capacity for chat": {models: chat, load: 8},
 		"no region would be left":                       {models: chat, isDrained: true},
-		"unless eu runs release 0.6.0":                  {models: chat, isOld: true},
+		"eu has not described its models":               {models: chat, isUndescribed: true},
 	} {
 		got := try(override.Drain, eu, site{models: withBig, load: 8})
 		if reasons := slices.Concat(got.Overloads, got.CutOffs); len(reasons) != 1 || !strings.Contains(reasons[0], want) {

@@ -6,32 +6,20 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Aliases maps each name that only stands for another model's pods to that model. Agents up to 0.3.0 do not mark their
-// aliases, so one agent's mark is enough, unless another has separate pods or requests under that name.
+// Aliases maps each name that only stands for another model's pods to that model. A name is no alias if any
+// agent serves it as a model.
 func Aliases(s regions.Snapshot) map[string]string {
-	marked := map[string]string{}
+	marked, isModel := map[string]string{}, map[string]bool{}
 	for _, r := range s.Reports {
 		for _, m := range r.Status.Models {
-			if m.AliasOf != "" && r.Status.Model(m.AliasOf) != nil {
+			if m.AliasOf == "" {
+				isModel[string(m.Name)] = true
+			} else if r.Status.Model(m.AliasOf) != nil {
 				marked[string(m.Name)] = string(m.AliasOf)
 			}
 		}
 	}
 	aliases := maps.Clone(marked)
-	maps.DeleteFunc(aliases, func(name, target string) bool {
-		return marked[target] != "" || isSeparate(s, regions.ModelName(name), regions.ModelName(target))
-	})
+	maps.DeleteFunc(aliases, func(name, target string) bool { return marked[target] != "" || isModel[name] })
 	return aliases
-}
-
-// isSeparate reports whether any agent has a status for name that is not a copy of the target's.
-func isSeparate(s regions.Snapshot, name, target regions.ModelName) bool {
-	for _, r := range s.Reports {
-		if m := r.Status.Model(name); m != nil && m.AliasOf == "" {
-			if base := r.Status.Model(target); base == nil || base.PoolID != m.PoolID || m.Arrivals > 0 {
-				return true
-			}
-		}
-	}
-	return false
 }

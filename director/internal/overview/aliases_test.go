@@ -19,7 +19,6 @@ func TestAliases(t *testing.T) {
 		want   string
 	}{
 		"marked":              {models{marked, llama}, nil, "llama"},
-		"an older agent":      {models{marked, llama}, models{{Name: "chat", PoolID: 1}, llama}, "llama"},
 		"two models on a pod": {models{{Name: "chat", PoolID: 1}, llama}, nil, ""},
 		"separate pods":       {models{marked, llama}, models{{Name: "chat", PoolID: 2}, llama}, ""},
 		"separate requests":   {models{marked, llama}, models{{Name: "chat", PoolID: 1, Arrivals: 1}, llama}, ""},

@@ -8,8 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
 )
 
-// Members returns a warning for each problem that a member reports about itself. Those of billing are the fleet's, so
-// each appears once.
+// Members returns a warning for each member that is too old, and for each problem that a member reports about itself.
+// Those of billing are the fleet's, so each appears once.
 func Members(all []diagnostics.Member) (out []adminapi.Finding) {
 	var shared []diagnostics.Problem
 	for _, m := range all {
@@ -20,6 +20,12 @@ func Members(all []diagnostics.Member) (out []adminapi.Finding) {
 			} else {
 				own.Problems = append(own.Problems, p)
 			}
+		}
+		if m.Version != "" && !m.Down && !m.IsSupported() {
+			own.Problems = append(own.Problems, diagnostics.Problem{
+				Title: "A release before " + diagnostics.PreviousRelease + " runs", Cause: "It may ignore keys, teams, prices and routes, so changes to them are refused.",
+				Remedy: "Upgrade and restart it.",
+			})
 		}
 		for _, f := range Reported(own) {
 			f.Title += " on " + m.Role + " " + mark.Name(m.Name)

@@ -19,10 +19,6 @@ const (
 	// refreshRounds is the number of rounds in which the other rows are sent once, in turn. Three in a row can be lost
 	// within [director.SpillLifetime].
 	refreshRounds = 7
-
-	// EarlierReleaseRows is the number of rows that an agent of release 0.4.0 or earlier is sent. It stores 512 records
-	// of a director, of all kinds.
-	EarlierReleaseRows = 480
 )
 
 // Feed holds what one region has been sent.
@@ -52,14 +48,10 @@ func New(region regions.ID) *Feed {
 // Due returns the rows to send in this round, given all of the region's. There is at least one if there are any, and an
 // agent takes it as a confirmation of the others. A model that has left the table gets a row without a lifetime.
 func (f *Feed) Due(now time.Time, rows []regions.SpillRow, t *director.Table, s regions.Snapshot) []regions.SpillRow {
-	agents, earlierRelease := agentsOf(s, f.region)
-	if earlierRelease {
-		clear(f.rows)
-		return firstRows(rows, t, f.region)
-	}
 	if len(rows) == 0 {
 		return nil // a director that is cut off leaves the agents to its peers
 	}
+	agents := agentsOf(s, f.region)
 	restarted := slices.ContainsFunc(agents, func(p process) bool { return !slices.Contains(f.agents, p) })
 	f.agents = agents
 	for _, row := range slices.Concat(rows, f.withdrawals(rows)) {
@@ -112,36 +104,13 @@ func hasLoad(s *director.Service) bool {
 	return s != nil && slices.ContainsFunc(s.Supply, func(have director.Supply) bool { return have.Now > 0 && have.Tier != director.Silent })
 }
 
-// agentsOf returns a region's live agents, and whether any is of a release that needs every row in every round.
-func agentsOf(s regions.Snapshot, region regions.ID) (agents []process, earlierRelease bool) {
+// agentsOf returns a region's live agents.
+func agentsOf(s regions.Snapshot, region regions.ID) (agents []process) {
 	live := s.Agents(region, s.Region(region).Heard)
 	for _, r := range s.Reports {
 		if slices.Contains(live, r.Status.Agent) {
 			agents = append(agents, process{r.Status.Agent, r.Status.Epoch})
-			earlierRelease = earlierRelease || !r.Status.ReadsRosters
 		}
 	}
-	return agents, earlierRelease
-}
-
-// HasEarlierRelease reports whether a region gets at most [EarlierReleaseRows].
-func HasEarlierRelease(s regions.Snapshot, region regions.ID) bool {
-	_, earlierRelease := agentsOf(s, region)
-	return earlierRelease
-}
-
-// firstRows returns the rows that an earlier release has room for, those of the region's own models first.
-func firstRows(rows []regions.SpillRow, t *director.Table, region regions.ID) []regions.SpillRow {
-	if len(rows) <= EarlierReleaseRows {
-		return rows
-	}
-	var own, others []regions.SpillRow
-	for _, row := range rows {
-		if t.Supply(region, row.Model).Tier == director.Absent {
-			others = append(others, row)
-		} else {
-			own = append(own, row)
-		}
-	}
-	return append(own, others...)[:EarlierReleaseRows]
+	return agents
 }

@@ -24,7 +24,7 @@ func settled(models int) *rig {
 	r := &rig{
 		feed: New("eu"), now: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC),
 		table:  &director.Table{Regions: []director.Place{{ID: "eu"}}, Services: map[regions.ModelName]*director.Service{}},
-		status: regions.Status{Agent: "eu/a", Region: "eu", Epoch: 1, ReadsRosters: true},
+		status: regions.Status{Agent: "eu/a", Region: "eu", Epoch: 1},
 	}
 	for i := range models {
 		name := regions.ModelName(fmt.Sprintf("m%03d", i))
@@ -96,14 +96,5 @@ func TestVanishedModelIsWithdrawn(t *testing.T) {
 	}
 	if r.rows = nil; len(r.round()) > 0 {
 		t.Error("a director without rows sends some")
-	}
-}
-
-func TestEarlierReleaseGetsWhatItAccepts(t *testing.T) {
-	r := settled(600)
-	r.status.ReadsRosters = false
-	r.table.Services["m599"].Supply[0].Tier = director.Fit
-	if sent := r.count(10); len(sent) != EarlierReleaseRows || sent["m000"] != 10 || sent["m599"] != 10 {
-		t.Errorf("sent %d rows; another region's %d times, and the region's own %d times", len(sent), sent["m000"], sent["m599"])
 	}
 }

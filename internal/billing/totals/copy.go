@@ -46,20 +46,13 @@ type Cursor struct {
 	version        uint64
 }
 
-// rewind moves a cursor to the beginning if the store has lost a sheet since it was used.
-func (s *Store) rewind(at *Cursor) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if at.reader != s.instance {
-		at.reader, at.source = s.instance, ""
-	}
-}
-
 // Copy fetches what a source has and the store lacks, and advances the cursor. After an error, the store keeps the sheets
 // that it got, and reports name the others.
 func (s *Store) Copy(from Source, at *Cursor) error {
-	s.rewind(at)
 	s.mu.Lock()
+	if at.reader != s.instance { // the store has lost a sheet since the cursor was used
+		at.reader, at.source = s.instance, ""
+	}
 	query := url.Values{"instance": {at.source}, "version": {strconv.FormatUint(at.version, 10)}, "since": {s.History.Since.Format(time.RFC3339Nano)}}
 	s.mu.Unlock()
 	body, err := from.Get(offerPath + "?" + query.Encode())

@@ -130,6 +130,25 @@ func (r *recovery) importLedger() error {
 	return r.settle()
 }
 
+func validPage(page *usage.Page) bool {
+	hasInvalidDay := func(r usage.Row) bool { return period(r.Day).isMonth() || !period(r.Day).valid() }
+	return validID().MatchString(page.Ledger) && !slices.ContainsFunc(page.Rows, hasInvalidDay)
+}
+
+// droppedFrom returns the time of which a ledger may have dropped totals, because of their age or number.
+func droppedFrom(page *usage.Page) span {
+	last := ""
+	for _, row := range page.Rows {
+		last = max(last, row.Day)
+	}
+	lastDay, err := time.Parse(time.DateOnly, last)
+	if err != nil {
+		return span{}
+	}
+	dropped, _ := time.Parse(time.DateOnly, page.Dropped) // zero if there is none
+	return span{To: later(dropped, lastDay.AddDate(0, 0, -keptDays)).Add(24*time.Hour - time.Second)}
+}
+
 // createLedger saves a new ID, by which directors recognize the agent after a rollback.
 func (r *recovery) createLedger(path string) ledgerFile {
 	saved := ledgerFile{Format: ledgerFormat, Page: usage.Page{Ledger: newID()}}

@@ -8,8 +8,6 @@ import (
 	"net/url"
 	"strconv"
 	"time"
-
-	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
 // The paths at which members serve their stores to directors.
@@ -38,7 +36,7 @@ type offeredRun struct {
 	Sheets map[period]int64 `json:"sheets,omitempty"` // the weights of those that can be fetched
 }
 
-// ServeHTTP serves the paths under [Prefix], and [usage.PagePath] for directors of release 0.4.0 or earlier.
+// ServeHTTP serves the paths under [Prefix].
 func (s *Store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := s.Get(r.URL.RequestURI())
 	if err != nil {
@@ -66,16 +64,12 @@ func (s *Store) Get(target string) ([]byte, error) {
 	if err := s.settle(); err != nil {
 		return nil, err
 	}
-	version, _ := strconv.ParseUint(v.Get("version"), 10, 64) // an invalid version gets everything
-	switch u.Path {
-	case offerPath:
-		since, _ := time.Parse(time.RFC3339Nano, v.Get("since"))
-		return json.Marshal(s.offer(v.Get("instance"), version, since))
-	case usage.PagePath:
-		return s.encodePage(v.Get("run"), version)
-	default:
+	if u.Path != offerPath {
 		return nil, fs.ErrNotExist
 	}
+	version, _ := strconv.ParseUint(v.Get("version"), 10, 64) // an invalid version gets everything
+	since, _ := time.Parse(time.RFC3339Nano, v.Get("since"))
+	return json.Marshal(s.offer(v.Get("instance"), version, since))
 }
 
 // offer returns the changes after a version, for a reader that has collected since the given time.

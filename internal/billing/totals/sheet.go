@@ -85,10 +85,8 @@ type table struct {
 	through    int64
 }
 
-func (t *table) add(r usage.Row, lot *usage.Lot) { t.combine(r, lot, plus) }
-
-// combine sets each count of the lot's row with r's names to f of it and r's count.
-func (t *table) combine(r usage.Row, lot *usage.Lot, f func(a, b int64) int64) {
+// add adds r's counts to the lot's row with r's names.
+func (t *table) add(r usage.Row, lot *usage.Lot) {
 	n, c := split(r)
 	rows := t.rowsOf(*lot)
 	row := rows[n]
@@ -104,7 +102,7 @@ func (t *table) combine(r usage.Row, lot *usage.Lot, f func(a, b int64) int64) {
 		row = t.insert(rows, n)
 	}
 	for i := range row {
-		row[i] = f(row[i], max(0, c[i]))
+		row[i] = plus(row[i], max(0, c[i]))
 	}
 }
 

@@ -3,7 +3,6 @@ package totals
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -196,26 +195,6 @@ func TestTotalsWaitForTheDisk(t *testing.T) {
 	want(t, g.Store, "2026-01", "2026-01", 1, "")
 }
 
-func TestOlderDirectorGetsOneLedger(t *testing.T) {
-	g := newGateway(t)
-	copies := map[string]usage.Row{}
-	var page usage.Page
-	for range 2 {
-		for range 2 {
-			g.serve()
-			body, err := g.Get(fmt.Sprintf("%s?run=%s&version=%d", usage.PagePath, page.Run, page.Version))
-			must(t, err)
-			must(t, json.Unmarshal(body, &page))
-			copies[page.Ledger] = page.Rows[0]
-		}
-		g.stop()
-		g.start()
-	}
-	if len(copies) != 1 || copies[page.Ledger] != (usage.Row{Day: "2026-01-10", Key: "k", Requests: 4}) {
-		t.Errorf("got %+v, want one ledger with 4 requests", copies)
-	}
-}
-
 func TestAgentSpeaksOnlyForItsRegion(t *testing.T) {
 	g := newGateway(t)
 	director := New("", g.clock)
@@ -250,7 +229,6 @@ func FuzzCopy(f *testing.F) {
 	line, _ := json.Marshal(h)
 	body, _ := io.ReadAll(rest)
 	f.Add(`{"instance":"i","runs":{"a":{"weights":{"2026-01-10":301},"sheets":{"2026-01-10":301}}}}`, slices.Concat(line, []byte("\n"), body))
-	f.Add(`{"ledger":"a","rows":[{"day":"2026-01-10","requests":-1}]}`, []byte{})
 	f.Fuzz(func(t *testing.T, response string, plain []byte) {
 		s := New("", time.Now)
 		from := Source{"eu/a", "eu", func(target string) ([]byte, error) {
@@ -259,7 +237,7 @@ func FuzzCopy(f *testing.F) {
 			}
 			return []byte(response), nil
 		}}
-		_, _ = s.Copy(from, new(Cursor)), s.CopyPages(from, new(Cursor))
+		_ = s.Copy(from, new(Cursor))
 		must(t, s.Maintain())
 		for id, r := range s.runs {
 			if !validID().MatchString(id) || !r.valid() || r.Region != "eu" {

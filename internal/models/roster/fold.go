@@ -13,7 +13,7 @@ const (
 	// fewModels is the number of models up to which all have an entry in the status. Of more, that many of the busiest do.
 	fewModels = 64
 
-	// maxEntryBytes keeps a status within what every release accepts. An entry takes at most entryBytes besides its
+	// maxEntryBytes keeps a status within what members accept. An entry takes at most entryBytes besides its
 	// name and host.
 	maxEntryBytes = 56 << 10
 	entryBytes    = 150
@@ -26,8 +26,6 @@ type Names struct {
 	// Adapters are the LoRA adapters. Their leaders are among Models or LeadingAdapters.
 	Adapters        []Group
 	LeadingAdapters []regions.ModelStatus
-	// ForEarlierReleases are further entries, of models or adapters, for members that cannot read rosters.
-	ForEarlierReleases []regions.ModelStatus
 	// Withdrawn are the retired models. Each gets an entry without pods if there is room, so that directors can tell
 	// where it would return.
 	Withdrawn []regions.ModelName
@@ -80,7 +78,7 @@ func (f *Folder) Fold(now time.Time, n Names) Folded {
 	for _, name := range n.Withdrawn {
 		withdrawn = append(withdrawn, regions.ModelStatus{Name: name, SlotsSource: regions.SlotsConfigured})
 	}
-	out := Folded{Entries: fit(leaders, n.LeadingAdapters, own, n.ForEarlierReleases, withdrawn)}
+	out := Folded{Entries: fit(leaders, n.LeadingAdapters, own, withdrawn)}
 	f.encode(groups, n.Listing)
 	out.Roster, out.Err, out.ListingErr = f.roster, f.err, f.listingErr
 	out.LeftOut = leftOut(groups, &out)

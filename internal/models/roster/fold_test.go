@@ -110,7 +110,7 @@ func TestModelsInAnotherConditionHaveAnotherLeader(t *testing.T) {
 	}
 }
 
-// Whatever the names and the load, every release accepts the status, and no name is lost.
+// Whatever the names and the load, members accept the status, and no name is lost.
 func TestFoldStaysWithinTheProtocol(t *testing.T) {
 	for what, change := range map[string]func(i int, m *regions.ModelStatus){
 		"busy":     func(_ int, m *regions.ModelStatus) { m.InFlight, m.Arrivals = 1, 1<<60 },
@@ -119,32 +119,22 @@ func TestFoldStaysWithinTheProtocol(t *testing.T) {
 			m.Name, m.Queued = m.Name+regions.ModelName(strings.Repeat("x", 240)), 1
 		},
 	} {
-		for _, earlier := range []int{0, 1000} {
-			all := models(1000)
-			for i := range all {
-				change(i, &all[i])
-			}
-			got := new(Folder).Fold(start, Names{Models: all, Adapters: []Group{adapters(all[999].Name, "a", 1000)}, ForEarlierReleases: all[:earlier]})
-			status := &regions.Status{
-				Agent: "eu/a", Region: "eu", Protocol: 1, Models: got.Entries, Roster: got.Roster.ID,
-				Endpoints: []regions.Endpoint{{Scheme: "https", Host: "eu.example.com", Port: 443}},
-			}
-			if _, err := wire.EncodeStatus(status); err != nil || len(got.LeftOut) > 0 {
-				t.Errorf("%s: %v, and %d names are left out", what, err, len(got.LeftOut))
-			}
-			s := regions.NewSnapshot([]regions.Report{{Status: status}})
-			if served := indexOf(s, got.Roster).Expand(s.Region("eu")); len(served) != 2000 {
-				t.Errorf("%s: the fleet learns of %d names, want 2000", what, len(served))
-			}
+		all := models(1000)
+		for i := range all {
+			change(i, &all[i])
 		}
-	}
-}
-
-func TestEarlierReleasesGetEntries(t *testing.T) {
-	n := Names{Models: models(100), Adapters: []Group{adapters("m00000", "a", 1)}}
-	n.ForEarlierReleases = append(models(2), model("a00000"))
-	if got := new(Folder).Fold(start, n); names(got.Entries) != "a00000 m00000 m00001" {
-		t.Errorf("got the entries %s", names(got.Entries))
+		got := new(Folder).Fold(start, Names{Models: all, Adapters: []Group{adapters(all[999].Name, "a", 1000)}})
+		status := &regions.Status{
+			Agent: "eu/a", Region: "eu", Protocol: 1, Models: got.Entries, Roster: got.Roster.ID,
+			Endpoints: []regions.Endpoint{{Scheme: "https", Host: "eu.example.com", Port: 443}},
+		}
+		if _, err := wire.EncodeStatus(status); err != nil || len(got.LeftOut) > 0 {
+			t.Errorf("%s: %v, and %d names are left out", what, err, len(got.LeftOut))
+		}
+		s := regions.NewSnapshot([]regions.Report{{Status: status}})
+		if served := indexOf(s, got.Roster).Expand(s.Region("eu")); len(served) != 2000 {
+			t.Errorf("%s: the fleet learns of %d names, want 2000", what, len(served))
+		}
 	}
 }
 

@@ -23,18 +23,29 @@ type Problem struct {
 	Remedy string `json:"remedy,omitempty"`
 }
 
+// A fleet spans two releases. Versions cannot tell which, because a build from a checkout has none in order.
+const (
+	// generation counts the releases, including the one that this code will become.
+	generation = 9
+	// PreviousRelease is the oldest release with which this one shares a fleet.
+	PreviousRelease = "0.8.0"
+)
+
 // Report is what a daemon says about itself.
 type Report struct {
-	// Version is absent until a member has reported, which those of 0.4.0 and earlier never do.
+	// Version is absent until a member has reported.
 	Version  string    `json:"version,omitempty"`
 	Problems []Problem `json:"problems,omitempty"`
-	// CorrectsPrices is absent for release 0.5.0 and earlier.
+	// Generation rises by one with each release. Release 0.8.0 neither sends nor relays it.
+	Generation int `json:"generation,omitempty"`
+	// Release 0.8.0 is the first to set all three of these, and refuses some changes unless every member does.
 	CorrectsPrices bool `json:"corrects_prices,omitempty"`
-	// NamesUsers is absent for release 0.6.0 and earlier.
-	NamesUsers bool `json:"names_users,omitempty"`
-	// TrustsJobs is absent for release 0.7.0 and earlier, which reject the changes that a credential has signed.
-	TrustsJobs bool `json:"trusts_jobs,omitempty"`
+	NamesUsers     bool `json:"names_users,omitempty"`
+	TrustsJobs     bool `json:"trusts_jobs,omitempty"`
 }
+
+// IsSupported reports whether the daemon is known to run [PreviousRelease] or a later one.
+func (r Report) IsSupported() bool { return r.Generation >= generation-1 || r.TrustsJobs }
 
 // Member is a daemon with its latest report.
 type Member struct {
@@ -62,7 +73,8 @@ func Decode(data []byte) (*Report, error) {
 
 // bounded applies the limits, and marks what it leaves out.
 func (r Report) bounded() Report {
-	out := Report{Version: line(r.Version, maxName), CorrectsPrices: r.CorrectsPrices, NamesUsers: r.NamesUsers, TrustsJobs: r.TrustsJobs}
+	out := r
+	out.Version, out.Problems = line(r.Version, maxName), nil
 	for i, p := range r.Problems {
 		if i == maxProblems-1 && len(r.Problems) > maxProblems {
 			rest := fmt.Sprintf("%d more problems", len(r.Problems)-i)

@@ -78,9 +78,6 @@ func (e *Events) HoldCalls() { e.session.HoldCalls() }
 // client. See [resume.Session.Probing].
 func (e *Events) Probing() bool { return e.session.Probing() }
 
-// HandedOver reports whether the payload asks a region to send the probes; see [resume.Session.HandedOver].
-func (e *Events) HandedOver() bool { return e.session.HandedOver() }
-
 // TakeOver makes the payload the first probe if the request asks for that; see [resume.Session.TakeOver].
 func (e *Events) TakeOver() {
 	if body := e.session.TakeOver(); body != nil {

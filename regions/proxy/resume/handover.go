@@ -46,10 +46,6 @@ func (s *Session) handOver() []byte {
 	return s.request.top.with(change{handoverMember, state})
 }
 
-// HandedOver reports whether the latest body asks a region to measure the output, and no region has. If the response
-// has begun, it is of no use. [Session.Advance] then returns the first probe.
-func (s *Session) HandedOver() bool { return s.probe.stage == probeHandover }
-
 // takeMeasurement prepares for the continuation with which a region responds to a handover. Without a valid
 // measurement, the response's events are discarded like those of a probe.
 func (s *Session) takeMeasurement(text string) {

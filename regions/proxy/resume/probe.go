@@ -86,7 +86,7 @@ type Support struct {
 	HidesAborts bool
 	// PromptTokens is the engine's count of the request's prompt, if it is known apart from the stream's events.
 	PromptTokens int
-	// Measures means that the fleet's regions can send the probes themselves; see [Session.HandedOver]. Measured is
+	// Measures means that the fleet's regions can send the probes themselves; see handover.go. Measured is
 	// the result that the current one has reported, if any.
 	Measures bool
 	Measured string

@@ -21,10 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/internal/tap"
 )
 
-var (
-	rhumb    = flag.String("rhumb", "", "the rhumb `binary`; without it the checks are skipped")
-	previous = flag.String("previous", "", "the `binary` of a release without geographies (0.2.0 or earlier), which runs one more region")
-)
+var rhumb = flag.String("rhumb", "", "the rhumb `binary`; without it the checks are skipped")
 
 const (
 	zone       = "inference.test"
@@ -72,8 +69,7 @@ agent:
 // region is an agent process and a simulated pod, whose port counts the prompts that arrive.
 type region struct {
 	name, location, geography string
-	old                       bool // runs the earlier release
-	slots                     int  // 0 means podSlots
+	slots                     int // 0 means podSlots
 
 	addr          netip.Addr
 	agent         *process.Process
@@ -129,7 +125,6 @@ func startFleet(t *testing.T, regions ...*region) *fleet {
 	f.must(f.cluster.GenerateKeys(t.Context(), []string{"ns1"}, nil))
 	f.run("keygen", "operator", "operator")
 	f.tokens["any"] = f.run("keys", "create", "any", "--keys", "keys.yaml")
-	f.write("old-keys.yaml", "%s", f.file("keys.yaml"))
 	f.tokens["eu"] = f.run("keys", "create", "eu", "--keys", "keys.yaml", "--geography", "eu")
 	f.write("ns1.yaml", directorConfig, "ns1", directorIP)
 	f.all = append(f.all, f.cluster.Daemon("director", "ns1"))
@@ -155,12 +150,8 @@ func (f *fleet) addRegion(r *region) {
 		keygen = append(keygen, "--geography", r.geography)
 	}
 	f.run(keygen...)
-	bin, keys := *rhumb, "keys.yaml"
-	if r.old {
-		bin, keys = *previous, "old-keys.yaml"
-	}
-	f.write(r.name+".yaml", agentConfig, r.name, r.addr, r.location, cmp.Or(r.slots, podSlots), keys)
-	r.agent = f.cluster.Process(r.name, bin, "agent", "-c", f.cluster.Path(r.name+".yaml"))
+	f.write(r.name+".yaml", agentConfig, r.name, r.addr, r.location, cmp.Or(r.slots, podSlots), "keys.yaml")
+	r.agent = f.cluster.Process(r.name, *rhumb, "agent", "-c", f.cluster.Path(r.name+".yaml"))
 	f.all = append(f.all, r.agent)
 
 	model := tritontest.DefaultModel("llama")

@@ -51,9 +51,6 @@ func TestResidency(t *testing.T) {
 		{name: "london", location: "aws/eu-west-2", geography: "uk"}, {name: "zurich", location: "aws/eu-central-2", geography: "ch"},
 		{name: "cardiff", location: "{lat: 51.5, lon: -3.2}"}, {name: "geneva", location: "{lat: 46.2, lon: 6.1}"},
 	}
-	if *previous != "" { // its certificate is right, but it would spill requests over to any region
-		outside = append(outside, &region{name: "brussels", location: "{lat: 50.8, lon: 4.4}", geography: "eu", old: true})
-	}
 	for _, r := range append([]*region{far}, outside...) {
 		r.slots = 32 // each source's spillover budget is only a share of the free slots
 	}
@@ -68,7 +65,7 @@ func TestResidency(t *testing.T) {
 	regionstest.Eventually(t, patience, func() bool { return f.send(t.Context(), sender{key: "any", url: connectURL}, plainPrompt).served() }, "connect serves")
 
 	for _, r := range outside {
-		if got := f.send(t.Context(), sender{key: "eu", url: r.url()}, marker); !r.old && got.status != http.StatusMisdirectedRequest || got.served() {
+		if got := f.send(t.Context(), sender{key: "eu", url: r.url()}, marker); got.status != http.StatusMisdirectedRequest || got.served() {
 			t.Errorf("a bound key at %s got %s", r, got)
 		}
 	}
@@ -94,9 +91,6 @@ func TestResidency(t *testing.T) {
 		t.Logf("%-24s got %4d marked and %4d other prompts", r, r.marked.Load(), r.plain.Load())
 		if slices.Contains(outside, r) {
 			escaped += r.marked.Load()
-		}
-		if r.old && strings.Contains(f.file(r.name+".log"), "rejected gossip record") {
-			t.Errorf("the earlier release rejects records:\n%s", f.file(r.name+".log"))
 		}
 	}
 	if escaped > 0 {

@@ -44,7 +44,7 @@ func (c *Credential) Connect(ctx context.Context, zone string) (*adminclient.Cli
 	case isRefused(failures):
 		return nil, "", failures[slices.IndexFunc(failures, isRefusal)]
 	default:
-		return nil, "", fmt.Errorf("no director responded; each needs a later release than 0.7.0, and a gossip port (TCP) that is open to this machine, "+
+		return nil, "", fmt.Errorf("no director responded; each needs a gossip port (TCP) that is open to this machine, "+
 			"also in gossip.allow:\n%w", errors.Join(failures...))
 	}
 }

@@ -28,7 +28,7 @@ func (s *Store) edited(ctx context.Context, id string, err error) (access.Receip
 	return r, nil
 }
 
-// refuses asks the gateway about a key, because one of an earlier release confirms a reload without reading pending withdrawals.
+// refuses asks the gateway about a key, because one of release 0.8.0 confirms a reload without reading pending withdrawals.
 func (s *Store) refuses(ctx context.Context, id string) bool {
 	var inEffect keylist.List
 	err := s.Fetch(ctx, access.KeysPath+"?key="+url.QueryEscape(id), &inEffect)

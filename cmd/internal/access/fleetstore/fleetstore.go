@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -67,9 +66,6 @@ func (s *Store) get(ctx context.Context, query url.Values) (list operator.Change
 // Records implements [access.Store].
 func (s *Store) Records(ctx context.Context, kind string) (access.Records, error) {
 	all, _, err := s.list(ctx, kind)
-	if adminclient.HasStatus(err, http.StatusBadRequest) {
-		return nil, fmt.Errorf("the member at the admin address runs a release without %ss; upgrade it", kind)
-	}
 	records := access.Records{}
 	for name, current := range all {
 		if !current[0].Remove {
@@ -108,9 +104,7 @@ func merge(current []gossip.Change) { current[0] = current[0].Merged(current[1:]
 func (s *Store) All(ctx context.Context) (all [][]gossip.Change, member string, err error) {
 	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange, gossip.GraceChange, gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind, changeset.TokenKind} {
 		ofKind, from, err := s.list(ctx, kind)
-		if kind != gossip.KeyChange && adminclient.HasStatus(err, http.StatusBadRequest) {
-			break // a member of an earlier release knows only the first kinds
-		} else if err != nil {
+		if err != nil {
 			return nil, "", err
 		}
 		all, member = slices.AppendSeq(all, maps.Values(ofKind)), from

@@ -145,8 +145,8 @@ func (s *Store) UpdateKey(ctx context.Context, id string, update func(*keyring.K
 	return receipt, err
 }
 
-// replaceWithGrace sends the previous secret first, as a record of its own. An agent of release 0.3.0 ignores that,
-// whereas it would refuse a key with a new setting.
+// replaceWithGrace sends the previous secret first, as a record of its own, so that no agent has the new token
+// without it.
 func (s *Store) replaceWithGrace(ctx context.Context, id string, old *keyring.Key, next keyring.Key) (access.Receipt, error) {
 	grace := keyring.Grace{Successor: next.Hash, Secret: next.Previous}
 	if _, err := s.Change(ctx, gossip.GraceChange, id, func(*gossip.Change) (any, error) { return grace, nil }); err != nil {

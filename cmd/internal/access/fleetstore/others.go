@@ -119,7 +119,7 @@ func failures(others []*other) string {
 		}
 		fmt.Fprintf(&b, "\n  %s: %v", o.Name, cause)
 		if errors.Is(cause, io.EOF) || errors.Is(cause, syscall.ECONNRESET) {
-			b.WriteString("; it may run release 0.4.0 or earlier, or its gossip.allow may exclude this machine")
+			b.WriteString("; its gossip.allow may exclude this machine")
 		}
 	}
 	return b.String()

@@ -19,7 +19,7 @@ import (
 type versions struct {
 	current map[access.Ref][]gossip.Change
 	member  string
-	// read is when the reading began. Versions count time, so even a member of release 0.7.0, which ignores a change's basis,
+	// read is when the reading began. Versions count time, so a member
 	// refuses a change of this date if a later command has overtaken it.
 	read time.Time
 	// added is the member's count of changes at that time.

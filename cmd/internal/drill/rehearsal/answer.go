@@ -141,8 +141,6 @@ func (w *watcher) judge(name string, m *drillverdict.Model, result *simulations.
 		return drillverdict.Unproven, "no real client was served, so the fleet's capacity was not tested"
 	case missed != "":
 		return drillverdict.Unproven, missed
-	case slices.ContainsFunc(w.tally.drains, func(d *drain) bool { return d.forecast.GameDay == nil }):
-		return drillverdict.Unproven, "the director does not say what only the drained region can serve; upgrade it"
 	case m.Rate < nearPeak*m.PeakRate:
 		return drillverdict.Unproven, fmt.Sprintf("%s met its bounds, but at only %.0f%% of its peak; repeat the game day at a busier time", mark.Name(m.Name), 100*m.Rate/m.PeakRate)
 	default:

@@ -189,7 +189,7 @@ func TestNoDrainClaimsNoResult(t *testing.T) {
 		"an overload":         {overloaded, errOverload, false},
 		"a cut-off":           {&fakeFleet{forecast: forecastOf(adminapi.GameDay{CutOffs: []string{"no region"}})}, errCutOff, false},
 		"a bound key":         {&fakeFleet{forecast: forecastOf(adminapi.GameDay{}, keylist.Key{ID: "0"})}, errCutOff, false},
-		"an older director":   {&fakeFleet{isOldDirector: true, forecast: objection}, errOldDirector, false},
+		"no forecast":         {&fakeFleet{lacksForecast: true, forecast: objection}, errNoForecast, false},
 		"harm before a drain": {&fakeFleet{change: slowEvery(1), edit: startAt(90 * time.Second)}, errHarm, false},
 		"harm in the ramp":    {&fakeFleet{change: slowEvery(1), edit: startAt(55 * time.Second)}, errHarm, true},
 		"only a weight":       {&fakeFleet{edit: onlyWeight}, nil, true},

@@ -18,9 +18,9 @@ import (
 
 // The reasons for which an override is refused.
 var (
-	errOverload    = errors.New("the director predicts an overload")
-	errCutOff      = errors.New("clients could be cut off")
-	errOldDirector = errors.New("the director objects, and needs an upgrade to tell a last copy from an overload")
+	errOverload   = errors.New("the director predicts an overload")
+	errCutOff     = errors.New("clients could be cut off")
+	errNoForecast = errors.New("the director gives no forecast for a game day")
 )
 
 // Forecast is what a set of overrides is expected to do.
@@ -65,7 +65,7 @@ func BoundKeys(keys []keylist.Key, all []adminapi.Region, orders []gameday.Order
 // Refusal returns an error if the overrides must not begin.
 func (f *Forecast) Refusal(d *simulations.Drill) error {
 	if f.GameDay == nil {
-		return errors.Join(because(errOldDirector, f.Strains), because(errCutOff, f.strandedKeys(d)))
+		return errNoForecast
 	}
 	cutOffs := f.GameDay.CutOffs
 	if len(f.GameDay.ConfinedHosts) == 0 { // otherwise bound keys have a name to use, and the guard sees whether they do

@@ -45,7 +45,7 @@ type fakeFleet struct {
 	keepsClients, isIdle    bool
 	forecast                Forecast
 	startsStale             bool
-	isOldDirector           bool
+	lacksForecast           bool
 	always                  func(n int, r *usage.Request) // like change, from the start
 	edit                    func(*simulations.Drill)
 
@@ -77,7 +77,7 @@ func (*fakeFleet) Adapters(context.Context) (map[string]string, error) {
 
 func (f *fakeFleet) Forecast(context.Context, []gameday.Order) (Forecast, error) {
 	out := f.forecast
-	if out.GameDay == nil && !f.isOldDirector {
+	if out.GameDay == nil && !f.lacksForecast {
 		out.GameDay = new(adminapi.GameDay)
 	}
 	return out, nil
@@ -232,7 +232,6 @@ func TestStopsOnlyForHarmOrBlindness(t *testing.T) {
 		"the director is cut off":   {&fakeFleet{isCutOff: true}, errBlind, drillverdict.Unproven, false},
 		"a bound key is sent away":  {&fakeFleet{change: failKeys(1, 421, "residency")}, errHarm, drillverdict.Fails, false},
 		"a key was always astray":   {&fakeFleet{always: failKeys(1, 421, "residency")}, nil, drillverdict.Unproven, true},
-		"an older director":         {&fakeFleet{isOldDirector: true}, nil, drillverdict.Unproven, true},
 		"clients stay in the drain": {&fakeFleet{keepsClients: true}, nil, drillverdict.Unproven, false},
 		"no clients":                {&fakeFleet{isIdle: true}, nil, drillverdict.Unproven, false},
 	} {

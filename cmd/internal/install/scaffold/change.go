@@ -38,7 +38,7 @@ type Change struct {
 func (s *Spec) apply(c Change) error {
 	zone := hostName(c.Zone)
 	if zone != "" && s.Zone != "" && zone != s.Zone {
-		return fmt.Errorf("--zone %s: this directory holds the fleet of %s; use another directory with --out", c.Zone, s.Zone)
+		return fmt.Errorf("--zone %s: this directory holds the fleet of %s; use another directory with --dir", c.Zone, s.Zone)
 	}
 	s.Zone, s.Namespace, s.Image = cmp.Or(zone, s.Zone), cmp.Or(c.Namespace, s.Namespace), cmp.Or(c.Image, s.Image)
 	setIfGiven(&s.Routed, c.Routed)

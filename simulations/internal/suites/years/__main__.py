@@ -52,37 +52,32 @@ class Scenario:
         if site.name_servers:
             self.step(f"day {DAYS[-1]}, eviction", lambda: evict(site, checks))
 
-    def upgrade(self, upgrade_day: int, *upgraded: str) -> None:
+    def upgrade(self, upgrade_day: int) -> None:
         """Lets the certificates of the previous release expire, and renews them on day 400."""
         site = Tutorial(self.fleet, PREVIOUS)
         checks = Checks(site, self.clock)
         self.step("day 0", checks.everything)
-        # A machine that is left on the previous release forgets the regions, and could not start again.
-        site.name_servers = [MACHINES[machine] for machine in upgraded]
         for day in (364, 366, RETENTION_DAY, 400):
             if day == 366:
                 self.clock.move_to(self.clock.began + 365 * DAY - 5)
                 time.sleep(30)  # the certificates expire one after another
             self.move_to_day(day)
             if day == upgrade_day:
-                for machine in upgraded:
+                for machine in MACHINES:
                     site.terminate(machine)
                     site.binaries[machine] = self.fleet.rhumb
                     site.start(machine)
             self.step(f"day {day}, {'upgraded' if day == upgrade_day else 'running'}", checks.service)
-        site.terminate(*upgraded)
-        site.start(*upgraded)
+        site.terminate(*MACHINES)
+        site.start(*MACHINES)
         self.step("day 400, rebooted", checks.service)
         self.step("day 400, failover", lambda: fail_over(site, checks))
         self.step("day 400, status", lambda: check_advice(site))
         site.join_all(["invite", *MACHINES])
-        site.name_servers = list(MACHINES.values())
         self.step("day 400, renewed", checks.everything)
-        # The previous release serves only the first of its gateway certificates.
-        last_day = 3600 if len(upgraded) == len(MACHINES) else 800
-        self.move_to_day(last_day)
+        self.move_to_day(3600)
         site.restart()
-        self.step(f"day {last_day}, restarted", checks.everything)
+        self.step("day 3600, restarted", checks.everything)
 
 
 def evict(site: Installation, checks: Checks) -> str:
@@ -115,9 +110,8 @@ SCENARIOS: dict[str, Callable[[Scenario], None]] = {
     "acme": lambda s: s.leave_alone(Tutorial(s.fleet, s.fleet.rhumb, acme=True)),
     "fleet-chart": lambda s: s.leave_alone(FleetChart(s.fleet)),
     "cluster-chart": lambda s: s.leave_alone(ClusterChart(s.fleet)),
-    "upgrade": lambda s: s.upgrade(364, *MACHINES),
-    "late-upgrade": lambda s: s.upgrade(366, *MACHINES),
-    "mixed": lambda s: s.upgrade(364, "us-east", "eu-west"),
+    "upgrade": lambda s: s.upgrade(364),
+    "late-upgrade": lambda s: s.upgrade(366),
 }
 
 

@@ -6,7 +6,7 @@ import { Card, Table } from "../widgets";
 export function Versions({ overview: { members } }: { overview: Overview }) {
   if (!members) return null;
   const names = new Map<string, string[]>();
-  for (const { name, down, version = "Not reported (0.4.0 or earlier)" } of members) {
+  for (const { name, down, version = "Not reported" } of members) {
     names.set(version, [...(names.get(version) ?? []), down ? `${name} (down)` : name]);
   }
   return (
