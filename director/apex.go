@@ -12,9 +12,6 @@ import (
 // Any gateway forwards what it cannot serve, so each cell starts where an idle fleet would send it. It moves from there
 // only as the plans of the models that it uses call for; see [cellSplit].
 func (p *planner) apexService(t *Table, h *Host) *Service {
-	if p.in.LegacyRules {
-		return p.replayedApex(t, h)
-	}
 	supply := p.apexSupply(t)
 	if h != nil {
 		supply = p.restrict(h, supply)

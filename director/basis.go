@@ -94,7 +94,7 @@ func (p *planner) currentBasis() *Basis {
 	if before == nil {
 		before = &Basis{}
 	}
-	if p.calm && !slices.ContainsFunc(p.places, p.keepsBursts) {
+	if p.calm && !slices.ContainsFunc(p.places, keepsBursts) {
 		b.Demand = b.Demand.steadied(before.Demand)
 	}
 	stray := map[regions.ModelName][]int64{}

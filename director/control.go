@@ -31,7 +31,7 @@ type Shared struct {
 	// Known lists the models each region reported within [KnownFor], sorted by region and model.
 	Known []Known `json:"Known"`
 	// Common lists, sorted, the models that had a large share of requests in the previous plan. Single networks are
-	// measured against the regions that have them ([Table.Choice]), and directors up to 0.5.0 route the apex by them.
+	// measured against the regions that have them ([Table.Choice]).
 	Common []regions.ModelName `json:"Common"`
 	// Asked holds the director's recent query counts, each multiplied by 1000. When directors merge their states,
 	// they add up the per-cell counts, but copy the per-model counts (Mix) from the director with the highest plan
@@ -104,10 +104,6 @@ func (c Control) Adopt(peer Shared) (Control, bool) {
 	if leads {
 		if peer.Basis == nil { // peers send their saved plan inputs only while the plan is frozen
 			peer.Basis = c.Basis
-		}
-		if peer.Basis != nil && peer.Basis.Demand.Uses == nil && c.Basis != nil { // directors up to 0.5.0 send none
-			peer.Basis = new(*peer.Basis)
-			peer.Basis.Demand.Uses = c.Basis.Demand.Uses
 		}
 		c.Shared = peer
 	}

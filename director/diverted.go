@@ -50,7 +50,7 @@ func Diverted(t *Table, in Inputs) Diversion {
 			if h := &in.Hosts[i]; h.Model == m || h.Model == regions.Apex {
 				part := in.Demand.Hosts[h.Label]
 				left -= part
-				addDiverted(diverted, t.At(h.Label), ideal.At(h.Label), m, in.Cells, in.Demand.Cells[in.demandKey(h, m)], total.part(part))
+				addDiverted(diverted, t.At(h.Label), ideal.At(h.Label), m, in.Cells, in.Demand.Cells[h.demandKey(m)], total.part(part))
 			}
 		}
 		addDiverted(diverted, t, ideal, m, in.Cells, in.origins(m), total.part(max(0, left)))

@@ -49,9 +49,7 @@ type flow struct {
 	maxReserved regions.Permille
 	// skipHeld is set if regions in hold-down (recently recovered, and used only for overflow) get no load, because the
 	// others have room for all demand.
-	skipHeld bool
-	// takesBack divides load that fits nowhere by capacity before shedding. A large region would otherwise flood small ones.
-	takesBack    bool
+	skipHeld     bool
 	cap          []microSlots // per region: capacity after load shedding
 	slots        []microSlots // per region: capacity before load shedding
 	demand       []microSlots // per cell
@@ -224,7 +222,8 @@ func (f *flow) room(r int, level int64) microSlots {
 		return 0
 	}
 	limit := f.cap[r].part(max(level, f.fillLevel(r)))
-	if f.takesBack && level > million {
+	// Load that fits nowhere is divided by capacity before shedding. A large region would otherwise flood small ones.
+	if level > million {
 		limit = f.cap[r] + f.slots[r].part(level-million)
 		if f.skipHeld {
 			limit = min(limit, f.slots[r])

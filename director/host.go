@@ -53,8 +53,8 @@ func (h *Host) Key() regions.ModelName { return regions.ModelName("/" + h.Label)
 
 // demandKey returns the key of the counts that locate a host's clients of model m. Agents do not count requests by
 // host, so those are its lookups. The zone's own name is everyone's, and has the model's requests.
-func (in *Inputs) demandKey(h *Host, m regions.ModelName) regions.ModelName {
-	if h.Label == "@" && !in.LegacyRules {
+func (h *Host) demandKey(m regions.ModelName) regions.ModelName {
+	if h.Label == "@" {
 		return m
 	}
 	return h.Key()

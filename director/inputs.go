@@ -34,15 +34,6 @@ type Inputs struct {
 	// Settled requests the plan that would apply once traffic has followed it. It turns off load shedding, which only
 	// corrects temporary overloads; see [planner.admitFractions].
 	Settled bool `json:"Settled"`
-	// Undamped plans with the momentary load, puts no limit on load shedding, and sheds nothing from small regions. It
-	// reproduces the plans that earlier releases have recorded.
-	Undamped bool `json:"Undamped"`
-	// Calm leaves chance fluctuations of load to spillover. Directors set it. The plans that releases up to 0.3.0 have
-	// recorded lack it, and so replay as they were made.
-	Calm bool `json:"Calm"`
-	// LegacyRules reproduces the plans that releases up to 0.5.0 have recorded. They plan the apex as one model with the slots
-	// of all, rotate no answers for clients of unknown location, and prefer a lost region to any drained one.
-	LegacyRules bool `json:"LegacyRules,omitempty"`
 }
 
 // Latency estimates RTTs between clients and regions.

@@ -138,11 +138,10 @@ func TestSheddingSkipsOverflowOnlyRegions(t *testing.T) {
 
 func TestSmallRegionShedsOnlyABacklog(t *testing.T) {
 	for _, c := range []struct {
-		queued          uint32
-		undamped, sheds bool
-	}{{0, false, false}, {1, false, false}, {8, false, true}, {8, true, false}} {
+		queued uint32
+		sheds  bool
+	}{{0, false}, {1, false}, {8, true}} {
 		w := newWorld().region("a", 0, model("llama", 8, 8, c.queued)).region("b", 4, model("llama", 100, 40, 0))
-		w.in.Undamped = c.undamped
 		if a := w.plan(epoch).Services["llama"].Supply[0]; (a.Given < a.Target()) != c.sheds {
 			t.Errorf("%+v: a is given %d of its target of %d", c, a.Given, a.Target())
 		}

@@ -31,7 +31,7 @@ func Plan(in Inputs, now time.Time) (*Table, Control) {
 	}
 	p.places, p.rows = t.Regions, newRowMaker(ids)
 	p.frozen = p.overrides.Frozen() != nil && in.Control.Basis != nil
-	p.calm = in.Calm && !p.failingOver()
+	p.calm = !p.failingOver()
 	if p.frozen {
 		p.base = p.raiseCapacity(in.Control.Basis)
 	} else {
@@ -77,7 +77,7 @@ type planner struct {
 	overrides override.Standing
 	base      *Basis
 	frozen    bool    // base comes from the previous plan
-	calm      bool    // see [Inputs.Calm]
+	calm      bool    // chance fluctuations of load are left to spillover
 	control   Control // state for the next plan
 	regions   []regions.Region
 	places    []Place
@@ -167,7 +167,7 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 		Aside: crashes.aside(p.now, p.in.Hold), Crashes: crashes.Count,
 		status: ms, pods: int64(ms.Pods.Taking()), hasLearnedSlots: ms.SlotsSource == regions.SlotsLearned,
 		backlog:     ms.LowQueued > 0,
-		stillServes: v.State == Draining && v.Confidence > 0 && ms.Pods.Taking() > 0 && !p.in.LegacyRules,
+		stillServes: v.State == Draining && v.Confidence > 0 && ms.Pods.Taking() > 0,
 	}
 }
 
@@ -261,7 +261,7 @@ func (p *planner) newRow(s *Service, c int, parts []part, f *flow, ranked []uint
 	switch {
 	case p.in.Cells[c].Known:
 		r.turns = b.turns
-	case !r.pure && !p.in.LegacyRules && p.isWeighted(s, c, f):
+	case !r.pure && p.isWeighted(s, c, f):
 		r.turns = b.turns
 		r.sum = ^b.sum // the answers differ from those of a steady row, so the table's hash must too
 	}
@@ -286,7 +286,6 @@ func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 	n := len(s.Supply)
 	speed := relativeSpeeds(s.Supply, best)
 	f := flow{speed: speed, cost: p.rtt, closest: p.closest, usable: make([]bool, n), reserved: p.reservedFractions(s.Supply, best), cap: make([]microSlots, n), hostLoad: make([]microSlots, n), deviation: make([]microSlots, n), slots: make([]microSlots, n)}
-	f.takesBack = p.in.Calm
 	if slowdowns != nil {
 		f.cost, f.closest = withSlowdowns(p.rtt, slowdowns), nil
 	}
@@ -297,13 +296,10 @@ func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 		pinAllows := s.pinned < 0 || s.pinned == i
 		f.usable[i] = have.precedence() == first && pinAllows
 		f.slots[i] = speed.normalize(i, micro(have.Capacity))
-		f.cap[i] = f.slots[i].part(open[i])
-		if p.in.Calm {
-			// A negative deviation leaves room even in a region that sheds everything, and fill needs a weight to use it.
-			f.cap[i] = max(1, f.cap[i])
-		}
+		// A negative deviation leaves room even in a region that sheds everything, and fill needs a weight to use it.
+		f.cap[i] = max(1, f.slots[i].part(open[i]))
 		if p.countsAsDemand(i) {
-			total += speed.normalize(i, micro(p.demandIn(&have))).milli()
+			total += speed.normalize(i, micro(have.Lasting)).milli() // spikes are over before clients can move
 		}
 	}
 	if best == Silent {
@@ -314,7 +310,7 @@ func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 		if s.hasPolicy() {
 			p.applyPolicy(h, &f, slowdowns)
 		}
-		f.demand = p.base.Demand.spread(p.in.demandKey(h, s.Model), p.in.Cells, regions.MilliSlots(mulDiv(int64(total), p.base.Demand.Hosts[h.Label], million)))
+		f.demand = p.base.Demand.spread(h.demandKey(s.Model), p.in.Cells, regions.MilliSlots(mulDiv(int64(total), p.base.Demand.Hosts[h.Label], million)))
 	} else {
 		p.setDefaultDemand(s, &f, total)
 	}
@@ -351,15 +347,6 @@ func (p *planner) setDefaultDemand(s *Service, f *flow, total regions.MilliSlots
 			f.deviation[i] += microSlots(mulDiv(int64(-stray), int64(-all), int64(missing)))
 		}
 	}
-}
-
-// demandIn returns the load that a region adds to the demand. Spikes are left out, since they are over before
-// clients can move.
-func (p *planner) demandIn(have *Supply) regions.MilliSlots {
-	if p.in.Undamped {
-		return have.Load
-	}
-	return have.Lasting
 }
 
 // countsAsDemand reports whether a region's load counts as demand. A lost region's load counts for one TTL, as

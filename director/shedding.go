@@ -27,7 +27,7 @@ func (p *planner) admitFractions(all []Supply, best Tier, aside []regions.Permil
 	out := make([]int64, len(all))
 	for i, have := range all {
 		// A region whose health is in doubt already gets fewer clients, and is no fuller for it.
-		if confidence := p.places[i].Verdict.Confidence; confidence > 0 && !p.in.Undamped {
+		if confidence := p.places[i].Verdict.Confidence; confidence > 0 {
 			have.Capacity = have.Capacity * regions.MilliSlots(regions.Whole) / regions.MilliSlots(confidence)
 		}
 		out[i] = million - p.shedFraction(&have, from)
@@ -38,25 +38,19 @@ func (p *planner) admitFractions(all []Supply, best Tier, aside []regions.Permil
 // shedFraction returns the share of new clients that a region sheds, in millionths, if its utilization should be
 // target.
 func (p *planner) shedFraction(have *Supply, target int64) int64 {
-	isSmall := have.Capacity < regions.Slots(shedSlots)
-	if p.in.Settled || have.Capacity <= 0 || isSmall && p.in.Undamped {
+	if p.in.Settled || have.Capacity <= 0 {
 		return 0
 	}
 	sigma := math.Sqrt(float64(have.Capacity) / float64(regions.Slots(1)))
-	from, load := target, have.Lasting-have.lull
-	if p.in.Calm {
-		load = min(load, have.Load+loadSigma(have.Capacity)) // a region that has emptied sheds nothing
-	}
-	if isSmall {
+	from := target
+	load := min(have.Lasting-have.lull, have.Load+loadSigma(have.Capacity)) // a region that has emptied sheds nothing
+	if have.Capacity < regions.Slots(shedSlots) {
 		from, load = target+int64(million/sigma), min(load, have.Load) // Lasting outlasts the queue
 	}
 	full := mulDiv(int64(load), million, int64(have.Capacity))
 	within := min(shedMost, int64(shedWithin*million/sigma))
 	over := min(million, mulDiv(max(0, full-from), million, max(1, within)))
 	shed := over * over / million
-	if p.in.Undamped {
-		return shed
-	}
 	return min(shed, mostShed(full, target, have.Residence))
 }
 

@@ -8,13 +8,12 @@ import (
 )
 
 // spillsBursts reports whether plans leave a region's chance bursts to its gateways.
-func (p *planner) spillsBursts(region int) bool { return p.calm && !p.keepsBursts(p.places[region]) }
+func (p *planner) spillsBursts(region int) bool { return p.calm && !keepsBursts(p.places[region]) }
 
 // keepsBursts reports whether a region may have nowhere to send a burst. Every region with a geography reports that it
 // is restricted, even if none of its requests is, so there only a long queue shows this.
-func (p *planner) keepsBursts(region Place) bool {
-	isTelling := len(region.Geographies) == 0 || p.in.LegacyRules
-	return region.Restricted && isTelling
+func keepsBursts(region Place) bool {
+	return region.Restricted && len(region.Geographies) == 0
 }
 
 // failingOver reports whether a region was lost recently. Its clients arrive elsewhere too gradually to tell from
@@ -42,7 +41,7 @@ func (p *planner) smoothLoad(region int, f *Figures, before Figures) {
 		f.Mean = f.Load
 		f.Lasting = f.Load
 	case !p.spillsBursts(region) || f.Wait.Duration() > longWait:
-		if p.in.Calm && f.Load < before.Lasting {
+		if f.Load < before.Lasting {
 			spike = fallTime
 		}
 		f.Mean = approach(before.Lasting, f.Load, passed, spike)
@@ -60,7 +59,7 @@ func (p *planner) smoothLoad(region int, f *Figures, before Figures) {
 // prompts queue in it, and raise them a second later.
 func (p *planner) smoothCapacity(f *Figures, before Figures) {
 	isFull := max(f.Load, f.Mean) > min(f.Capacity, before.Capacity)
-	if p.in.Calm && isFull && f.Pods == before.Pods {
+	if isFull && f.Pods == before.Pods {
 		f.Capacity = approach(before.Capacity, f.Capacity, p.now.Sub(p.in.Control.Landed).Abs(), TurnEvery)
 	}
 }

@@ -9,29 +9,26 @@ import (
 
 func TestPlansFollowLoadOnlyWhereTheyMust(t *testing.T) {
 	for name, c := range map[string]struct {
-		load                 uint32 // after a minute at 100
-		wait                 time.Duration
-		restricted, recorded bool
-		lostAgo              time.Duration // since another region was last heard
-		geographies          []string
-		least, most          int
+		load        uint32 // after a minute at 100
+		wait        time.Duration
+		restricted  bool
+		lostAgo     time.Duration // since another region was last heard
+		geographies []string
+		least, most int
 	}{
-		"a burst":                 {load: 120, least: 100, most: 101},
-		"a lull":                  {load: 80, least: 100, most: 100},
-		"a surge":                 {load: 200, least: 180, most: 200},
-		"the end of a surge":      {load: 30, least: 30, most: 40},
-		"a failover":              {load: 120, lostAgo: 10 * time.Second, least: 120, most: 120},
-		"an old loss":             {load: 120, lostAgo: 3 * time.Minute, least: 100, most: 101},
-		"a queue":                 {load: 120, wait: 2 * time.Second, least: 120, most: 120},
-		"restricted requests":     {load: 120, restricted: true, least: 120, most: 120},
-		"a burst in a geography":  {load: 120, restricted: true, geographies: []string{"eu"}, least: 100, most: 101},
-		"a queue in a geography":  {load: 120, restricted: true, geographies: []string{"eu"}, wait: 2 * time.Second, least: 120, most: 120},
-		"a restricted lull":       {load: 80, restricted: true, least: 97, most: 99},
-		"a lull in release 0.3.0": {load: 80, recorded: true, least: 80, most: 80},
-		"a plan of release 0.3.0": {load: 120, recorded: true, least: 120, most: 120},
+		"a burst":                {load: 120, least: 100, most: 101},
+		"a lull":                 {load: 80, least: 100, most: 100},
+		"a surge":                {load: 200, least: 180, most: 200},
+		"the end of a surge":     {load: 30, least: 30, most: 40},
+		"a failover":             {load: 120, lostAgo: 10 * time.Second, least: 120, most: 120},
+		"an old loss":            {load: 120, lostAgo: 3 * time.Minute, least: 100, most: 101},
+		"a queue":                {load: 120, wait: 2 * time.Second, least: 120, most: 120},
+		"restricted requests":    {load: 120, restricted: true, least: 120, most: 120},
+		"a burst in a geography": {load: 120, restricted: true, geographies: []string{"eu"}, least: 100, most: 101},
+		"a queue in a geography": {load: 120, restricted: true, geographies: []string{"eu"}, wait: 2 * time.Second, least: 120, most: 120},
+		"a restricted lull":      {load: 80, restricted: true, least: 97, most: 99},
 	} {
 		w := newWorld().region("a", 0, model("llama", 110, 100, 0))
-		w.in.Calm = !c.recorded
 		w.status("a").Restricted = c.restricted
 		w.status("a").Geographies = c.geographies
 		m := &w.status("a").Models[0]
@@ -54,7 +51,6 @@ func TestPlansFollowLoadOnlyWhereTheyMust(t *testing.T) {
 
 func TestPlansDoNotKeepAPeak(t *testing.T) {
 	w := newWorld().region("a", 0, model("llama", 24, 16, 0))
-	w.in.Calm = true
 	m := &w.status("a").Models[0]
 	m.Residence = regions.MicrosOf(TurnEvery)
 	now := epoch
@@ -72,15 +68,13 @@ func TestPlansDoNotKeepAPeak(t *testing.T) {
 func TestCapacityIsAveragedOnlyWhileTheSamePodsAreFull(t *testing.T) {
 	for name, c := range map[string]struct {
 		load, pods int
-		recorded   bool
 		want       regions.MilliSlots
 	}{
-		"prompts queue":           {load: 20, pods: 2, want: 14_550},
-		"a pod is lost":           {load: 20, pods: 1, want: 8000},
-		"slots are free":          {load: 4, pods: 2, want: 8000},
-		"a plan of release 0.3.0": {load: 20, pods: 2, recorded: true, want: 8000},
+		"prompts queue":  {load: 20, pods: 2, want: 14_550},
+		"a pod is lost":  {load: 20, pods: 1, want: 8000},
+		"slots are free": {load: 4, pods: 2, want: 8000},
 	} {
-		p := planner{in: Inputs{Calm: !c.recorded, Control: Control{Landed: epoch}}, now: epoch.Add(time.Second)}
+		p := planner{in: Inputs{Control: Control{Landed: epoch}}, now: epoch.Add(time.Second)}
 		f := Figures{Capacity: regions.Slots(8), Load: regions.Slots(c.load), Pods: c.pods}
 		p.smoothCapacity(&f, Figures{Capacity: regions.Slots(16), Pods: 2})
 		if f.Capacity != c.want {
@@ -102,7 +96,7 @@ func TestCountsIgnoreAFallByChance(t *testing.T) {
 
 func TestLimitsHoldWhileARegionShedsEverything(t *testing.T) {
 	p := planner{
-		in: Inputs{Calm: true}, base: &Basis{}, places: make([]Place, 3), regions: make([]regions.Region, 3),
+		base: &Basis{}, places: make([]Place, 3), regions: make([]regions.Region, 3),
 		weights: make([]regions.Permille, 3), rtt: [][]regions.Micros{{1, 1, 1}},
 	}
 	idle := Supply{Capacity: regions.Slots(20)}

@@ -25,7 +25,8 @@ traffic from its location is split, its answers rotate between the regions.
 
 --at shows the routing at a past time. --replay recomputes a decision from its
 ID, found in the Rhumb-Decision header, /v1/route, the _why record or this
-command's output. Both require director.journal.`,
+command's output. Both require director.journal, and warn if this release's rules
+give another plan than the recorded one.`,
 	}
 	var host, at, replay string
 	var resolver bool
@@ -94,6 +95,9 @@ func (e *explanation) String() string {
 	}
 	if !e.Told.IsZero() {
 		fmt.Fprintf(&b, "answered at %s from the plan of %s; the replay matches\n", e.Told.Local().Format(timeLayout), e.Planned.Local().Format(timeLayout))
+	}
+	if r := e.Recorded; r != nil {
+		fmt.Fprintf(&b, "answered at %s with %s; the plan below was computed again\n", r.At.Local().Format(timeLayout), r.Region)
 	}
 	if e.Turn != nil {
 		fmt.Fprintf(&b, "shared resolver: from %s to %s it is sent to %s; answers rotate in proportion to SHARE\n",

@@ -165,7 +165,15 @@ type Explanation struct {
 	Shares     map[string]int `json:"shares_of_256"`   // number of buckets routed to each region
 	Turn       *Turn          `json:"turn,omitempty"`  // set for a resolver whose answers rotate among regions
 	Candidates []Candidate    `json:"candidates"`
-	Warnings   []string       `json:"warnings,omitempty"` // problems in the routing rules that applied
+	Warnings   []string       `json:"warnings,omitempty"` // problems in the routing rules that applied, or in the replay
+	// Recorded takes the place of Told if the replay gave another plan than the one that was served.
+	Recorded *Recorded `json:"recorded,omitempty"`
+}
+
+// Recorded is a decision as the journal has it.
+type Recorded struct {
+	At     time.Time `json:"at"`
+	Region string    `json:"region"`
 }
 
 // Turn is a period during which a resolver gets the same answer. A resolver that sends no client subnet stands for many

@@ -30,23 +30,14 @@ type Plan struct {
 	Reaches []regions.Reach
 }
 
-// Again recomputes the routing table from the recorded inputs. It fails if the table hash differs, as it may with
-// another program version.
-func (p *Plan) Again() (*director.Table, error) {
+// Again recomputes the routing table from the recorded inputs, and reports whether it is the one that was served. It may
+// not be if another release recorded the plan.
+func (p *Plan) Again() (t *director.Table, isSame bool) {
 	m := latency.Estimates(p.In.Cells, latency.Places(p.In.Snapshot), p.Trips)
 	m.Reached(p.Reaches)
 	p.In.Latency = m
-	t, _ := director.Plan(p.In, p.Made)
-	for _, earlierRule := range []*bool{&p.In.LegacyRules, &p.In.Undamped} {
-		if t.Hash != p.Table { // an earlier release may have recorded it
-			*earlierRule = true
-			t, _ = director.Plan(p.In, p.Made)
-		}
-	}
-	if t.Hash != p.Table {
-		return t, fmt.Errorf("replay of plan %016x produced %016x; it may have been recorded by another version", p.Table, t.Hash)
-	}
-	return t, nil
+	t, _ = director.Plan(p.In, p.Made)
+	return t, t.Hash == p.Table
 }
 
 // Decision records a decision whose ID was returned to a client.

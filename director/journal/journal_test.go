@@ -149,9 +149,9 @@ func replayPlans(t *testing.T, d *simulations.Drill) (scouts int) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			replayPlans, err := p.Again()
-			if err != nil {
-				t.Fatal(err)
+			replayPlans, isSame := p.Again()
+			if !isSame {
+				t.Fatalf("plan %016x was replayed as %016x", p.Table, replayPlans.Hash)
 			}
 			plans++
 			for _, x := range decided {
@@ -250,8 +250,8 @@ func TestJournalRotation(t *testing.T) {
 		j = open(t, path, most)
 		if _, p, err := j.Find(last); err != nil {
 			t.Errorf("behind %q: %v", tail, err)
-		} else if _, err := p.Again(); err != nil {
-			t.Error(err)
+		} else if _, isSame := p.Again(); !isSame {
+			t.Errorf("behind %q: the replay gives another plan", tail)
 		}
 		next := tell(1000)
 		if _, _, err := j.Find(next); err != nil {

@@ -218,7 +218,7 @@ func (m *Mind) Distances(snapshot regions.Snapshot) *latency.Matrix {
 
 func (m *Mind) inputs(snapshot regions.Snapshot, probes []director.Probe) director.Inputs {
 	return director.Inputs{
-		Snapshot: snapshot, Probes: probes, Cells: m.set.Cells, Calm: true,
+		Snapshot: snapshot, Probes: probes, Cells: m.set.Cells,
 		Latency: m.Distances(snapshot), Control: m.control, TTL: m.set.TTL, Hold: m.set.Hold, Hosts: m.set.Hosts,
 	}
 }

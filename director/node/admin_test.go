@@ -14,8 +14,10 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/geo"
+	"github.com/rhumb-lb/rhumb/director/journal"
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -140,12 +142,32 @@ func TestReplay(t *testing.T) {
 		var again adminapi.Explanation
 		if res, text := get(t, d.adminURL()+path); res.StatusCode != http.StatusOK || json.Unmarshal([]byte(text), &again) != nil {
 			t.Errorf("%s: %d %s", path, res.StatusCode, text)
-		} else if again.ID != told.ID || again.Candidates[0].Region != "eu-west" {
+		} else if again.ID != told.ID || len(again.Warnings) > 0 || again.Candidates[0].Region != "eu-west" {
 			t.Errorf("%s: %+v, want %+v", path, again, told)
 		}
 	}
 	if res, text := get(t, d.adminURL()+"/api/v1/decisions/0123456789abcdef"); res.StatusCode != http.StatusNotFound {
 		t.Errorf("unknown decision ID: %d %s", res.StatusCode, text)
+	}
+
+	// Other rules made another table of the same inputs.
+	decision, plan, err := d.journal.Find(told.ID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan.Table, plan.Made = plan.Table+1, plan.Made.Add(time.Second)
+	d.journal.Planned(plan)
+	for id, model := range map[string]regions.ModelName{"00000000000000aa": "llama", "00000000000000bb": "unplanned"} {
+		d.journal.Told(journal.Decision{ID: id, At: plan.Made, Table: plan.Table, Model: model, Client: decision.Client, Region: "us-east"})
+		var got adminapi.Explanation
+		_, text := get(t, d.adminURL()+"/api/v1/decisions/"+id)
+		if json.Unmarshal([]byte(text), &got) != nil || got.ID != id || got.Recorded == nil || got.Recorded.Region != "us-east" || !got.Told.IsZero() ||
+			!slices.Equal(got.Warnings, []string{computedAgain}) || (len(got.Candidates) > 0) != (model == "llama") {
+			t.Errorf("a decision for %s: %s", model, text)
+		}
+	}
+	if _, text := get(t, d.adminURL()+explain+"&at="+plan.Made.UTC().Format(time.RFC3339Nano)); !strings.Contains(text, computedAgain) {
+		t.Errorf("at the time of that plan: %s", text)
 	}
 }
 

@@ -41,13 +41,17 @@ func (n *Node) adminExplain(r *http.Request) (any, error) {
 	}
 	asked, model := model, w.view.Plan(model)
 	table, in, at := w.table, &w.inputs, n.opts.Now()
+	isAsServed := true
 	if q.Has("at") {
 		if at, err = time.Parse(time.RFC3339, q.Get("at")); err != nil {
 			return nil, admin.Invalid("at: want a time like 2026-01-02T15:04:05Z: %w", err)
 		}
-		if table, in, err = n.tableAt(at); err != nil {
+		recorded, err := n.planAt(at)
+		if err != nil {
 			return nil, err
 		}
+		in = &recorded.In
+		table, isAsServed = recorded.Again()
 	}
 	where := w.geo.Locate(client)
 	if q.Has("resolver") {
@@ -70,6 +74,9 @@ func (n *Node) adminExplain(r *http.Request) (any, error) {
 	}
 	out := explanationToAPI(&e, table, in)
 	out.Warnings = warnings
+	if !isAsServed {
+		out.Warnings = append(out.Warnings, computedAgain)
+	}
 	if !q.Has("at") {
 		n.answerer.recordDecision(w, host, &e.Decision)
 		out.Found = w.geo.Source(client)
@@ -79,17 +86,17 @@ func (n *Node) adminExplain(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// tableAt replays the plan that was in force at a time, and also returns its inputs.
-func (n *Node) tableAt(at time.Time) (*director.Table, *director.Inputs, error) {
+// computedAgain is the warning for a journaled plan that this release does not reproduce.
+const computedAgain = "this plan was computed again from the recorded inputs, and differs from the one that was served; " +
+	"another release may have recorded it"
+
+// planAt returns the journaled plan that was in force at a time.
+func (n *Node) planAt(at time.Time) (journal.Plan, error) {
 	if n.journal == nil {
-		return nil, nil, errNoJournal()
+		return journal.Plan{}, errNoJournal()
 	}
 	p, err := n.journal.At(at)
-	if err != nil {
-		return nil, nil, journalError(err)
-	}
-	t, err := p.Again()
-	return t, &p.In, err
+	return p, journalError(err)
 }
 
 // adminReplay replays a journaled decision: /api/v1/decisions/ID.
@@ -101,11 +108,16 @@ func (n *Node) adminReplay(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, journalError(err)
 	}
-	table, err := p.Again()
-	if err != nil {
-		return nil, fmt.Errorf("decision %s sent %s to %s at %s, but cannot be explained: %w", d.ID, d.Client.Unit, d.Region, d.At.UTC().Format(time.RFC3339), err)
-	}
+	table, isAsServed := p.Again()
 	e, ok := director.Explain(table.At(d.Host), d.Model, d.Client)
+	if !isAsServed {
+		out := adminapi.Explanation{Unit: d.Client.Unit.String(), Cell: string(d.Client.Cell), Planned: p.Made}
+		if ok {
+			out = explanationToAPI(&e, table, &p.In)
+		}
+		out.ID, out.Recorded, out.Warnings = d.ID, &adminapi.Recorded{At: d.At, Region: string(d.Region)}, []string{computedAgain}
+		return out, nil
+	}
 	if !ok || e.Decision.ID != d.ID || e.Decision.Candidates[0].Region != d.Region {
 		return nil, fmt.Errorf("replay of decision %s does not match the original, which selected %s", d.ID, d.Region)
 	}

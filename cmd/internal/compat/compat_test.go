@@ -128,6 +128,18 @@ var changedDefaults = map[string]string{
 	`agent.agent.balance = "least-connections"`:        `agent.agent.balance = "cache-aware"`,
 }
 
+// retiredFields begin the lines of fields that releases have stored, and that readers now skip on purpose.
+var retiredFields = []string{"plan.In.Calm ", "plan.In.LegacyRules ", "plan.In.Undamped "}
+
+// promisedPart returns what must still be observed of a baseline's line, or "".
+func promisedPart(line string) string {
+	if slices.ContainsFunc(retiredFields, func(field string) bool { return strings.HasPrefix(line, field) }) {
+		return ""
+	}
+	line, _, _ = strings.Cut(line, ", replayed ") // the planner's choices are not promised
+	return cmp.Or(changedDefaults[line], line)
+}
+
 // baseline runs a subtest that requires observe to produce every line of the release's name.txt.
 func (r release) baseline(t *testing.T, name string, observe func(*testing.T, *facts)) {
 	t.Helper()
@@ -150,7 +162,7 @@ func (r release) baseline(t *testing.T, name string, observe func(*testing.T, *f
 			return
 		}
 		for want := range strings.SplitSeq(strings.TrimSpace(string(readFile(file))), "\n") {
-			if slices.Contains(got, cmp.Or(changedDefaults[want], want)) {
+			if promised := promisedPart(want); promised == "" || slices.Contains(got, promised) {
 				continue
 			}
 			key, _, _ := strings.Cut(want, " = ")

@@ -64,15 +64,35 @@ func openReplay(t *testing.T) *journal.Journal {
 	return j
 }
 
-// readReplay recomputes each journaled decision. A journal holds a plan's inputs and not its result, so this fails
-// if the planner gives the same inputs a different table.
-func readReplay(t *testing.T, f *facts) {
+// readReplay reads each journaled decision, and explains it. A journal holds a plan's inputs and not its result, so the
+// explanation must match only if the planner still gives those inputs the same table.
+func readReplay(t *testing.T, f *facts) { replayAll(t, f) }
+
+// replayAll returns the IDs of the decisions whose plans differ from the recorded ones.
+func replayAll(t *testing.T, f *facts) (differing []string) {
 	j := openReplay(t)
 	for id := range strings.FieldsSeq(string(readFile("replay.ids"))) {
 		recorded, plan, err := j.Find(id)
 		check(err)
-		e, _ := director.Explain(must(plan.Again()), recorded.Model, recorded.Client)
-		f.addf("%s = recorded %s, replayed %s as %s with TTL %v and shares %v",
-			id, recorded.Region, e.Decision.Candidates[0].Region, e.Decision.ID, e.Decision.TTL, e.Shares)
+		f.addf("%s = recorded %s", id, recorded.Region)
+		table, isSame := plan.Again()
+		switch e, ok := director.Explain(table, recorded.Model, recorded.Client); {
+		case !ok:
+			t.Errorf("decision %s cannot be explained", id)
+		case !isSame:
+			differing = append(differing, id)
+		case e.Decision.ID != id || e.Decision.Candidates[0].Region != recorded.Region:
+			t.Errorf("decision %s for %s was replayed as %s for %s", id, recorded.Region, e.Decision.ID, e.Decision.Candidates[0].Region)
+		}
+	}
+	return differing
+}
+
+func TestOwnJournalReplaysExactly(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Run("write", writeReplay)
+	var decisions facts
+	if differing := replayAll(t, &decisions); len(differing) > 0 || len(decisions) < 30 {
+		t.Errorf("of %d decisions, these have other plans: %s", len(decisions), differing)
 	}
 }
