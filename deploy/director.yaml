@@ -46,7 +46,7 @@ fleet:
 zone:
   name: inference.example.com
   serial: 1              # increase with every change to this section
-  # ttl: 5s              # maximum for routed answers, 0s to 60s; busy regions get less (docs/dns-answers.md)
+  # ttl: 5s              # of routed answers, 0s to 60s; at most 10s while a region is unstable (docs/dns-answers.md)
   ns:
     - {name: ns1, addresses: [192.0.2.1, "2001:db8::1"]}
     - {name: ns2, addresses: [198.51.100.1]}

@@ -2,7 +2,6 @@ package director
 
 import (
 	"slices"
-	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -37,7 +36,7 @@ func (p *planner) apexService(t *Table, h *Host) *Service {
 		s.rows[c].moved = split.moved
 		s.rows[c].exploreTo = split.exploration(&s.rows[c])
 	}
-	s.ttl = p.shortestTTLs(t)
+	s.ttl = p.shortestTTL(t)
 	return s
 }
 
@@ -91,19 +90,6 @@ func (p *planner) apexSupply(t *Table) []Supply {
 			all.Failing, all.Aside = slices.Min(failing), slices.Min(aside)
 		}
 		out[i] = all
-	}
-	return out
-}
-
-// shortestTTLs returns, for each region, the shortest TTL of the models that it has.
-func (p *planner) shortestTTLs(t *Table) []time.Duration {
-	out := slices.Repeat([]time.Duration{p.in.TTL}, len(p.places))
-	for _, s := range t.Services {
-		for i, ttl := range s.ttl {
-			if s.Supply[i].Tier != Absent {
-				out[i] = min(out[i], ttl)
-			}
-		}
 	}
 	return out
 }

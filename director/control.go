@@ -41,9 +41,6 @@ type Shared struct {
 	// them lost restores it without the usual hold-down (a period of overflow traffic only), because the fault was in
 	// that peer's own network path.
 	Steady []regions.ID `json:"Steady"`
-	// Short lists the TTLs reduced within [shortTTLRetention], sorted by region and model. All directors keep a
-	// TTL short while any of them needs it.
-	Short []ShortTTL `json:"Short"`
 	// Basis is the previous plan's saved inputs, used if an operator freezes it. It is nil before the first plan.
 	Basis *Basis `json:"Basis"`
 }
@@ -51,7 +48,6 @@ type Shared struct {
 // Sort sorts decoded state for the planner's binary searches.
 func (s *Shared) Sort() {
 	slices.SortFunc(s.Known, Known.compare)
-	slices.SortFunc(s.Short, ShortTTL.compare)
 	slices.Sort(s.Common)
 	if s.Basis != nil {
 		slices.SortFunc(s.Basis.Figures, Figures.compare)
@@ -84,20 +80,12 @@ func (s *Shared) supersedes(t *Shared) bool {
 }
 
 // Adopt merges a peer's state into c and reports whether the peer's state superseded it. In either case the result
-// has the union of known models and the shorter of each TTL.
+// has the union of known models.
 func (c Control) Adopt(peer Shared) (Control, bool) {
 	known := slices.Clone(c.Known)
 	for _, k := range peer.Known {
 		if i, have := slices.BinarySearchFunc(known, k, Known.compare); !have {
 			known = slices.Insert(known, i, k)
-		}
-	}
-	short := slices.Clone(c.Short)
-	for _, s := range peer.Short {
-		if i, have := slices.BinarySearchFunc(short, s, ShortTTL.compare); have {
-			short[i] = short[i].shorter(s)
-		} else {
-			short = slices.Insert(short, i, s)
 		}
 	}
 	leads := peer.supersedes(&c.Shared)
@@ -107,7 +95,7 @@ func (c Control) Adopt(peer Shared) (Control, bool) {
 		}
 		c.Shared = peer
 	}
-	c.Known, c.Short = known, short
+	c.Known = known
 	return c, leads
 }
 

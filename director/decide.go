@@ -124,7 +124,7 @@ func Draw(t *Table, model regions.ModelName, client regions.Client) (Drawn, bool
 	if drawn.second != None {
 		drawn.Beside = t.Regions[drawn.second].ID
 	}
-	drawn.Region, drawn.TTL = t.Regions[drawn.first].ID, s.AnswerTTL(drawn.first, client.Turn > 0 && r.turns != nil)
+	drawn.Region, drawn.TTL = t.Regions[drawn.first].ID, s.AnswerTTL(client.Turn > 0 && r.turns != nil)
 	return drawn, true
 }
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -320,18 +319,12 @@ func TestAdopt(t *testing.T) {
 	a := Shared{Plan: 7, By: "ns1", Common: []regions.ModelName{"a"}, Known: known("eu")}
 	b := Shared{Plan: 7, By: "ns2", Common: []regions.ModelName{"b"}, Known: known("us")}
 	c := Shared{Plan: 8, By: "ns3", Common: []regions.ModelName{"c"}}
-	// The shorter TTL wins, then the more recently needed.
-	ttl := func(id regions.ID, seconds, ago int) ShortTTL {
-		return ShortTTL{id, "llama", time.Duration(seconds) * time.Second, epoch.Add(-time.Duration(ago) * time.Second)}
-	}
-	a.Short, b.Short = []ShortTTL{ttl("eu", 10, 7), ttl("us", 5, 8)}, []ShortTTL{ttl("ap", 10, 0), ttl("eu", 5, 9), ttl("us", 5, 3)}
-	short := []ShortTTL{ttl("ap", 10, 0), ttl("eu", 5, 9), ttl("us", 5, 3)}
 	for _, order := range [][]Shared{{a, b, c}, {c, b, a}, {b, a, c}, {b, c, a, a}} {
 		var all Control
 		for _, s := range order {
 			all, _ = all.Adopt(s)
 		}
-		if all.By != "ns3" || all.Common[0] != "c" || len(all.Known) != 2 || !slices.Equal(all.Short, short) {
+		if all.By != "ns3" || all.Common[0] != "c" || len(all.Known) != 2 {
 			t.Errorf("%+v", all.Shared)
 		}
 	}

@@ -66,7 +66,6 @@ func Plan(in Inputs, now time.Time) (*Table, Control) {
 		t.Services[regions.Apex] = p.apexService(t, nil)
 	}
 	p.finishTables(t)
-	slices.SortFunc(p.control.Short, ShortTTL.compare)
 	return t, p.control
 }
 
@@ -224,7 +223,7 @@ func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Servic
 		own := func(common microSlots) regions.MilliSlots { return f.speed.denormalize(i, common).milli() }
 		supply[i].Home, supply[i].Given, supply[i].Planned = own(f.home[i]), own(f.load[i]), own(planned[i])
 	}
-	s.ttl = p.chooseTTLs(s)
+	s.ttl = p.chooseTTL(s)
 	ranked := p.rank(s, f.cost)
 	for c := range p.in.Cells {
 		s.rows[c] = p.newRow(s, c, f.x[c], &f, ranked[c])

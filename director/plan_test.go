@@ -285,66 +285,28 @@ func TestFullRegionsGetFewerNewClients(t *testing.T) {
 	}
 }
 
-// TestTTLFollowsHeadroom checks that an answer's TTL follows its region's headroom.
-func TestTTLFollowsHeadroom(t *testing.T) {
+func TestTTLIsCappedOnlyWhileARegionIsUnstable(t *testing.T) {
 	for _, c := range []struct {
-		name      string
-		load      uint32 // of 100 slots
-		residence time.Duration
-		pods      int // of another region
-		want      time.Duration
+		load       uint32 // of 100 slots
+		isDegraded bool   // another region
+		ttl, want  time.Duration
 	}{
-		{"almost idle", 10, time.Second, 1, 60 * time.Second},
-		{"a quarter", 24, time.Second, 1, 20 * time.Second},
-		{"half", 49, time.Second, 1, 10 * time.Second},
-		{"half, by long requests", 49, 40 * time.Second, 1, 40 * time.Second},
-		{"at the target load", 85, time.Second, 1, 5 * time.Second},
-		{"over capacity", 120, time.Second, 1, 5 * time.Second},
-		{"almost idle, with another region degraded", 10, time.Second, 0, 10 * time.Second},
+		{10, false, time.Minute, time.Minute},
+		{120, false, time.Minute, time.Minute},
+		{10, true, time.Minute, 10 * time.Second},
+		{10, true, 5 * time.Second, 5 * time.Second},
 	} {
-		mine := model("llama", 100, c.load, 0)
-		mine.Residence = regions.MicrosOf(c.residence)
-		w := newWorld().region("a", 1, mine).region("b", 9, model("llama", 100, 0, 0))
-		w.in.TTL = 60 * time.Second
-		w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c1": 1_000_000}}
-		if c.pods == 0 {
+		w := newWorld().region("a", 1, model("llama", 100, c.load, 0)).region("b", 9, model("llama", 100, 0, 0))
+		w.in.TTL = c.ttl
+		if c.isDegraded {
 			w.probe("b", 2, 0)
 		}
-		d, _ := Decide(w.plan(epoch.Add(wellHeard)), "llama", client(1, 1))
-		if d.TTL != c.want {
-			t.Errorf("%s: %v, want %v", c.name, d.TTL, c.want)
+		table := w.plan(epoch.Add(wellHeard))
+		for _, name := range []regions.ModelName{"llama", regions.Apex} {
+			if d, _ := Decide(table, name, client(1, 1)); d.TTL != c.want {
+				t.Errorf("%+v: the TTL of %q is %v", c, name, d.TTL)
+			}
 		}
-		if far, _ := Decide(w.plan(epoch.Add(wellHeard)), "llama", client(9, 1)); c.pods > 0 && c.load < 100 && far.TTL != w.in.TTL {
-			t.Errorf("%s: answers that name the other region live for %v", c.name, far.TTL)
-		}
-	}
-}
-
-// TestTTLsStayShort checks that a reduced TTL is retained and shared with peers despite clock skew.
-func TestTTLsStayShort(t *testing.T) {
-	w := newWorld().region("a", 1, model("llama", 100, 0, 0))
-	step := func(after time.Duration, load uint32, want time.Duration) {
-		t.Helper()
-		w.status("a").Models[0].InFlight = load
-		now := epoch.Add(wellHeard + after)
-		if d, _ := Decide(w.heard("a", now).plan(now), "llama", client(1, 1)); d.TTL != want {
-			t.Errorf("after %v, with %d of 100 slots taken: %v, want %v", after, load, d.TTL, want)
-		}
-	}
-	step(0, 10, 20*time.Second)
-	step(time.Second, 40, 10*time.Second)
-	step(2*time.Second, 10, 10*time.Second)
-	step(4*time.Minute, 40, 10*time.Second)
-	step(8*time.Minute, 10, 10*time.Second)
-	step(9*time.Minute+time.Second, 10, 20*time.Second)
-	if len(w.in.Control.Short) != 0 {
-		t.Errorf("it is remembered for ever: %v", w.in.Control.Short)
-	}
-	for _, said := range []struct{ needed, want time.Duration }{{9 * time.Minute, 5 * time.Second}, {time.Hour, 20 * time.Second}} {
-		short := []ShortTTL{{"a", "llama", 5 * time.Second, epoch.Add(said.needed)}}
-		w.in.Control, _ = w.in.Control.Adopt(Shared{By: "ns2", Short: short})
-		step(9*time.Minute+2*time.Second, 10, said.want)
-		w.in.Control.Short = nil
 	}
 }
 

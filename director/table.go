@@ -57,9 +57,9 @@ type Service struct {
 	// Residency is the restriction of the host whose rules apply.
 	Residency regions.Residency `json:",omitempty"`
 
-	ttl    []time.Duration // by the index of an answer's first region
-	host   *Host           // the host whose rules apply, or nil
-	pinned int             // index of the region that the model is pinned to, or -1
+	ttl    time.Duration // of answers
+	host   *Host         // the host whose rules apply, or nil
+	pinned int           // index of the region that the model is pinned to, or -1
 	rows   []row
 	// followed is set if other names follow the model in only some of its regions, which need not be the nearest.
 	followed bool
@@ -299,8 +299,10 @@ func (s *Service) digest(d *digest) {
 			d.num(0)
 		}
 	}
-	for _, ttl := range s.ttl {
-		d.num(uint64(ttl))
+	if s.best() != Absent {
+		for range s.Supply { // as in release 0.8.0, so that directors of both give the same decision IDs
+			d.num(uint64(s.ttl))
+		}
 	}
 	for _, r := range s.rows {
 		if r.buckets == nil {

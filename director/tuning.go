@@ -118,21 +118,13 @@ const (
 	// unstableTTL caps the TTL while clients may have to move soon.
 	unstableTTL = 2 * TurnEvery
 
-	// minTTL is the lowest TTL that plans choose or rely on. Many resolvers ignore lower ones.
+	// minTTL is the lowest TTL that plans rely on. Many resolvers ignore lower ones.
 	minTTL = TurnEvery
 
 	// DefaultTTL is the default maximum TTL of answers. Clients with a cached answer keep connecting to a lost region
 	// until it expires, so the default is the lowest TTL that resolvers honor. Clients that reuse connections rarely
 	// pay for the extra lookups.
 	DefaultTTL = minTTL
-
-	// surgeTime is the time that a surge takes to build. When [Supply.headroomTTL] estimates how soon a region could
-	// fill, it assumes that requests last at least this long, so that short requests do not force a short TTL.
-	surgeTime = 2 * TurnEvery
-
-	// shortTTLRetention is how long a reduced TTL stays in force after it was last needed. Without it, load near a
-	// threshold would keep changing the TTL, and with it the table, signed answers and gossip.
-	shortTTLRetention = 10 * calmWindow
 
 	// loadTolerance is the excess over planned load that is treated as noise. 10% is one standard deviation of a load of
 	// 100 requests that arrive at random (Poisson).

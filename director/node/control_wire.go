@@ -53,34 +53,11 @@ func encodeControl(s *director.Shared, now time.Time, frozen bool) *wire.Control
 			c.Known = append(c.Known, &wire.KnownModel{Region: x.regions.number(k.Region), Model: x.models.number(k.Model), Listed: uint64(max(0, k.Listed.Unix()))})
 		}
 	}
-	c.Short = x.short(s.Short, now)
 	if frozen && s.Basis != nil {
 		c.Basis = x.basis(s.Basis)
 	}
 	c.Regions, c.Models, c.Cells = x.regions.names, x.models.names, x.cells.names
 	return c
-}
-
-// maxShort limits the number of [director.ShortTTL] entries in a message, so that they take at most about 16 KB. The
-// entries needed least recently are dropped.
-const maxShort = 1500
-
-// agePadding is the number of seconds added to the age of each encoded [director.ShortTTL] entry, to cover rounding
-// down and the time in transit. Otherwise an entry would get younger with each exchange and never expire.
-const agePadding = 2
-
-func (x *nameTables) short(all []director.ShortTTL, now time.Time) (out []*wire.ShortTTL) {
-	if len(all) > maxShort {
-		all = slices.Clone(all)
-		slices.SortStableFunc(all, func(a, b director.ShortTTL) int { return b.Needed.Compare(a.Needed) })
-		all = all[:maxShort]
-	}
-	for _, t := range all {
-		out = append(out, &wire.ShortTTL{
-			Region: x.regions.number(t.Region), Model: x.models.number(t.Model), Seconds: uint32(t.TTL / time.Second), Ago: agePadding + uint32(max(0, now.Sub(t.Needed))/time.Second),
-		})
-	}
-	return out
 }
 
 func (x *nameTables) basis(b *director.Basis) *wire.Basis {
@@ -164,11 +141,6 @@ func decodeControl(c *wire.Control, by string, now time.Time) director.Shared {
 	}
 	for _, k := range c.GetKnown() {
 		s.Known = append(s.Known, director.Known{Region: region(k.GetRegion()), Model: model(k.GetModel()), Listed: time.Unix(int64(k.GetListed()), 0)})
-	}
-	for _, t := range c.GetShort() {
-		s.Short = append(s.Short, director.ShortTTL{
-			Region: region(t.GetRegion()), Model: model(t.GetModel()), TTL: time.Duration(t.GetSeconds()) * time.Second, Needed: now.Add(-time.Duration(t.GetAgo()) * time.Second),
-		})
 	}
 	if b := c.GetBasis(); b != nil {
 		s.Basis = &director.Basis{Demand: asked(b.GetAsked())}

@@ -72,9 +72,6 @@ func (c *Control) checkEntries() error {
 	for _, k := range c.GetKnown() {
 		all = all && good(k.GetRegion(), k.GetModel(), k.GetListed())
 	}
-	for _, s := range c.GetShort() {
-		all = all && good(s.GetRegion(), s.GetModel()) && s.GetSeconds() > 0
-	}
 	for _, f := range c.GetBasis().GetFigures() {
 		all = all && good(f.GetRegion(), f.GetModel(), f.GetCapacity(), f.GetLoad(), f.GetWait(), f.GetResidence(), f.GetSlowdown()) && f.GetStray() >= -1_000_000 && f.GetStray() <= 1_000_000
 	}

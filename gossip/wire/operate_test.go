@@ -68,7 +68,6 @@ func TestControlBounds(t *testing.T) {
 		{"no plan", func(c *wire.Control) { c.Plan = 0 }, "plan number 0"},
 		{"maximum plan number", func(c *wire.Control) { c.Plan = 1 << 63 }, "plan number 9"},
 		{"no such region", func(c *wire.Control) { c.Known = []*wire.KnownModel{{Region: 1}} }, "out of range"},
-		{"a TTL of nothing", func(c *wire.Control) { c.Short = []*wire.ShortTTL{{}} }, "out of range"},
 		{"no such cell", func(c *wire.Control) { c.Cells = nil }, "out of range"},
 		{"a load beyond all", func(c *wire.Control) { c.Basis.Figures = []*wire.Figures{{Load: 1 << 62}} }, "out of range"},
 		{"a region's name", func(c *wire.Control) { c.Regions = []string{"EU"} }, "label"},

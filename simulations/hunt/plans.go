@@ -75,10 +75,6 @@ func shuffled(in director.Inputs, ahead time.Duration) director.Inputs {
 	for i := range in.Control.Crashes {
 		in.Control.Crashes[i].Since = in.Control.Crashes[i].Since.Add(ahead)
 	}
-	in.Control.Short = slices.Clone(in.Control.Short)
-	for i := range in.Control.Short {
-		in.Control.Short[i].Needed = in.Control.Short[i].Needed.Add(ahead)
-	}
 	return in
 }
 

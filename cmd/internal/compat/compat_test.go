@@ -129,7 +129,9 @@ var changedDefaults = map[string]string{
 }
 
 // retiredFields begin the lines of fields that releases have stored, and that readers now skip on purpose.
-var retiredFields = []string{"plan.In.Calm ", "plan.In.LegacyRules ", "plan.In.Undamped "}
+var retiredFields = []string{
+	"plan.In.Calm ", "plan.In.LegacyRules ", "plan.In.Undamped ", "plan.In.Control.Shared.Short", "state.Control.Shared.Short", "control.Short",
+}
 
 // promisedPart returns what must still be observed of a baseline's line, or "".
 func promisedPart(line string) string {

@@ -173,7 +173,6 @@ func sampleControl() *wire.Control {
 	c.Regions, c.Models, c.Cells = []string{"eu", "us"}, []string{"a", "b", "c"}, []string{"DE", "IE"}
 	c.Common, c.Steady = []uint32{2}, []uint32{1}
 	c.Known[0].Region, c.Known[0].Model = 1, 2
-	c.Short[0].Region, c.Short[0].Model = 1, 2
 	c.Basis.Figures[0].Region, c.Basis.Figures[0].Model = 1, 2
 	var counts []*wire.Times
 	for _, asked := range []*wire.Asked{c.Asked, c.Basis.Asked} {

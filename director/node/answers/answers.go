@@ -179,7 +179,7 @@ func (s *Service) Answer(c Client) (answer *dnsserver.Answer, scope int, ok bool
 	default:
 		region, scope = split.Draw[director.Bucket(s.key.Model, unit)], unit.Bits()
 	}
-	key := cacheKey{service: s.number, ttl: s.split.AnswerTTL(region, turns), stale: s.split.AllLost, srv: c.SRV}
+	key := cacheKey{service: s.number, ttl: s.split.AnswerTTL(turns), stale: s.split.AllLost, srv: c.SRV}
 	if several {
 		key.extras = s.extraRegions(region, second, split.Ranked)
 	}
@@ -270,7 +270,7 @@ func (s *Service) setIPv4Fallback(c *cacheKey, second uint16, ranked []uint16) {
 		}
 		other = ranked[i]
 	}
-	c.ipv4Fallback, c.ttl = s.table.places[other].number, min(c.ttl, s.split.AnswerTTL(other, false))
+	c.ipv4Fallback = s.table.places[other].number
 }
 
 // addresses returns the A and AAAA addresses of an answer.

@@ -32,10 +32,10 @@ func (s *State) checkOwner(o Owner) error {
 
 // check rejects values that the planner cannot handle. The checksum shows only that the file is undamaged.
 func (s *State) check() error {
-	if len(s.Names) > maxNames || len(s.Resolved) > maxNames || len(s.Control.Known) > maxNames || len(s.Control.Short) > maxNames || len(s.Gossip.Records)+len(s.Gossip.Marks)+len(s.Gossip.Certs) > maxRecords {
-		return fmt.Errorf("too many entries: %d DNS names, %d endpoint host names, %d known models and %d reduced "+
-			"TTLs (the limit is %d each), and %d gossip records, versions and certificates (the limit is %d)",
-			len(s.Names), len(s.Resolved), len(s.Control.Known), len(s.Control.Short), maxNames,
+	if len(s.Names) > maxNames || len(s.Resolved) > maxNames || len(s.Control.Known) > maxNames || len(s.Gossip.Records)+len(s.Gossip.Marks)+len(s.Gossip.Certs) > maxRecords {
+		return fmt.Errorf("too many entries: %d DNS names, %d endpoint host names and %d known models "+
+			"(the limit is %d each), and %d gossip records, versions and certificates (the limit is %d)",
+			len(s.Names), len(s.Resolved), len(s.Control.Known), maxNames,
 			len(s.Gossip.Records)+len(s.Gossip.Marks)+len(s.Gossip.Certs), maxRecords)
 	}
 	for _, n := range s.Names {
@@ -73,12 +73,6 @@ func checkControl(c *director.Control) error {
 	for _, k := range c.Known {
 		if err := k.Region.Validate(); err != nil {
 			return fmt.Errorf("check known model: %w", err)
-		}
-	}
-	for _, t := range c.Short {
-		if err := t.Region.Validate(); err != nil || t.TTL <= 0 {
-			return fmt.Errorf("invalid TTL entry: %s for model %q in region %q; want a positive TTL and a valid "+
-				"region name", t.TTL, t.Model, t.Region)
 		}
 	}
 	if !c.Asked.Sane() || c.Basis != nil && !c.Basis.Demand.Sane() {
