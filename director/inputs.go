@@ -41,11 +41,8 @@ type Latency interface {
 	// RTT returns the round-trip time between a cell and a region, and its confidence. A cell of unknown location
 	// has the same RTT to all regions.
 	RTT(cell regions.Cell, region regions.ID, at regions.Location) (regions.Micros, regions.Permille)
-}
-
-// matrix is the optional bulk interface of a [Latency]. Without it, looking up each pair takes half of the planning
-// time in a fleet of 100 regions.
-type matrix interface {
+	// Rows returns all RTTs by cell and region, or nil if it has no such table. Looking up each pair takes half of the
+	// planning time in a fleet of 100 regions.
 	Rows(cells []regions.Cell, places []regions.ID, at []regions.Location) [][]regions.Micros
 	// Bounds returns lower bounds on the RTTs, in the order of Rows. A row is nil if its cell has no clients that can
 	// be sent to another region to measure the RTT.
@@ -54,15 +51,13 @@ type matrix interface {
 
 // measure sets p.rtt and, if the latency source has them, p.bounds.
 func (p *planner) measure() {
-	if l, ok := p.in.Latency.(matrix); ok {
-		at := make([]regions.Location, len(p.places))
-		for r := range p.places {
-			at[r] = p.places[r].Location
-		}
-		if p.rtt = l.Rows(p.in.Cells, p.rows.ids, at); p.rtt != nil {
-			p.bounds = l.Bounds()
-			return
-		}
+	at := make([]regions.Location, len(p.places))
+	for r := range p.places {
+		at[r] = p.places[r].Location
+	}
+	if p.rtt = p.in.Latency.Rows(p.in.Cells, p.rows.ids, at); p.rtt != nil {
+		p.bounds = p.in.Latency.Bounds()
+		return
 	}
 	p.rtt = make([][]regions.Micros, len(p.in.Cells))
 	for c, cell := range p.in.Cells {

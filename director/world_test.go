@@ -17,6 +17,10 @@ var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 // everywhere.
 type line map[regions.ID]int64
 
+func (line) Rows([]regions.Cell, []regions.ID, []regions.Location) [][]regions.Micros { return nil }
+
+func (line) Bounds() [][]regions.Micros { return nil }
+
 func (l line) RTT(cell regions.Cell, region regions.ID, _ regions.Location) (regions.Micros, regions.Permille) {
 	if !cell.Known {
 		return 50_000, 0

@@ -19,9 +19,6 @@ import (
 //
 // A health failure must never make a name disappear: for a configured name, an Answerer returns
 // Found with its last good Answer. Only NotFound results in NXDOMAIN.
-//
-// An Answerer that doubts its data can have the method ReplyDelay() time.Duration. The server holds
-// back every reply for the returned time, so that resolvers prefer the zone's other servers.
 type Answerer interface {
 	// Lookup returns the answer for a client. name is the query name: absolute, lower case and
 	// inside the zone.
@@ -35,6 +32,14 @@ type Answerer interface {
 	// Generation changes whenever any answer may have changed. Callers that cache answers compare
 	// it before reusing one.
 	Generation() uint64
+
+	// Prefetch announces lookups for the given clients. It must not affect any answer or retain the slice. Looking up a
+	// client costs mostly cache misses, and a processor can wait for those of a whole batch at once.
+	Prefetch(clients []netip.Addr)
+
+	// ReplyDelay returns how long to hold back each reply, which is normally zero. Resolvers prefer the fastest name
+	// server, so a delay sends them to the zone's other servers without failing those that have no alternative.
+	ReplyDelay() time.Duration
 }
 
 // Client identifies the network that an answer is intended for.

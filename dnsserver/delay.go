@@ -11,23 +11,9 @@ import (
 // 5 KiB with its goroutine, so all take 40 MiB. At a delay of 0.7 s the limit is reached at 11,000 queries a second.
 const maxDelayed = 8192
 
-// delayer is an optional method of an [Answerer].
-type delayer interface {
-	// ReplyDelay returns how long to hold back each reply, which is normally zero. Resolvers prefer the fastest name
-	// server, so a delay sends them to the zone's other servers without failing those that have no alternative.
-	ReplyDelay() time.Duration
-}
-
-func (s *Server) replyDelay() time.Duration {
-	if s.delayer == nil {
-		return 0
-	}
-	return s.delayer.ReplyDelay()
-}
-
 // delayBatch takes the replies out of a batch and sends them after the Answerer's delay, if there is one.
 func (s *Server) delayBatch(batch datagram.Batch, messages []datagram.Message) {
-	delay := s.replyDelay()
+	delay := s.opts.Answerer.ReplyDelay()
 	if delay <= 0 {
 		return
 	}
@@ -50,7 +36,7 @@ func (s *Server) delayBatch(batch datagram.Batch, messages []datagram.Message) {
 
 // delayReply blocks for the Answerer's delay. It is for transports that have a goroutine per query.
 func (s *Server) delayReply() {
-	if delay := s.replyDelay(); delay > 0 && s.beginDelay() {
+	if delay := s.opts.Answerer.ReplyDelay(); delay > 0 && s.beginDelay() {
 		s.finishDelay(delay)
 	}
 }

@@ -27,6 +27,10 @@ func (everywhere) Lookup(name string, _ dnsserver.Client) (*dnsserver.Answer, ui
 
 func (everywhere) Generation() uint64 { return 1 }
 
+func (everywhere) Prefetch([]netip.Addr) {}
+
+func (everywhere) ReplyDelay() time.Duration { return 0 }
+
 func Example() {
 	opts := dnsserver.DefaultOptions()
 	opts.Zone.Name = "inference.test"

@@ -9,17 +9,9 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/datagram"
 )
 
-// prefetcher is an optional method of an [Answerer]. Looking up a client costs mostly cache misses, and a
-// processor can wait for those of a whole batch at once.
-type prefetcher interface {
-	// Prefetch announces lookups for the given clients. It must not affect any answer or retain the slice.
-	Prefetch(clients []netip.Addr)
-}
-
 // prefetch announces the clients of a batch to the Answerer.
 func (h *handler) prefetch(w *workerState, messages []datagram.Message) {
-	p, ok := h.answerer.(prefetcher)
-	if !ok || len(messages) < 2 {
+	if len(messages) < 2 {
 		return
 	}
 	w.clients = w.clients[:0]
@@ -30,7 +22,7 @@ func (h *handler) prefetch(w *workerState, messages []datagram.Message) {
 		}
 		w.clients = append(w.clients, client)
 	}
-	p.Prefetch(w.clients)
+	h.answerer.Prefetch(w.clients)
 }
 
 // peekSubnet returns the client subnet's address if the query has the usual layout, which is one question

@@ -37,7 +37,6 @@ type Server struct {
 	conns      connTable
 	tcpSlots   chan struct{}  // bounds TCP queries being answered
 	updating   chan struct{}  // bounds concurrent UDP updates
-	delayer    delayer        // the Answerer, or nil if it never delays replies
 	delayed    chan struct{}  // bounds the replies that are held back
 	background sync.WaitGroup // UDP updates and delayed UDP replies
 	scratch    sync.Pool      // *[]byte for TCP replies
@@ -93,7 +92,6 @@ func New(opts Options) (*Server, error) {
 			payload: opts.Limits.UDPPayload, nsid: opts.NSID, log: log, metrics: m,
 		},
 	}
-	s.delayer, _ = opts.Answerer.(delayer)
 	if opts.Tap != "" {
 		if s.handler.tap, err = tap.New(opts.Tap, opts.NSID, log, m.tapDropped.Inc); err != nil {
 			return nil, fmt.Errorf("DNS server: dnstap: %w", err)

@@ -38,6 +38,10 @@ func (w *fakeAnswerer) clients() []netip.Prefix {
 
 func (w *fakeAnswerer) Generation() uint64 { return 1 }
 
+func (*fakeAnswerer) Prefetch([]netip.Addr) {}
+
+func (*fakeAnswerer) ReplyDelay() time.Duration { return 0 }
+
 var (
 	eu4, eu6 = netip.MustParsePrefix("81.2.69.0/24"), netip.MustParsePrefix("2001:db8:e::/48")
 

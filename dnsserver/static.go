@@ -49,22 +49,6 @@ func (z *Zone) Check() error {
 	return err
 }
 
-// CheckStatic validates the syntax of a static record and returns its canonical form. Conflicts
-// with other records are detected only when the zone is built.
-//
-// Deprecated: Building the zone checks every record, including its conflicts.
-func CheckStatic(zone, line string) (string, error) {
-	rr, err := parseStatic(dns.CanonicalName(zone), line, 0)
-	switch {
-	case err != nil:
-		return "", err
-	case target(rr) != "":
-		return strings.ToLower(rr.String()), nil
-	default:
-		return rr.String(), nil
-	}
-}
-
 // parseStatic reads one static record.
 func parseStatic(zone, line string, ttl uint32) (dns.RR, error) {
 	parser := dns.NewZoneParser(strings.NewReader(line+endOfInput), zone, "")

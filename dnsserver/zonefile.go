@@ -125,8 +125,6 @@ func newRecord(origin string, rr dns.RR) (Record, error) {
 	}
 	r := Record{Name: relative(origin, header.Name), TTL: header.Ttl, Type: dns.Type(header.Rrtype).String(), Data: recordData(rr)}
 	to := target(rr)
-	//  These two types are handled here and not in the target function. CheckStatic lower-cases every
-	// record for which target returns a name, which would corrupt their case-sensitive parameters.
 	switch rr := rr.(type) {
 	case *dns.HTTPS:
 		to = rr.Target

@@ -15,13 +15,13 @@
 //   - Receiving: receive.go, store.go, snapshot.go, persist.go.
 //   - Loss recovery: digest.go, broadcast.go, repair.go, statusprobe.go.
 //   - Security: identity.go, certs.go, revocation.go, transport.go, keys.go.
-//   - Changes to API keys and model routes: changes.go, changesync.go, changeorigin.go, internal/changeset.
+//   - Changes to API keys and model routes: changes.go, changesync.go, changeorigin.go.
 //   - Other features: overrides.go, links.go, linksync.go, coordinates.go, views.go, usage.go, rosters.go (adapters and idle
 //     models), reports.go (a member's own problems), laststatus.go (a region that outlasts its certificate).
 //
 // # Subpackages
 //
-//   - Message formats: wire, challenge (status probe).
+//   - Message formats: wire, challenge (status probe), changeset (signed changes).
 //   - Security: fleet (PKI), trust (record verification), ring (keyring).
 //   - Transport: sockets, uplink (TLS links), lane (send queue), relay (broadcast queue).
 //   - Timing and topology: beat (heartbeats), rejoin, mesh (RTTs), view (view comparison).

@@ -18,8 +18,7 @@ import (
 )
 
 // Serve returns a listener for mutual TLS connections to this agent's gossip port from members
-// with the given role. Call it before Run. A custom transport delivers direct connections only
-// if it has the method HandleTLS(func(net.Conn)). A director can serve only other directors.
+// with the given role. Call it before Run. A director can serve only other directors.
 func (n *Node) Serve(role fleet.Role) net.Listener {
 	switch {
 	case n.opts.role() != RoleDirector:

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -163,15 +162,15 @@ func (n *Node) open() error {
 	if n.opts.ChangesFile == "" && !n.opts.RequireChanges {
 		n.changeSync.catchUp()
 	}
-	if n.transport = n.opts.Transport; n.transport == nil {
+	if t := n.opts.Transport; t != nil {
+		t.HandleTLS(n.tlsHandler())
+		n.transport = t
+	} else {
 		s, err := sockets.Bind(sockets.Options{Bind: n.opts.Bind, Advertise: n.opts.Advertise, Impair: n.opts.Impair, Allowed: n.opts.Allowed, Secure: n.tlsHandler(), Count: n.metrics.countBytes})
 		if err != nil {
 			return err
 		}
 		n.transport = s
-	}
-	if t, ok := n.transport.(interface{ HandleTLS(func(net.Conn)) }); ok {
-		t.HandleTLS(n.tlsHandler())
 	}
 	ip, port, err := n.transport.FinalAdvertiseAddr("", 0)
 	if err != nil {

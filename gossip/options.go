@@ -109,7 +109,7 @@ type Options struct {
 
 	// Transport replaces the sockets, for tests. Bind, Advertise and Impair must
 	// then be zero.
-	Transport memberlist.NodeAwareTransport
+	Transport Transport
 	// Impair, if set, returns the faults to simulate for a peer. It is called for each packet and
 	// connection and must not block.
 	Impair func(peer netip.Addr) Impairment

@@ -14,7 +14,7 @@ import (
 // podsOf is the payload of a region that has some requests in flight on one pod.
 func podsOf(t *testing.T, region regions.ID, inFlight uint32) []byte {
 	t.Helper()
-	b, err := wire.EncodePods(region, []regions.PodLoad{{Pod: "p", Model: "llama", InFlight: inFlight}})
+	b, err := wire.EncodePods(region, []regions.PodLoad{{Pod: "p", Model: "llama", InFlight: inFlight}}, wire.Hints{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func (p *proc) podLoadsFrom(t *testing.T, origin string) (loads []uint32, age ti
 		if r.Body.GetKind() != wire.Kind_PODS || r.Body.GetOrigin() != origin {
 			continue
 		}
-		_, said, err := wire.DecodePods(r.Body.GetPayload())
+		_, said, _, err := wire.DecodePods(r.Body.GetPayload())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -50,7 +50,7 @@ func TestPodLoadsAreNotRetained(t *testing.T) {
 	a := testFleet(t)
 	o.Name, o.Identity, o.Roots = "eu-west/a", testIdentity(t, a, fleet.RoleRegion, "eu-west"), fleet.NewRoots(a)
 	n := newNode(t, o)
-	payload, err := wire.EncodePods("eu-west", nil)
+	payload, err := wire.EncodePods("eu-west", nil, wire.Hints{})
 	if err != nil {
 		t.Fatal(err)
 	}

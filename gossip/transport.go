@@ -11,6 +11,13 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 )
 
+// Transport is a network that takes the place of a node's sockets.
+type Transport interface {
+	memberlist.NodeAwareTransport
+	// HandleTLS sets the function that gets the incoming TLS connections, such as links.
+	HandleTLS(handle func(net.Conn))
+}
+
 // filteredTransport drops traffic to evicted members, so that probes fail and memberlist declares them
 // dead.
 type filteredTransport struct {

@@ -217,7 +217,7 @@ func TestKeygenDNSSEC(t *testing.T) {
 	if code, stdout, _ := rhumb(t, "keygen", "dnssec", "inference.example.com", "--out", dir, "--algorithm", "ed25519", "--zsk"); code != exitOK || strings.Contains(stdout, "parent") {
 		t.Errorf("exit %d, %q", code, stdout)
 	}
-	keys, err := dnssec.Load(dir, "inference.example.com")
+	keys, err := dnssec.Load(dir, "inference.example.com", os.ReadFile)
 	if err != nil || len(keys) != 2 || keys[0].DS().String() != made.DS {
 		t.Errorf("%v, %v; want %s", keys, err, made.DS)
 	}

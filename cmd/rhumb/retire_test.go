@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -194,6 +195,10 @@ func TestRetirementAsksEveryNameServer(t *testing.T) {
 type noNames struct{}
 
 func (noNames) Generation() uint64 { return 1 }
+
+func (noNames) Prefetch([]netip.Addr) {}
+
+func (noNames) ReplyDelay() time.Duration { return 0 }
 
 func (noNames) Lookup(string, dnsserver.Client) (*dnsserver.Answer, uint8, dnsserver.Result) {
 	return nil, 0, dnsserver.NotFound

@@ -13,6 +13,10 @@ import (
 // away has region a next to cell A, and b next to B.
 type away struct{}
 
+func (away) Rows([]regions.Cell, []regions.ID, []regions.Location) [][]regions.Micros { return nil }
+
+func (away) Bounds() [][]regions.Micros { return nil }
+
 func (away) RTT(c regions.Cell, r regions.ID, _ regions.Location) (regions.Micros, regions.Permille) {
 	if string(c.ID) == map[regions.ID]string{"a": "A", "b": "B"}[r] {
 		return 10_000, 500

@@ -10,13 +10,11 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
-	"fmt"
 	"net/netip"
 	"runtime"
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -73,19 +71,6 @@ func Open(data []byte, wanted ...regions.CellID) (*Map, error) {
 		return nil, err
 	}
 	return newMap([]layer{l}, parts), nil
-}
-
-// Load is [Open] for a file. The file may be replaced once Load returns.
-func Load(path string, wanted ...regions.CellID) (*Map, error) {
-	data, err := userfile.ReadBytes(path, MaxFileSize)
-	if err != nil {
-		return nil, fmt.Errorf("load the GeoIP database: %w", err)
-	}
-	m, err := Open(data, wanted...)
-	if err != nil {
-		return nil, fmt.Errorf("load the GeoIP database %s: %w", path, err)
-	}
-	return m, nil
 }
 
 // Kind returns the type of the first database, such as "GeoLite2-Country".

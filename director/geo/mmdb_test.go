@@ -3,7 +3,6 @@ package geo
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"flag"
 	"math/rand/v2"
 	"net"
@@ -223,27 +222,6 @@ func TestOpenRequiresCountryData(t *testing.T) {
 	}
 }
 
-func TestLoadReadsTheFileOnce(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "country.mmdb")
-	if _, err := Load(path); err == nil || !strings.Contains(err.Error(), path) {
-		t.Errorf("a missing file gives %v", err)
-	}
-	if err := os.WriteFile(path, smallDB(t, flatType, flat), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	m, err := Load(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte("overwritten"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	checkPlaces(t, m, []place{{"11.1.0.1", "US", "11.0.0.0/15"}})
-	if _, err := Load(path); err == nil || !strings.Contains(err.Error(), path) {
-		t.Errorf("a broken file gives %v", err)
-	}
-}
-
 // openCorrupt opens possibly corrupt data, which must not panic or hang.
 func openCorrupt(tb testing.TB, data []byte) {
 	tb.Helper()
@@ -355,8 +333,12 @@ func TestMaxMindsTestDatabases(t *testing.T) {
 		"GeoLite2-ASN-Test.mmdb": false, "GeoIP2-City-Test-Broken-Double-Format.mmdb": false,
 		"GeoIP2-City-Test-Invalid-Node-Count.mmdb": false,
 	} {
-		m, err := Load(filepath.Join(*maxMindDir, name))
-		if ok != (err == nil) || errors.Is(err, os.ErrNotExist) {
+		data, err := os.ReadFile(filepath.Join(*maxMindDir, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		m, err := Open(data)
+		if ok != (err == nil) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if m != nil {

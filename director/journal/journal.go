@@ -84,15 +84,6 @@ func New(path string, most int64, log *slog.Logger, failed func()) *Journal {
 	return &Journal{path: path, most: most, log: log, failed: failed}
 }
 
-// Open is like [New], but opens the file at once and returns an error if it cannot.
-func Open(path string, most int64, log *slog.Logger, failed func()) (*Journal, error) {
-	j := New(path, most, log, failed)
-	if err := j.open(); err != nil {
-		return nil, err
-	}
-	return j, nil
-}
-
 // open opens the file unless it is open.
 func (j *Journal) open() (err error) {
 	if j.ring != nil {

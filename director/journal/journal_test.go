@@ -30,11 +30,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func open(t *testing.T, path string, most int64) *journal.Journal {
 	t.Helper()
-	j, err := journal.Open(path, most, slog.New(slog.DiscardHandler), func() { t.Error("it failed") })
-	if err != nil {
-		t.Fatal(err)
-	}
-	return j
+	return journal.New(path, most, slog.New(slog.DiscardHandler), func() { t.Error("it failed") })
 }
 
 // stop closes a journal that is not running.
@@ -235,8 +231,12 @@ func TestJournalRotation(t *testing.T) {
 	if err := os.WriteFile(other, []byte("dear sir or madam"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := journal.Open(other, most, slog.New(slog.DiscardHandler), nil); err == nil || !strings.Contains(err.Error(), "is not a journal") {
-		t.Errorf("a letter is written over: %v", err)
+	var logged strings.Builder
+	misplaced := journal.New(other, most, slog.New(slog.NewTextHandler(&logged, nil)), func() {})
+	misplaced.Told(journal.Decision{ID: "0123456789abcdef"})
+	stop(t, misplaced)
+	if text, _ := os.ReadFile(other); string(text) != "dear sir or madam" || !strings.Contains(logged.String(), "is not a journal") {
+		t.Errorf("a letter is written over with %q, after the log %s", text, &logged)
 	}
 
 	data, err := os.ReadFile(path)

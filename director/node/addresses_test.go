@@ -48,6 +48,10 @@ func (z *balancerZone) set(addrs ...string) {
 
 func (z *balancerZone) Generation() uint64 { return z.generation.Load() }
 
+func (*balancerZone) Prefetch([]netip.Addr) {}
+
+func (*balancerZone) ReplyDelay() time.Duration { return 0 }
+
 func (z *balancerZone) Lookup(string, dnsserver.Client) (*dnsserver.Answer, uint8, dnsserver.Result) {
 	return z.answer.Load(), 0, dnsserver.Found
 }

@@ -36,6 +36,8 @@ type Decider interface {
 	// named none. Errors match [ErrUnknownModel], [ErrBarred], [ErrResidency] or [ErrNotReady]. With
 	// [ErrBarred], the decision may hold the drained candidates.
 	Decide(label string, model regions.ModelName, client netip.Addr) (director.Decision, error)
+	// IsOutOfReach reports whether the asked regions lack a model, as opposed to expecting it back.
+	IsOutOfReach(label string, model regions.ModelName, asked regions.Residency) bool
 }
 
 // Errors returned by a [Decider].

@@ -38,6 +38,8 @@ type fakeDecider struct {
 	err    error
 }
 
+func (*fakeDecider) IsOutOfReach(string, regions.ModelName, regions.Residency) bool { return false }
+
 func (a *fakeDecider) Decide(label string, model regions.ModelName, client netip.Addr) (director.Decision, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

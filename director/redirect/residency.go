@@ -49,19 +49,13 @@ func (h *Handler) decide(r *http.Request, model regions.ModelName, client netip.
 	return d, nil
 }
 
-// reachJudge is a Decider that can tell a model that some geographies lack from one that they expect back.
-type reachJudge interface {
-	IsOutOfReach(label string, model regions.ModelName, asked regions.Residency) bool
-}
-
 // isFinal reports whether repeating a request cannot help against an error from decide.
 func (h *Handler) isFinal(err error, r *http.Request, model regions.ModelName) bool {
-	judge, ok := h.opts.Decider.(reachJudge)
-	if !ok || !errors.Is(err, ErrResidency) {
+	if !errors.Is(err, ErrResidency) {
 		return false
 	}
 	asked, _, _ := regions.RequestedResidency(r.Header, r.URL.RawQuery) // decide has checked it
-	return judge.IsOutOfReach(h.label(r.Host), model, asked)
+	return h.opts.Decider.IsOutOfReach(h.label(r.Host), model, asked)
 }
 
 // withResidency returns uri with a decision's restriction as query parameters.

@@ -26,6 +26,10 @@ type balancer struct{}
 
 func (balancer) Generation() uint64 { return 1 }
 
+func (balancer) Prefetch([]netip.Addr) {}
+
+func (balancer) ReplyDelay() time.Duration { return 0 }
+
 func (balancer) Lookup(_ string, client dnsserver.Client) (*dnsserver.Answer, uint8, dnsserver.Result) {
 	at := client.Prefix.Addr().As4()
 	addr := map[byte]string{1: "192.0.2.1", 2: "192.0.2.1", 3: "198.51.100.9"}[at[1]]

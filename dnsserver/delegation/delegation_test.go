@@ -28,6 +28,10 @@ type everywhere struct{}
 
 func (everywhere) Generation() uint64 { return 1 }
 
+func (everywhere) Prefetch([]netip.Addr) {}
+
+func (everywhere) ReplyDelay() time.Duration { return 0 }
+
 func (everywhere) Lookup(name string, _ dnsserver.Client) (*dnsserver.Answer, uint8, dnsserver.Result) {
 	if name != "eu.region."+zone && name != zone {
 		return nil, 0, dnsserver.NotFound

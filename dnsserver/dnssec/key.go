@@ -230,12 +230,8 @@ func (t *Times) parse(private []byte) error {
 }
 
 // Load reads a zone's K<zone>.+<algorithm>+<tag>.private files and the matching .key files from
-// dir. It ignores files of other zones.
-func Load(dir, zone string) ([]*Key, error) { return LoadWith(dir, zone, os.ReadFile) }
-
-// LoadWith is like [Load] but reads each file with readFile, which can limit its size or convert
-// its encoding.
-func LoadWith(dir, zone string, readFile func(path string) ([]byte, error)) ([]*Key, error) {
+// dir. It ignores files of other zones. readFile can limit the size of a file or convert its encoding.
+func Load(dir, zone string, readFile func(path string) ([]byte, error)) ([]*Key, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err

@@ -198,10 +198,10 @@ func TestFiles(t *testing.T) {
 	other := scheduledKey(t, true)
 	other.DNSKEY.Hdr.Name = "other.test."
 	save(t, dir, other)
-	if keys, err := Load(dir, "example.test"); err != nil || len(keys) != len(Algorithms) {
+	if keys, err := Load(dir, "example.test", os.ReadFile); err != nil || len(keys) != len(Algorithms) {
 		t.Errorf("%v, %v", keys, err)
 	}
-	if _, err := Load(t.TempDir(), "example.test"); err == nil || !strings.Contains(err.Error(), "rhumb keygen dnssec example.test --out") {
+	if _, err := Load(t.TempDir(), "example.test", os.ReadFile); err == nil || !strings.Contains(err.Error(), "rhumb keygen dnssec example.test --out") {
 		t.Error(err)
 	}
 }
@@ -251,7 +251,7 @@ func TestKeygen(t *testing.T) {
 			t.Fatalf("%v\n%s", err, out)
 		}
 	}
-	keys, err := Load(dir, "example.test")
+	keys, err := Load(dir, "example.test", os.ReadFile)
 	if err != nil || len(keys) != len(Algorithms) {
 		t.Fatal(keys, err)
 	}

@@ -84,11 +84,6 @@ type Question struct {
 	Roster regions.RosterID `json:"roster,omitzero"`
 }
 
-// Ask creates a request and the signed token to send to the region.
-func Ask(by *fleet.Identity, region regions.ID, above *Mark) (Question, string) {
-	return Question{Region: region, Above: above}.Sign(by)
-}
-
 // Sign returns the request with a new nonce, and the signed token to send to the region.
 func (q Question) Sign(by *fleet.Identity) (Question, string) {
 	q.Nonce = make([]byte, nonceSize)
@@ -121,6 +116,8 @@ type Speaker interface {
 	// signature on the local agent's. If mark is not nil, it gives an epoch and
 	// version that the named agent must exceed.
 	Account(mark *Mark) (*wire.State, error)
+	// Roster returns an encoded roster, or nil if the speaker lacks it.
+	Roster(regions.RosterID) []byte
 }
 
 // Respond verifies a request token and returns the signed response.
@@ -133,17 +130,12 @@ func (r *Respondent) Respond(token string, by Speaker, now time.Time) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
-	if holder, ok := by.(rosterHolder); ok && q.Roster != (regions.RosterID{}) {
-		if state.Roster = holder.Roster(q.Roster); proto.Size(state) > MaxAnswer-ed25519.SignatureSize {
+	if q.Roster != (regions.RosterID{}) {
+		if state.Roster = by.Roster(q.Roster); proto.Size(state) > MaxAnswer-ed25519.SignatureSize {
 			state.Roster = nil
 		}
 	}
 	return q.signResponse(by.Identity(), state)
-}
-
-// rosterHolder is a [Speaker] that has rosters.
-type rosterHolder interface {
-	Roster(regions.RosterID) []byte
 }
 
 // verifyRequest parses a request and checks that it is signed by a director, addressed to this region

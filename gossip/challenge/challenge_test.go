@@ -49,6 +49,8 @@ type fakeSpeaker struct {
 
 func (s *fakeSpeaker) Identity() *fleet.Identity { return s.id }
 
+func (*fakeSpeaker) Roster(regions.RosterID) []byte { return nil }
+
 func (s *fakeSpeaker) Account(above *Mark) (*wire.State, error) {
 	s.above = above
 	return &wire.State{Certs: [][]byte{s.id.Cert.DER}, Held: []*wire.Held{{Envelope: []byte(s.says)}}}, nil
@@ -59,7 +61,7 @@ func TestAnswer(t *testing.T) {
 	roots := fleet.NewRoots(a)
 	eu := &fakeSpeaker{id: identity(t, a, fleet.RoleRegion, "eu"), says: "well"}
 	mark := Mark{Agent: "eu/a", Epoch: 7, Version: 1 << 60}
-	q, token := Ask(identity(t, a, fleet.RoleDirector, "ns1"), "eu", &mark)
+	q, token := Question{Region: "eu", Above: &mark}.Sign(identity(t, a, fleet.RoleDirector, "ns1"))
 	answer, err := NewRespondent("eu", roots).Respond(token, eu, epoch)
 	if err != nil {
 		t.Fatal(err)
@@ -78,7 +80,7 @@ func TestInvalidRequestsAreRejected(t *testing.T) {
 	a, other := authority(t), authority(t)
 	ns1 := identity(t, a, fleet.RoleDirector, "ns1")
 	ask := func(by *fleet.Identity, region regions.ID) string {
-		_, token := Ask(by, region, nil)
+		_, token := Question{Region: region}.Sign(by)
 		return token
 	}
 	roots := fleet.NewRoots(a)
@@ -118,7 +120,7 @@ func TestRate(t *testing.T) {
 	eu := &fakeSpeaker{id: identity(t, a, fleet.RoleRegion, "eu")}
 	for _, second := range []int{0, 1, 5} {
 		for k := range 25 {
-			_, token := Ask(ns1, "eu", nil)
+			_, token := Question{Region: "eu"}.Sign(ns1)
 			_, err := r.Respond(token, eu, epoch.Add(time.Duration(second)*time.Second+time.Duration(k)*time.Millisecond))
 			if want := k >= 20; errors.Is(err, ErrTooMany) != want || !want && err != nil {
 				t.Fatalf("question %d of second %d: %v", k, second, err)
@@ -156,8 +158,8 @@ func TestInvalidResponsesAreRejected(t *testing.T) {
 		return b
 	}
 	eu := identity(t, a, fleet.RoleRegion, "eu")
-	q, _ := Ask(ns1, "eu", nil)
-	before, _ := Ask(ns1, "eu", nil)
+	q, _ := Question{Region: "eu"}.Sign(ns1)
+	before, _ := Question{Region: "eu"}.Sign(ns1)
 	changed := answerTo(q, eu)
 	changed[len(changed)-1] ^= 1
 	nobody, err := q.signResponse(eu, &wire.State{})
@@ -190,7 +192,7 @@ func TestInvalidResponsesAreRejected(t *testing.T) {
 func FuzzHear(f *testing.F) {
 	a := authority(f)
 	r, eu := NewRespondent("eu", fleet.NewRoots(a)), &fakeSpeaker{id: identity(f, a, fleet.RoleRegion, "eu")}
-	_, token := Ask(identity(f, authority(f), fleet.RoleDirector, "ns1"), "eu", &Mark{Agent: "eu/a", Epoch: 1, Version: 2})
+	_, token := Question{Region: "eu", Above: &Mark{Agent: "eu/a", Epoch: 1, Version: 2}}.Sign(identity(f, authority(f), fleet.RoleDirector, "ns1"))
 	f.Add(token)
 	f.Add("a.b.c")
 	f.Fuzz(func(t *testing.T, token string) {
@@ -206,14 +208,14 @@ func FuzzOpen(f *testing.F) {
 	roots := fleet.NewRoots(a)
 	eu := &fakeSpeaker{id: identity(f, a, fleet.RoleRegion, "eu"), says: "well"}
 	ns1 := identity(f, a, fleet.RoleDirector, "ns1")
-	_, token := Ask(ns1, "eu", nil)
+	_, token := Question{Region: "eu"}.Sign(ns1)
 	recorded, err := NewRespondent("eu", roots).Respond(token, eu, epoch)
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(recorded)
 	f.Add(recorded[:70])
-	q, _ := Ask(ns1, "eu", nil)
+	q, _ := Question{Region: "eu"}.Sign(ns1)
 	signer := fleet.NewTokenVerifier(roots)
 	f.Fuzz(func(t *testing.T, answer []byte) {
 		if _, _, err := q.Open(answer, signer, epoch); err == nil {

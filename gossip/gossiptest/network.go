@@ -190,6 +190,9 @@ func (t *Transport) deliver(p *memberlist.Packet) {
 	}
 }
 
+// HandleTLS implements gossip.Transport. This network carries no TLS connections.
+func (*Transport) HandleTLS(func(net.Conn)) {}
+
 // WriteToAddress implements memberlist.NodeAwareTransport.
 func (t *Transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	return t.WriteTo(b, a.Addr)

@@ -93,7 +93,7 @@ func checkPayload(body *wire.Body, cert *fleet.Cert) Judgement {
 		j.Row, err = wire.DecodeSpillRow(body.GetPayload())
 	case wire.Kind_PODS:
 		var of regions.ID
-		of, _, err = wire.DecodePods(body.GetPayload())
+		of, _, _, err = wire.DecodePods(body.GetPayload())
 		region = string(of)
 	case wire.Kind_DIGEST:
 		if j.Digest, err = wire.DecodeDigest(body.GetPayload()); err == nil {

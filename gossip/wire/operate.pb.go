@@ -167,13 +167,12 @@ type Control struct {
 	Regions       []string               `protobuf:"bytes,2,rep,name=regions,proto3" json:"regions,omitempty"`
 	Models        []string               `protobuf:"bytes,3,rep,name=models,proto3" json:"models,omitempty"`
 	Cells         []string               `protobuf:"bytes,4,rep,name=cells,proto3" json:"cells,omitempty"`
-	Common        []uint32               `protobuf:"varint,5,rep,packed,name=common,proto3" json:"common,omitempty"` // models used to route the zone apex
+	Common        []uint32               `protobuf:"varint,5,rep,packed,name=common,proto3" json:"common,omitempty"` // models with a large share of requests
 	Known         []*KnownModel          `protobuf:"bytes,6,rep,name=known,proto3" json:"known,omitempty"`           // models that a region no longer lists
 	Basis         *Basis                 `protobuf:"bytes,7,opt,name=basis,proto3" json:"basis,omitempty"`           // set while the plan is frozen
 	Asked         *Asked                 `protobuf:"bytes,8,opt,name=asked,proto3" json:"asked,omitempty"`           // demand counted by this director, in thousandths
 	Steady        []uint32               `protobuf:"varint,9,rep,packed,name=steady,proto3" json:"steady,omitempty"` // regions not recently down
 	Zone          *Zone                  `protobuf:"bytes,10,opt,name=zone,proto3" json:"zone,omitempty"`
-	Short         []*ShortTTL            `protobuf:"bytes,11,rep,name=short,proto3" json:"short,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -278,82 +277,6 @@ func (x *Control) GetZone() *Zone {
 	return nil
 }
 
-func (x *Control) GetShort() []*ShortTTL {
-	if x != nil {
-		return x.Short
-	}
-	return nil
-}
-
-// ShortTTL is the reduced DNS TTL for a region that was recently low on spare capacity.
-type ShortTTL struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Region        uint32                 `protobuf:"varint,1,opt,name=region,proto3" json:"region,omitempty"`
-	Model         uint32                 `protobuf:"varint,2,opt,name=model,proto3" json:"model,omitempty"`
-	Seconds       uint32                 `protobuf:"varint,3,opt,name=seconds,proto3" json:"seconds,omitempty"`
-	Ago           uint32                 `protobuf:"varint,4,opt,name=ago,proto3" json:"ago,omitempty"` // seconds since it was last needed
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ShortTTL) Reset() {
-	*x = ShortTTL{}
-	mi := &file_operate_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ShortTTL) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ShortTTL) ProtoMessage() {}
-
-func (x *ShortTTL) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ShortTTL.ProtoReflect.Descriptor instead.
-func (*ShortTTL) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *ShortTTL) GetRegion() uint32 {
-	if x != nil {
-		return x.Region
-	}
-	return 0
-}
-
-func (x *ShortTTL) GetModel() uint32 {
-	if x != nil {
-		return x.Model
-	}
-	return 0
-}
-
-func (x *ShortTTL) GetSeconds() uint32 {
-	if x != nil {
-		return x.Seconds
-	}
-	return 0
-}
-
-func (x *ShortTTL) GetAgo() uint32 {
-	if x != nil {
-		return x.Ago
-	}
-	return 0
-}
-
 // Zone identifies the zone configuration that a director serves.
 type Zone struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -366,7 +289,7 @@ type Zone struct {
 
 func (x *Zone) Reset() {
 	*x = Zone{}
-	mi := &file_operate_proto_msgTypes[3]
+	mi := &file_operate_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -378,7 +301,7 @@ func (x *Zone) String() string {
 func (*Zone) ProtoMessage() {}
 
 func (x *Zone) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[3]
+	mi := &file_operate_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -391,7 +314,7 @@ func (x *Zone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Zone.ProtoReflect.Descriptor instead.
 func (*Zone) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{3}
+	return file_operate_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Zone) GetAge() uint32 {
@@ -427,7 +350,7 @@ type KnownModel struct {
 
 func (x *KnownModel) Reset() {
 	*x = KnownModel{}
-	mi := &file_operate_proto_msgTypes[4]
+	mi := &file_operate_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -439,7 +362,7 @@ func (x *KnownModel) String() string {
 func (*KnownModel) ProtoMessage() {}
 
 func (x *KnownModel) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[4]
+	mi := &file_operate_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -452,7 +375,7 @@ func (x *KnownModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownModel.ProtoReflect.Descriptor instead.
 func (*KnownModel) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{4}
+	return file_operate_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *KnownModel) GetRegion() uint32 {
@@ -487,7 +410,7 @@ type Basis struct {
 
 func (x *Basis) Reset() {
 	*x = Basis{}
-	mi := &file_operate_proto_msgTypes[5]
+	mi := &file_operate_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -499,7 +422,7 @@ func (x *Basis) String() string {
 func (*Basis) ProtoMessage() {}
 
 func (x *Basis) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[5]
+	mi := &file_operate_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -512,7 +435,7 @@ func (x *Basis) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Basis.ProtoReflect.Descriptor instead.
 func (*Basis) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{5}
+	return file_operate_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Basis) GetFigures() []*Figures {
@@ -547,7 +470,7 @@ type Figures struct {
 
 func (x *Figures) Reset() {
 	*x = Figures{}
-	mi := &file_operate_proto_msgTypes[6]
+	mi := &file_operate_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -559,7 +482,7 @@ func (x *Figures) String() string {
 func (*Figures) ProtoMessage() {}
 
 func (x *Figures) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[6]
+	mi := &file_operate_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -572,7 +495,7 @@ func (x *Figures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Figures.ProtoReflect.Descriptor instead.
 func (*Figures) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{6}
+	return file_operate_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Figures) GetRegion() uint32 {
@@ -644,7 +567,7 @@ type Asked struct {
 
 func (x *Asked) Reset() {
 	*x = Asked{}
-	mi := &file_operate_proto_msgTypes[7]
+	mi := &file_operate_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -656,7 +579,7 @@ func (x *Asked) String() string {
 func (*Asked) ProtoMessage() {}
 
 func (x *Asked) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[7]
+	mi := &file_operate_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -669,7 +592,7 @@ func (x *Asked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Asked.ProtoReflect.Descriptor instead.
 func (*Asked) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{7}
+	return file_operate_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Asked) GetCells() []*Times {
@@ -712,7 +635,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_operate_proto_msgTypes[8]
+	mi := &file_operate_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -724,7 +647,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[8]
+	mi := &file_operate_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -737,7 +660,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{8}
+	return file_operate_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Part) GetHost() string {
@@ -766,7 +689,7 @@ type Times struct {
 
 func (x *Times) Reset() {
 	*x = Times{}
-	mi := &file_operate_proto_msgTypes[9]
+	mi := &file_operate_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -778,7 +701,7 @@ func (x *Times) String() string {
 func (*Times) ProtoMessage() {}
 
 func (x *Times) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[9]
+	mi := &file_operate_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -791,7 +714,7 @@ func (x *Times) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Times.ProtoReflect.Descriptor instead.
 func (*Times) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{9}
+	return file_operate_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Times) GetModel() uint32 {
@@ -833,7 +756,7 @@ const file_operate_proto_rawDesc = "" +
 	"\aexpires\x18\n" +
 	" \x01(\x04R\aexpires\x12\x12\n" +
 	"\x04over\x18\v \x01(\x04R\x04over\x12\x16\n" +
-	"\x06within\x18\f \x01(\x04R\x06within\"\x80\x03\n" +
+	"\x06within\x18\f \x01(\x04R\x06within\"\xd5\x02\n" +
 	"\aControl\x12\x12\n" +
 	"\x04plan\x18\x01 \x01(\x04R\x04plan\x12\x18\n" +
 	"\aregions\x18\x02 \x03(\tR\aregions\x12\x16\n" +
@@ -845,13 +768,7 @@ const file_operate_proto_rawDesc = "" +
 	"\x05asked\x18\b \x01(\v2\x16.rhumb.gossip.v1.AskedR\x05asked\x12\x16\n" +
 	"\x06steady\x18\t \x03(\rR\x06steady\x12)\n" +
 	"\x04zone\x18\n" +
-	" \x01(\v2\x15.rhumb.gossip.v1.ZoneR\x04zone\x12/\n" +
-	"\x05short\x18\v \x03(\v2\x19.rhumb.gossip.v1.ShortTTLR\x05short\"d\n" +
-	"\bShortTTL\x12\x16\n" +
-	"\x06region\x18\x01 \x01(\rR\x06region\x12\x14\n" +
-	"\x05model\x18\x02 \x01(\rR\x05model\x12\x18\n" +
-	"\aseconds\x18\x03 \x01(\rR\aseconds\x12\x10\n" +
-	"\x03ago\x18\x04 \x01(\rR\x03ago\"_\n" +
+	" \x01(\v2\x15.rhumb.gossip.v1.ZoneR\x04zoneJ\x04\b\v\x10\f\"_\n" +
 	"\x04Zone\x12\x10\n" +
 	"\x03age\x18\x02 \x01(\rR\x03age\x12\x1a\n" +
 	"\bsettings\x18\x04 \x01(\x06R\bsettings\x12\x1d\n" +
@@ -901,36 +818,34 @@ func file_operate_proto_rawDescGZIP() []byte {
 	return file_operate_proto_rawDescData
 }
 
-var file_operate_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_operate_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_operate_proto_goTypes = []any{
 	(*Override)(nil),   // 0: rhumb.gossip.v1.Override
 	(*Control)(nil),    // 1: rhumb.gossip.v1.Control
-	(*ShortTTL)(nil),   // 2: rhumb.gossip.v1.ShortTTL
-	(*Zone)(nil),       // 3: rhumb.gossip.v1.Zone
-	(*KnownModel)(nil), // 4: rhumb.gossip.v1.KnownModel
-	(*Basis)(nil),      // 5: rhumb.gossip.v1.Basis
-	(*Figures)(nil),    // 6: rhumb.gossip.v1.Figures
-	(*Asked)(nil),      // 7: rhumb.gossip.v1.Asked
-	(*Part)(nil),       // 8: rhumb.gossip.v1.Part
-	(*Times)(nil),      // 9: rhumb.gossip.v1.Times
+	(*Zone)(nil),       // 2: rhumb.gossip.v1.Zone
+	(*KnownModel)(nil), // 3: rhumb.gossip.v1.KnownModel
+	(*Basis)(nil),      // 4: rhumb.gossip.v1.Basis
+	(*Figures)(nil),    // 5: rhumb.gossip.v1.Figures
+	(*Asked)(nil),      // 6: rhumb.gossip.v1.Asked
+	(*Part)(nil),       // 7: rhumb.gossip.v1.Part
+	(*Times)(nil),      // 8: rhumb.gossip.v1.Times
 }
 var file_operate_proto_depIdxs = []int32{
-	4,  // 0: rhumb.gossip.v1.Control.known:type_name -> rhumb.gossip.v1.KnownModel
-	5,  // 1: rhumb.gossip.v1.Control.basis:type_name -> rhumb.gossip.v1.Basis
-	7,  // 2: rhumb.gossip.v1.Control.asked:type_name -> rhumb.gossip.v1.Asked
-	3,  // 3: rhumb.gossip.v1.Control.zone:type_name -> rhumb.gossip.v1.Zone
-	2,  // 4: rhumb.gossip.v1.Control.short:type_name -> rhumb.gossip.v1.ShortTTL
-	6,  // 5: rhumb.gossip.v1.Basis.figures:type_name -> rhumb.gossip.v1.Figures
-	7,  // 6: rhumb.gossip.v1.Basis.asked:type_name -> rhumb.gossip.v1.Asked
-	9,  // 7: rhumb.gossip.v1.Asked.cells:type_name -> rhumb.gossip.v1.Times
-	9,  // 8: rhumb.gossip.v1.Asked.mix:type_name -> rhumb.gossip.v1.Times
-	8,  // 9: rhumb.gossip.v1.Asked.hosts:type_name -> rhumb.gossip.v1.Part
-	9,  // 10: rhumb.gossip.v1.Asked.uses:type_name -> rhumb.gossip.v1.Times
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	3,  // 0: rhumb.gossip.v1.Control.known:type_name -> rhumb.gossip.v1.KnownModel
+	4,  // 1: rhumb.gossip.v1.Control.basis:type_name -> rhumb.gossip.v1.Basis
+	6,  // 2: rhumb.gossip.v1.Control.asked:type_name -> rhumb.gossip.v1.Asked
+	2,  // 3: rhumb.gossip.v1.Control.zone:type_name -> rhumb.gossip.v1.Zone
+	5,  // 4: rhumb.gossip.v1.Basis.figures:type_name -> rhumb.gossip.v1.Figures
+	6,  // 5: rhumb.gossip.v1.Basis.asked:type_name -> rhumb.gossip.v1.Asked
+	8,  // 6: rhumb.gossip.v1.Asked.cells:type_name -> rhumb.gossip.v1.Times
+	8,  // 7: rhumb.gossip.v1.Asked.mix:type_name -> rhumb.gossip.v1.Times
+	7,  // 8: rhumb.gossip.v1.Asked.hosts:type_name -> rhumb.gossip.v1.Part
+	8,  // 9: rhumb.gossip.v1.Asked.uses:type_name -> rhumb.gossip.v1.Times
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_operate_proto_init() }
@@ -944,7 +859,7 @@ func file_operate_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_operate_proto_rawDesc), len(file_operate_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

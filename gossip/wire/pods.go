@@ -15,7 +15,7 @@ import (
 // in a packet; larger records use a stream.
 const MaxPods = 4096
 
-// maxPodModels is the maximum number of models in a PODS record, which earlier releases enforce too.
+// maxPodModels is the maximum number of models in a PODS record.
 // An agent reports the models with the most requests.
 const maxPodModels = 256
 
@@ -24,7 +24,7 @@ type PodLoad struct {
 	Pod      uint32
 	Model    regions.ModelName
 	InFlight uint32
-	// Starting and Prefill are as in [regions.PodLoad]. Older agents do not report them.
+	// Starting and Prefill are as in [regions.PodLoad].
 	Starting, Prefill uint32
 }
 
@@ -38,12 +38,6 @@ func hash32(name string) uint32 {
 	return h.Sum32()
 }
 
-// EncodePods validates and encodes a PODS payload. Loads of pods whose hashes collide are
-// summed. Only the 256 models with the most requests are included.
-func EncodePods(region regions.ID, loads []regions.PodLoad) ([]byte, error) {
-	return EncodePodsAndPrefixes(region, loads, nil)
-}
-
 // maxPrefixes bounds the prefix keys in one PODS payload, which then take 8 KiB.
 const maxPrefixes = 1024
 
@@ -54,24 +48,19 @@ const (
 	maxPrefillUnits = math.MaxUint32 / prefillUnit
 )
 
-// EncodePodsAndPrefixes is like [EncodePods], but also encodes keys that the receiving agents add to
-// their index of cached prompt prefixes. Keys beyond the first 1,024 are dropped.
-func EncodePodsAndPrefixes(region regions.ID, loads []regions.PodLoad, prefixes []uint64) ([]byte, error) {
-	return EncodePodsAndHints(region, loads, Hints{Prefixes: prefixes})
-}
-
 // Hints holds the opaque numbers that accompany an agent's loads.
 type Hints struct {
-	Prefixes []uint64 // see [EncodePodsAndPrefixes]
-	Holdings []uint64 // the places that API keys hold; older agents do not report them
-	Contexts []byte   // changes of the agent's conversations; likewise
+	Prefixes []uint64 // keys for the receivers' indexes of cached prompt prefixes; those beyond the first 1,024 are dropped
+	Holdings []uint64 // the places that API keys hold
+	Contexts []byte   // changes of the agent's conversations
 }
 
 // maxHoldings bounds the holdings in one PODS payload.
 const maxHoldings = 1024
 
-// EncodePodsAndHints is like [EncodePodsAndPrefixes], for all hints.
-func EncodePodsAndHints(region regions.ID, loads []regions.PodLoad, hints Hints) ([]byte, error) {
+// EncodePods validates and encodes a PODS payload. Loads of pods whose hashes collide are
+// summed. Only the 256 models with the most requests are included.
+func EncodePods(region regions.ID, loads []regions.PodLoad, hints Hints) ([]byte, error) {
 	loads = busiestModels(loads)
 	m := &Pods{Region: string(region), Prefixes: hints.Prefixes[:min(len(hints.Prefixes), maxPrefixes)], Holdings: hints.Holdings, Contexts: hints.Contexts}
 	for _, l := range loads {
@@ -121,20 +110,8 @@ func busiestModels(loads []regions.PodLoad) []regions.PodLoad {
 	return slices.DeleteFunc(slices.Clone(loads), func(l regions.PodLoad) bool { return busierFirst(l.Model, last) > 0 })
 }
 
-// DecodePods decodes a PODS payload and returns the region and its nonzero loads.
-func DecodePods(b []byte) (regions.ID, []PodLoad, error) {
-	region, loads, _, err := DecodePodsAndPrefixes(b)
-	return region, loads, err
-}
-
-// DecodePodsAndPrefixes is [DecodePods], and also returns the keys for the prefix index.
-func DecodePodsAndPrefixes(b []byte) (regions.ID, []PodLoad, []uint64, error) {
-	region, loads, hints, err := DecodePodsAndHints(b)
-	return region, loads, hints.Prefixes, err
-}
-
-// DecodePodsAndHints is [DecodePods], and also returns the hints.
-func DecodePodsAndHints(b []byte) (regions.ID, []PodLoad, Hints, error) {
+// DecodePods decodes a PODS payload and returns the region, its nonzero loads and the hints.
+func DecodePods(b []byte) (regions.ID, []PodLoad, Hints, error) {
 	m, err := decode("pod loads", b, &Pods{}, MaxPayload, checkPods)
 	if err != nil {
 		return "", nil, Hints{}, err

@@ -17,11 +17,11 @@ func TestPods(t *testing.T) {
 		{Pod: "b", Model: "mistral", InFlight: 3}, {Pod: "a", Model: "llama", InFlight: 7},
 		{Pod: "b", Model: "llama", InFlight: 1}, {Pod: "c", Model: "llama"},
 	}
-	b, err := wire.EncodePods("eu-west", loads)
+	b, err := wire.EncodePods("eu-west", loads, wire.Hints{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	region, got, err := wire.DecodePods(golden(t, "pods", b))
+	region, got, _, err := wire.DecodePods(golden(t, "pods", b))
 	if err != nil || region != "eu-west" || len(got) != 3 {
 		t.Fatalf("%s, %v, %v", region, got, err)
 	}
@@ -30,9 +30,9 @@ func TestPods(t *testing.T) {
 			t.Errorf("%+v is not among %v", l, got)
 		}
 	}
-	if b, err := wire.EncodePods("eu-west", nil); err != nil {
+	if b, err := wire.EncodePods("eu-west", nil, wire.Hints{}); err != nil {
 		t.Error(err)
-	} else if _, got, err := wire.DecodePods(b); err != nil || len(got) != 0 {
+	} else if _, got, _, err := wire.DecodePods(b); err != nil || len(got) != 0 {
 		t.Errorf("nothing in flight: %v, %v", got, err)
 	}
 }
@@ -42,11 +42,11 @@ func TestPodsWithStartingStreams(t *testing.T) {
 		{Pod: "a", Model: "llama", InFlight: 7},
 		{Pod: "b", Model: "llama", InFlight: 5, Starting: 2, Prefill: 1000},
 		{Pod: "b", Model: "mistral", InFlight: 1, Starting: 1, Prefill: 1<<32 - 1},
-	})
+	}, wire.Hints{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, got, err := wire.DecodePods(b)
+	_, got, _, err := wire.DecodePods(b)
 	for _, want := range []wire.PodLoad{
 		{Pod: wire.PodHash("a"), Model: "llama", InFlight: 7},
 		{Pod: wire.PodHash("b"), Model: "llama", InFlight: 5, Starting: 2, Prefill: 1024},
@@ -68,7 +68,7 @@ func TestPodsFitAPacket(t *testing.T) {
 		loads[2*i].Starting = 2 // every pod is reading prompts
 		loads[2*i].Prefill = 20_000
 	}
-	b, err := wire.EncodePods("eu-west", loads)
+	b, err := wire.EncodePods("eu-west", loads, wire.Hints{})
 	const room = 1000 // 1,200 minus envelope and memberlist overhead
 	if err != nil || len(b) > room {
 		t.Errorf("%d bytes, want at most %d; %v", len(b), room, err)
@@ -77,11 +77,11 @@ func TestPodsFitAPacket(t *testing.T) {
 
 // Loads of colliding pods are summed without overflow.
 func TestPodHashCollision(t *testing.T) {
-	b, err := wire.EncodePods("eu-west", []regions.PodLoad{{Pod: "a", Model: "m", InFlight: 2}, {Pod: "a", Model: "m", InFlight: 1<<32 - 1}})
+	b, err := wire.EncodePods("eu-west", []regions.PodLoad{{Pod: "a", Model: "m", InFlight: 2}, {Pod: "a", Model: "m", InFlight: 1<<32 - 1}}, wire.Hints{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, got, err := wire.DecodePods(b); err != nil || len(got) != 1 || got[0].InFlight != wire.MaxRequests {
+	if _, got, _, err := wire.DecodePods(b); err != nil || len(got) != 1 || got[0].InFlight != wire.MaxRequests {
 		t.Errorf("%v, %v", got, err)
 	}
 }
@@ -105,27 +105,27 @@ func TestBadPods(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := wire.DecodePods(b); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, _, err := wire.DecodePods(b); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", want, err)
 		}
 	}
-	if _, _, err := wire.DecodePods(make([]byte, wire.MaxPayload+1)); err == nil {
+	if _, _, _, err := wire.DecodePods(make([]byte, wire.MaxPayload+1)); err == nil {
 		t.Error("more than a payload was read")
 	}
-	if _, _, err := wire.DecodePods([]byte("x")); err == nil {
+	if _, _, _, err := wire.DecodePods([]byte("x")); err == nil {
 		t.Error("what is no message was read")
 	}
 }
 
 // FuzzDecodePods: what is read can be written again and is the same.
 func FuzzDecodePods(f *testing.F) {
-	b, err := wire.EncodePods("eu", []regions.PodLoad{{Pod: "a", Model: "m", InFlight: 1}})
+	b, err := wire.EncodePods("eu", []regions.PodLoad{{Pod: "a", Model: "m", InFlight: 1}}, wire.Hints{})
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(b)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		region, loads, err := wire.DecodePods(b)
+		region, loads, _, err := wire.DecodePods(b)
 		if err != nil {
 			return
 		}
@@ -145,11 +145,11 @@ func TestPodsKeepTheBusiestModels(t *testing.T) {
 	for i := range 1000 {
 		loads = append(loads, regions.PodLoad{Pod: "a", Model: regions.ModelName(fmt.Sprint("m", i)), InFlight: uint32(1 + i/900)})
 	}
-	payload, err := wire.EncodePods("eu", loads)
+	payload, err := wire.EncodePods("eu", loads, wire.Hints{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, got, err := wire.DecodePods(payload)
+	_, got, _, err := wire.DecodePods(payload)
 	requests := 0
 	for _, l := range got {
 		requests += int(l.InFlight)

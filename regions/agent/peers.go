@@ -54,7 +54,7 @@ func (a *Agent) sharePods() (busy bool, size int) {
 	if !a.gossip.Heeds(to) {
 		return len(loads) > 0, 0
 	}
-	payload, err := wire.EncodePodsAndHints(a.opts.Region, loads, wire.Hints{Prefixes: prefixes, Holdings: a.proxy.Holdings(), Contexts: contexts})
+	payload, err := wire.EncodePods(a.opts.Region, loads, wire.Hints{Prefixes: prefixes, Holdings: a.proxy.Holdings(), Contexts: contexts})
 	if err == nil {
 		err = a.gossip.Publish(gossip.Record{Kind: wire.Kind_PODS, Payload: payload, Audience: to})
 	}
@@ -72,7 +72,7 @@ type peerReport struct {
 
 // handlePeerReport stores and applies a load report from a peer agent.
 func (a *Agent) handlePeerReport(r gossip.Received) {
-	_, loads, hints, err := wire.DecodePodsAndHints(r.Body.Payload)
+	_, loads, hints, err := wire.DecodePods(r.Body.Payload)
 	if err != nil {
 		a.log.Warn("failed to decode pod loads from peer agent", "from", r.Body.Origin, "error", err)
 		return

@@ -114,7 +114,7 @@ func TestOtherRegionLoadIsIgnored(t *testing.T) {
 		loads = append(loads, regions.PodLoad{Pod: p.ID, Model: p.Model, InFlight: 1000})
 	}
 	for _, region := range []regions.ID{"eu-west", "us-east"} {
-		payload, err := wire.EncodePods(region, loads)
+		payload, err := wire.EncodePods(region, loads, wire.Hints{})
 		if err != nil {
 			t.Fatal(err)
 		}

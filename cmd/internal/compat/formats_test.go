@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -85,7 +86,7 @@ func readKeys(_ *testing.T, f *facts) {
 	key, ok := keys.Check(string(readFile("api.token")))
 	f.add("api", key)
 	f.add("api.accepted", ok)
-	for _, k := range must(dnssec.Load(".", "example.test")) {
+	for _, k := range must(dnssec.Load(".", "example.test", os.ReadFile)) {
 		f.add(k.Name(), k.Times)
 		f.add(k.Name()+".DS", k.DS().Digest)
 	}
@@ -107,7 +108,7 @@ func readMessages(t *testing.T, f *facts) {
 	f.add("want", must(wire.DecodeWant(readFile("want.pb"))))
 	f.add("spillover", must(voucher.NewChecker("us", loadRoots()).Check(string(readFile("spillover.token")), written)))
 
-	region, loads, err := wire.DecodePods(readFile("pods.pb"))
+	region, loads, _, err := wire.DecodePods(readFile("pods.pb"))
 	check(err)
 	f.add("pods."+string(region), loads)
 	f.add("hashes", []uint32{wire.PodHash("p"), wire.RegionHash("eu"), wire.MemberHash("eu/a")})

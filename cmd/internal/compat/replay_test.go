@@ -59,7 +59,7 @@ func writeReplay(t *testing.T) {
 
 // openReplay opens the journal of real plans. It is closed when the test ends.
 func openReplay(t *testing.T) *journal.Journal {
-	j := must(journal.Open("replay.journal", 64<<20, slog.New(slog.DiscardHandler), func() { t.Error("journal write failed") }))
+	j := journal.New("replay.journal", 64<<20, slog.New(slog.DiscardHandler), func() { t.Error("journal write failed") })
 	t.Cleanup(func() { check(j.Run(t.Context())) }) // The context is canceled by then.
 	return j
 }

@@ -174,7 +174,7 @@ func (c *cluster) requestRoutes(t *testing.T, f *facts, requests string) {
 
 	// Directors use the remaining two routes, the second over a gossip stream.
 	roots := must(fleet.LoadRoots(c.files.Path("fleet.pem")))
-	_, token := challenge.Ask(must(fleet.LoadIdentity(c.files.Path("ns1.pem"), c.files.Path("ns1.key"), roots, time.Now())), "eu", nil)
+	_, token := challenge.Question{Region: "eu"}.Sign(must(fleet.LoadIdentity(c.files.Path("ns1.pem"), c.files.Path("ns1.key"), roots, time.Now())))
 	f.addf("gateway GET /rhumb/status = %s", c.request("gateway", http.MethodGet, "/rhumb/status?nonce="+token, ""))
 	w := httptest.NewRecorder()
 	clients.Handler(clients.New(written), clock).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/v1/clients?epoch=0&version=0", nil))

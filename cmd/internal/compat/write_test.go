@@ -218,7 +218,7 @@ func writeMessages() {
 		"keyring":       must(wire.EncodeKeyring(sample[wire.Keyring]())),
 		"keys":          must(wire.EncodeKeys(keys)),
 		"meta":          must(wire.EncodeMeta(meta)),
-		"pods":          must(wire.EncodePods("eu", *sample[[]regions.PodLoad]())),
+		"pods":          must(wire.EncodePods("eu", *sample[[]regions.PodLoad](), wire.Hints{})),
 		"spill":         must(wire.EncodeSpillRow(sample[regions.SpillRow]())),
 		"state":         must(wire.EncodeState(state)),
 		"view":          must(wire.EncodeView(view)),
@@ -252,7 +252,7 @@ func writeJournal(t *testing.T) {
 
 // openJournal opens the journal fixture. It is closed when the test ends.
 func openJournal(t *testing.T) *journal.Journal {
-	j := must(journal.Open("director.journal", 64<<20, slog.New(slog.DiscardHandler), func() { t.Error("journal write failed") }))
+	j := journal.New("director.journal", 64<<20, slog.New(slog.DiscardHandler), func() { t.Error("journal write failed") })
 	t.Cleanup(func() { check(j.Run(t.Context())) }) // The context is canceled by then.
 	return j
 }

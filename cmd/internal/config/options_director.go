@@ -176,7 +176,7 @@ func (z *Zone) keys() (*dnssec.Keys, error) {
 	if z.DNSSEC.KeyDir == "" {
 		return nil, nil
 	}
-	all, err := dnssec.LoadWith(z.DNSSEC.KeyDir, z.Name, readSecret)
+	all, err := dnssec.Load(z.DNSSEC.KeyDir, z.Name, readSecret)
 	if err != nil {
 		return nil, err
 	}

@@ -131,7 +131,11 @@ func (o *Options) clients() error {
 			return err
 		}
 	} else {
-		earth, err := geo.Load(o.Database)
+		data, err := os.ReadFile(o.Database)
+		if err != nil {
+			return err
+		}
+		earth, err := geo.Open(data)
 		if err != nil {
 			return err
 		}
