@@ -76,11 +76,11 @@ drill-addresses: build ## move, kill and freeze a region's load balancers under 
 	go test -count=1 -v ./simulations/internal/balancers -args -rhumb $(CURDIR)/bin/rhumb
 
 .PHONY: test-stacks
-test-stacks: build ## check data residency, hosted providers, cluster routers and gdnsd on live processes; PREVIOUS=BINARY adds a region of 0.2.0 or earlier
+test-stacks: build ## check data residency, hosted providers, cluster routers and gdnsd on live processes
 	.ci/tools/setup demo
 	.ci/tools/setup stacks
 	go test -count=1 -timeout 30m -v ./simulations/internal/stacks -args -rhumb $(CURDIR)/bin/rhumb -llama $(CURDIR)/.tools/engines \
-		-engines $(CURDIR)/.tools/engines -previous "$(abspath $(PREVIOUS))"
+		-engines $(CURDIR)/.tools/engines
 
 SEED ?= 1
 FAULTS ?=

@@ -120,7 +120,7 @@ func (m *members) NotifyAlive(node *memberlist.Node) error {
 	return nil
 }
 
-// keyOf returns the key ID in m, which is zero for older members that send none.
+// keyOf returns the key ID in m, which is zero if m has none.
 func keyOf(m *wire.Meta) (id fleet.KeyID) {
 	copy(id[:], m.GetKeyId())
 	return id

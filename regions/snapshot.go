@@ -180,7 +180,7 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 func (m *ModelStatus) mergeCacheSize(other *ModelStatus) {
 	proof := func(s *ModelStatus) uint64 {
 		if s.CacheUnproven {
-			return s.ProvenCache + 1 // which ranks before an agent up to 0.7.0
+			return s.ProvenCache + 1 // which ranks before an agent that reports no proof
 		}
 		return s.ProvenCache
 	}

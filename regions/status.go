@@ -57,10 +57,9 @@ type Status struct {
 	// Stopping is set while the agent shuts down. As in a drain it gets no new
 	// clients, but its heartbeats are expected to end.
 	Stopping bool `json:"Stopping"`
-	// ConfigHash is a hash of the API keys and issuers in the agent's files. Agents that report no Access are
-	// compared by it.
+	// ConfigHash is a hash of the API keys and issuers in the agent's files.
 	ConfigHash uint64 `json:"ConfigHash"`
-	// Access describes the keys and routes in effect. It is zero if the agent's release takes no changes to them.
+	// Access describes the keys and routes in effect.
 	Access Access `json:"Access,omitzero"`
 	// TicketKey is the public key to which directors encrypt redirect tickets, which carry a
 	// client's API key across an HTTP redirect. It is empty if the agent cannot decrypt tickets.
@@ -77,7 +76,7 @@ type Status struct {
 	// Roster identifies the list of LoRA adapters and idle models that the agent serves besides Models. It is empty if
 	// there are none.
 	Roster RosterID `json:"Roster,omitzero"`
-	// ReadsRosters is unset up to release 0.4.0. Such an agent knows only the names in Models.
+	// ReadsRosters is always sent, because release 0.8.0 takes an agent without it for one that knows no rosters.
 	ReadsRosters bool `json:"ReadsRosters,omitempty"`
 }
 
@@ -92,7 +91,7 @@ type Access struct {
 	Open     bool   `json:"Open"`     // the agent requires no keys
 	Unusable uint32 `json:"Unusable"` // changes that the agent cannot read
 	Unsaved  bool   `json:"Unsaved"`  // the agent could not save the changes
-	// Audiences is a hash of the issuers' lists of audiences, which Keys leaves out. It is 0 up to release 0.3.0.
+	// Audiences is a hash of the issuers' lists of audiences, which Keys leaves out.
 	Audiences uint64 `json:"Audiences,omitempty"`
 }
 
@@ -144,7 +143,6 @@ type ModelStatus struct {
 	// Failures counts the requests that this agent rejected or failed to complete since it started.
 	Failures uint64 `json:"Failures,omitempty"`
 	// SpilledIn and SpilledInFailures are the parts of Arrivals and Failures that other regions sent, and so have counted too.
-	// Agents up to 0.7.0 set neither.
 	SpilledIn         uint64 `json:"SpilledIn,omitempty"`
 	SpilledInFailures uint64 `json:"SpilledInFailures,omitempty"`
 	// KV is the mean KV cache utilization of the pods in rotation. It is valid only if HasKV is set.
@@ -163,7 +161,6 @@ type ModelStatus struct {
 	// NewcomerTokens is what recent long prompts need that may begin a conversation. It is not part of ContextTokens.
 	NewcomerTokens uint64 `json:"NewcomerTokens,omitempty"`
 	// CacheUnproven means that CacheTokens is a guess or unknown. The caches are then known to hold only ProvenCache tokens.
-	// Agents up to 0.7.0 set neither, and no ContextTokens without CacheTokens.
 	CacheUnproven bool   `json:"CacheUnproven,omitempty"`
 	ProvenCache   uint64 `json:"ProvenCache,omitempty"`
 	// HeldBack counts this agent's requests that wait for room in a cache, which are not part of Queued. HoldsBack means that
@@ -189,12 +186,12 @@ type ModelStatus struct {
 	// Reserves means that the agent has recently had requests above low priority, for which its region keeps slots free.
 	Reserves bool `json:"Reserves,omitempty"`
 	// Proven is the part of learned Slots that the pods are known to run at once. Unproven means that some have never been
-	// full, so that the rest is a guess. Agents up to 0.5.0 set neither.
+	// full, so that the rest is a guess.
 	Proven   MilliSlots `json:"Proven,omitempty"`
 	Unproven bool       `json:"Unproven,omitempty"`
 	// Portable means that the agent sends each request to the region that finishes it soonest, and that most of the model's
 	// requests can go there cheaply. Converses means that the agent's clients hold conversations that rely on the caches.
-	// Directors move no clients because of load from a region that sets both. Agents up to 0.7.0 set neither.
+	// Directors move no clients because of load from a region that sets both.
 	Portable  bool `json:"Portable,omitempty"`
 	Converses bool `json:"Converses,omitempty"`
 	// Follows is set if this entry is derived from that of another model, which it names. It is not gossiped.
@@ -237,14 +234,14 @@ type SpillRow struct {
 	// send to other regions instead. It counts toward the region's autoscaling demand.
 	Diverted MilliSlots
 	// Failover is the capacity that this region needs so that the load still fits after the loss of any
-	// one region. It is valid only if HasFailover is set, which older directors do not do.
+	// one region. It is valid only if HasFailover is set.
 	Failover    MilliSlots `json:",omitempty"`
 	HasFailover bool       `json:",omitempty"`
-	// FailoverContexts is like Failover, but in tokens of cache. It is 0 without conversations, and from directors up to 0.7.0.
+	// FailoverContexts is like Failover, but in tokens of cache. It is 0 without conversations.
 	FailoverContexts uint64 `json:",omitempty"`
 	// Table is the hash of the routing table that the row was derived from.
 	Table uint64
-	// ReadsRosters is unset up to release 0.4.0. Such a director knows only the names in [Status.Models].
+	// ReadsRosters is always sent, like [Status.ReadsRosters].
 	ReadsRosters bool `json:",omitempty"`
 }
 
@@ -262,8 +259,8 @@ type SpillTarget struct {
 	// Budget is the load that the source may send to this target, in addition to
 	// requests already in flight there when the row was computed.
 	Budget MilliSlots
-	// Status holds the target's pods, slots, requests, times and use of its caches. It is nil while the model is idle, in
-	// [SpillRow.Further], and from directors up to 0.7.0. The next two fields are set only with it.
+	// Status holds the target's pods, slots, requests, times and use of its caches. It is nil while the model is idle, and in
+	// [SpillRow.Further]. The next two fields are set only with it.
 	Status *ModelStatus `json:",omitempty"`
 	// RTT is the round-trip time from the source.
 	RTT Micros `json:",omitempty"`

@@ -45,7 +45,7 @@ func (r Reply) String() string {
 
 // Counts reports whether r counts as a successful probe, given the age of the region's status. An unsigned response
 // may come from a load balancer with no live agents, so it counts only while the status is fresh. It is not
-// rejected outright, because older agents do not sign and a proxy may not forward the probe path.
+// rejected outright, because a proxy may not forward the probe path.
 func (r Reply) Counts(age time.Duration) bool {
 	return r == Account || r == Stranger && age < director.StaleAfter
 }

@@ -39,7 +39,7 @@ const (
 	RoleOperator Role = "operator"
 )
 
-// The roles of jobs, such as those of a CI system. Only [Roots.WithJobs] accepts them, and releases up to 0.7.0 never do.
+// The roles of jobs, such as those of a CI system. Only [Roots.WithJobs] accepts them.
 const (
 	RoleAccessEditor Role = "access-editor" // may change keys, teams, prices and routes
 	RoleAccessReader Role = "access-reader" // may only read them

@@ -51,7 +51,7 @@ func Of(all []Known, overrides []override.Override, now time.Time) *wire.View {
 		if !o.Spent(now) { // members prune expired overrides at different times
 			h := fnv.New64a()
 			text := o.String()
-			if o.Retires() { // hash it as the pin that earlier releases take it for
+			if o.Retires() { // hash it as a pin, as the previous release does
 				text = fmt.Sprintf("pin %s %s", o.Model, o.Region)
 			}
 			_, _ = fmt.Fprintln(h, o.Owner, int64(o.At), text) // never fails

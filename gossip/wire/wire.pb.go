@@ -375,12 +375,12 @@ type Status struct {
 	Stopping      bool                   `protobuf:"varint,9,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	TicketKey     []byte                 `protobuf:"bytes,10,opt,name=ticket_key,json=ticketKey,proto3" json:"ticket_key,omitempty"` // X25519 public key; empty if the agent cannot open tickets
 	ExtraPaths    []string               `protobuf:"bytes,11,rep,name=extra_paths,json=extraPaths,proto3" json:"extra_paths,omitempty"`
-	Geographies   []string               `protobuf:"bytes,12,rep,name=geographies,proto3" json:"geographies,omitempty"` // those of the certificate; older agents omit them
+	Geographies   []string               `protobuf:"bytes,12,rep,name=geographies,proto3" json:"geographies,omitempty"` // those of the certificate
 	Restricted    bool                   `protobuf:"varint,13,opt,name=restricted,proto3" json:"restricted,omitempty"`  // the agent needs SpillRow.further
 	Spills        []*Spill               `protobuf:"bytes,15,rep,name=spills,proto3" json:"spills,omitempty"`
 	Access        *Access                `protobuf:"bytes,20,opt,name=access,proto3" json:"access,omitempty"`
 	Roster        []byte                 `protobuf:"bytes,21,opt,name=roster,proto3" json:"roster,omitempty"`                                  // 16 bytes: the ID of the list of names that have no entry in models
-	ReadsRosters  bool                   `protobuf:"varint,22,opt,name=reads_rosters,json=readsRosters,proto3" json:"reads_rosters,omitempty"` // unset up to release 0.4.0
+	ReadsRosters  bool                   `protobuf:"varint,22,opt,name=reads_rosters,json=readsRosters,proto3" json:"reads_rosters,omitempty"` // always set, because release 0.8.0 expects it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1265,18 +1265,17 @@ type SpillRow struct {
 	LifetimeMs uint32                 `protobuf:"varint,4,opt,name=lifetime_ms,json=lifetimeMs,proto3" json:"lifetime_ms,omitempty"`
 	Leave      uint32                 `protobuf:"varint,5,opt,name=leave,proto3" json:"leave,omitempty"` // thousandths
 	Table      uint64                 `protobuf:"fixed64,6,opt,name=table,proto3" json:"table,omitempty"`
-	// The gateway closes client connections whose age is in this range. Older agents ignore it.
+	// The gateway closes client connections whose age is in this range.
 	RehomeMinMs uint64 `protobuf:"varint,7,opt,name=rehome_min_ms,json=rehomeMinMs,proto3" json:"rehome_min_ms,omitempty"`
 	RehomeMaxMs uint64 `protobuf:"varint,8,opt,name=rehome_max_ms,json=rehomeMaxMs,proto3" json:"rehome_max_ms,omitempty"`
-	// Load that the plan sends elsewhere for lack of pods, in thousandths of a slot. Older agents ignore it.
+	// Load that the plan sends elsewhere for lack of pods, in thousandths of a slot.
 	Diverted uint64 `protobuf:"varint,9,opt,name=diverted,proto3" json:"diverted,omitempty"`
 	// Capacity that the source needs so that the loss of any one region still fits, in thousandths of a slot.
-	// Older directors omit it, and older agents ignore it.
 	Failover *uint64 `protobuf:"varint,10,opt,name=failover,proto3,oneof" json:"failover,omitempty"`
-	// Regions that rank after the targets, and one budget for each. Older agents ignore them.
+	// Regions that rank after the targets, and one budget for each.
 	Further          []string `protobuf:"bytes,11,rep,name=further,proto3" json:"further,omitempty"`
 	FurtherBudgets   []uint64 `protobuf:"varint,12,rep,packed,name=further_budgets,json=furtherBudgets,proto3" json:"further_budgets,omitempty"`
-	ReadsRosters     bool     `protobuf:"varint,13,opt,name=reads_rosters,json=readsRosters,proto3" json:"reads_rosters,omitempty"`             // unset up to release 0.4.0
+	ReadsRosters     bool     `protobuf:"varint,13,opt,name=reads_rosters,json=readsRosters,proto3" json:"reads_rosters,omitempty"`             // always set, because release 0.8.0 expects it
 	FailoverContexts uint64   `protobuf:"varint,14,opt,name=failover_contexts,json=failoverContexts,proto3" json:"failover_contexts,omitempty"` // like failover, in tokens of cache
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -1416,7 +1415,7 @@ type SpillTarget struct {
 	Region   string                 `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
 	Endpoint *Endpoint              `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
 	Budget   uint64                 `protobuf:"varint,3,opt,name=budget,proto3" json:"budget,omitempty"` // thousandths of a slot
-	// The target's load, without the model's name. It is absent while the model is idle. Older agents ignore these three fields.
+	// The target's load, without the model's name. It is absent while the model is idle.
 	Status        *Model `protobuf:"bytes,4,opt,name=status,proto3" json:"status,omitempty"`
 	Rtt           uint32 `protobuf:"varint,5,opt,name=rtt,proto3" json:"rtt,omitempty"`     // microseconds from the source
 	Helps         bool   `protobuf:"varint,6,opt,name=helps,proto3" json:"helps,omitempty"` // the source may send requests there merely to make them faster
@@ -1711,7 +1710,7 @@ type Keys struct {
 	Held          []uint32               `protobuf:"fixed32,1,rep,packed,name=held,proto3" json:"held,omitempty"`                 // installed keys, primary first
 	Box           []byte                 `protobuf:"bytes,2,opt,name=box,proto3" json:"box,omitempty"`                            // X25519 public key for receiving sealed keys
 	Kept          []uint32               `protobuf:"fixed32,3,rep,packed,name=kept,proto3" json:"kept,omitempty"`                 // keys persisted in the key file
-	ReadOnly      bool                   `protobuf:"varint,4,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"` // the key file cannot be written; older members never set it
+	ReadOnly      bool                   `protobuf:"varint,4,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"` // the key file cannot be written
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

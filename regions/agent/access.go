@@ -141,7 +141,7 @@ func (o *Options) accessDigest() uint64 {
 	return max(1, xxhash.Sum64String(fmt.Sprint(parts)))
 }
 
-// audiencesDigest is separate from accessDigest, which must match that of older releases in the same fleet.
+// audiencesDigest is separate from accessDigest, which must match that of the previous release in the same fleet.
 func (o *Options) audiencesDigest() uint64 {
 	byIssuer := map[string][]string{}
 	for _, i := range o.Issuers {

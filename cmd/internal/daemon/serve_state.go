@@ -65,7 +65,7 @@ func (s *Server) keepUsage(cfg *config.Config, o *agent.Options) error {
 	return nil
 }
 
-// isDraining asks the gateway that has a state directory whether it is stopping. Release 0.4.0 answers too.
+// isDraining asks the gateway that has a state directory whether it is stopping.
 func isDraining(ctx context.Context, dir string) bool {
 	holder, _ := home.Recorded(home.Serve, dir)
 	if holder.Admin == "" {

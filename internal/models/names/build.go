@@ -22,8 +22,8 @@ const (
 type Source struct {
 	Region regions.ID
 	*listing.Listing
-	// Described is unset for an agent of release 0.5.0 or earlier. Its listing has only names and base models, and it does
-	// not queue other regions' requests.
+	// Described is unset while the agent's own listing is missing, as when it is too large to publish. This one then has only
+	// names and base models.
 	Described bool
 }
 
@@ -154,7 +154,7 @@ type presence uint8
 const (
 	absent     presence = iota
 	remembered          // its pods are gone
-	named               // by a configuration, or by an earlier release, which also names its spellings
+	named               // by a configuration, or by an agent without a listing, which also names its spellings
 	onPods              // or scaled to zero
 )
 

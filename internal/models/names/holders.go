@@ -45,7 +45,7 @@ func without(holders []Holder, isExcluded func(Holder) bool) []Holder {
 	return slices.DeleteFunc(slices.Clone(holders), isExcluded)
 }
 
-// Holders says which regions can serve one request, now or once they have pods. A region of an earlier release is neither
+// Holders says which regions can serve one request, now or once they have pods. A region without a listing is neither
 // able nor unable, and no region is for the zero value.
 type Holders struct {
 	matching  []Holder
@@ -77,7 +77,7 @@ func (h Holders) AnyAble() bool {
 	return slices.ContainsFunc(h.matching, func(holder Holder) bool { return h.isDescribed(holder.Region) })
 }
 
-// Regions returns the able regions, and those of earlier releases that list the model, in order.
+// Regions returns the able regions, and those without a listing that name the model, in order.
 func (h Holders) Regions() (all []regions.ID) {
 	for _, holder := range h.matching {
 		all = append(all, holder.Region)

@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// ListingsOf returns the listings of a region's agents. There are none if those run release 0.5.0 or earlier.
+// ListingsOf returns the listings of a region's agents. There are none until their rosters have arrived.
 func ListingsOf(x *Index, region regions.ID) []*listing.Listing {
 	if x == nil {
 		return nil

@@ -41,7 +41,7 @@ type Group struct {
 	// Adapters is set if the followers use the leader's slots. Otherwise they are idle models in the leader's condition.
 	Adapters  bool       `json:"adapters,omitempty"`
 	Followers []Follower `json:"followers"`
-	// Listing is set in one group, which has no followers. Release 0.5.0 neither sends nor reads it.
+	// Listing is set in one group, which has no followers.
 	Listing *listing.Listing `json:"listing,omitempty"`
 }
 

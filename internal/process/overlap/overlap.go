@@ -53,7 +53,7 @@ type Update struct {
 	// Serving is the number of pods that take requests, for each model that has any.
 	Serving map[regions.ModelName]int `json:"serving"`
 	// CacheChanges says where prompts were sent since the last update. Like CachePart, it is decoded separately, so that damage
-	// cannot fail a restart. Release 0.7.0 neither sends nor reads the two.
+	// cannot fail a restart.
 	CacheChanges json.RawMessage `json:"cache_changes,omitempty"`
 
 	// Only the old process sends these.

@@ -22,7 +22,7 @@ func GameDayReason(start time.Time, length time.Duration) string {
 }
 
 // NoteOverride takes the reason of an override that is in effect. If that is a game day's, none of its minutes becomes a peak,
-// because it adds probes and causes retries. A runner of release 0.6.0 does not give its length.
+// because it adds probes and causes retries.
 func (b *Book) NoteOverride(now time.Time, reason string) {
 	text, isGameDay := strings.CutPrefix(reason, gameDayPrefix)
 	startText, lengthText, _ := strings.Cut(text, gameDayLength)

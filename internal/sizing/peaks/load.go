@@ -156,14 +156,14 @@ func ProvenSlots(m *regions.ModelStatus) (slots regions.MilliSlots, isLimit bool
 	switch {
 	case m.Unproven, m.Proven > 0:
 		return min(m.Proven, m.Slots), !m.Unproven
-	case m.SlotsSource == regions.SlotsLearned && m.Slots > 0: // an agent up to 0.5.0 may guess twice what it has seen
+	case m.SlotsSource == regions.SlotsLearned && m.Slots > 0: // without a proof, it may be twice what the agent has seen
 		return m.Slots / 2, false
 	default:
 		return m.Slots, true
 	}
 }
 
-// ProvenCache returns the tokens that a model's caches are known to hold. The figure of an agent up to 0.7.0 is taken as it is.
+// ProvenCache returns the tokens that a model's caches are known to hold.
 func ProvenCache(m *regions.ModelStatus) uint64 {
 	if m.CacheUnproven {
 		return m.ProvenCache

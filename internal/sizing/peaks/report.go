@@ -22,7 +22,7 @@ type Report struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Excluded lists the models of which all load was left out on request.
 	Excluded []string `json:"excluded,omitempty"`
-	// Uses lists what clients have used. A director up to release 0.6.0 does not set RecordsUses, and leaves nothing out on request.
+	// Uses lists what clients have used. RecordsUses is unset until the director has read that from the agents.
 	Uses        []requirements.Use `json:"uses,omitempty"`
 	RecordsUses bool               `json:"records_uses,omitempty"`
 	// LeftOut describes traffic that may depend on one region, but is not recorded.

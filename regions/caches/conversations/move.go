@@ -30,7 +30,7 @@ type Target struct {
 	// active conversations need. HeldBack is the number of its held turns. All three come from [regions.ModelStatus].
 	CacheTokens, ContextTokens uint64
 	HeldBack                   uint32
-	// NewcomerTokens is what the region's newcomers need. Agents up to 0.7.0 report none.
+	// NewcomerTokens is what the region's newcomers need.
 	NewcomerTokens uint64
 	// OtherWeights means that the region has other weights than this one. A conversation then returns as soon as it has room here.
 	OtherWeights bool

@@ -42,8 +42,7 @@ func holderOf(class regions.Class, key string) holder {
 }
 
 // inTeam is the value of a holder's class bits that marks a key which belongs to a team. The holder's other bits are then
-// hashes of the team and of the key. Earlier releases read this value as a class above all others, and so ignore the
-// holding.
+// hashes of the team and of the key.
 const inTeam = 1<<classBits - 1
 
 // keyInTeam returns the holder for the given key of the team h.

@@ -11,8 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/sizing/requestrecords"
 )
 
-// Recorded returns a model's daily peak, or false if the fleet has none. A standalone gateway and a director up to
-// release 0.5.0 record none.
+// Recorded returns a model's daily peak, or false if the fleet has none. A standalone gateway records none.
 func (f *Fleet) Recorded(model string) (peaks.Model, bool) {
 	if i := slices.IndexFunc(f.Peaks.Models, func(m peaks.Model) bool { return m.Name == model }); i >= 0 {
 		return f.Peaks.Models[i], true
@@ -37,7 +36,7 @@ func (w *writer) measure(model string) peaks.Model {
 			if m.Name != model || m.Pods == 0 {
 				continue
 			}
-			// Without a director's record, slots may be an older agent's guess, or include a batch that waits in the pod.
+			// Without a director's record, slots may be an agent's guess, or include a batch that waits in the pod.
 			pool := peaks.Pool{Region: r.ID, Pods: m.Pods, Slots: max(1, *cmp.Or(m.Proven, &m.Slots)/float64(m.Pods)), Unproven: m.Proven != nil}
 			var history podspeed.History
 			history.Add(w.Overview.Time, pool.Runs(latest, m.InFlight))

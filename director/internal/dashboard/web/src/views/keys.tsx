@@ -22,7 +22,7 @@ const comparisons: Record<string, (a: Row, b: Row) => number> = {
   name: (a, b) => a.id.localeCompare(b.id),
 };
 
-/** Adds the use of limits to the keys. It is all that is known of token subjects, and all that agents up to 0.3.0 report. */
+/** Adds the use of limits to the keys. It is all that is known of token subjects. */
 function join(keys: KeylistKey[], uses: UsageKeyLimits[], today: string): Row[] {
   const rows = new Map<string, Row>(keys.map((key) => [key.id, key]));
   for (const use of uses) {
