@@ -29,7 +29,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -89,7 +88,6 @@ type Agent struct {
 	balance    atomic.Pointer[string] // the default algorithm; written under podsMu
 	overflow   atomic.Pointer[string] // the default of cache_overflow
 
-	peerRegions        remotequeue.Peers // nil for a standalone agent
 	spillsOnlyWhenFull atomic.Bool
 
 	accessMu    sync.Mutex   // serializes changes of access; taken before podsMu

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 )
@@ -38,7 +39,7 @@ func planned(statuses ...*regions.Status) *spill.Spiller {
 		reports = append(reports, regions.Report{Status: s, Heard: healthEpoch})
 	}
 	fleet := regions.NewSnapshot(reports)
-	view := spill.New(spill.Options{Region: statuses[0].Region, Snapshot: func() regions.Snapshot { return fleet }})
+	view := spill.New(spill.Options{Region: statuses[0].Region, Names: func() *names.Table { return names.Of("") }, Snapshot: func() regions.Snapshot { return fleet }})
 	view.Replan(healthEpoch)
 	return view
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
+	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 )
 
 // This file answers the proxy's questions about where a request can be served.
@@ -34,7 +34,7 @@ func (s spillover) Knows(m regions.ModelName) bool {
 	return a.routedNames().Routes()[m] == nil // routes have plans too
 }
 
-// IsElsewhere reports whether only other regions have the API, the version, the context or the state that a request needs.
+// IsElsewhere implements place.Directory.
 func (s spillover) IsElsewhere(req *regions.Request) bool {
 	home := s.agent.opts.Region
 	holders := s.agent.holdersOf(req)
@@ -42,8 +42,7 @@ func (s spillover) IsElsewhere(req *regions.Request) bool {
 	return onlyOthers || slices.Contains(req.Not, home)
 }
 
-// NoLarger returns the regions that cannot hold a request which was too long for the region at. It returns nil unless
-// some other could serve the request. This region is named by "".
+// NoLarger implements place.Directory.
 func (s spillover) NoLarger(now time.Time, req *regions.Request, at regions.ID) (smaller []regions.ID) {
 	a := s.agent
 	larger := a.names.table.Load().Larger(req, a.scopeOf(req), cmp.Or(at, a.opts.Region))
@@ -58,7 +57,7 @@ func (s spillover) NoLarger(now time.Time, req *regions.Request, at regions.ID) 
 	return smaller
 }
 
-// HasOtherHolder reports whether a request could still be served without the given region.
+// HasOtherHolder implements place.Directory.
 func (s spillover) HasOtherHolder(now time.Time, req regions.Request, than regions.ID) bool {
 	req.Not = append(slices.Clip(req.Not), than)
 	return s.anyServes(now, &req, s.agent.holdersOf(&req).Regions())
@@ -69,7 +68,7 @@ func (s spillover) anyServes(now time.Time, req *regions.Request, among []region
 	fleet := s.agent.gossip
 	return slices.ContainsFunc(among, func(region regions.ID) bool {
 		peer := fleet.Snapshot().Region(region)
-		if !spilling.MayBeUp(peer, now) || slices.Contains(req.Not, region) {
+		if !spill.MayBeUp(peer, now) || slices.Contains(req.Not, region) {
 			return false
 		}
 		hasPods := roster.HasPods(fleet.Followers(), peer, cmp.Or(req.Adapter, req.Model))

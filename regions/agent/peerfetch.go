@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
+	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
@@ -24,7 +24,7 @@ const (
 // fetchFromPeer returns a page that another region's gateway serves itself, with the rights of the caller's key.
 func (a *Agent) fetchFromPeer(ctx context.Context, region regions.ID, path string, caller regions.Request) ([]byte, error) {
 	peer := a.gossip.Snapshot().Region(region)
-	if !spilling.MayBeUp(peer, a.opts.Now()) {
+	if !spill.MayBeUp(peer, a.opts.Now()) {
 		return nil, errors.New("the region is silent")
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerPageTimeout)

@@ -12,32 +12,22 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/voucher"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
-// spillover adapts a spill.Spiller to the proxy's interface.
+// spillover is the proxy's place.Spiller. It adds the agent's knowledge of the fleet's models; see holders.go.
 type spillover struct {
 	*spill.Spiller
-	remotequeue.Peers
 	agent *Agent
 }
 
-// Spill implements place.Spiller.
-func (s spillover) Spill(now time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
-	if lease, ok := s.Spiller.Spill(now, req, must); ok {
-		return lease, true
-	}
-	return nil, false
-}
-
-// Forward is like Spill for a request that no local pod can serve.
-func (s spillover) Forward(now time.Time, req regions.Request) (*remotequeue.Lease, bool) {
+// Forward implements place.Spiller.
+func (s spillover) Forward(now time.Time, req regions.Request) (*place.QueueLease, bool) {
 	if !s.Knows(req.Model) {
 		return nil, false
 	}
-	return s.Peers.Forward(now, req)
+	return s.Spiller.Forward(now, req)
 }
 
 // issueVoucher signs a single-use token for a request that spills over to

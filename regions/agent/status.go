@@ -33,8 +33,8 @@ func (a *Agent) modelStatuses(now time.Time) []regions.ModelStatus {
 	queued, low := a.proxy.Queued()
 	models := a.pool.Models(now, queued)
 	a.pool.AddLowQueued(models, low)
-	if a.peerRegions != nil && !a.spillsOnlyWhenFull.Load() {
-		a.peerRegions.DescribeTraffic(now, models)
+	if a.spill != nil && !a.spillsOnlyWhenFull.Load() {
+		a.spill.DescribeTraffic(now, models)
 		soonest.ExemptSessions(models, a.algorithmOf)
 	}
 	return models

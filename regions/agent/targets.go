@@ -29,7 +29,7 @@ func (p *forwarder) ShowDemand(req regions.Request) {
 	case a.spill == nil:
 	case entry != nil && len(entry.Holders) > 0:
 		p.ReportUnmet(req)
-	case spillover{a.spill, a.peerRegions, a}.Knows(model):
+	case spillover{a.spill, a}.Knows(model):
 		p.CountUnmet(model)
 	}
 }

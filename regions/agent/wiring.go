@@ -27,7 +27,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
@@ -175,11 +174,10 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	if !o.Standalone {
 		to.Dial = withPublishedAddrs(o.Dial, a.gossip.Snapshot)
 		a.spill = spill.New(spill.Options{
-			Region: o.Region, Agent: regions.AgentID(o.Gossip.Name),
+			Region: o.Region, Agent: regions.AgentID(o.Gossip.Name), Names: a.names.table.Load,
 			Snapshot: a.gossip.Snapshot, Followers: a.gossip.Followers, Trips: a.gossip.Trips, Prefixes: &a.prefixes,
 		})
-		a.peerRegions = remotequeue.Attach(a.spill, a.names.table.Load)
-		to.Spill = spillover{a.spill, a.peerRegions, a}
+		to.Spill = spillover{a.spill, a}
 		to.Vouch = a.issueVoucher
 		to.SpillTLS = a.spillTLS()
 		a.peerLinks = link.New(link.Options{Dial: to.Dial, Timeout: to.Limits.Dial, TLS: to.SpillTLS, Now: o.Now})

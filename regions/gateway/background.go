@@ -173,7 +173,7 @@ func (g *Gateway) poll(inbound *requestState, id string) *polled {
 		return p
 	}
 	r.RequestURI = path
-	g.opts.Forward.Forward(p, r, regions.Request{
+	g.forwarder.Forward(p, r, regions.Request{
 		Model: inbound.route.model, Client: inbound.client, URI: path, Frontend: regions.OpenAI, Aside: true,
 		State: regions.State{Kind: regions.StateResponse, ID: id}, Key: keyLabel(inbound.key), Only: inbound.key.Bound(),
 		Residency: g.spillResidency(inbound),

@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
@@ -152,12 +153,6 @@ func TestStateOfHTTPRequests(t *testing.T) {
 	}
 }
 
-type forwardFunc func(http.ResponseWriter, *http.Request, regions.Request)
-
-func (f forwardFunc) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
-	f(w, r, req)
-}
-
 func TestCompressedSequenceOverGRPC(t *testing.T) {
 	request := &inferencepb.ModelInferRequest{
 		ModelName: "llama", RawInputContents: [][]byte{make([]byte, 2<<20)},
@@ -166,7 +161,7 @@ func TestCompressedSequenceOverGRPC(t *testing.T) {
 	size := 5 + proto.Size(request)
 	received := make(chan int, 2)
 	d := open(t, func(o *gateway.Options) {
-		o.Forward = forwardFunc(func(w http.ResponseWriter, r *http.Request, req regions.Request) {
+		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req regions.Request) {
 			body, err := io.ReadAll(r.Body)
 			var got inferencepb.ModelInferRequest
 			if err != nil || len(body) < size || proto.Unmarshal(body[len(body)-size+5:], &got) != nil || !proto.Equal(&got, request) {
@@ -197,7 +192,7 @@ func TestStoredResponseIsFoundAmongAllowedModels(t *testing.T) {
 	keys, tokens := ring(t, keyring.Key{ID: "all"}, keyring.Key{ID: "one", Models: []regions.ModelName{"llama"}})
 	d := open(t, func(o *gateway.Options) {
 		o.Policy.Keys, o.Policy.ShareResponses = keys, true
-		o.Forward = forwardFunc(func(w http.ResponseWriter, r *http.Request, req regions.Request) {
+		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req regions.Request) {
 			if req.Model != "mistral" {
 				http.NotFound(w, r)
 				return
@@ -215,7 +210,7 @@ func TestStoredResponseIsFoundAmongAllowedModels(t *testing.T) {
 
 func TestFormRedirectedByNode(t *testing.T) {
 	d := open(t, func(o *gateway.Options) {
-		o.Forward = forwardFunc(func(w http.ResponseWriter, r *http.Request, req regions.Request) {
+		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req regions.Request) {
 			fmt.Fprintf(w, "%s %s", req.Model, r.FormValue("model"))
 		})
 	})

@@ -26,6 +26,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
@@ -44,7 +45,7 @@ type job struct {
 type jobKey struct{}
 
 // jobPods is a Forwarder that carries out jobs. The model "down" has no pod, and "tuned" is an adapter of llama.
-type jobPods struct{}
+type jobPods struct{ gatewaytest.NoPods }
 
 var jobModels = names.Of("", listing.Model{Name: "tuned", Base: "llama"}, listing.Model{Name: "llama:alias", Short: "alias", Base: "llama"})
 

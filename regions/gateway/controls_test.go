@@ -152,9 +152,7 @@ func TestSizeAndHashesCoverAllText(t *testing.T) {
 }
 
 // ollamaPod ignores max_completion_tokens.
-type ollamaPod struct {
-	limitedPod
-}
+type ollamaPod struct{ gateway.Forwarder }
 
 func (ollamaPod) Names() *names.Table {
 	return names.Of("", listing.Model{Name: "llama", NeedsMaxTokens: engine.Named(engine.Ollama).NeedsMaxTokens})
@@ -165,11 +163,11 @@ func TestLimitThatTheEngineIgnoresIsNoLimit(t *testing.T) {
 		keys, tokens := ring(t, keyring.Key{ID: "team", Limits: quota.Limits{TokensPerMinute: 10_000}})
 		g, running := &limitedGateway{token: tokens[0]}, 0
 		send := func() { g.send(postOf("/v1/chat/completions", `"`+field+`":5`)) }
-		pod := ollamaPod{limitedPod: func(http.ResponseWriter, *http.Request) {
+		pod := ollamaPod{limitedPod(func(http.ResponseWriter, *http.Request) {
 			if running++; running < 30 {
 				send()
 			}
-		}}
+		})}
 		g.Gateway = gateway.New(gateway.Options{Forward: pod, Policy: gateway.Policy{Keys: keys}})
 		if send(); running != want {
 			t.Errorf("%s: %d ran at once, want %d", field, running, want)

@@ -57,7 +57,7 @@ func (g *Gateway) forward(policy *accessPolicy, inbound *requestState, r *http.R
 		it.run()
 		return
 	}
-	g.opts.Forward.Forward(policy.sealResponseIDs(inbound, inbound), r, req)
+	g.forwarder.Forward(policy.sealResponseIDs(inbound, inbound), r, req)
 }
 
 // plan fills in req, and returns the request's itinerary, or nil if the request is sent once and as it is.
@@ -363,7 +363,7 @@ func (it *itinerary) forwardRewritten(w http.ResponseWriter, req regions.Request
 		defer body.Release()
 	}
 	copied()
-	g.opts.Forward.Forward(it.policy.sealResponseIDs(w, inbound), r, req)
+	g.forwarder.Forward(it.policy.sealResponseIDs(w, inbound), r, req)
 }
 
 // addsModel reports whether the pod must be told a model that the body's "model" does not name. Ollama would otherwise

@@ -77,6 +77,7 @@ func (s scripts) Addr() net.Addr { return &net.TCPAddr{} }
 
 // bodyConsumer is a Forwarder that consumes the body and records the request.
 type bodyConsumer struct {
+	gatewaytest.NoPods
 	mu    sync.Mutex
 	paths []string // with method; under mu
 }

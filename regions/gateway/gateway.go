@@ -50,25 +50,49 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/requestlog"
+	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/lanes"
 	"github.com/rhumb-lb/rhumb/regions/gateway/responseid"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/transport/deadlines"
 )
 
-// Forwarder sends a request to a pod of req.Model and relays the response. It panics with
-// [http.ErrAbortHandler] to abort the response. The path is already rewritten for the pod, and
-// X-Forwarded-Proto and X-Forwarded-Host are present only if a trusted proxy set them.
-//
-// The gateway has received and decompressed the body, except that of a gRPC stream. If the
-// Forwarder has a method BodyLimits() client.Limits, as the proxy does, those limits apply;
-// otherwise the proxy's defaults do.
-type Forwarder interface {
+// Sender passes requests on.
+type Sender interface {
+	// Forward sends a request to a pod of req.Model and relays the response. It panics with
+	// [http.ErrAbortHandler] to abort the response. The path is already rewritten for the pod, and
+	// X-Forwarded-Proto and X-Forwarded-Host are present only if a trusted proxy set them.
+	// The gateway has received and decompressed the body, except that of a gRPC stream.
 	Forward(w http.ResponseWriter, r *http.Request, req regions.Request)
+	// BodyLimits returns the limits under which the gateway receives that body.
+	BodyLimits() client.Limits
+}
+
+// Forwarder is the rest of the agent, as its gateway sees it.
+type Forwarder interface {
+	Sender
+	// Relay is like Forward for a request to a hosted provider.
+	Relay(w http.ResponseWriter, r *http.Request, req regions.Request, fleet proxy.Fleet)
+	// Names returns the models of the whole fleet. It must be cheap, and return the same table until they change.
+	Names() *names.Table
+	// Loading reports whether a model that is unknown now may be that of a pod that is still starting.
+	Loading() bool
+	// RouteOf returns how a model recovers from a lost pod.
+	RouteOf(regions.ModelName) proxy.Route
+	// IsDown reports whether no region that may serve the request has a pod for it, not even a busy one.
+	IsDown(regions.Request) bool
+	// ShowDemand tells autoscalers of a request that another model serves for that reason.
+	ShowDemand(regions.Request)
+	// Statistics returns what the pods report about their models.
+	Statistics(context.Context) (modelstats.Report, error)
+	// OllamaPages returns the responses of the given regions' Ollama pods to a GET request.
+	OllamaPages(ctx context.Context, path string, from []regions.ID, caller regions.Request) ([][]byte, error)
 }
 
 // spillHeader carries the signed token of a request spilled over from another
@@ -95,8 +119,7 @@ type Options struct {
 	// Health returns the region's state for a model, or for all models if the name is empty, and whether a global balancer
 	// should send it clients that are bound to within. state is empty for an unknown model. If it is nil, all are unknown.
 	Health func(model regions.ModelName, within regions.Residency) (state string, passes bool)
-	// Models returns the region's models in the order in which /v1/models lists
-	// them. Only these names become metric labels. The function must be cheap. If
+	// Models returns the region's models. Only these names become metric labels. The function must be cheap. If
 	// it is nil, the region has no models.
 	Models func() []regions.ModelName
 	// Generates reports whether a model generates text statelessly, so that a gRPC stream may be
@@ -268,7 +291,7 @@ type accessPolicy struct {
 // use.
 type Gateway struct {
 	opts          Options
-	forwarder     fullForwarder
+	forwarder     Forwarder
 	policy        atomic.Pointer[accessPolicy]
 	started       time.Time
 	badSpillToken sync.Once // logs the first invalid spillover token
@@ -295,7 +318,7 @@ func New(o Options) *Gateway {
 	o = o.withDefaults()
 	g := &Gateway{
 		opts:       o,
-		forwarder:  withDefaults(o.Forward),
+		forwarder:  o.Forward,
 		started:    o.Now(),
 		log:        o.Logger.With("component", "gateway"),
 		metrics:    newMetrics(o.Registry),

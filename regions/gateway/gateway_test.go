@@ -16,9 +16,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
+	"go.uber.org/goleak"
+
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"go.uber.org/goleak"
+	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 )
 
 func TestMain(m *testing.M) {
@@ -28,6 +30,7 @@ func TestMain(m *testing.M) {
 
 // recordingForwarder is a Forwarder that records requests and responds with 200.
 type recordingForwarder struct {
+	gatewaytest.NoPods
 	mu    sync.Mutex
 	paths []string
 	reqs  []regions.Request
@@ -61,6 +64,9 @@ func open(tb testing.TB, tune func(*gateway.Options)) *testGateway {
 	o.Logger = slog.New(slog.NewTextHandler(d.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	if tune != nil {
 		tune(&o)
+	}
+	if hasOwnNames := o.Forward.Names() != (gateway.NoFleet{}).Names(); !hasOwnNames && o.Models != nil {
+		o.Forward = gatewaytest.WithModels(o.Forward, o.Region, o.Models()...)
 	}
 	d.server = httptest.NewUnstartedServer(nil)
 	d.server.Config = gateway.NewServer(gateway.New(o), gateway.DefaultHeadLimits(), slog.New(slog.DiscardHandler))
@@ -346,7 +352,7 @@ rhumb_gateway_requests_total{code="404",key="",model="",route="none"} 1
 }
 
 // abortingForwarder is a Forwarder that aborts mid-response.
-type abortingForwarder struct{}
+type abortingForwarder struct{ gatewaytest.NoPods }
 
 func (abortingForwarder) Forward(w http.ResponseWriter, _ *http.Request, _ regions.Request) {
 	_, _ = io.WriteString(w, "half")

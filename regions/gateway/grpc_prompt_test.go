@@ -15,6 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/gateway/tenant"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
 
 var history = strings.Repeat("Follow the rules. ", 60)
@@ -69,6 +71,7 @@ func encodeCall(tb testing.TB, call *pb.ModelInferRequest) []byte {
 
 // hashingGateway is a gateway whose only model with a profile is "llama".
 type hashingGateway struct {
+	NoFleet
 	gateway   *Gateway
 	forwarded regions.Request
 }
@@ -81,6 +84,11 @@ func newHashingGateway() *hashingGateway {
 		Generates:  func(model regions.ModelName) bool { return model == "llama" },
 	})
 	return h
+}
+
+func (*hashingGateway) BodyLimits() client.Limits {
+	l := proxy.DefaultLimits()
+	return client.Limits{Size: l.Body, Buffer: l.Buffer, Stall: l.BodyStall}
 }
 
 func (h *hashingGateway) Forward(_ http.ResponseWriter, _ *http.Request, req regions.Request) {

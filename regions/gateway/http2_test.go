@@ -103,7 +103,7 @@ func inBubble(t *testing.T, test func(*bubble)) {
 					return podAt.dial(ctx, network, addr)
 				}
 				forward := proxy.New(o)
-				server := gateway.NewServer(gateway.New(gateway.DefaultOptions(forward)), gateway.DefaultHeadLimits(), slog.New(slog.DiscardHandler))
+				server := gateway.NewServer(gateway.New(gateway.DefaultOptions(gatewaytest.Through(forward))), gateway.DefaultHeadLimits(), slog.New(slog.DiscardHandler))
 				var g sync.WaitGroup
 				g.Go(func() { _ = podServer.Serve(podAt) })
 				stop := gatewaytest.Serve(t, server, door)

@@ -15,21 +15,22 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
-// limitedPod is a Forwarder that calls a function in place of a pod.
-type limitedPod func(w http.ResponseWriter, r *http.Request)
-
-func (f limitedPod) Forward(w http.ResponseWriter, r *http.Request, _ regions.Request) { f(w, r) }
+// limitedPod returns a Forwarder that calls a function in place of a pod.
+func limitedPod(pod http.HandlerFunc) gateway.Forwarder {
+	return gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, _ regions.Request) { pod(w, r) })
+}
 
 // limitedGateway has one key, whose ID is "team", and a clock that the test sets.
 type limitedGateway struct {
 	*gateway.Gateway
 	token string
 	now   time.Time
-	pod   limitedPod
+	pod   http.HandlerFunc
 }
 
 func newLimitedGateway(t *testing.T, limits quota.Limits) *limitedGateway {

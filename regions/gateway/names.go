@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
@@ -12,29 +11,17 @@ import (
 
 // routedNames is a table with a policy's routes, and what it was made from.
 type routedNames struct {
-	table  *names.Table
-	fleet  *names.Table        // from a namer
-	models []regions.ModelName // or else from Options.Models
+	table, fleet *names.Table
 }
 
 // namesUnder returns the current models with the routes of a policy.
 func (g *Gateway) namesUnder(policy *accessPolicy) *names.Table {
-	var fleet *names.Table
-	var models []regions.ModelName
-	if g.forwarder.namer != nil {
-		fleet = g.forwarder.Names()
-	} else {
-		models = g.opts.Models()
-	}
-	if last := policy.names.Load(); last != nil && last.fleet == fleet && slices.Equal(last.models, models) {
+	fleet := g.forwarder.Names()
+	if last := policy.names.Load(); last != nil && last.fleet == fleet {
 		return last.table
 	}
-	own := make([]listing.Model, len(models))
-	for i, name := range models {
-		own[i].Name = name
-	}
-	table := cmp.Or(fleet, names.Of(g.opts.Region, own...)).WithRoutes(policy.routes)
-	policy.names.Store(&routedNames{table, fleet, slices.Clone(models)})
+	table := fleet.WithRoutes(policy.routes)
+	policy.names.Store(&routedNames{table, fleet})
 	return table
 }
 

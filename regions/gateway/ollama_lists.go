@@ -41,9 +41,6 @@ func (g *Gateway) describeOllama(inbound *requestState, r *http.Request) error {
 
 // ollamaRegions returns the regions whose Ollama pods may serve a request. Another region asks only about this one.
 func (g *Gateway) ollamaRegions(inbound *requestState) []regions.ID {
-	if g.forwarder.ollamaPods == nil {
-		return nil
-	}
 	found := inbound.names.RegionsWith(engine.Ollama, g.scopeOf(inbound))
 	return slices.DeleteFunc(found, func(region regions.ID) bool { return inbound.isSpilledIn() && region != g.opts.Region })
 }

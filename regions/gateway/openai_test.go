@@ -19,10 +19,12 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 )
 
 // echo is a Forwarder that returns the body and records the request.
 type echo struct {
+	gatewaytest.NoPods
 	mu   sync.Mutex
 	reqs []regions.Request // under mu
 }

@@ -19,11 +19,13 @@ import (
 )
 
 // fakeSpiller is a Spiller with one peer region.
-type fakeSpiller struct{ ends chan regions.End }
+type fakeSpiller struct {
+	place.NoTargets
+	ends chan regions.End
+}
 
-func (a fakeSpiller) Knows(regions.ModelName) bool { return true }
-func (a fakeSpiller) Spill(time.Time, regions.Request, bool) (place.SpillLease, bool) {
-	return a, true
+func (a fakeSpiller) Forward(time.Time, regions.Request) (*place.QueueLease, bool) {
+	return &place.QueueLease{SpillLease: a}, true
 }
 func (a fakeSpiller) Region() regions.ID { return "there" }
 func (a fakeSpiller) Endpoint() regions.Endpoint {
@@ -78,7 +80,7 @@ func TestBlackHoledRegionEndsStream(t *testing.T) {
 		g.Go(func() { _ = there.Serve(door) })
 		var dead atomic.Bool
 		o := proxy.DefaultOptions("here", pool.New(pool.DefaultOptions()))
-		o.Spill = fakeSpiller{make(chan regions.End, 1)}
+		o.Spill = fakeSpiller{ends: make(chan regions.End, 1)}
 		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := door.dial(ctx, network, addr)
 			return &link{Conn: c, dead: &dead, cut: make(chan struct{})}, err

@@ -17,7 +17,7 @@ import (
 // mayUseProviders reports whether a request is of a kind that its key's providers could serve. One that another region has
 // spilled over is that region's to place, and one that continues a stream needs the weights that began it.
 func (g *Gateway) mayUseProviders(inbound *requestState) bool {
-	if inbound.key == nil || len(inbound.key.Providers) == 0 || g.opts.Providers == nil || g.forwarder.relayer == nil {
+	if inbound.key == nil || len(inbound.key.Providers) == 0 || g.opts.Providers == nil {
 		return false
 	}
 	hosted := inbound.route.name == routeChat || inbound.route.name == routeCompletions || inbound.route.name == routeEmbeddings

@@ -16,9 +16,13 @@ import (
 
 // NewRelay returns the handler of a proxy that runs beside a client. It describes each request as a region's gateway
 // would, and passes it on unchanged. Keys, aliases and unknown paths are left to the region. The model may be empty.
-func NewRelay(to Forwarder) http.Handler {
-	// Whether a model's gRPC streams may be retried is not known here, so the Forwarder must check that.
-	return relay{New(Options{Forward: to, Generates: func(regions.ModelName) bool { return true }})}
+func NewRelay(to Sender) http.Handler {
+	// Whether a model's gRPC streams may be retried is not known here, so the Sender must check that.
+	forwarder := struct {
+		Sender
+		NoFleet
+	}{Sender: to}
+	return relay{New(Options{Forward: forwarder, Generates: func(regions.ModelName) bool { return true }})}
 }
 
 type relay struct{ gateway *Gateway }
@@ -55,7 +59,7 @@ func (h relay) serve(w http.ResponseWriter, r *http.Request, whole *lanes.Stream
 		writeError(inbound, r, err)
 		return
 	}
-	h.gateway.opts.Forward.Forward(w, r, req)
+	h.gateway.forwarder.Forward(w, r, req)
 }
 
 // describe receives the body of a known route, and returns what decides about retries.

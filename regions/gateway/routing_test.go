@@ -16,10 +16,12 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 )
 
 // engines is a gateway whose Forwarder imitates pods of the models v1, v2 and small, with stored responses.
 type engines struct {
+	gatewaytest.NoPods
 	lastOrigin string
 	t          *testing.T
 	gateway    *gateway.Gateway
@@ -46,9 +48,10 @@ func newEngines(t *testing.T, policy gateway.Policy, keys ...keyring.Key) *engin
 
 // restart replaces the gateway by one that remembers nothing, like another agent of the region.
 func (e *engines) restart() {
-	e.gateway = gateway.New(gateway.Options{Forward: e, Region: "eu", Policy: e.policy, Models: func() []regions.ModelName {
-		return []regions.ModelName{"small", "v1", "v2"}
-	}})
+	models := []regions.ModelName{"small", "v1", "v2"}
+	e.gateway = gateway.New(gateway.Options{
+		Forward: gatewaytest.WithModels(e, "eu", models...), Region: "eu", Policy: e.policy, Models: func() []regions.ModelName { return models },
+	})
 }
 
 func (e *engines) setRoutes(routes ...names.Route) {

@@ -46,21 +46,20 @@ func (g *Gateway) serveTerms(policy *accessPolicy, inbound *requestState, r *htt
 
 // recoveryOf returns the settings that hold for every model that may serve the key's requests for name.
 func (g *Gateway) recoveryOf(inbound *requestState, name regions.ModelName) proxy.Route {
-	models := g.forwarder.recoverer
 	switch route := inbound.rights().Route(name); {
 	case !inbound.rights().MaySend(name):
 		return proxy.Route{}
 	case route == nil:
-		return models.RouteOf(inbound.names.Canonical(name))
+		return g.forwarder.RouteOf(inbound.names.Canonical(name))
 	default:
 		var all []proxy.Route
 		for _, t := range route.Targets {
 			if route.Permits(inbound.rights().Via(route), t.Model) {
-				all = append(all, models.RouteOf(t.Model))
+				all = append(all, g.forwarder.RouteOf(t.Model))
 			}
 		}
 		if route.Fallback != "" && inbound.rights().Model(route.Fallback) {
-			all = append(all, models.RouteOf(route.Fallback))
+			all = append(all, g.forwarder.RouteOf(route.Fallback))
 		}
 		return strictest(all)
 	}

@@ -14,12 +14,13 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 )
 
 const userHeader = "X-OpenWebUI-User-Email"
 
 // userEcho is a Forwarder that responds with the request's user.
-type userEcho struct{}
+type userEcho struct{ gatewaytest.NoPods }
 
 func (userEcho) Forward(w http.ResponseWriter, _ *http.Request, req regions.Request) {
 	_, _ = w.Write([]byte(req.User))

@@ -16,7 +16,7 @@ import (
 )
 
 // unlikePods have an adapter, two versions and two context sizes.
-type unlikePods struct{ limitedPod }
+type unlikePods struct{ gateway.Forwarder }
 
 func (unlikePods) Names() *names.Table {
 	return names.Of("de", listing.Model{Name: "legal", Base: "llama"}, listing.Model{Name: "llama", Versions: []int64{1, 2}, Contexts: []int64{100, 900}})
@@ -33,7 +33,7 @@ func TestUsesAreCounted(t *testing.T) {
 		{"/v1/chat/completions", `{"model":"made-up"}`, `[]`},
 	} {
 		g := gateway.New(gateway.Options{
-			Region: "de", Forward: unlikePods{func(http.ResponseWriter, *http.Request) {}},
+			Region: "de", Forward: unlikePods{limitedPod(func(http.ResponseWriter, *http.Request) {})},
 			Geographies: func(regions.ID) []string { return []string{"eu"} },
 		})
 		g.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, c.path, strings.NewReader(c.body)))

@@ -67,7 +67,7 @@ func newWire(tb testing.TB) *wire {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	gatewaytest.Serve(tb, gateway.NewServer(gateway.New(gateway.DefaultOptions(forward)), gateway.DefaultHeadLimits(), slog.New(slog.DiscardHandler)), l)
+	gatewaytest.Serve(tb, gateway.NewServer(gateway.New(gateway.DefaultOptions(gatewaytest.Through(forward))), gateway.DefaultHeadLimits(), slog.New(slog.DiscardHandler)), l)
 	w.addr = l.Addr().String()
 	return w
 }

@@ -17,12 +17,14 @@ import (
 )
 
 // fullPeers is a spiller without room, which shows each request to a function.
-type fullPeers func(regions.Request)
+type fullPeers struct {
+	place.NoTargets
+	see func(regions.Request)
+}
 
-func (fullPeers) Knows(regions.ModelName) bool              { return true }
 func (fullPeers) HasTarget(time.Time, regions.Request) bool { return true }
-func (see fullPeers) Spill(_ time.Time, req regions.Request, _ bool) (place.SpillLease, bool) {
-	see(req)
+func (p fullPeers) Spill(_ time.Time, req regions.Request, _ bool) (place.SpillLease, bool) {
+	p.see(req)
 	return nil, false
 }
 
@@ -41,13 +43,13 @@ func TestCopyKeepsItsGeography(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		var bound, unbound atomic.Int32
 		g := newTunedSilentRig(t, []silence{{midStream, 10 * time.Second, false}}, func(o *proxy.Options) {
-			o.Spill = fullPeers(func(req regions.Request) {
+			o.Spill = fullPeers{see: func(req regions.Request) {
 				if req.Residency == "eu" && slices.Contains(req.Only, "paris") {
 					bound.Add(1)
 				} else {
 					unbound.Add(1)
 				}
-			})
+			}}
 		})
 		g.change = func(req *regions.Request) { req.Residency, req.Only = "eu", []regions.ID{"here", "paris"} }
 		g.run(streamChat)

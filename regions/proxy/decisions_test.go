@@ -96,6 +96,7 @@ var situations = []situation{
 
 // trial has three pods, unless the first destination is a region, and three other regions. It is their Spiller or Fleet.
 type trial struct {
+	place.NoTargets
 	fault
 	situation
 
@@ -137,9 +138,8 @@ func (c *trial) refuses(host string) bool {
 	return c.serve == nil && at < c.faulty && c.arrive(host)
 }
 
-func (c *trial) Regions() []regions.ID        { return []regions.ID{"x", "y", "z"} }
-func (c *trial) Route() proxy.Route           { return proxy.Route{} }
-func (c *trial) Knows(regions.ModelName) bool { return true }
+func (c *trial) Regions() []regions.ID { return []regions.ID{"x", "y", "z"} }
+func (c *trial) Route() proxy.Route    { return proxy.Route{} }
 
 func (c *trial) Lost(_ context.Context, id regions.ID) bool {
 	return c.isDead(regionHost + string(id) + ":1")
@@ -159,6 +159,11 @@ func (c *trial) Spill(now time.Time, req regions.Request, _ bool) (place.SpillLe
 		}
 	}
 	return nil, false
+}
+
+func (c *trial) Forward(now time.Time, req regions.Request) (*place.QueueLease, bool) {
+	lease, ok := c.Spill(now, req, true)
+	return &place.QueueLease{SpillLease: lease}, ok
 }
 
 func (c *trial) Lease(ctx context.Context, req regions.Request, _ bool) (place.SpillLease, error) {

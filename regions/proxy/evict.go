@@ -7,7 +7,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
@@ -116,11 +115,7 @@ func (a *attempt) replaceCopy(now time.Time) {
 		a.demandCopy(now)
 		return
 	}
-	peerHasOtherPods := false
-	if a.kind == retry.Peer {
-		health, isKnown := spilling.HealthOf(a.x.proxy.opts.Spill, a.region, a.x.req.Model)
-		peerHasOtherPods = isKnown && health == evict.Working
-	}
+	peerHasOtherPods := a.kind == retry.Peer && a.x.proxy.opts.Spill.HealthOf(a.region, a.x.req.Model) == evict.Working
 	if peerHasOtherPods || a.hasFreeSlot(now) || a.hasQueueToJoin(now) {
 		a.x.copyOf.giveUp()
 	}

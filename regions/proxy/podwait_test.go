@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -123,13 +123,10 @@ func newForwardingRig(t *testing.T, peer *recordingRig) *recordingRig {
 
 type queueingPeer struct{ *fakeSpiller }
 
-func (p queueingPeer) Forward(now time.Time, req regions.Request) (*remotequeue.Lease, bool) {
+func (p queueingPeer) Forward(now time.Time, req regions.Request) (*place.QueueLease, bool) {
 	lease, ok := p.Spill(now, req, true)
-	return &remotequeue.Lease{SpillLease: lease, MayWait: true}, ok
+	return &place.QueueLease{SpillLease: lease, MayWait: true}, ok
 }
-
-func (queueingPeer) Expects(time.Time, regions.Request) bool { return false }
-func (queueingPeer) HasRoom(time.Time, regions.Request) bool { return false }
 
 func newWaitRig(t *testing.T, engineName string, slots int) *recordingRig {
 	t.Helper()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -60,15 +61,14 @@ func rejectsWith(status int) http.HandlerFunc {
 }
 
 // rowSpiller adapts a real spiller to the proxy.
-type rowSpiller struct{ *spill.Spiller }
-
-func (s rowSpiller) Spill(now time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
-	return s.Spiller.Spill(now, req, must)
+type rowSpiller struct {
+	*spill.Spiller
+	place.SameCopies
 }
 
 // spillingTo makes a proxy spill to the given ones, in order.
 func spillingTo(peers ...*rig) func(*proxy.Options) {
-	s := spill.New(spill.Options{Region: "here", Snapshot: func() regions.Snapshot { return regions.Snapshot{} }})
+	s := spill.New(spill.Options{Region: "here", Names: gateway.NoFleet{}.Names, Snapshot: func() regions.Snapshot { return regions.Snapshot{} }})
 	row := regions.SpillRow{Source: "here", Model: llama, Lifetime: time.Hour}
 	for _, p := range peers {
 		at := netip.MustParseAddrPort(p.addr)
@@ -77,7 +77,7 @@ func spillingTo(peers ...*rig) func(*proxy.Options) {
 		})
 	}
 	s.Heard(time.Now(), row)
-	return func(o *proxy.Options) { o.Spill = rowSpiller{s} }
+	return func(o *proxy.Options) { o.Spill = rowSpiller{Spiller: s} }
 }
 
 // wantBlameless fails if the pool or the probes hold anything against a pod.

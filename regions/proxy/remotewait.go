@@ -8,9 +8,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 // This file has both ends of a request that waits in another region's queue; see place/forward.go.
@@ -41,7 +40,7 @@ const (
 
 // setRemoteWaitLimit sets the longest that the request may wait, if the peer may queue it.
 func (a *peerAttempt) setRemoteWaitLimit() {
-	if lease, ok := a.place.Region.(*remotequeue.Lease); ok && lease.MayWait {
+	if lease, ok := a.place.Region.(*place.QueueLease); ok && lease.MayWait {
 		limits := a.x.proxy.queueLimits.Load()
 		a.remoteWait.limit = max(limits.WaitLimit(a.x.req), limits.BusyWaitLimit(a.x.req))
 		if lease.IsFull {
@@ -96,7 +95,7 @@ func (x *exchange) queueRefusal(h http.Header) errorResponse {
 // awaitsRestart reports whether a request that takes no slot, and so does not queue, waits for the agent of the only
 // region that can serve it. It goes on waiting until the new agent has found its pods.
 func (x *exchange) awaitsRestart(now time.Time) bool {
-	if peers, ok := spilling.Forwarder(x.proxy.opts.Spill); ok && !x.isSpilledIn() && peers.Expects(now, x.req) {
+	if peers := x.proxy.opts.Spill; peers != nil && !x.isSpilledIn() && peers.Expects(now, x.req) {
 		x.outlastsRestart = true
 	}
 	return x.outlastsRestart

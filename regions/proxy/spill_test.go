@@ -20,6 +20,7 @@ import (
 
 // fakeSpiller is a Spiller that cycles through regions and records the outcomes.
 type fakeSpiller struct {
+	place.NoTargets
 	mu    sync.Mutex
 	urls  []string
 	asked int
@@ -43,6 +44,11 @@ func (e *fakeSpiller) Spill(_ time.Time, req regions.Request, _ bool) (place.Spi
 	e.asked++
 	e.open++
 	return &ticket{e: e, to: to}, true
+}
+
+func (e *fakeSpiller) Forward(now time.Time, req regions.Request) (*place.QueueLease, bool) {
+	lease, ok := e.Spill(now, req, true)
+	return &place.QueueLease{SpillLease: lease}, ok
 }
 
 type ticket struct {

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
@@ -73,7 +72,8 @@ func (x *exchange) mayBeInAnotherRegion() bool {
 	if state.Kind != regions.StateResponse || state.ID == "" || x.isSpilledIn() {
 		return false
 	}
-	return spilling.Responses(x.proxy.opts.Spill).HasOtherHolder(x.proxy.opts.Now(), x.req, x.attemptedRegion())
+	peers := x.proxy.opts.Spill
+	return peers != nil && peers.HasOtherHolder(x.proxy.opts.Now(), x.req, x.attemptedRegion())
 }
 
 func (x *exchange) attemptedRegion() regions.ID {

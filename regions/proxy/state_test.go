@@ -14,13 +14,15 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 )
 
 // behindGateway returns a rig whose requests pass through a real gateway.
 func behindGateway(t *testing.T, pods ...string) *rig {
 	g := newRig(t, nil, pods...)
-	o := gateway.DefaultOptions(g.proxy)
+	o := gateway.DefaultOptions(gatewaytest.Through(g.proxy))
 	o.Models = func() []regions.ModelName { return []regions.ModelName{"other", llama} }
+	o.Forward = gatewaytest.WithModels(o.Forward, o.Region, o.Models()...)
 	server := httptest.NewServer(gateway.New(o))
 	t.Cleanup(server.Close)
 	g.url = server.URL

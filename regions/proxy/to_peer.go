@@ -10,7 +10,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -115,11 +114,10 @@ func (a *peerAttempt) finish(now time.Time, outcome regions.Outcome) {
 }
 
 func (a *peerAttempt) condition(now time.Time) evict.Destination {
-	health, isKnown := spilling.HealthOf(a.x.proxy.opts.Spill, a.region, a.x.req.Model)
-	if !isKnown || a.peerNeedsCopy() {
+	if a.peerNeedsCopy() {
 		return a.remoteAttempt.condition(now)
 	}
-	return evict.Destination{Kind: evict.Peer, Health: health}
+	return evict.Destination{Kind: evict.Peer, Health: a.x.proxy.opts.Spill.HealthOf(a.region, a.x.req.Model)}
 }
 
 // errNoPortAnywhere is the error of the last peer that could have served the request's API.

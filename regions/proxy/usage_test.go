@@ -39,7 +39,7 @@ func newRecordingRig(t *testing.T, name string, tune func(*proxy.Options), pods 
 		}
 	}, pods...)
 	g.setFingerprints(len(pods))
-	o := gateway.DefaultOptions(g.proxy)
+	o := gateway.DefaultOptions(gatewaytest.Through(g.proxy))
 	o.Record = func(r *usage.Record) { g.records <- *r }
 	o.HashPrompts = true
 	o.Generates = func(regions.ModelName) bool { return true }

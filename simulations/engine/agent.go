@@ -16,7 +16,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/budget"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -74,23 +73,16 @@ func newAgent(r *region, i int) *agent {
 	r.setSelector(&o)
 	a.pool = pool.New(o)
 	a.spill = spill.New(spill.Options{
-		Region: r.spec.Name, Agent: a.id, Prefixes: &a.prefixes,
+		Region: r.spec.Name, Agent: a.id, Prefixes: &a.prefixes, Names: r.w.modelNames,
 		Snapshot: func() regions.Snapshot { return a.view }, Trips: func() []regions.Trip { return a.w.trips },
 	})
-	forwarder := remotequeue.Attach(a.spill, r.w.modelNames)
-	a.places = place.Places{Pool: a.pool, Guests: &a.guests}
-	if !r.w.native() {
-		a.places.Pool = struct{ place.Pool }{a.pool} // other products do not judge a region by its results
-	}
+	a.places = place.Places{Pool: a.pool, Guests: &a.guests, Basic: !r.w.native()}
 	a.admit = admit.DefaultOptions()
 	if !r.w.native() {
 		a.admit.Bound, a.admit.MaxWait = otherQueueLength, otherQueueWait
 	}
-	switch f, own := r.w.policy.(Forwarder); {
-	case own:
-		a.places.Spill, a.admit = f.Forward(r.index, a.admit)
-	case r.w.drill.World.Forward && r.w.native() && !r.w.rhumb().Alone:
-		a.places.Spill = overflow{a.spill, forwarder, a}
+	if r.w.drill.World.Forward && r.w.native() && !r.w.rhumb().Alone {
+		a.places.Spill = overflow{Spiller: a.spill, agent: a}
 	}
 	if _, ok := r.w.policy.(Offloader); ok {
 		// A queued request is normally offered to other regions only if its wait exceeds these thresholds.
@@ -211,8 +203,8 @@ func (a *agent) status(now time.Time) *regions.Status {
 	a.pool.AddLowQueued(models, a.queues.WaitingLow())
 	a.pool.ShareReserves(now, a.view.Region(a.region.spec.Name))
 	a.shareSuspicions(models)
-	if peers, spills := a.places.Spill.(overflow); spills {
-		peers.DescribeTraffic(now, models)
+	if a.places.Spill != nil {
+		a.spill.DescribeTraffic(now, models)
 		soonest.ExemptSessions(models, a.region.balance)
 	}
 	if a.region.spec.Autoscale != nil {

@@ -66,9 +66,9 @@ func (a *agent) placesFor(s *exchange) *place.Places {
 	if a.w.balancer == nil {
 		return &a.places
 	}
-	out := &place.Places{Pool: balanced{s}, Spill: a.places.Spill, Guests: &a.guests}
+	out := &place.Places{Pool: balanced{a.pool, s}, Guests: &a.guests, Basic: true}
 	if o, ok := a.w.balancer.(Offloader); ok {
-		out.Spill = offloaded{s, o}
+		out.Spill = offloaded{s: s, policy: o}
 	}
 	return out
 }
@@ -84,7 +84,10 @@ func (s *exchange) job() Job {
 }
 
 // balanced implements place.Pool for one request, with the policy's choice of pod.
-type balanced struct{ s *exchange }
+type balanced struct {
+	*pool.Pool
+	s *exchange
+}
 
 // Claim implements place.Pool. Its leases take no slot, so the pool neither limits them nor learns
 // from their latency.
@@ -107,11 +110,9 @@ func (b balanced) Claim(now time.Time, req regions.Request) (*pool.Lease, pool.R
 	return a.pool.Claim(now, req)
 }
 
-// Takes implements place.Pool.
-func (b balanced) Takes(m regions.ModelName) bool { return b.s.agent.pool.Takes(m) }
-
 // offloaded implements place.Spiller for one request, with the policy's choice of region.
 type offloaded struct {
+	place.NoTargets
 	s      *exchange
 	policy Offloader
 }
@@ -124,9 +125,6 @@ func (o offloaded) Spill(time.Time, regions.Request, bool) (place.SpillLease, bo
 	}
 	return freeLease{o.s.agent.w.regions[to]}, true
 }
-
-// Knows implements place.Spiller.
-func (offloaded) Knows(regions.ModelName) bool { return true }
 
 // freeLease is a spillover lease that counts against no budget.
 type freeLease struct{ to *region }

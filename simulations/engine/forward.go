@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 // guestTurn is the state of a request that waits in this region's queue because its own region cannot serve it.
@@ -21,8 +21,8 @@ type guestTurn struct {
 }
 
 // Forward leases the region in which a request that no local pod can serve takes its turn.
-func (o overflow) Forward(now time.Time, req regions.Request) (*remotequeue.Lease, bool) {
-	lease, ok := o.Peers.Forward(now, req)
+func (o overflow) Forward(now time.Time, req regions.Request) (*place.QueueLease, bool) {
+	lease, ok := o.Spiller.Forward(now, req)
 	if ok {
 		lease.SpillLease = o.watch(now, &req, lease.SpillLease, true)
 	}
@@ -30,8 +30,8 @@ func (o overflow) Forward(now time.Time, req regions.Request) (*remotequeue.Leas
 }
 
 // Join leases a place in the queue of a region that has a shorter one.
-func (o overflow) Join(now time.Time, req regions.Request, region regions.ID) (*remotequeue.Lease, bool) {
-	lease, ok := o.Peers.Join(now, req, region)
+func (o overflow) Join(now time.Time, req regions.Request, region regions.ID) (*place.QueueLease, bool) {
+	lease, ok := o.Spiller.Join(now, req, region)
 	if ok {
 		lease.SpillLease = o.watch(now, &req, lease.SpillLease, true)
 	}
@@ -57,7 +57,7 @@ func (w *World) modelNames() *names.Table {
 
 // askForTurn returns the turn that the current attempt gets in the other region. Overflow gets none.
 func (s *exchange) askForTurn() guestTurn {
-	if lease, ok := s.spillLease.(*remotequeue.Lease); !ok || !lease.MayWait {
+	if lease, ok := s.spillLease.(*place.QueueLease); !ok || !lease.MayWait {
 		return guestTurn{}
 	}
 	turn := guestTurn{granted: true, age: s.began.Sub(s.begun)}

@@ -8,7 +8,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/budget"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -112,7 +111,7 @@ const (
 // overflow adapts spill.Spiller to place.Spiller and reports leases to the observer.
 type overflow struct {
 	*spill.Spiller
-	remotequeue.Peers
+	place.SameCopies
 	agent *agent
 }
 

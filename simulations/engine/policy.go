@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/admit"
-	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -64,13 +62,6 @@ type Router interface {
 	Route(front int, m regions.ModelName, tried []int) (to int, ok bool)
 	// Ended reports that a routed request has finished or could not be sent.
 	Ended(front, to int, m regions.ModelName)
-}
-
-// Forwarder is a policy that uses Rhumb's gateways with its own spillover rules. See [Balancer] for
-// replacing the choice of pod too.
-type Forwarder interface {
-	// Forward returns the spiller and the admission options for a region's gateway.
-	Forward(region int, lines admit.Options) (place.Spiller, admit.Options)
 }
 
 // Places returns the name, location and endpoint of each region, by index.

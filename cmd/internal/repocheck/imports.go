@@ -43,7 +43,6 @@ var pure = []string{
 	"regions/caches/conversations",
 	"internal/routing/evict",
 	"regions/pool/loadreport",
-	"regions/placement/remotequeue",
 	"regions/placement/retry",
 	"internal/routing/soonest",
 	"internal/sizing/peaks",

@@ -22,13 +22,13 @@ func (s *Search) NeedLargerContext(at Place) bool {
 }
 
 func (s *Search) noLargerRegions(at Place) []regions.ID {
-	switch d, ok := s.directory(); {
-	case !ok:
+	switch {
+	case !s.mayUsePeers():
 		return nil
 	case at.Pod != nil:
-		return d.NoLarger(s.begun, s.Request, "")
+		return s.Places.Spill.NoLarger(s.begun, s.Request, "")
 	default:
-		return d.NoLarger(s.begun, s.Request, at.Region.Region())
+		return s.Places.Spill.NoLarger(s.begun, s.Request, at.Region.Region())
 	}
 }
 
@@ -42,5 +42,5 @@ func (s *Search) noLarger(at Place) []regions.PodID {
 	if s.shunned != nil {
 		req.Tried = *s.shunned
 	}
-	return at.Pod.NoLarger(&req)
+	return at.Pos.Places.Spill.NoLarger(&req)
 }

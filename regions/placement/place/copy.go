@@ -26,7 +26,9 @@ func (s *Search) TryCopy(now time.Time, line admit.Line) admit.Verdict {
 		return admit.Pass
 	}
 	req := s.local()
-	req.Tried = slices.Concat(req.Tried, s.Places.silence().SilentPods(req.Model))
+	if !s.Places.Basic {
+		req.Tried = slices.Concat(req.Tried, s.Places.Pool.SilentPods(req.Model))
+	}
 	s.found.Pod, _ = s.Places.Pool.Claim(now, req)
 	if s.found.None() {
 		return admit.Pass

@@ -33,11 +33,10 @@ type patience Search
 // pods gains nothing from their work.
 func (p *patience) Extend(now time.Time) (due time.Time, recedes bool) {
 	s := (*Search)(p)
-	judge := s.Places.busy()
-	if judge == nil || s.leaves {
+	if s.Places.Basic || s.leaves {
 		return s.deadline, false
 	}
-	busy := judge.LastBusy(now, s.local())
+	busy := s.Places.Pool.LastBusy(now, s.local())
 	if busy.Before(now) && s.expectsRegion(now) {
 		busy = now
 	}

@@ -84,11 +84,10 @@ func (s *Search) claimWorkingPod(now time.Time) bool {
 // and no pod works. That pod may just be busy, and would then serve a direct client. A request that has set its own wait
 // prefers the refusal.
 func (s *Search) claimSilentPod(now time.Time) bool {
-	judge := s.Places.health()
 	lastMoment := s.Request.MaxWait == 0 && !s.deadline.IsZero() && s.deadline.Sub(now) <= lastChance
-	if !lastMoment || judge.Working(now, s.Request.Model) {
+	if !lastMoment || s.podsWork(now) {
 		return false
 	}
-	s.found.Pod = judge.ClaimSilent(now, s.local())
+	s.found.Pod = s.Places.Pool.ClaimSilent(now, s.local())
 	return s.found.Pod != nil
 }

@@ -1,13 +1,10 @@
 package place
 
-import (
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
-	"github.com/rhumb-lb/rhumb/regions/pool"
-)
+import "github.com/rhumb-lb/rhumb/regions/pool"
 
-// directory returns the directory for a request that may leave this region.
-func (s *Search) directory() (spilling.Directory, bool) {
-	return spilling.Copies(s.Places.Spill), !isSpilledIn(s.Request) && !pool.Pinned(*s.Request)
+// mayUsePeers reports whether the request could be sent to another region at all.
+func (s *Search) mayUsePeers() bool {
+	return s.Places.Spill != nil && !isSpilledIn(s.Request) && !pool.Pinned(*s.Request)
 }
 
 // isElsewhere reports whether the local pods would accept the request and fail it, although another region can serve it.
@@ -15,14 +12,12 @@ func (s *Search) isElsewhere() bool {
 	if s.Request.Version == 0 && len(s.Request.Not) == 0 {
 		return false
 	}
-	d, ok := s.directory()
-	return ok && d.IsElsewhere(s.Request)
+	return s.mayUsePeers() && s.Places.Spill.IsElsewhere(s.Request)
 }
 
 // hasPortElsewhere reports whether another region has the API that the local pods lack, and is worth waiting for.
 func (s *Search) hasPortElsewhere() bool {
-	d, ok := s.directory()
-	return ok && len(s.Request.Not) == 0 && d.IsElsewhere(s.Request)
+	return s.mayUsePeers() && len(s.Request.Not) == 0 && s.Places.Spill.IsElsewhere(s.Request)
 }
 
 // isKnownElsewhere reports whether a model that the pool lacks is worth waiting for.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -27,8 +26,17 @@ type failover struct {
 
 // mayLeave reports whether the request may go to another region because of failures here.
 func (s *Search) mayLeave() bool {
-	req := s.Request
-	return s.Places.Spill != nil && s.Places.judgesHealth() && !isSpilledIn(req) && !req.Aside && !pool.Pinned(*req)
+	return s.mayUsePeers() && !s.Places.Basic && !s.Request.Aside
+}
+
+// podsWork reports whether a local pod evidently serves the request's model.
+func (s *Search) podsWork(now time.Time) bool {
+	return s.Places.Basic || s.Places.Pool.Working(now, s.Request.Model)
+}
+
+// podsFail reports whether none does, and the pool sends the model's requests elsewhere.
+func (s *Search) podsFail(now time.Time) bool {
+	return !s.podsWork(now) && s.Places.Pool.Diverts(now, s.Request.Model)
 }
 
 // lastChance is how long before its deadline a request stops waiting for another region, and tries a failing pod.
@@ -41,12 +49,11 @@ const peerPatience = 5 * time.Second
 // full, the request waits for them only while no local pod works at all, or after one has failed it. decided is false if
 // the search should go on with the local pods.
 func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
-	judge := s.Places.health()
 	emptying := s.Places.Emptying != nil && s.Places.Emptying.Load()
-	if !s.mayLeave() || !s.leaves && !emptying && !judge.Diverts(now, s.Request.Model) {
+	if !s.mayLeave() || !s.leaves && !emptying && !s.Places.Pool.Diverts(now, s.Request.Model) {
 		return admit.Pass, false
 	}
-	working := judge.Working(now, s.Request.Model) && !now.Before(s.awaitsPeerUntil)
+	working := s.podsWork(now) && !now.Before(s.awaitsPeerUntil)
 	waits := !emptying && s.deadline.Sub(now) > lastChance && !working
 	// While local pods work, a region that sends its requests here is no better a place. Two regions that recover
 	// together would otherwise exchange their requests.
@@ -63,13 +70,11 @@ func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
 // sendsBack reports whether a request from another region should return there: it has stalled here, or no local pod
 // works while another region does. Without a director, its region can take 30 s to learn that.
 func (s *Search) sendsBack(now time.Time) bool {
-	judge := s.Places.health()
-	peers := spilling.WorkingTargets(s.Places.Spill)
 	req := s.Request
 	if s.leaves || req.Aside || pool.Pinned(*req) {
 		return s.leaves
 	}
-	return !judge.Working(now, req.Model) && judge.Diverts(now, req.Model) && peers.HasWorkingTarget(now, *req)
+	return s.podsFail(now) && s.Places.Spill != nil && s.Places.Spill.HasWorkingTarget(now, *req)
 }
 
 // AfterError decides where to retry a request that got an error at failed. first means that this is the
@@ -106,8 +111,7 @@ func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, 
 // awaitPeer makes the request wait for a full region if the model is failing here, since its error is then probably
 // not its own. It reports whether it did.
 func (s *Search) awaitPeer(now time.Time) bool {
-	judge := s.Places.health()
-	if s.Expired(now) || !s.CanSpill(now) || !judge.Diverts(now, s.Request.Model) {
+	if s.Expired(now) || !s.CanSpill(now) || !s.Places.Pool.Diverts(now, s.Request.Model) {
 		return false
 	}
 	s.leaves = true
@@ -118,8 +122,7 @@ func (s *Search) awaitPeer(now time.Time) bool {
 // AfterRefusal claims another region for a request that an idle pod has refused as full, unless other local pods
 // work. If that region serves it, the refusal counts as a failure here.
 func (s *Search) AfterRefusal(now time.Time, refused Place) Place {
-	judge := s.Places.health()
-	if s.crossings > 0 || !s.mayLeave() || judge.Working(now, s.Request.Model) {
+	if s.crossings > 0 || !s.mayLeave() || s.podsWork(now) {
 		return Place{}
 	}
 	s.crossings++
@@ -138,15 +141,14 @@ func (p *Places) CanMove(now time.Time, req regions.Request, stall pool.Stall, b
 	if stall.Others {
 		return true
 	}
-	return mayLeave && spilling.Targets(p.Spill).HasTarget(now, req)
+	return mayLeave && p.hasTarget(now, &req)
 }
 
 // Stalled records that the request was taken off a stalled pod. Unless other pods evidently work, it then
 // prefers another region, or returns to the region that it came from.
 func (s *Search) Stalled(now time.Time, begun bool) {
-	judge := s.Places.health()
 	s.leaves = false
-	if !judge.Working(now, s.Request.Model) {
+	if !s.podsWork(now) {
 		s.Leave(begun)
 	}
 	s.failedOn = nil // the pool knows of the stall already

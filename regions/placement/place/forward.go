@@ -5,17 +5,27 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 // A request that no local pod can serve is forwarded: unlike overflow, it joins the other region's queue. That region
 // never sends it on, but hands it back if a third could serve it sooner.
 
+// MinStay is the least that a forwarded request waits for busy pods before it is handed back. Directors need that long
+// to see the load that was sent with it.
+const MinStay = 2 * time.Second
+
+// HasState reports whether a request must reach the region that served an earlier one, or will serve a later one.
+func HasState(req *regions.Request) bool {
+	return req.State.ID != "" && req.State.Kind != regions.StateRequest
+}
+
+// IsDuplex reports whether a request is a gRPC stream, which may be impossible to send again.
+func IsDuplex(req *regions.Request) bool { return req.Streams && req.Frontend == regions.GRPC }
+
 // GrantTurn lets a request from another region wait in the queue. The request has already waited so long elsewhere.
 func (s *Search) GrantTurn(now time.Time, waited time.Duration) {
-	s.staysUntil = now.Add(max(remotequeue.MinStay, waited/4)) // which bounds how often its body is sent
+	s.staysUntil = now.Add(max(MinStay, waited/4)) // which bounds how often its body is sent
 }
 
 // forwarding is the state of a forwarded request, in its own region or in the other.
@@ -26,12 +36,11 @@ type forwarding struct {
 
 // spillOrForward tries to lease another region for a request that the pool has refused.
 func (s *Search) spillOrForward(now time.Time, refusal pool.Refusal) bool {
-	peers, forwards := spilling.Forwarder(s.Places.Spill)
 	hasPods := refusal == pool.Full || refusal == pool.AllTried
-	if !forwards || hasPods {
+	if hasPods || s.Places.Basic {
 		return s.spill(now, refusal != pool.Full, reasonOf(refusal))
 	}
-	lease, ok := peers.Forward(now, *s.Request)
+	lease, ok := s.Places.Spill.Forward(now, *s.Request)
 	if ok {
 		s.forwarded = now
 		s.leased(now, lease, soonest.NoLocalPod)
@@ -54,11 +63,10 @@ func reasonOf(refusal pool.Refusal) soonest.Reason {
 // askLastCopy leases a region that is no spillover target, such as a drained one, if no other can serve the request.
 // That region refuses it unless a slot is free.
 func (s *Search) askLastCopy(now time.Time, req regions.Request) (SpillLease, bool) {
-	peers, forwards := spilling.Forwarder(s.Places.Spill)
-	if !forwards || s.hasLocalPods() || s.CanSpill(now) {
+	if s.hasLocalPods() || s.CanSpill(now) {
 		return nil, false
 	}
-	lease, ok := peers.Forward(now, req)
+	lease, ok := s.Places.Spill.Forward(now, req)
 	if !ok {
 		return nil, false
 	}
@@ -68,7 +76,7 @@ func (s *Search) askLastCopy(now time.Time, req regions.Request) (SpillLease, bo
 // returned extends the deadline by the time that the request has spent in another region's queue, which would have ended
 // the wait if its pods had not been working.
 func (s *Search) returned(now time.Time) {
-	if stay := now.Sub(s.forwarded); !s.forwarded.IsZero() && !s.deadline.IsZero() && stay >= remotequeue.MinStay {
+	if stay := now.Sub(s.forwarded); !s.forwarded.IsZero() && !s.deadline.IsZero() && stay >= MinStay {
 		s.postpone(stay)
 	}
 	s.forwarded = time.Time{}
@@ -76,8 +84,7 @@ func (s *Search) returned(now time.Time) {
 
 // expectsRegion reports whether a request without local pods waits for a region that will take it.
 func (s *Search) expectsRegion(now time.Time) bool {
-	peers, ok := spilling.Forwarder(s.Places.Spill)
-	return ok && !isSpilledIn(s.Request) && s.Podless() && peers.Expects(now, *s.Request)
+	return s.Places.Spill != nil && !isSpilledIn(s.Request) && s.Podless() && s.Places.Spill.Expects(now, *s.Request)
 }
 
 func (s *Search) mayQueueHere() bool { return !s.staysUntil.IsZero() }
@@ -85,15 +92,14 @@ func (s *Search) mayQueueHere() bool { return !s.staysUntil.IsZero() }
 // handsBack reports whether a request from another region, which the pool has refused, returns there instead of waiting.
 func (s *Search) handsBack(now time.Time, refusal pool.Refusal) bool {
 	req := s.Request
-	peers, forwards := spilling.Forwarder(s.Places.Spill)
 	switch {
-	case !s.mayQueueHere(), !forwards, refusal == pool.UnknownModel, refusal == pool.NoPort:
+	case !s.mayQueueHere(), s.Places.Spill == nil, refusal == pool.UnknownModel, refusal == pool.NoPort:
 		return true
 	case refusal != pool.Full:
-		return spilling.Targets(s.Places.Spill).HasTarget(now, *req)
-	case remotequeue.HasState(req), remotequeue.IsDuplex(req), req.Same != regions.Fingerprint{}:
+		return s.Places.Spill.HasTarget(now, *req)
+	case HasState(req), IsDuplex(req), req.Same != regions.Fingerprint{}:
 		return false
 	default:
-		return !now.Before(s.staysUntil) && peers.HasRoom(now, *req)
+		return !now.Before(s.staysUntil) && s.Places.Spill.HasRoom(now, *req)
 	}
 }

@@ -9,6 +9,8 @@
 //   - context.go: a prompt that needs a larger context.
 //   - forward.go: a request that no local pod can serve, and one that another region has forwarded.
 //   - resort.go: a request that goes to a hosted provider.
+//
+// sources.go lists what the rules ask of the local pods and the other regions.
 package place
 
 import (
@@ -18,24 +20,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// Pool supplies local pods. [pool.Pool] implements it.
-type Pool interface {
-	Claim(now time.Time, req regions.Request) (*pool.Lease, pool.Refusal)
-	// Takes reports whether any pod, busy or not, accepts requests for the model.
-	Takes(model regions.ModelName) bool
-}
-
-// Spiller supplies peer regions for requests that no local pod can take.
-type Spiller interface {
-	// Spill chooses a region, or returns false. must means that there is no local pod, so a region
-	// is acceptable even if it already has as much spillover as the plan allows. If the region
-	// fails or is full, Spill is called again after the lease's Done.
-	Spill(now time.Time, req regions.Request, must bool) (SpillLease, bool)
-	// Knows reports whether any region has the model, even if none can serve it now. That
-	// distinguishes an unavailable model from an unknown one.
-	Knows(model regions.ModelName) bool
-}
-
 // SpillLease is a request's claim on a peer region.
 type SpillLease interface {
 	// Region and Endpoint identify the destination.
@@ -44,6 +28,13 @@ type SpillLease interface {
 	// Done releases the lease and is called exactly once. [regions.EndNotStarted] means that the
 	// region was full.
 	Done(now time.Time, out regions.Outcome)
+}
+
+// QueueLease is the lease of a request that may wait in the region's queue.
+type QueueLease struct {
+	SpillLease
+	MayWait bool // otherwise the request is refused unless a slot is free
+	IsFull  bool // no slot seems to be free
 }
 
 // Place is an attempt's destination: a local pod or a peer region. The zero value is no

@@ -43,6 +43,7 @@ func podsOf(slots int, ids ...regions.PodID) *pool.Pool {
 
 // elsewhere is a fake Spiller.
 type elsewhere struct {
+	place.NoTargets
 	room  []regions.ID
 	knows []regions.ModelName
 	must  []bool // argument of each call
@@ -60,6 +61,11 @@ func (e *elsewhere) Spill(_ time.Time, req regions.Request, must bool) (place.Sp
 	to := region(e.room[0])
 	e.room = e.room[1:]
 	return to, true
+}
+
+func (e *elsewhere) Forward(now time.Time, req regions.Request) (*place.QueueLease, bool) {
+	lease, ok := e.Spill(now, req, true)
+	return &place.QueueLease{SpillLease: lease}, ok
 }
 
 type region regions.ID

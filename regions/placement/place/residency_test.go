@@ -10,9 +10,10 @@ import (
 )
 
 // unlabelled is a Spiller whose one region takes only unrestricted requests, once it is open.
-type unlabelled struct{ open bool }
-
-func (*unlabelled) Knows(regions.ModelName) bool { return true }
+type unlabelled struct {
+	place.NoTargets
+	open bool
+}
 
 func (u *unlabelled) Spill(_ time.Time, req regions.Request, _ bool) (place.SpillLease, bool) {
 	return region("us"), u.open && req.Residency == "" && len(req.Only) == 0

@@ -21,12 +21,13 @@ func (r *room) Claim(time.Time) bool {
 }
 
 // overBudget is a Spiller whose regions have no budget left.
-type overBudget []string
-
-func (overBudget) Knows(regions.ModelName) bool { return true }
+type overBudget struct {
+	place.NoTargets
+	ids []string
+}
 
 func (o overBudget) Spill(_ time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
-	for _, id := range o {
+	for _, id := range o.ids {
 		if must && !slices.Contains(req.Not, regions.ID(id)) {
 			return region(id), true
 		}
@@ -36,7 +37,7 @@ func (o overBudget) Spill(_ time.Time, req regions.Request, must bool) (place.Sp
 
 func TestEveryRegionIsAskedBeforeTheLastResort(t *testing.T) {
 	free := room(1)
-	places := &place.Places{Pool: podsOf(1, "a"), Spill: overBudget{"x", "y", "z"}, Guests: new(place.Guests)}
+	places := &place.Places{Pool: podsOf(1, "a"), Spill: overBudget{ids: []string{"x", "y", "z"}}, Guests: new(place.Guests)}
 	places.Pool.Claim(epoch, regions.Request{Model: llama})
 	s := &place.Search{Places: places, Request: &regions.Request{Model: llama, LastResort: &free}}
 	if s.Try(epoch, admit.Line{}) == admit.Done {

@@ -8,7 +8,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
@@ -22,8 +21,7 @@ func (s *Search) Announce(now time.Time) bool {
 }
 
 func (s *Search) announce(now time.Time) bool {
-	keeper := s.Places.contexts()
-	if keeper == nil || s.Futile() {
+	if s.Places.Basic || s.Futile() {
 		return false
 	}
 	req := s.local()
@@ -31,7 +29,7 @@ func (s *Search) announce(now time.Time) bool {
 		req.From = ""
 	}
 	s.announced = cmp.Or(s.announced, now)
-	s.Request.Announced = keeper.Announce(now, req)
+	s.Request.Announced = s.Places.Pool.Announce(now, req)
 	return s.Request.Announced != 0
 }
 
@@ -70,11 +68,8 @@ func (s *Search) mustLeave(now time.Time) bool {
 	if s.Places.Emptying != nil && s.Places.Emptying.Load() {
 		return true
 	}
-	model := s.Request.Model
-	judge := s.Places.health()
-	areFailing := !judge.Working(now, model) && judge.Diverts(now, model)
-	areOut := areFailing || !s.Places.Pool.Takes(model)
-	return areOut && spilling.Targets(s.Places.Spill).HasTarget(now, *s.Request)
+	areOut := s.podsFail(now) || !s.Places.Pool.Takes(s.Request.Model)
+	return areOut && s.Places.hasTarget(now, s.Request)
 }
 
 // Conclude ends what [Search.Announce] has begun.
@@ -83,7 +78,7 @@ func (s *Search) Conclude(now time.Time) {
 	if s.found.Region != nil {
 		movedTo = s.found.Region.Region()
 	}
-	s.Places.contexts().Conclude(now, s.Request, movedTo)
+	s.Places.Pool.Conclude(now, s.Request, movedTo)
 	s.Request.Announced = 0
 }
 
@@ -91,9 +86,9 @@ func (s *Search) advice(now time.Time) conversations.Advice {
 	req := s.Request
 	var targets []conversations.Target
 	if s.mayChooseRegion() {
-		targets = spilling.Rooms(s.Places.Spill).Rooms(now, req)
+		targets = s.Places.Spill.Rooms(now, req)
 	}
-	return s.Places.contexts().Advise(now, req, targets)
+	return s.Places.Pool.Advise(now, req, targets)
 }
 
 // avoided returns the regions that the request does not overflow to: those that it excludes, those that overflow to this

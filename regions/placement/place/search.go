@@ -8,7 +8,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -23,6 +22,14 @@ type Places struct {
 	Guests *Guests
 	// Emptying, while true, makes requests prefer other regions. It may be nil.
 	Emptying *atomic.Bool
+	// Basic turns off the rules that judge pods by their health, load and caches, so that a request leaves only for lack
+	// of a slot. The simulator sets it for other products' gateways.
+	Basic bool
+}
+
+// hasTarget reports whether a request has another region to go to, even a full one.
+func (p *Places) hasTarget(now time.Time, req *regions.Request) bool {
+	return p.Spill != nil && p.Spill.HasTarget(now, *req)
 }
 
 const (
@@ -107,18 +114,18 @@ func (s *Search) Futile() bool { return s.check() != pool.Claimed || s.isElsewhe
 //
 //go:noinline
 func (s *Search) check() pool.Refusal {
-	return s.Places.ports().Check(*s.Request)
+	return s.Places.Pool.Check(*s.Request)
 }
 
 // allServe reports whether every pod serves the request's API. If not, a request further back in
 // the queue may find a pod even though this request found none.
 func (s *Search) allServe() bool {
-	return s.Places.ports().AllServe(s.Request.Model, s.Request.Frontend)
+	return s.Places.Basic || s.Places.Pool.AllServe(s.Request.Model, s.Request.Frontend)
 }
 
 // CanSpill reports whether another region may yet take the request.
 func (s *Search) CanSpill(now time.Time) bool {
-	return !isSpilledIn(s.Request) && !pool.Pinned(*s.Request) && spilling.Targets(s.Places.Spill).HasTarget(now, *s.Request)
+	return s.mayUsePeers() && s.Places.Spill.HasTarget(now, *s.Request)
 }
 
 // Exclude rules out a region that can never serve the request. Another region may be
@@ -162,7 +169,7 @@ func (s *Search) claimOwed(now time.Time) bool {
 
 // maySpillNow reports whether the request may go to another region, and its next spillover attempt is due.
 func (s *Search) maySpillNow(now time.Time) bool {
-	if s.Places.Spill == nil || isSpilledIn(s.Request) || pool.Pinned(*s.Request) {
+	if !s.mayUsePeers() {
 		return false
 	}
 	return s.spills < spillTries || now.Sub(s.lastSpill) >= spillRetryInterval && !s.Expired(now)

@@ -7,9 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
 )
 
 // This file gathers the facts from which package soonest chooses a region for a request that the local pods could serve.
@@ -39,11 +37,10 @@ func (s *Search) leaveOnArrival(now time.Time) bool {
 
 // leaveQueueIfSooner compares the regions for a request that waits for the full local pods. It reports whether it has leased another.
 func (s *Search) leaveQueueIfSooner(now time.Time, line admit.Line) bool {
-	pods := s.Places.estimates()
-	if pods == nil || !s.maySpillNow(now) {
+	if s.Places.Basic || !s.maySpillNow(now) {
 		return false
 	}
-	interval := pods.SlotInterval(s.Request.Model)
+	interval := s.Places.Pool.SlotInterval(s.Request.Model)
 	if isNew := line.Ahead > 0; isNew {
 		return s.leaveIfSooner(now, time.Duration(line.Ahead+1)*interval, true)
 	}
@@ -59,14 +56,13 @@ func (s *Search) leaveQueueIfSooner(now time.Time, line admit.Line) bool {
 //
 //go:noinline
 func (s *Search) leaveIfSooner(now time.Time, wait time.Duration, mayQueue bool) bool {
-	peers, pods := spilling.Comparer(s.Places.Spill), s.Places.estimates()
-	if peers == nil || pods == nil {
+	if s.Places.Spill == nil || s.Places.Basic {
 		return false
 	}
 	var targets []soonest.Region
 	var areCurrent bool
 	if s.mayChooseRegion() {
-		targets, areCurrent = peers.Targets(now, s.Request, make([]soonest.Region, 0, usualTargets))
+		targets, areCurrent = s.Places.Spill.Targets(now, s.Request, make([]soonest.Region, 0, usualTargets))
 	}
 	if len(targets) == 0 {
 		s.countOnce(now, false)
@@ -74,21 +70,21 @@ func (s *Search) leaveIfSooner(now time.Time, wait time.Duration, mayQueue bool)
 	}
 	req := soonest.Request{PromptBytes: s.Request.PromptBytes, BodyBytes: s.BodyBytes, MayQueue: mayQueue}
 	var home soonest.Region
-	s.describeCaches(now, pods, &req, &home)
+	s.describeCaches(now, &req, &home)
 	s.countOnce(now, soonest.ReliesOnCache(&home, targets))
 	if areCurrent { // trying a region that is lost would cost more than a wait
-		s.describeLoad(now, pods, &home, targets)
+		s.describeLoad(now, &home, targets)
 		home.Wait = wait
 	}
 	s.describeRoom(now, &req, &home, targets)
 	s.barSenders(now, targets)
 	choice := soonest.Choose(&req, &home, targets)
-	return choice.Region != nil && s.leaseChoice(now, peers, choice)
+	return choice.Region != nil && s.leaseChoice(now, choice)
 }
 
 // countOnce records a request of the region's own clients. Requests of low priority move no clients, so they do not count.
 func (s *Search) countOnce(now time.Time, reliesOnCache bool) {
-	req, peers := s.Request, spilling.Comparer(s.Places.Spill)
+	req, peers := s.Request, s.Places.Spill
 	if s.counted || peers == nil || isSpilledIn(req) || req.Aside || req.Class < regions.ClassNormal {
 		return
 	}
@@ -97,11 +93,11 @@ func (s *Search) countOnce(now time.Time, reliesOnCache bool) {
 	peers.CountRequest(now, req, soonest.Sample{IsPortable: isPortable, ReliesOnCache: reliesOnCache})
 }
 
-func (s *Search) describeCaches(now time.Time, pods loadEstimator, req *soonest.Request, home *soonest.Region) {
+func (s *Search) describeCaches(now time.Time, req *soonest.Request, home *soonest.Region) {
 	if len(s.Request.Prefix) == 0 {
 		return
 	}
-	local := pods.Caches(now, *s.Request)
+	local := s.Places.Pool.Caches(now, *s.Request)
 	req.BytesPerSecond = local.BytesPerSecond
 	req.SharedUses = local.SharedUses
 	home.Cached = local.Cached
@@ -109,13 +105,13 @@ func (s *Search) describeCaches(now time.Time, pods loadEstimator, req *soonest.
 	home.Evicted = local.Evicted
 }
 
-func (s *Search) describeLoad(now time.Time, pods loadEstimator, home *soonest.Region, targets []soonest.Region) {
+func (s *Search) describeLoad(now time.Time, home *soonest.Region, targets []soonest.Region) {
 	req := s.Request
 	if req.Streams && !home.Continues {
-		home.Backlog = pods.Backlog(now, req.Model, 0)
+		home.Backlog = s.Places.Pool.Backlog(now, req.Model, 0)
 	}
 	if slices.ContainsFunc(targets, func(target soonest.Region) bool { return target.Helps }) {
-		requests, count, service := pods.Occupancy(now, req.Model)
+		requests, count, service := s.Places.Pool.Occupancy(now, req.Model)
 		home.Requests = float64(requests)
 		home.Pods = float64(count)
 		home.Service = service
@@ -156,11 +152,11 @@ func (s *Search) barSenders(now time.Time, targets []soonest.Region) {
 	}
 }
 
-func (s *Search) leaseChoice(now time.Time, peers remotequeue.Comparer, choice soonest.Choice) bool {
+func (s *Search) leaseChoice(now time.Time, choice soonest.Choice) bool {
 	if choice.Region.HasSlot {
 		return s.leaseAt(now, choice.Region.ID, false, choice.Reason)
 	}
-	lease, ok := peers.Join(now, *s.Request, choice.Region.ID)
+	lease, ok := s.Places.Spill.Join(now, *s.Request, choice.Region.ID)
 	if ok {
 		s.forwarded = now
 		s.leased(now, lease, choice.Reason)

@@ -9,7 +9,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -35,15 +34,13 @@ func (p *comparedPeer) Targets(_ time.Time, req *regions.Request, into []soonest
 	return append(into, p.target), true
 }
 
-func (*comparedPeer) Join(_ time.Time, _ regions.Request, id regions.ID) (*remotequeue.Lease, bool) {
-	return &remotequeue.Lease{SpillLease: region(id), MayWait: true, IsFull: true}, true
+func (*comparedPeer) Join(_ time.Time, _ regions.Request, id regions.ID) (*place.QueueLease, bool) {
+	return &place.QueueLease{SpillLease: region(id), MayWait: true, IsFull: true}, true
 }
 
 func (p *comparedPeer) CountRequest(_ time.Time, req *regions.Request, sample soonest.Sample) {
 	p.portable = append(p.portable, sample.IsPortable && !slices.Contains(req.Not, p.target.ID))
 }
-
-func (*comparedPeer) DescribeTraffic(time.Time, []regions.ModelStatus) {}
 
 // crowdedPods reports a large batch, and frees a slot each second.
 type crowdedPods struct{ *pool.Pool }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
@@ -21,7 +22,7 @@ func conversation(id uint64, blocks int) regions.Request {
 
 // cachingAgent has the targets eu and ap, which are 80 and 150 ms away.
 func cachingAgent() *Spiller {
-	s := New(Options{Region: "us", Agent: "us/a", Snapshot: known(nil), Prefixes: new(prefix.Index), Trips: func() []regions.Trip {
+	s := New(Options{Region: "us", Names: noNames, Agent: "us/a", Snapshot: known(nil), Prefixes: new(prefix.Index), Trips: func() []regions.Trip {
 		return []regions.Trip{{A: "ap", B: "us", RTT: 150_000}, {A: "eu", B: "us", RTT: 80_000}}
 	}})
 	s.Heard(epoch, rowFrom("us", "llama", room("eu", 8), room("ap", 8)))
@@ -45,6 +46,20 @@ func localWith(blocks int) *prefix.Local {
 	return &prefix.Local{Outlook: prefix.Outlook{Longest: match, Cached: match.Whole.Bytes}, BytesPerSecond: 50_000}
 }
 
+// warmest returns the target that the caches favor, or "" for the local region.
+func warmest(s *Spiller, now time.Time, req regions.Request, local *prefix.Local) regions.ID {
+	home := soonest.Region{Cached: local.Cached, Continues: local.Longest.Continues, Evicted: local.Evicted}
+	targets, _ := s.Targets(now, &req, nil)
+	return chosenID(soonest.Choose(&soonest.Request{BytesPerSecond: local.BytesPerSecond}, &home, targets))
+}
+
+func chosenID(choice soonest.Choice) regions.ID {
+	if choice.Region == nil {
+		return ""
+	}
+	return choice.Region.ID
+}
+
 func TestConversationFollowsItsCache(t *testing.T) {
 	for name, c := range map[string]struct {
 		there, here int // blocks of the latest turn in ap, and in the local region
@@ -60,10 +75,10 @@ func TestConversationFollowsItsCache(t *testing.T) {
 		serveIn(t, s, epoch, "ap", conversation(1, c.there), 0)
 		next := conversation(1, c.there+1)
 		next.Not = c.not
-		if got, _ := s.Warmer(at(10_000), next, localWith(c.here)); got != c.want {
+		if got := warmest(s, at(10_000), next, localWith(c.here)); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
-		if got, moves := s.Warmer(at(10_000), conversation(2, 100), localWith(0)); moves {
+		if got := warmest(s, at(10_000), conversation(2, 100), localWith(0)); got != "" {
 			t.Errorf("%s: a new conversation goes to %s", name, got)
 		}
 	}
@@ -77,8 +92,7 @@ func TestConversationsLeaveARegionThatEvictsThem(t *testing.T) {
 		if !cached {
 			local.Cached = 0
 		}
-		to, _ := s.Warmer(now, conversation(1, blocks+1), local)
-		return to
+		return warmest(s, now, conversation(1, blocks+1), local)
 	}
 	for name, c := range map[string]struct{ got, want regions.ID }{
 		"without evictions":            {destination(32, true, 0), ""},
@@ -137,7 +151,12 @@ func TestBacklogSpillsOnlyToASoonerRegion(t *testing.T) {
 		reports[1].Status.Models[0].TTFT = regions.MicrosOf(c.eu)
 		s := cachingAgent()
 		s.opts.Snapshot = func() regions.Snapshot { return regions.NewSnapshot(reports) }
-		if got, _ := s.Sooner(epoch.Add(c.age), regions.Request{Model: "llama", Only: c.only}, c.backlog); got != c.want {
+		targets, areCurrent := s.Targets(epoch.Add(c.age), &regions.Request{Model: "llama", Only: c.only}, nil)
+		var got regions.ID
+		if areCurrent {
+			got = chosenID(soonest.Choose(&soonest.Request{}, &soonest.Region{Backlog: c.backlog}, targets))
+		}
+		if got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}

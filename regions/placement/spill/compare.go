@@ -5,13 +5,13 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 // This file describes the spillover targets for package soonest, which chooses among them.
 
-// Targets implements [remotequeue.Comparer].
-func (s forwarder) Targets(now time.Time, req *regions.Request, into []soonest.Region) (targets []soonest.Region, areCurrent bool) {
+// Targets appends the regions that a request may go to. areCurrent means that a director has just named them.
+func (s *Spiller) Targets(now time.Time, req *regions.Request, into []soonest.Region) (targets []soonest.Region, areCurrent bool) {
 	scope, same := s.scopeOf(req), s.sameAs(*req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,8 +82,8 @@ func (s *Spiller) rttOf(t *regions.SpillTarget) time.Duration {
 	return s.rtt(t.Region)
 }
 
-// Join implements [remotequeue.Comparer].
-func (s forwarder) Join(now time.Time, req regions.Request, region regions.ID) (*remotequeue.Lease, bool) {
+// Join leases a place in the queue of one of the request's targets.
+func (s *Spiller) Join(now time.Time, req regions.Request, region regions.ID) (*place.QueueLease, bool) {
 	scope := s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -92,14 +92,14 @@ func (s forwarder) Join(now time.Time, req regions.Request, region regions.ID) (
 		if t.Region == region {
 			lease := s.claimLocked(now, &t, scope)
 			lease.mayWait = true
-			return &remotequeue.Lease{SpillLease: lease, MayWait: true, IsFull: true}, true
+			return &place.QueueLease{SpillLease: lease, MayWait: true, IsFull: true}, true
 		}
 	}
 	return nil, false
 }
 
-// CountRequest implements [remotequeue.Comparer].
-func (s forwarder) CountRequest(now time.Time, req *regions.Request, sample soonest.Sample) {
+// CountRequest records a request of the region's own clients. It is not portable unless one of its targets has a working link.
+func (s *Spiller) CountRequest(now time.Time, req *regions.Request, sample soonest.Sample) {
 	scope := s.scopeOf(req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,8 +121,8 @@ func (s *Spiller) isLinkedLocked(now time.Time, scope scope) bool {
 	return false
 }
 
-// DescribeTraffic implements [remotequeue.Comparer].
-func (s forwarder) DescribeTraffic(now time.Time, models []regions.ModelStatus) {
+// DescribeTraffic adds what the counted requests show to the statuses of all the agent's models.
+func (s *Spiller) DescribeTraffic(now time.Time, models []regions.ModelStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.otherWeights)

@@ -20,7 +20,7 @@ func helper(id regions.ID) regions.SpillTarget {
 // describeEU returns the only target, after a row that arrives at now.
 func describeEU(s *Spiller, now time.Time, req regions.Request) soonest.Region {
 	s.Heard(now, rowFrom("us", "llama", helper("eu")))
-	targets, _ := forwarder{s}.Targets(now, &req, nil)
+	targets, _ := s.Targets(now, &req, nil)
 	if len(targets) == 0 {
 		return soonest.Region{}
 	}
@@ -60,7 +60,7 @@ func TestNoRequestJoinsTheQueueOfASilentOrRefusingRegion(t *testing.T) {
 		t.Error("a region that has only refused a slot has no place in its queue")
 	}
 	for _, sent := range []int{0, 300} { // the second refusal doubles the pause
-		lease, _ := forwarder{s}.Join(at(sent), req, "eu")
+		lease, _ := s.Join(at(sent), req, "eu")
 		lease.Done(at(sent), regions.Outcome{End: regions.EndNotStarted})
 	}
 	if mayQueue(s, at(700)) || !mayQueue(s, at(900)) {
@@ -77,7 +77,7 @@ func TestOnlyACurrentTargetHelpsRequestsOfNormalPriority(t *testing.T) {
 	if !describeEU(s, epoch, req).Helps || describeEU(s, epoch, regions.Request{Model: "llama", Class: regions.ClassLow}).Helps {
 		t.Error("want help only for the request of normal priority")
 	}
-	if targets, areCurrent := (forwarder{s}).Targets(at(4000), &req, nil); areCurrent || targets[0].Helps {
+	if targets, areCurrent := s.Targets(at(4000), &req, nil); areCurrent || targets[0].Helps {
 		t.Errorf("without directors: %+v", targets)
 	}
 }
@@ -110,7 +110,7 @@ func TestBrokenLinkIsAvoidedForLongerEachTime(t *testing.T) {
 
 func TestModelWithoutAWorkingLinkIsNotPortable(t *testing.T) {
 	for _, isBroken := range []bool{false, true} {
-		s := forwarder{usAgent("us/a", known(nil))}
+		s := usAgent("us/a", known(nil))
 		if isBroken {
 			s.links["eu"] = link{failed: epoch, pause: time.Minute}
 		}
@@ -139,7 +139,7 @@ func BenchmarkTargets(b *testing.B) {
 		req, into := regions.Request{Model: "llama"}, make([]soonest.Region, 0, 4)
 		b.Run(fmt.Sprint(size, " regions"), func(b *testing.B) {
 			for b.Loop() {
-				forwarder{s}.Targets(epoch, &req, into)
+				s.Targets(epoch, &req, into)
 			}
 		})
 	}

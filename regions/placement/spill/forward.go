@@ -10,19 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
-
-// forwarder is a Spiller as [remotequeue.Peers].
-type forwarder struct{ *Spiller }
-
-// Attach connects the Spiller to Rhumb's own agent or simulator. Other programs need not call it.
-func (s *Spiller) Attach(a *remotequeue.Attachment) {
-	if table := remotequeue.Accept(a, forwarder{s}); table != nil {
-		s.table = table
-	}
-}
 
 // cautiousRounds is how many requests per slot a region is sent of those that are better off waiting here. Here they can
 // take the next room at their hosted provider, or outlive that region although they cannot be sent twice.
@@ -30,7 +19,7 @@ const cautiousRounds = 2
 
 // Forward leases the region in which a request that no local pod can serve takes its turn, or returns false. It prefers a
 // free slot, then the shortest queue, then a region that is drained or stopping, and last one without pods.
-func (s forwarder) Forward(now time.Time, req regions.Request) (*remotequeue.Lease, bool) {
+func (s *Spiller) Forward(now time.Time, req regions.Request) (*place.QueueLease, bool) {
 	scope := s.scopeOf(&req)
 	scope.forwards = true
 	s.mu.Lock()
@@ -41,13 +30,13 @@ func (s forwarder) Forward(now time.Time, req regions.Request) (*remotequeue.Lea
 	}
 	lease := s.claimLocked(now, &to, scope)
 	lease.mayWait = scope.holders.IsAble(to.Region) && !req.Aside
-	return &remotequeue.Lease{SpillLease: lease, MayWait: lease.mayWait, IsFull: isFull}, true
+	return &place.QueueLease{SpillLease: lease, MayWait: lease.mayWait, IsFull: isFull}, true
 }
 
-// forwardLocked returns the target for [forwarder.Forward], or the zero value.
+// forwardLocked returns the target for [Spiller.Forward], or the zero value.
 func (s *Spiller) forwardLocked(now time.Time, scope scope) (to regions.SpillTarget, isFull bool) {
 	req, candidates := scope.req, s.candidatesLocked(now, scope)
-	if remotequeue.HasState(req) && len(candidates) > 0 { // the choice must depend on neither load nor release
+	if place.HasState(req) && len(candidates) > 0 { // the choice must depend on neither load nor release
 		return slices.MinFunc(candidates, s.byDistance), false
 	}
 	queues := scope.withQueues(candidates)
@@ -121,7 +110,7 @@ func (s *Spiller) slotsIn(region regions.ID, req *regions.Request) regions.Milli
 
 // isCautious reports whether [cautiousRounds] applies to a request.
 func isCautious(req *regions.Request) bool {
-	goesAtOnce := req.Replayable || req.Aside || remotequeue.IsDuplex(req)
+	goesAtOnce := req.Replayable || req.Aside || place.IsDuplex(req)
 	return req.LastResort != nil || !goesAtOnce
 }
 
@@ -178,7 +167,7 @@ func (s *Spiller) candidatesLocked(now time.Time, scope scope) []regions.SpillTa
 	}
 	slices.SortFunc(serving, s.byDistance)
 	slices.SortFunc(podless, s.byDistance)
-	mayFallBack := remotequeue.IsDuplex(req) && req.MaxWait > 0 // but not once it has been sent
+	mayFallBack := place.IsDuplex(req) && req.MaxWait > 0 // but not once it has been sent
 	awaitsPodsHere := scope.holders.IsAble(s.opts.Region) || mayFallBack || req.LastResort != nil
 	skipsPodless := awaitsPodsHere && !req.Aside // that may just have got a pod, and answers at once
 	if len(serving) > 0 || skipsPodless {
@@ -192,23 +181,23 @@ func (s *Spiller) holdersOf(now time.Time, scope scope) iter.Seq[*regions.Region
 	return func(yield func(*regions.Region) bool) {
 		for _, id := range scope.holders.Regions() {
 			peer := scope.fleet.Region(id)
-			if id != s.opts.Region && !slices.Contains(scope.req.Not, id) && spilling.MayBeUp(peer, now) && !yield(peer) {
+			if id != s.opts.Region && !slices.Contains(scope.req.Not, id) && MayBeUp(peer, now) && !yield(peer) {
 				return
 			}
 		}
 	}
 }
 
-// Expects reports whether [forwarder.Forward] will later have a region for a request: one is working
+// Expects reports whether [Spiller.Forward] will later have a region for a request: one is working
 // through earlier requests, or its agent is restarting.
-func (s forwarder) Expects(now time.Time, req regions.Request) bool {
+func (s *Spiller) Expects(now time.Time, req regions.Request) bool {
 	scope := s.scopeOf(&req)
 	scope.forwards = true
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for peer := range s.holdersOf(now, scope) {
 		isLeaving := peer.Stopping || peer.Draining
-		hasClosed := now.Sub(s.failed[peer.ID]) < spilling.RelayedFor // unlike one that is up, and refuses the request
+		hasClosed := now.Sub(s.failed[peer.ID]) < RelayedFor // unlike one that is up, and refuses the request
 		if isLeaving && hasClosed && s.hasPods(peer.ID, &req) {
 			return true
 		}
@@ -221,7 +210,7 @@ func (s forwarder) Expects(now time.Time, req regions.Request) bool {
 }
 
 // HasRoom reports whether a target has a free slot for the request.
-func (s forwarder) HasRoom(now time.Time, req regions.Request) bool {
+func (s *Spiller) HasRoom(now time.Time, req regions.Request) bool {
 	row, _ := s.Row(now, nameOf(&req))
 	for _, t := range s.scopeOf(&req).targets(&row) {
 		if t.Budget > 0 {

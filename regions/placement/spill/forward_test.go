@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 var onlyLlama = &listing.Listing{Models: []listing.Model{{Name: "llama"}}}
@@ -26,8 +26,8 @@ func checkLastCopy(t *testing.T, isUpgraded bool) {
 		Models: []regions.ModelStatus{{Name: "llama", Pods: regions.PodCounts{Ready: 1}}},
 	}}})
 	for end, want := range map[regions.End]bool{regions.EndPodLost: true, regions.EndNotStarted: false} {
-		spiller := New(Options{Region: "us", Agent: "us/a", Snapshot: func() regions.Snapshot { return fleet }})
-		s := remotequeue.Attach(spiller, func() *names.Table { return table })
+		s := usAgent("us/a", func() regions.Snapshot { return fleet })
+		s.opts.Names = func() *names.Table { return table }
 		req := regions.Request{Model: "llama"}
 		lease, ok := s.Forward(epoch, req)
 		if !ok {
@@ -53,15 +53,16 @@ func TestSequenceKeepsItsRegionWhileOthersAreUpgraded(t *testing.T) {
 			Source: "us", Model: "llama", Lifetime: time.Minute,
 			Targets: []regions.SpillTarget{{Region: "eu"}, {Region: "jp", Budget: regions.Slots(8)}},
 		})
-		lease, ok := remotequeue.Attach(s, func() *names.Table { return table }).Forward(epoch, step)
+		s.opts.Names = func() *names.Table { return table }
+		lease, ok := s.Forward(epoch, step)
 		if !ok || lease.Region() != "eu" || lease.MayWait != slices.Contains(upgraded, "eu") {
 			t.Errorf("with %v upgraded, got %+v", upgraded, lease)
 		}
 	}
 }
 
-// twoRemoteRegions returns the forwarder of a region without pods.
-func twoRemoteRegions(pods regions.PodCounts) remotequeue.Forwarder {
+// twoRemoteRegions returns the spiller of a region without pods.
+func twoRemoteRegions(pods regions.PodCounts) *Spiller {
 	var sources names.Sources
 	var reports []regions.Report
 	row := regions.SpillRow{Source: "us", Model: "llama", Lifetime: time.Minute}
@@ -75,14 +76,15 @@ func twoRemoteRegions(pods regions.PodCounts) remotequeue.Forwarder {
 	}
 	spiller := New(Options{Region: "us", Agent: "us/a", Snapshot: func() regions.Snapshot { return regions.NewSnapshot(reports) }})
 	spiller.Heard(epoch, row)
-	return remotequeue.Attach(spiller, func() *names.Table { return names.Build(sources, epoch) })
+	spiller.opts.Names = func() *names.Table { return names.Build(sources, epoch) }
+	return spiller
 }
 
 // A queued request's deadline can fall between the end of another request and the next poll of the queue.
 func TestBusyRegionsAreExpectedWhenRoomAppears(t *testing.T) {
 	s := twoRemoteRegions(regions.PodCounts{Ready: 1})
 	req := regions.Request{Model: "llama"}
-	var running []*remotequeue.Lease
+	var running []*place.QueueLease
 	for range 10 {
 		if lease, ok := s.Forward(epoch, req); ok {
 			running = append(running, lease)
@@ -138,7 +140,7 @@ func TestOnlyRegionsThatReportPodsAreExpected(t *testing.T) {
 func TestRemovedModelIsFreedAfterItsLastRequest(t *testing.T) {
 	table := names.Of("eu", listing.Model{Name: "llama"})
 	s := usAgent("us/a", func() regions.Snapshot { return regions.NewSnapshot(nil) })
-	remotequeue.Attach(s, func() *names.Table { return table })
+	s.opts.Names = func() *names.Table { return table }
 	s.Heard(epoch, rowFrom("us", "llama", room("eu", 1)))
 	lease, ok := s.Spill(epoch, regions.Request{Model: "llama"}, true)
 	if !ok {

@@ -7,8 +7,17 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 )
+
+// RelayedFor is how long a status that was relayed through gossip counts as evidence that its
+// region is alive. It is a little over two rounds of gossip's full state exchange (push/pull),
+// which runs every 20 s.
+const RelayedFor = 45 * time.Second
+
+// MayBeUp reports whether a region, which may be nil, has an address and a recent status.
+func MayBeUp(peer *regions.Region, now time.Time) bool {
+	return peer != nil && len(peer.Endpoints) > 0 && now.Sub(peer.Heard) < RelayedFor
+}
 
 // Replaced reports whether the plan moves all of this region's clients for the request's model, and another region that
 // the request may use can serve them. A plan that was made before this region's trouble began does not move them,
@@ -56,6 +65,6 @@ func (s *Spiller) Offered(now, after time.Time, req regions.Request) bool {
 // Alone reports whether the agent hears from no director and no other region.
 func (s *Spiller) Alone(now time.Time) bool {
 	return s.stale(now) && !slices.ContainsFunc(s.opts.Snapshot().Regions(), func(r regions.Region) bool {
-		return r.ID != s.opts.Region && now.Sub(r.Heard) < spilling.RelayedFor
+		return r.ID != s.opts.Region && now.Sub(r.Heard) < RelayedFor
 	})
 }

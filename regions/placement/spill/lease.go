@@ -5,7 +5,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 // usageLocked returns this agent's usage of a target, creating the entry if needed.
@@ -84,7 +84,7 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 		// A response that breaks off later may be the fault of one pod, not of the region.
 		s.failed[l.target.Region] = now
 		s.links[l.target.Region] = s.links[l.target.Region].afterFailure(now, l.sent)
-	case out.End == regions.EndNotStarted && l.mayWait && now.Sub(l.sent) >= remotequeue.MinStay: // it was not refused
+	case out.End == regions.EndNotStarted && l.mayWait && now.Sub(l.sent) >= place.MinStay: // it was not refused
 	case out.End == regions.EndNotStarted && l.low:
 		used.fullForLow = used.fullForLow.after(now, l.sent, used.lowInFlight)
 	case out.End == regions.EndNotStarted:

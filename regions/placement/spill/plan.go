@@ -10,7 +10,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
-	"github.com/rhumb-lb/rhumb/regions/internal/optional/spilling"
 )
 
 // partOf returns one agent's share of a spillover budget, in whole slots. place is the agent's
@@ -70,10 +69,7 @@ func (s *Spiller) forgetOwnPlan(now time.Time) {
 
 // forgetRemoved frees what is kept for removed models and no longer has an effect.
 func (s *Spiller) forgetRemoved(now time.Time) {
-	if s.table == nil {
-		return
-	}
-	isRemoved := s.table().WasRemoved
+	isRemoved := s.opts.Names().WasRemoved
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.rows, func(m regions.ModelName, row receivedRow) bool {
@@ -105,7 +101,7 @@ func (s *Spiller) plan(now time.Time) map[regions.ModelName]regions.SpillRow {
 		trips = s.opts.Trips()
 	}
 	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), trips)
-	in.Verdicts = director.JudgeRelayed(in.Snapshot, now, spilling.RelayedFor)
+	in.Verdicts = director.JudgeRelayed(in.Snapshot, now, RelayedFor)
 	table, _ := director.Plan(in, now)
 	out := map[regions.ModelName]regions.SpillRow{}
 	for _, row := range director.SpillRows(table, in.Latency, s.opts.Region) {

@@ -22,6 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 // Options configures a [Spiller]. All fields but Followers, Trips and Prefixes are required.
@@ -31,6 +32,8 @@ type Options struct {
 	Agent  regions.AgentID
 	// Snapshot returns the agent's view of the fleet. It must not block.
 	Snapshot func() regions.Snapshot
+	// Names returns the fleet's models, and the regions that have each. It must not block.
+	Names func() *names.Table
 	// Followers returns the names that regions serve without an entry in their statuses. It must not block.
 	Followers func() *roster.Index
 	// Trips returns the measured RTTs between regions. It may be nil.
@@ -46,8 +49,7 @@ type Options struct {
 // capacity, so spilled requests that were already running there when the row was computed do not
 // count against it.
 type Spiller struct {
-	opts  Options
-	table func() *names.Table // nil without [remotequeue.Attach]
+	opts Options
 
 	mu        sync.Mutex
 	rows      map[regions.ModelName]receivedRow
@@ -119,7 +121,7 @@ func (s *Spiller) countLocked(now time.Time, row regions.SpillRow) {
 // are spent, it picks the target that is proportionally least over budget; a full region rejects
 // the request before starting it. A resumed request goes only to regions with the same model
 // fingerprint.
-func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (*Lease, bool) {
+func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
 	scope := s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()

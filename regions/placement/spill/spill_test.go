@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
@@ -26,7 +27,7 @@ func at(ms int) time.Time { return epoch.Add(time.Duration(ms) * time.Millisecon
 
 // usAgent is the spiller of an agent of the region us.
 func usAgent(agent regions.AgentID, snapshot func() regions.Snapshot) *Spiller {
-	return New(Options{Region: "us", Agent: agent, Snapshot: snapshot})
+	return New(Options{Region: "us", Names: noNames, Agent: agent, Snapshot: snapshot})
 }
 
 // endpointOf returns a dummy endpoint.
@@ -451,7 +452,7 @@ func TestSpillRespectsRegionRestriction(t *testing.T) {
 }
 
 func TestConversationReturnsToItsRegion(t *testing.T) {
-	s := New(Options{Region: "us", Agent: "us/a", Snapshot: known(nil), Prefixes: new(prefix.Index)})
+	s := New(Options{Region: "us", Names: noNames, Agent: "us/a", Snapshot: known(nil), Prefixes: new(prefix.Index)})
 	for i, step := range []struct {
 		eu, ap int // budgets
 		blocks []uint64
@@ -470,3 +471,7 @@ func TestConversationReturnsToItsRegion(t *testing.T) {
 		lease.Done(epoch, regions.Outcome{End: regions.EndServed})
 	}
 }
+
+var emptyTable = names.Of("")
+
+func noNames() *names.Table { return emptyTable }

@@ -18,15 +18,8 @@ type scope struct {
 }
 
 func (s *Spiller) scopeOf(req *regions.Request) scope {
-	c := scope{req: req, permits: names.NewScope(req.Only, req.Residency, s.geographiesOf)}
-	isRestricted := len(req.Only) > 0 || req.Residency != ""
-	if isRestricted || req.Class < regions.ClassNormal || s.table != nil {
-		c.fleet = s.opts.Snapshot()
-	}
-	if s.table != nil {
-		c.holders = s.table().Holders(req, c.permits)
-	}
-	return c
+	permits := names.NewScope(req.Only, req.Residency, s.geographiesOf)
+	return scope{req: req, fleet: s.opts.Snapshot(), permits: permits, holders: s.opts.Names().Holders(req, permits)}
 }
 
 // targets yields the request's targets, best first, with their positions in the row. Each target that the request's

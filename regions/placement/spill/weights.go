@@ -5,13 +5,10 @@ import "github.com/rhumb-lb/rhumb/regions"
 // hasOtherWeightsLocked reports whether a region may answer a request with weights that this region does not have. The answer
 // is kept until the agent's next status, because comparing paths is slow.
 func (s *Spiller) hasOtherWeightsLocked(region regions.ID, req *regions.Request) bool {
-	if s.table == nil {
-		return false
-	}
 	key := target{region, req.Model}
 	isOther, isKnown := s.otherWeights[key]
 	if !isKnown {
-		isOther = s.table().HasOtherWeights(req.Model, s.opts.Region, region, s.opts.Snapshot())
+		isOther = s.opts.Names().HasOtherWeights(req.Model, s.opts.Region, region, s.opts.Snapshot())
 		s.otherWeights[key] = isOther
 	}
 	return isOther

@@ -6,7 +6,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/remotequeue"
 )
 
 func TestTargetsFollowARolloutOfOtherWeights(t *testing.T) {
@@ -16,14 +15,14 @@ func TestTargetsFollowARolloutOfOtherWeights(t *testing.T) {
 	}
 	var table *names.Table
 	s := usAgent("us/a", known(nil))
-	remotequeue.Attach(s, func() *names.Table { return table })
+	s.opts.Names = func() *names.Table { return table }
 	req := regions.Request{Model: "llama"}
 	for _, step := range []struct {
 		path    string
 		isOther bool
 	}{{"/mnt/eu/llama", false}, {"/mnt/eu/llama-awq", true}, {"/mnt/eu/llama", false}} {
 		table = names.Build(names.Sources{Agents: []names.Source{source("eu", step.path), source("us", "/data/llama")}}, epoch)
-		forwarder{s}.DescribeTraffic(epoch, nil)
+		s.DescribeTraffic(epoch, nil)
 		if eu := describeEU(s, epoch, req); eu.OtherWeights != step.isOther || s.Rooms(epoch, &req)[0].OtherWeights != step.isOther {
 			t.Errorf("%s: got %+v", step.path, eu)
 		}

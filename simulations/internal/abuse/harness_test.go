@@ -27,6 +27,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
+	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -110,7 +111,7 @@ func attack(t *testing.T, tune func(*limits)) *victim {
 	forward := proxy.New(o)
 	watch := guard.New(guard.Options{Limits: l.connections, Registry: v.registry})
 	server := httptest.NewUnstartedServer(nil)
-	server.Config = gateway.NewServer(gateway.New(gateway.DefaultOptions(forward)), l.head, slog.New(slog.DiscardHandler))
+	server.Config = gateway.NewServer(gateway.New(gateway.DefaultOptions(gatewaytest.Through(forward))), l.head, slog.New(slog.DiscardHandler))
 	watch.Attach(server.Config)
 	v.addr = server.Listener.Addr().String()
 	watched, ended := watch.Listen(server.Listener), make(chan error, 1)

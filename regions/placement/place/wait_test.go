@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
@@ -11,11 +12,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// plannedPeers embeds the real Spiller, as another program would.
-type plannedPeers struct{ *spill.Spiller }
-
-func (p plannedPeers) Spill(now time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
-	return p.Spiller.Spill(now, req, must)
+// plannedPeers is the real Spiller.
+type plannedPeers struct {
+	*spill.Spiller
+	place.SameCopies
 }
 
 // pacedPods frees slots at a given interval.
@@ -45,6 +45,7 @@ func TestSpillsOnceWaitExceedsRoundTrip(t *testing.T) {
 	} {
 		peers := spill.New(spill.Options{
 			Region: "a", Snapshot: func() regions.Snapshot { return regions.Snapshot{} },
+			Names: func() *names.Table { return names.Of("") },
 			Trips: func() []regions.Trip {
 				return []regions.Trip{{A: "a", B: "near", RTT: 20_000}, {A: "a", B: "far", RTT: 200_000}}
 			},
@@ -55,7 +56,7 @@ func TestSpillsOnceWaitExceedsRoundTrip(t *testing.T) {
 		pods := podsOf(1, "a")
 		pods.Claim(epoch, regions.Request{Model: llama})
 		s := &place.Search{
-			Places:  &place.Places{Pool: pacedPods{pods, c.interval}, Spill: plannedPeers{peers}, Guests: new(place.Guests)},
+			Places:  &place.Places{Pool: pacedPods{pods, c.interval}, Spill: plannedPeers{Spiller: peers}, Guests: new(place.Guests)},
 			Request: &regions.Request{Model: llama, Replayable: true, State: c.state},
 		}
 		s.Begin(epoch)
