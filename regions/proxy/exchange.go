@@ -11,7 +11,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -86,7 +85,7 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 	x.search = place.Search{Places: &p.places, Request: &x.req, Rest: limits.Rest}
 	x.policy.Search = &x.search
 	x.policy.Futility = &p.futility
-	x.policy.Tries = budget.Tries{Budgets: &p.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}
+	x.policy.Tries = retry.Tries{Budgets: &p.budgets, Model: req.Model, Replays: limits.Replays, Misses: limits.Misses}
 	return x
 }
 

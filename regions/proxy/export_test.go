@@ -6,16 +6,16 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
+	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 )
 
 // SpendBudgets uses up a model's retry budgets, as other clients would.
 func (p *Proxy) SpendBudgets(model regions.ModelName) {
 	now := time.Now()
 	for i := range 8 {
-		other := budget.Tries{Budgets: &p.budgets, Model: model}
+		other := retry.Tries{Budgets: &p.budgets, Model: model}
 		other.Begin(now, &regions.Request{Key: fmt.Sprint("other-", i)})
-		other.Again(now, budget.Attempt{How: budget.Failed, Repeatable: true})
+		other.Charge(now, retry.Erred)
 		p.budgets.Error(now, model)
 		p.budgets.Death(now, model)
 		p.budgets.End(model)

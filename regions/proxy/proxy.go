@@ -46,7 +46,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -85,7 +84,7 @@ type Proxy struct {
 	admission   *admit.Admission
 	roomQueue   *admit.Admission
 	queueLimits atomic.Pointer[admit.Options]
-	budgets     budget.Models
+	budgets     retry.Budgets
 	futility    retry.Futility
 	copies      evict.Budgets
 	suspects    suspect.Pods

@@ -14,7 +14,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/agent/scale"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
@@ -38,7 +37,7 @@ type agent struct {
 	reports    loadreport.Schedule
 	places     place.Places
 	guests     place.Guests
-	budgets    budget.Models
+	budgets    retry.Budgets
 	copies     copies
 	futility   retry.Futility
 	probers    map[*pod]*prober

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -30,7 +29,7 @@ type connectProxy struct {
 	route    []regions.ID  // the last good route, or nil
 	routeDue time.Duration // when a request may refresh it
 	down     map[regions.ID]bool
-	budgets  budget.Models
+	budgets  retry.Budgets
 	futility retry.Futility
 }
 
@@ -56,7 +55,7 @@ func (q *request) beginRelay() {
 	}
 	r := &relay{connectProxy: q.host.proxy, req: regions.Request{Model: q.model}}
 	r.policy = retry.Policy{Search: &place.Search{Request: &r.req}, Futility: &r.futility}
-	r.policy.Tries = budget.Tries{Budgets: &r.budgets, Model: q.model, Replays: connectReplays, Misses: proxy.DefaultLimits().Misses}
+	r.policy.Tries = retry.Tries{Budgets: &r.budgets, Model: q.model, Replays: connectReplays, Misses: proxy.DefaultLimits().Misses}
 	r.policy.Tries.Begin(q.w.clock.Time(), &r.req)
 	q.relay = r
 	if r.route != nil {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
@@ -178,7 +177,7 @@ func (s *exchange) register(replays int) {
 	a := s.agent
 	s.slot, a.exchanges = len(a.exchanges), append(a.exchanges, s)
 	s.policy.Search, s.policy.Futility = &s.search, &a.futility
-	s.policy.Tries = budget.Tries{Budgets: &a.budgets, Model: s.req.Model, Replays: replays, Misses: proxy.DefaultLimits().Misses}
+	s.policy.Tries = retry.Tries{Budgets: &a.budgets, Model: s.req.Model, Replays: replays, Misses: proxy.DefaultLimits().Misses}
 	s.policy.Tries.Begin(s.begun, &s.req)
 	if s.work.killed {
 		s.policy.CarryKill()

@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
+	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -61,12 +61,12 @@ type Process struct {
 
 func (a *agent) process() Process { return Process{a.id, a.epoch} }
 
-// Repeat describes a retry by a gateway. How is the failure that caused it, and Running is the
+// Repeat describes a retry by a gateway. Cause is the failure that caused it, and Running is the
 // number of active requests for the model at that gateway.
 type Repeat struct {
 	Process
 	Model   regions.ModelName
-	How     budget.How
+	Cause   retry.Cause
 	Running int
 	// Right is true if this event is not a new retry but a refund: an earlier retry succeeded on another
 	// pod, so its cost was returned to the retry budget.

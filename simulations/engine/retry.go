@@ -4,7 +4,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -91,12 +90,12 @@ func (s *exchange) sendContinuation(r retry.Result, f retry.Facts) {
 }
 
 // reportCharge tells the observer of a retry that is charged to a budget, or refunded.
-func (s *exchange) reportCharge(how budget.How, refund bool) {
+func (s *exchange) reportCharge(cause retry.Cause, refund bool) {
 	running := 0
 	for _, other := range s.agent.exchanges {
 		if other.req.Model == s.req.Model {
 			running++
 		}
 	}
-	s.agent.w.observer.Repeated(Repeat{Process: s.agent.process(), Model: s.req.Model, How: how, Running: running, Right: refund})
+	s.agent.w.observer.Repeated(Repeat{Process: s.agent.process(), Model: s.req.Model, Cause: cause, Running: running, Right: refund})
 }

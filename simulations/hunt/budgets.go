@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
+	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
@@ -15,7 +15,7 @@ type spills struct {
 	out      map[path]int     // spilled requests in flight
 	levels   map[path][]level // recent values of the out field, oldest first
 	arrivals map[process][]time.Duration
-	retries  map[process]map[budget.How][]time.Duration
+	retries  map[process]map[retry.Cause][]time.Duration
 }
 
 // path identifies one model's spillover from an agent to a region.
@@ -33,7 +33,7 @@ type process struct {
 
 func (s *spills) begin(w *watcher) {
 	s.watcher, s.out, s.levels = w, map[path]int{}, map[path][]level{}
-	s.arrivals, s.retries = map[process][]time.Duration{}, map[process]map[budget.How][]time.Duration{}
+	s.arrivals, s.retries = map[process][]time.Duration{}, map[process]map[retry.Cause][]time.Duration{}
 }
 
 func (s *spills) spilled(x engine.Spill) func() {
@@ -105,26 +105,26 @@ const (
 func (s *spills) repeated(r engine.Repeat) {
 	key, now := process{r.Process, r.Model}, s.world.Now()
 	if s.retries[key] == nil {
-		s.retries[key] = map[budget.How][]time.Duration{}
+		s.retries[key] = map[retry.Cause][]time.Duration{}
 	}
-	if all := s.retries[key][r.How]; r.Right {
-		s.retries[key][r.How] = all[:max(0, len(all)-1)] // a successful retry does not count against the budget
+	if all := s.retries[key][r.Cause]; r.Right {
+		s.retries[key][r.Cause] = all[:max(0, len(all)-1)] // a successful retry does not count against the budget
 		return
 	}
-	s.retries[key][r.How] = append(s.retries[key][r.How], now)
-	n := since(s.retries[key][r.How], now-budgetWindow)
+	s.retries[key][r.Cause] = append(s.retries[key][r.Cause], now)
+	n := since(s.retries[key][r.Cause], now-budgetWindow)
 	most := n
-	switch r.How {
-	case budget.Lost:
+	switch r.Cause {
+	case retry.Lost:
 		most = max(minBudget, r.Running*3/10)
-	case budget.Failed:
+	case retry.Erred:
 		// Allow 5% (1/20) of recent arrivals. They are counted over 110% of budgetWindow, because
 		// the gateway's own window can be that long.
 		most = max(minBudget, since(s.arrivals[key], now-budgetWindow-budgetWindow/10)/20)
 	}
 	if n > most {
 		s.fail(Repeated, "agent %s retried %d requests for model %s within %s after failures of one kind "+
-			"(budget.How value %d); its budget is %d retries", r.Agent, n, r.Model, budgetWindow, r.How, most)
+			"(retry.Cause value %d); its budget is %d retries", r.Agent, n, r.Model, budgetWindow, r.Cause, most)
 	}
 }
 

@@ -62,7 +62,6 @@ var pure = []string{
 	"internal/access/override",
 	"regions/formats/peek",
 	"regions/caches/prefix",
-	"regions/placement/budget",
 	"regions/placement/place",
 	"regions/proxy/resume",
 	"regions/formats/sse",

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 )
@@ -16,10 +15,10 @@ func TestRequestsThatCannotReachAPeerRejoinTheirQueue(t *testing.T) {
 	if (&place.Search{Places: places, Request: &regions.Request{Model: llama}}).Spare(epoch, false).None() {
 		t.Fatal("the pod's only slot was not taken")
 	}
-	var budgets budget.Models
+	var budgets retry.Budgets
 	for i := range 100 {
 		search := &place.Search{Places: places, Request: &regions.Request{Model: llama}}
-		policy := retry.Policy{Search: search, Tries: budget.Tries{Budgets: &budgets, Model: llama, Misses: 8}, Futility: new(retry.Futility)}
+		policy := retry.Policy{Search: search, Tries: retry.Tries{Budgets: &budgets, Model: llama, Misses: 8}, Futility: new(retry.Futility)}
 		result := retry.Result{Dest: place.Place{Region: region("eu")}, At: retry.Peer, Stage: retry.Unsent, Cause: retry.Unreached, Begun: epoch}
 		step := policy.Next(epoch, result, retry.Facts{Rerun: retry.Always})
 		if step.Do != retry.Queue || !slices.Contains(search.Request.Not, "eu") {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
 )
 
 // Futility remembers when a request last failed although it was retried, per known model and kind of failure. Until one
@@ -19,20 +18,20 @@ type Futility struct {
 
 type futileRetry struct {
 	model regions.ModelName
-	after budget.How
+	after Cause
 	// confined means that the request may not use every region. Its failure says nothing about one that may.
 	confined bool
 }
 
 // futilityKey identifies the request's retry after the given failure.
-func (p *Policy) futilityKey(how budget.How) futileRetry {
+func (p *Policy) futilityKey(after Cause) futileRetry {
 	req := p.Search.Request
-	return futileRetry{p.Tries.Model, how, req.Residency != "" || len(req.Only) > 0}
+	return futileRetry{p.Tries.Model, after, req.Residency != "" || len(req.Only) > 0}
 }
 
-// record notes a request that has failed. It was not retried if retry.after is budget.Ended.
+// record notes a request that has failed. It was not retried if retry.after is Final.
 func (f *Futility) record(now time.Time, retry futileRetry) {
-	if retry.after == budget.Ended {
+	if retry.after == Final {
 		return
 	}
 	f.mu.Lock()
@@ -48,7 +47,7 @@ func (f *Futility) none(now time.Time, retry futileRetry) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	last, ok := f.last[retry]
-	return !ok || now.Sub(last) >= budget.Span
+	return !ok || now.Sub(last) >= budgetSpan
 }
 
 // Forget frees the records of removed models.

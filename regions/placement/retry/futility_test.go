@@ -6,15 +6,15 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 func TestFutileRetryInSomeRegionsDoesNotStopOthers(t *testing.T) {
 	retryOf := func(req regions.Request) futileRetry {
 		p := Policy{Search: &place.Search{Request: &req}}
-		return p.futilityKey(budget.Failed)
+		return p.futilityKey(Erred)
 	}
 	now := time.Unix(0, 0)
 	for _, confined := range []regions.Request{{Residency: "eu"}, {Only: []regions.ID{"paris"}}} {
@@ -30,16 +30,16 @@ func TestFutileRetryInSomeRegionsDoesNotStopOthers(t *testing.T) {
 }
 
 func TestDroppedRequestNeedsNoBudgetUntilARetryIsFutile(t *testing.T) {
-	now, budgets, futility := time.Unix(0, 0), new(budget.Models), new(Futility)
+	now, budgets, futility := time.Unix(0, 0), new(Budgets), new(Futility)
 	pods := pool.New(pool.DefaultOptions())
-	pods.SetPods(now, []regions.Pod{{ID: "a", HTTP: netip.MustParseAddrPort("192.0.2.1:8000"), Models: []regions.PodModel{{Name: "m"}}}})
+	pods.SetPods(now, []regions.Pod{{ID: "a", HTTP: netip.MustParseAddrPort("192.0.2.1:8000"), Budgets: []regions.PodModel{{Name: "m"}}}})
 	pods.SetState(now, "a", "m", regions.PodReady)
 	lease, _ := pods.Claim(now, regions.Request{Model: "m"})
 	request := func(residency regions.Residency) *Policy {
-		budgets.Begin(now, "")
+		budgets.begin(now, "", sender.Agent)
 		return &Policy{
 			Search:   &place.Search{Places: &place.Places{Pool: pods}, Request: &regions.Request{Residency: residency}},
-			Tries:    budget.Tries{Budgets: budgets, Replays: 1},
+			Tries:    Tries{Budgets: budgets, Replays: 1},
 			Futility: futility,
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
@@ -66,11 +65,11 @@ func (p *Policy) choose(now time.Time, r Result, f Facts) Step {
 	case r.Cause == Unserved:
 		return p.goOnIf(now, r, f, p.Tries.Miss())
 	case r.Cause == Busy, r.Cause == BusyTold:
-		return p.goOnIf(now, r, f, p.charge(now, r.Cause.how()))
+		return p.goOnIf(now, r, f, p.charge(now, r.Cause))
 	case r.Cause == Crowded:
 		first := !p.crowded
 		p.crowded = true
-		return p.goOnIf(now, r, f, first && p.charge(now, budget.Busy))
+		return p.goOnIf(now, r, f, first && p.charge(now, Busy))
 	case r.Cause == Stalled, r.Cause == Moved, f.Fate == Dead, f.Fate == Paused, r.Cause == Lost && r.At == Peer:
 		return p.afterLoss(now, r, f)
 	case r.Cause == Lost, r.Cause == Aborted:
@@ -170,7 +169,9 @@ func (p *Policy) afterLoss(now time.Time, r Result, f Facts) Step {
 	if !free {
 		to = p.vacancy(now, r)
 	}
-	if !p.again(now, budget.Attempt{How: budget.Lost, Repeatable: true, Paid: free || !to.None()}) {
+	if free || !to.None() {
+		p.Tries.replays++
+	} else if !p.charge(now, Lost) {
 		return Step{Do: Deliver}
 	}
 	return next(r, to)
@@ -179,14 +180,14 @@ func (p *Policy) afterLoss(now time.Time, r Result, f Facts) Step {
 // afterDrop decides about a request whose connection broke although its destination passes a health check.
 func (p *Policy) afterDrop(now time.Time, r Result, f Facts) Step {
 	p.suspectPod(r)
-	how := r.Cause.how()
-	allowed := p.charge(now, how)
+	cause := r.Cause.charged()
+	allowed := p.charge(now, cause)
 	if allowed && r.Cause == Aborted {
 		p.doubting = true
 	}
 	if r.At == Region || r.Cause == Aborted { // one of its gateways may have died, or its engine may be broken
-		allowed = allowed || p.Futility.none(now, p.futilityKey(how))
-		p.retriedAfter = how
+		allowed = allowed || p.Futility.none(now, p.futilityKey(cause))
+		p.retriedAfter = cause
 	}
 	return p.goOnIf(now, r, f, allowed)
 }
@@ -207,9 +208,9 @@ func (p *Policy) afterLastReplay(now time.Time, r Result, f Facts) Step {
 // the destination or the request was at fault. Only the first retry is charged. It needs no budget while all such
 // retries succeed, as they do when a destination is broken.
 func (p *Policy) afterError(now time.Time, r Result, f Facts) Step {
-	first, how := p.errors == 0 && p.suspect == nil, r.Cause.how()
-	charged := first && p.charge(now, how)
-	if first && !charged && !p.Futility.none(now, p.futilityKey(how)) {
+	first, cause := p.errors == 0 && p.suspect == nil, r.Cause.charged()
+	charged := first && p.charge(now, cause)
+	if first && !charged && !p.Futility.none(now, p.futilityKey(cause)) {
 		return Step{Do: Deliver}
 	}
 	var step Step
@@ -226,9 +227,9 @@ func (p *Policy) afterError(now time.Time, r Result, f Facts) Step {
 	}
 	if step.Do != Deliver {
 		p.errors++
-		p.retriedAfter = cmp.Or(p.retriedAfter, how)
+		p.retriedAfter = cmp.Or(p.retriedAfter, cause)
 		p.suspectPod(r)
-		if charged && how == budget.Failed {
+		if charged && cause == Erred {
 			p.doubting = true
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -14,35 +13,30 @@ import (
 type Policy struct {
 	// Search finds the request's destinations, and Tries counts its attempts against the limits and budgets.
 	Search *place.Search
-	Tries  budget.Tries
+	Tries  Tries
 	// Futility is shared by all requests of the proxy.
 	Futility *Futility
 	// Charged, if set, is called for each retry that the limits and budgets allow, and for each refund.
-	Charged func(how budget.How, refund bool)
+	Charged func(cause Cause, refund bool)
 
 	kills        kills
 	refusedBy    []regions.PodID // pods that had no room for the request
 	suspect      *pool.Lease     // pod that returned an error; either the pod or the request is at fault
 	errors       int             // errors that were retried
-	retriedAfter budget.How      // the first of them
+	retriedAfter Cause           // the first of them
 	doubting     bool            // a retry is charged to the budget for errors that the request may have caused
 	crowded      bool            // a region's queue has turned the request away
 	copyFailed   bool            // a copy of the request has failed on a pod, which counts as its replay
 	leftStalled  bool
 }
 
-// again reports whether the limits and budgets allow a retry, and charges them.
-func (p *Policy) again(now time.Time, failure budget.Attempt) bool {
-	allowed := p.Tries.Again(now, failure)
-	if allowed && !failure.Paid && p.Charged != nil {
-		p.Charged(failure.How, false)
+// charge reports whether the limits and budgets allow a retry, and charges them.
+func (p *Policy) charge(now time.Time, cause Cause) bool {
+	allowed := p.Tries.Charge(now, cause)
+	if allowed && p.Charged != nil {
+		p.Charged(cause, false)
 	}
 	return allowed
-}
-
-// charge is like again, for a request that may run twice.
-func (p *Policy) charge(now time.Time, how budget.How) bool {
-	return p.again(now, budget.Attempt{How: how, Resendable: true, Repeatable: true})
 }
 
 // Avoid excludes an attempt's destination from the next choice. It reports false if that is a region, and is kept
@@ -114,12 +108,12 @@ func (p *Policy) Served(now time.Time, at place.Place) {
 		p.suspect.Blame(now)
 	}
 	if p.doubting {
-		p.Tries.Right(now)
+		p.Tries.Refund(now)
 		if p.Charged != nil {
-			p.Charged(budget.Failed, true)
+			p.Charged(Erred, true)
 		}
 	}
-	p.doubting, p.copyFailed, p.retriedAfter = false, false, budget.Ended
+	p.doubting, p.copyFailed, p.retriedAfter = false, false, Final
 	p.Acquit()
 }
 
@@ -143,7 +137,7 @@ func (p *Policy) Renew() {
 func (p *Policy) Fork(search *place.Search) Policy {
 	return Policy{
 		Search:   search,
-		Tries:    budget.Tries{Budgets: p.Tries.Budgets, Model: p.Tries.Model, Misses: p.Tries.Misses},
+		Tries:    Tries{Budgets: p.Tries.Budgets, Model: p.Tries.Model, Misses: p.Tries.Misses},
 		Futility: p.Futility,
 		kills:    kills{elsewhere: p.Kills()},
 	}

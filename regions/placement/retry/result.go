@@ -1,11 +1,12 @@
 // Package retry decides what follows a failed attempt. Gateways, rhumb connect and the simulator all describe the
 // attempt as a [Result], and do what [Policy.Next] says. The package does no I/O and reads no clock.
+//
+// next.go has the rules. tries.go holds a request's limits, and budget.go bounds the load that a model's retries add.
 package retry
 
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
@@ -78,21 +79,13 @@ const (
 // failure reports whether the destination failed, or the request made it fail.
 func (c Cause) failure() bool { return c >= Lost }
 
-// how names the limit and budget for a retry after the cause.
-func (c Cause) how() budget.How {
+// charged returns the cause under which a retry is counted. Errors without a rule of their own all count as [Erred].
+func (c Cause) charged() Cause {
 	switch c {
-	case Busy:
-		return budget.Busy
-	case BusyTold:
-		return budget.BusyTold
-	case Lost:
-		return budget.Lost
-	case Aborted:
-		return budget.Aborted
-	case Ailing:
-		return budget.Ailing
+	case Busy, BusyTold, Lost, Aborted, Ailing:
+		return c
 	default:
-		return budget.Failed
+		return Erred
 	}
 }
 

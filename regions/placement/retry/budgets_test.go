@@ -1,4 +1,4 @@
-package budget
+package retry
 
 import (
 	"strconv"
@@ -6,14 +6,15 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 func TestUnusedBudgetsAreFreed(t *testing.T) {
-	var ms Models
-	ms.Begin(time.Unix(0, 0), "long")
+	var ms Budgets
+	ms.begin(time.Unix(0, 0), "long", sender.Agent)
 	for second := range 3600 {
 		name := regions.ModelName(strconv.Itoa(second))
-		ms.Begin(time.Unix(int64(second), 0), name)
+		ms.begin(time.Unix(int64(second), 0), name, sender.Agent)
 		ms.End(name)
 	}
 	if len(ms.byModel) != 121 || ms.byModel["long"] == nil {

@@ -1,4 +1,4 @@
-package budget
+package retry
 
 import (
 	"maps"
@@ -32,7 +32,7 @@ func (s *senders) take(now time.Time, from sender.ID, left int) bool {
 		own = new(window)
 		s.retries[from] = own
 	}
-	if alone := s.recent.Since(now.Add(-Span)) <= 1; !alone && own.sum(now) >= senderShare*left {
+	if alone := s.recent.Since(now.Add(-budgetSpan)) <= 1; !alone && own.sum(now) >= senderShare*left {
 		return false
 	}
 	own.add(now)

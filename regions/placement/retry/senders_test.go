@@ -1,23 +1,23 @@
-package budget_test
+package retry_test
 
 import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
+	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 )
 
 // arrive registers a request with the given key.
-func arrive(budgets *budget.Models, key string) *budget.Tries {
-	t := &budget.Tries{Budgets: budgets, Model: llama, Replays: 1, Misses: 2}
+func arrive(budgets *retry.Budgets, key string) *retry.Tries {
+	t := &retry.Tries{Budgets: budgets, Model: llama, Replays: 1, Misses: 2}
 	t.Begin(at(0), &regions.Request{Model: llama, Key: key})
 	return t
 }
 
 // flood sends invalid requests with the given keys in turn, and returns how many were retried.
-func flood(budgets *budget.Models, requests int, keys ...string) (retried int) {
+func flood(budgets *retry.Budgets, requests int, keys ...string) (retried int) {
 	for i := range requests {
-		if arrive(budgets, keys[i%len(keys)]).Again(at(0), budget.Attempt{How: budget.Failed, Repeatable: true}) {
+		if arrive(budgets, keys[i%len(keys)]).Charge(at(0), retry.Erred) {
 			retried++
 		}
 	}
@@ -26,26 +26,26 @@ func flood(budgets *budget.Models, requests int, keys ...string) (retried int) {
 
 func TestInvalidRequestsLeaveRetriesForOthers(t *testing.T) {
 	for _, requests := range []int{10, 2000} {
-		var budgets budget.Models
+		var budgets retry.Budgets
 		arrive(&budgets, "good")
 		if got, most := flood(&budgets, requests, "bad"), max(3, requests/20); got == 0 || got >= most {
 			t.Errorf("%d of %d invalid requests were retried, want some, and fewer than %d", got, requests, most)
 		}
 		for i := range 50 {
 			good := arrive(&budgets, "good")
-			if !good.Again(at(0), budget.Attempt{How: budget.Failed, Repeatable: true}) {
+			if !good.Charge(at(0), retry.Erred) {
 				t.Fatalf("after %d invalid requests, request %d of another key is not retried", requests, i)
 			}
-			good.Right(at(0))
+			good.Refund(at(0))
 		}
 	}
 }
 
 func TestSendersShareOneBudget(t *testing.T) {
-	if got := flood(new(budget.Models), 2000, "only"); got != 100 {
+	if got := flood(new(retry.Budgets), 2000, "only"); got != 100 {
 		t.Errorf("the only sender had %d retries in 2,000 requests, want the whole 5%%", got)
 	}
-	if got := flood(new(budget.Models), 2000, "a", "b", "c", "d", "e"); got > 100 {
+	if got := flood(new(retry.Budgets), 2000, "a", "b", "c", "d", "e"); got > 100 {
 		t.Errorf("five senders had %d retries in 2,000 requests, want at most 5%%", got)
 	}
 }

@@ -1,16 +1,15 @@
-// Package budget decides whether a request is retried, and bounds the load that
-// retries add. Retries after a lost pod are limited to a share of the requests
-// in flight, so that clients do not notice one crash but a wave of crashes
-// cannot double the load. Retries after errors are limited to a share of
-// arrivals. [Tries] applies the rules to one request.
-package budget
+package retry
 
 import "time"
 
+// Budgets bound the load that retries add. Retries after a lost pod are limited to a share of the requests in flight, so
+// that clients do not notice one crash but a wave of crashes cannot double the load. Retries after errors are limited
+// to a share of arrivals.
+
 const (
-	// Span is the length of the budgets' sliding window.
+	// budgetSpan is the length of the budgets' sliding window.
 	// After the retry of an error has failed too, the budget for errors is enforced for this long.
-	Span = 10 * time.Second
+	budgetSpan = 10 * time.Second
 	// deathNum/deathDen is the budget for retries after lost pods, and deathLeast its minimum.
 	// These retries may reach 30% of the running and queued requests per window, which covers the
 	// loss of one pod in three. At least 3 are allowed, for small pools.
@@ -53,13 +52,13 @@ func (b *Budget) doubtLimit(now time.Time) int {
 	return max(doubtLeast, b.requests.sum(now)*doubtNum/doubtDen)
 }
 
-// Right refunds a retry reserved with [Budget.Doubt] if that retry succeeded,
+// Refund returns a retry reserved with [Budget.Doubt] if that retry succeeded,
 // since the work was done only once. A pod that fails every request thus cannot
 // exhaust the budget; only retries that fail again use it up.
-func (b *Budget) Right(now time.Time) { b.doubts.refund(now) }
+func (b *Budget) Refund(now time.Time) { b.doubts.refund(now) }
 
 // parts is the number of buckets per window. A bucket expires as a whole, so a retry may count
-// against its budget for up to a tenth of the window longer than span.
+// against its budget for up to a tenth of the window longer than budgetSpan.
 const parts = 10
 
 // window is a sliding window counter.
@@ -70,9 +69,9 @@ type window struct {
 }
 
 func (w *window) roll(now time.Time) {
-	const part = Span / parts
+	const part = budgetSpan / parts
 	passed := now.Sub(w.begins)
-	if w.begins.IsZero() || passed >= Span+part {
+	if w.begins.IsZero() || passed >= budgetSpan+part {
 		*w = window{begins: now}
 		return
 	}

@@ -1,10 +1,10 @@
-package budget_test
+package retry_test
 
 import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/placement/budget"
+	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 )
 
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -23,7 +23,7 @@ func spend(most int, take func() bool) int {
 
 func TestLossBudgetScalesWithInFlight(t *testing.T) {
 	for _, tt := range []struct{ running, want int }{{0, 3}, {1, 3}, {10, 3}, {11, 3}, {14, 4}, {300, 90}} {
-		var b budget.Budget
+		var b retry.Budget
 		if got := spend(1000, func() bool { return b.Death(at(0), tt.running) }); got != tt.want {
 			t.Errorf("%d of %d running may be repeated, want %d", got, tt.running, tt.want)
 		}
@@ -32,7 +32,7 @@ func TestLossBudgetScalesWithInFlight(t *testing.T) {
 
 func TestErrorBudgetScalesWithRequests(t *testing.T) {
 	for _, tt := range []struct{ requests, want int }{{0, 3}, {30, 3}, {39, 3}, {40, 4}, {1000, 100}} {
-		var b budget.Budget
+		var b retry.Budget
 		for i := range tt.requests {
 			b.Request(at(i % 1000))
 		}
@@ -43,7 +43,7 @@ func TestErrorBudgetScalesWithRequests(t *testing.T) {
 }
 
 func TestBudgetsAreIndependent(t *testing.T) {
-	var b budget.Budget
+	var b retry.Budget
 	if got := spend(1000, func() bool { return b.Doubt(at(0)) }); got != 3 {
 		t.Errorf("%d of no requests may be repeated in doubt", got)
 	}
@@ -57,14 +57,14 @@ func TestBudgetsAreIndependent(t *testing.T) {
 
 // TestSuccessfulRetriesAreRefunded checks that successful retries of ambiguous errors are refunded.
 func TestSuccessfulRetriesAreRefunded(t *testing.T) {
-	var b budget.Budget
+	var b retry.Budget
 	for i := range 50 {
 		if !b.Doubt(at(100 * i)) {
 			t.Fatalf("the doubt after %d that were right is not allowed", i)
 		}
-		b.Right(at(100*i + 50))
+		b.Refund(at(100*i + 50))
 	}
-	b.Right(at(5000)) // nothing to refund
+	b.Refund(at(5000)) // nothing to refund
 	if got := spend(10, func() bool { return b.Doubt(at(5001)) }); got != 3 {
 		t.Errorf("%d doubts at a time, want 3", got)
 	}
@@ -72,7 +72,7 @@ func TestSuccessfulRetriesAreRefunded(t *testing.T) {
 
 // TestBudgetsRefill checks that spent budget returns after one window, and no earlier.
 func TestBudgetsRefill(t *testing.T) {
-	var b budget.Budget
+	var b retry.Budget
 	for _, step := range []struct {
 		ms   int
 		want int // retries allowed at that time
