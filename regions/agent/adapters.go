@@ -10,24 +10,15 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/proxy/adapterpods"
-	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 // Forward implements gateway.Forwarder.
 func (p *forwarder) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
 	if adapter, ok := p.agent.catalog.Load().Adapters[req.Model]; ok {
-		req.Adapter, req.Model = req.Model, adapter.Base
-		if req.Pods == nil {
-			req.Pods = adapter.Pods
-			r = r.WithContext(adapterpods.NewContext(r.Context(), p.agent.podsWith))
-		}
+		req.Adapter, req.Model, req.Pods = req.Model, adapter.Base, adapter.Pods
 	}
 	if len(req.Only) > 0 || req.Residency != "" {
 		p.agent.restricted.Store(true)
-	}
-	if req.Frontend == regions.GRPC && req.Streams {
-		meter.FromContext(r.Context()).Prefixes = &p.agent.prefixes
 	}
 	p.Proxy.Forward(w, r, req)
 }

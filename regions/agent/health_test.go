@@ -39,7 +39,10 @@ func planned(statuses ...*regions.Status) *spill.Spiller {
 		reports = append(reports, regions.Report{Status: s, Heard: healthEpoch})
 	}
 	fleet := regions.NewSnapshot(reports)
-	view := spill.New(spill.Options{Region: statuses[0].Region, Names: func() *names.Table { return names.Of("") }, Snapshot: func() regions.Snapshot { return fleet }})
+	view := spill.New(spill.Options{
+		Region: statuses[0].Region, Names: func() *names.Table { return names.Of("") },
+		Snapshot: func() regions.Snapshot { return fleet }, Trips: func() []regions.Trip { return nil },
+	})
 	view.Replan(healthEpoch)
 	return view
 }

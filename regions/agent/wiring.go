@@ -192,12 +192,12 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	to.Prioritize = a.inventory.Prioritize
 	to.Engine = a.engine
 	to.Loading = a.loading
+	to.AdapterPods, to.Prefixes = a.podsWith, &a.prefixes
 	to.AskUsage = o.Usage.AskEngine
 	to.Limits = o.Limits
 	to.Admit = o.Admit
 	to.Now = o.Now
 	to.Admit.NewestFirst = func(m regions.ModelName) bool { return a.catalog.Load().model(m).NewestFirst }
-	to.Admit.CurrentWaits = nil // Reload replaces Waits
 	to.Logger = parts
 	to.Registry = o.Registry
 	a.proxy = proxy.New(to)

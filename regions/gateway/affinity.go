@@ -16,9 +16,6 @@ import (
 // share a short system prompt.
 const affinityPromptBytes = 256
 
-// wantsAffinity reports whether the affinity setting needs the prompt prefix.
-func wantsAffinity(a regions.Affinity) bool { return a.By == "prompt" }
-
 // affinityOf returns the request's affinity key, or "" if it has none. key is the ID of its API key and
 // prompt its prompt prefix; both may be empty.
 func affinityOf(a regions.Affinity, r *http.Request, client netip.Addr, key string, prompt []byte) string {

@@ -25,9 +25,6 @@ func TestOf(t *testing.T) {
 		if got := affinityOf(a, req, client, "team-a", []byte(`"Once`)); got != want {
 			t.Errorf("%s: %q, want %q", text, got, want)
 		}
-		if wantsAffinity(a) != (text == "prompt") {
-			t.Errorf("%s wants a prompt: %v", text, wantsAffinity(a))
-		}
 	}
 	if got := affinityOf(regions.Affinity{By: "client"}, req, netip.Addr{}, "", nil); got != "" {
 		t.Errorf("no address: %q", got)

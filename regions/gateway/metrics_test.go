@@ -9,8 +9,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestTokenLabelsAreBounded(t *testing.T) {
@@ -26,9 +27,14 @@ func TestTokenLabelsAreBounded(t *testing.T) {
 	}
 }
 
+// onlyLlama is a Forwarder of which only Names may be called.
+type onlyLlama struct{ Forwarder }
+
+func (onlyLlama) Names() *names.Table { return names.Of("", listing.Model{Name: "llama"}) }
+
 func TestRemovedKeysMakeRoomForTokenLabels(t *testing.T) {
 	registry := prometheus.NewRegistry()
-	m := New(Options{Registry: registry, Models: func() []regions.ModelName { return []regions.ModelName{"llama"} }}).metrics
+	m := New(Options{Forward: onlyLlama{}, Registry: registry}).metrics
 	for i := range maxTokenKeys + 1 {
 		m.countTokens(strconv.Itoa(i), "llama", usage.Tokens{Output: 1})
 	}

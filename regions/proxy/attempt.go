@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
+	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
@@ -40,9 +41,9 @@ type attempt struct {
 	awake sync.Mutex
 
 	// The request.
-	sent           payload // the request's body
-	resuming       bool    // the attempt resumes an interrupted response
-	hasOwnCache    bool    // the pod keeps the tenant's prompts apart; see salt.go
+	sent           answer.Payload // the request's body
+	resuming       bool           // the attempt resumes an interrupted response
+	hasOwnCache    bool           // the pod keeps the tenant's prompts apart; see salt.go
 	terms          terms
 	wire           wireState
 	remoteWait     remoteWait
@@ -82,7 +83,7 @@ type attempt struct {
 }
 
 // init sets up the attempt that to embeds, and locks awake.
-func (a *attempt) init(to destination, kind retry.Kind, x *exchange, at place.Place, body payload) {
+func (a *attempt) init(to destination, kind retry.Kind, x *exchange, at place.Place, body answer.Payload) {
 	a.x = x
 	a.handler = to
 	a.kind = kind

@@ -23,7 +23,7 @@ type terms struct {
 	allowed    []regions.PodID // the pods that may serve the request; nil for all
 }
 
-func (x *exchange) termsFor(body payload) terms {
+func (x *exchange) termsFor(body answer.Payload) terms {
 	t := terms{
 		whole:   body.Whole(),
 		size:    max(x.prompt, int(body.Length())),

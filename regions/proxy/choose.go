@@ -10,7 +10,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
-	"github.com/rhumb-lb/rhumb/regions/proxy/adapterpods"
 )
 
 // choose claims a local pod or else a peer region, queueing if necessary.
@@ -88,7 +87,7 @@ func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
 	if x.returnsToOrigin() || x.isWithdrawn(now) {
 		return admit.Done
 	}
-	adapterpods.Refresh(x.ctx, &x.req)
+	x.refreshAdapterPods()
 	verdict := x.search.Try(now, line)
 	if x.search.Known() {
 		x.markKnown()
@@ -168,3 +167,14 @@ func (x *exchange) markKnown() {
 // SpilledIn returns the number of requests from other regions that run on local pods, per
 // model.
 func (p *Proxy) SpilledIn() map[regions.ModelName]int { return p.spilledIn.Counts() }
+
+// refreshAdapterPods lets a queued request use the pods that get its adapter while it waits, unless it needs state that
+// one pod holds.
+func (x *exchange) refreshAdapterPods() {
+	if x.req.Adapter == "" || x.req.State.ID != "" {
+		return
+	}
+	if pods := x.proxy.opts.AdapterPods(x.req.Adapter); pods != nil {
+		x.req.Pods = pods
+	}
+}

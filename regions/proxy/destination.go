@@ -8,6 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
+	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 
@@ -58,7 +59,7 @@ type evidence interface {
 }
 
 // newAttempt returns an attempt at a claimed place. Only this function chooses the type of destination.
-func newAttempt(x *exchange, at place.Place, body payload) *attempt {
+func newAttempt(x *exchange, at place.Place, body answer.Payload) *attempt {
 	switch transport := x.provider(); {
 	case at.Pod != nil:
 		return newPodAttempt(x, at, body)

@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/proxy/tensors"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
@@ -95,7 +96,7 @@ func (x *exchange) roundTrip() (res *http.Response, err error) {
 	x.allowQueueing()
 	x.pin()
 	x.recallEarlierKill()
-	var body payload = x.body
+	var body answer.Payload = x.body
 	x.stream = x.newStream()
 	if x.stream != nil {
 		body = x.stream

@@ -4,13 +4,11 @@ import (
 	"sync/atomic"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 )
 
-// streamPrompts is the body of a gRPC stream to a text model. answer.Calls shows it the requests after the first, which
+// streamPrompts is the [answer.PromptWatcher] of a gRPC stream to a text model. The requests after the first
 // may belong to other conversations.
 type streamPrompts struct {
-	answer.Payload
 	x      *exchange
 	placed atomic.Pointer[placedRequest] // nil while the stream goes to another region
 }
@@ -37,5 +35,5 @@ func (p *streamPrompts) Joins(message []byte) {
 	}
 	request := placed.request
 	account.SetPrompt(&request, message)
-	account.Prefixes.Add(p.x.proxy.opts.Now(), string(placed.pod), &request)
+	p.x.proxy.opts.Prefixes.Add(p.x.proxy.opts.Now(), string(placed.pod), &request)
 }

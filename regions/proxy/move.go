@@ -126,8 +126,7 @@ func (p *Proxy) reportStranded(a *attempt, why evict.Reason) {
 
 // movesNow reports whether a stream that was asked to move can be interrupted at this point.
 func (s *stream) movesNow() bool {
-	end, knows := s.Answer.(interface{ Finishing() bool })
-	return s.cut == nil && s.end == nil && s.resumable.Load() && !(knows && end.Finishing())
+	return s.cut == nil && s.end == nil && s.resumable.Load() && !s.Finishing()
 }
 
 // leavePod ends the current attempt of a stream that moves, without blaming its pod.

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -45,6 +46,11 @@ type Options struct {
 	// Engine returns the name of the server on a pod's OpenAI port, or "" if it is
 	// not known. It must not block. It may be nil.
 	Engine func(regions.PodID) string
+	// AdapterPods returns the pods that have a LoRA adapter, or nil if the region does not know it. It must not block.
+	// It may be nil.
+	AdapterPods func(adapter regions.ModelName) []regions.PodID
+	// Prefixes, if not nil, records the prompts of a gRPC stream's later messages, which get no lease of their own.
+	Prefixes *prefix.Index
 	// ReportsLoad reports whether a pod can send load reports for a model. It must
 	// not block. If it is nil, every pod is asked.
 	ReportsLoad func(regions.PodID, regions.ModelName) bool
@@ -195,6 +201,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Engine == nil {
 		o.Engine = func(regions.PodID) string { return "" }
+	}
+	if o.AdapterPods == nil {
+		o.AdapterPods = func(regions.ModelName) []regions.PodID { return nil }
 	}
 	if o.ReportsLoad == nil {
 		o.ReportsLoad = func(regions.PodID, regions.ModelName) bool { return true }

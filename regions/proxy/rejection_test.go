@@ -68,7 +68,10 @@ type rowSpiller struct {
 
 // spillingTo makes a proxy spill to the given ones, in order.
 func spillingTo(peers ...*rig) func(*proxy.Options) {
-	s := spill.New(spill.Options{Region: "here", Names: gateway.NoFleet{}.Names, Snapshot: func() regions.Snapshot { return regions.Snapshot{} }})
+	s := spill.New(spill.Options{
+		Region: "here", Names: gateway.NoFleet{}.Names,
+		Snapshot: func() regions.Snapshot { return regions.Snapshot{} }, Trips: func() []regions.Trip { return nil },
+	})
 	row := regions.SpillRow{Source: "here", Model: llama, Lifetime: time.Hour}
 	for _, p := range peers {
 		at := netip.MustParseAddrPort(p.addr)

@@ -10,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 )
 
@@ -17,7 +18,7 @@ import (
 
 // sendWithRetries is the retry loop. It sends body to one destination after another until a response
 // begins, which for a stream means its first event.
-func (x *exchange) sendWithRetries(body payload) (*http.Response, error) {
+func (x *exchange) sendWithRetries(body answer.Payload) (*http.Response, error) {
 	for {
 		x.requireOfferedWeights()
 		x.addToFairShare() // until the attempt is released

@@ -9,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
+	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 
@@ -32,7 +33,7 @@ func (a *podAttempt) addSalt(traits *engine.Engine) {
 		return
 	}
 	a.hasOwnCache = true
-	a.salted = saltedPayload{payload: a.sent, salt: x.req.CacheSalt}
+	a.salted = saltedPayload{Payload: a.sent, salt: x.req.CacheSalt}
 	a.sent = &a.salted
 }
 
@@ -45,7 +46,7 @@ func (a *podAttempt) saltSource() rejecter {
 // mayRejectSalt reports whether res may be the pod's rejection of the field that addSalt added, as from a release of the engine
 // that lacks it. It may also be another error that quotes the request.
 func (a *podAttempt) mayRejectSalt(res *http.Response) bool {
-	if a.salted.payload == nil || !isInvalidRequest(res) {
+	if a.salted.Payload == nil || !isInvalidRequest(res) {
 		return false
 	}
 	text, _ := peekError(res) // a part is enough
@@ -54,7 +55,7 @@ func (a *podAttempt) mayRejectSalt(res *http.Response) bool {
 
 // repeatWithoutSalt sends a rejected request to the same pod as the client wrote it.
 func (a *podAttempt) repeatWithoutSalt(target link.Target, out *http.Request) (*http.Response, error) {
-	a.sent = a.salted.payload
+	a.sent = a.salted.Payload
 	a.hasOwnCache = false
 	a.first.Store(0)
 	res, err := a.roundTrip(target, a.repeat(out))
@@ -77,14 +78,14 @@ func (x *exchange) reportOwnCache(res *http.Response) {
 
 // saltedPayload is a JSON body that gains a salt while it is sent.
 type saltedPayload struct {
-	payload
+	answer.Payload
 	salt string
 }
 
 func (p *saltedPayload) Length() int64 {
-	return p.payload.Length() + rewrite.MemberSize(engine.SaltField, p.salt)
+	return p.Payload.Length() + rewrite.MemberSize(engine.SaltField, p.salt)
 }
 
 func (p *saltedPayload) Open(onProgress func()) io.ReadCloser {
-	return rewrite.WithFirstMember(p.payload.Open(onProgress), engine.SaltField, p.salt)
+	return rewrite.WithFirstMember(p.Payload.Open(onProgress), engine.SaltField, p.salt)
 }

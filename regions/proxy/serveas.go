@@ -8,6 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 )
 
 // This file gives a request the name that its pod has for the model; see [regions.Pod.ServeAs]. The name is set for each
@@ -36,12 +37,12 @@ func (a *podAttempt) renameInPath(u *url.URL) {
 }
 
 // withOwnName returns the body to send to the destination.
-func (a *podAttempt) withOwnName(body payload) payload {
+func (a *podAttempt) withOwnName(body answer.Payload) answer.Payload {
 	own := a.ownName()
 	if own == "" || a.x.req.Frontend == regions.HTTP || body.Length() == 0 {
 		return body
 	}
-	renamed := &renamedPayload{payload: body}
+	renamed := &renamedPayload{Payload: body}
 	switch boundary := peek.Boundary(a.x.in.Header.Get("Content-Type")); {
 	case a.x.req.Frontend == regions.GRPC:
 		renamed.rename = func(r io.Reader) io.Reader { return rewrite.MessagesFor(r, own) }
@@ -66,15 +67,15 @@ func (a *podAttempt) withOwnName(body payload) payload {
 
 // renamedPayload is a body whose model is replaced while it is sent.
 type renamedPayload struct {
-	payload
+	answer.Payload
 	rename func(io.Reader) io.Reader
 	growth int64 // in bytes; 0 if the length is unknown
 }
 
-func (p *renamedPayload) Length() int64 { return p.payload.Length() + p.growth }
+func (p *renamedPayload) Length() int64 { return p.Payload.Length() + p.growth }
 
 func (p *renamedPayload) Open(onProgress func()) io.ReadCloser {
-	body := p.payload.Open(onProgress)
+	body := p.Payload.Open(onProgress)
 	return struct {
 		io.Reader
 		io.Closer

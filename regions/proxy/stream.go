@@ -69,10 +69,10 @@ func (x *exchange) newStream() *stream {
 			x.spreadStream()
 			return nil
 		}
-		s.prompts = &streamPrompts{Payload: x.body, x: x}
-		s.calls = answer.NewCalls(s.prompts, answer.CallOptions{
+		s.prompts = &streamPrompts{x: x}
+		s.calls = answer.NewCalls(x.body, answer.CallOptions{
 			Profile: profile, Limits: limits, Keep: int(x.limits.Buffer), Resume: !x.route.NoResume, Replay: !x.route.NoReplay,
-			Arrived: func() { x.countArrival(x.req.Model) },
+			Arrived: func() { x.countArrival(x.req.Model) }, Prompts: s.prompts,
 		})
 		s.Answer = s.calls
 	case x.req.Streams && x.req.Frontend == regions.OpenAI:
@@ -328,7 +328,7 @@ func (s *stream) hear(p []byte, err error) {
 	case h.Cut != nil || h.End != nil || err == nil:
 	case errors.Is(err, io.EOF):
 		h = h.Then(s.Over(s.x.current.trailers()))
-	case s.complete():
+	case s.Complete():
 		h.End = io.EOF
 	default:
 		h.Cut = err
@@ -351,7 +351,7 @@ func (s *stream) hear(p []byte, err error) {
 	if a.lastRead == onlyComments && s.hasComments() && (!s.gotEvent || len(h.Out) == 0) {
 		s.x.beat.ping(p) // pass the pod's keep-alive on
 	}
-	if len(h.Out) > 0 && s.complete() {
+	if len(h.Out) > 0 && s.Complete() {
 		s.x.beat.stop() // no event is left that a keep-alive could begin
 	}
 	s.out = h.Out
@@ -364,13 +364,6 @@ func (s *stream) hear(p []byte, err error) {
 	if h.Output && a.departure.Load() == moving && s.movesNow() {
 		s.cut = errMoved
 	}
-}
-
-// complete reports whether the client has received the last event. A connection that breaks after
-// that does not count as an interruption.
-func (s *stream) complete() bool {
-	c, ok := s.Answer.(interface{ Complete() bool })
-	return ok && c.Complete()
 }
 
 // Triton's text generation paths. A stream lets the pod notice a disconnect at its next token,

@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/tenants/outage"
@@ -27,7 +28,7 @@ type peerAttempt struct {
 	why string // the request has left this region
 }
 
-func newPeerAttempt(x *exchange, at place.Place, body payload) *attempt {
+func newPeerAttempt(x *exchange, at place.Place, body answer.Payload) *attempt {
 	a := &peerAttempt{why: x.search.Reason()}
 	a.initRemote(a, retry.Peer, x, at, body)
 	a.setRemoteWaitLimit()

@@ -32,7 +32,7 @@ type podAttempt struct {
 	finished chan struct{} // closed when such a pod's response has ended
 }
 
-func newPodAttempt(x *exchange, at place.Place, body payload) *attempt {
+func newPodAttempt(x *exchange, at place.Place, body answer.Payload) *attempt {
 	a := new(podAttempt)
 	if x.counting != nil { // a peer's model may lack these inputs, so the peer adds them itself
 		body = x.counting
@@ -221,7 +221,7 @@ func (a *podAttempt) release(outcome regions.Outcome) {
 	now := x.proxy.opts.Now()
 	a.place.Done(now, outcome)
 	if x.isSpilledIn() {
-		x.proxy.spilledIn.Add(now, x.req.Model, x.req.From, -1)
+		x.proxy.spilledIn.Count(now, &x.req, -1)
 	}
 	x.series().inFlight.Dec()
 }

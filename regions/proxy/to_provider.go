@@ -18,7 +18,7 @@ type providerAttempt struct {
 	transport http.RoundTripper
 }
 
-func newProviderAttempt(x *exchange, at place.Place, body payload, transport http.RoundTripper) *attempt {
+func newProviderAttempt(x *exchange, at place.Place, body answer.Payload, transport http.RoundTripper) *attempt {
 	a := &providerAttempt{transport: transport}
 	a.initRemote(a, retry.Provider, x, at, body)
 	return &a.attempt

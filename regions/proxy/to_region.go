@@ -8,6 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
+	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
@@ -15,7 +16,7 @@ import (
 // regionAttempt is an attempt of a client's own proxy at a region of its [Fleet].
 type regionAttempt struct{ remoteAttempt }
 
-func newRegionAttempt(x *exchange, at place.Place, body payload) *attempt {
+func newRegionAttempt(x *exchange, at place.Place, body answer.Payload) *attempt {
 	a := new(regionAttempt)
 	a.initRemote(a, retry.Region, x, at, body)
 	return &a.attempt

@@ -21,7 +21,7 @@ type remoteAttempt struct {
 	kills int // the count in the response's headers; see kills.go
 }
 
-func (a *remoteAttempt) initRemote(to destination, kind retry.Kind, x *exchange, at place.Place, body payload) {
+func (a *remoteAttempt) initRemote(to destination, kind retry.Kind, x *exchange, at place.Place, body answer.Payload) {
 	a.init(to, kind, x, at, body)
 	a.region = at.Region.Region()
 	a.seat.Pod = regions.PodID(at.String())

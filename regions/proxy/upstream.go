@@ -11,7 +11,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
-	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/transport/http1"
 	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
@@ -114,9 +113,6 @@ func (t attemptTrace) Got1xx(status int, h http.Header) {
 		t.a.x.relay1xx(status, h)
 	}
 }
-
-// payload is a request body: the client's, or one derived from it.
-type payload = answer.Payload
 
 // openBody opens the request body. Sending it restarts the stall watchdog.
 func (a *attempt) openBody() io.ReadCloser {

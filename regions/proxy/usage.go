@@ -192,10 +192,8 @@ func (x *exchange) reportedTokens() usage.Tokens {
 	s := cmp.Or(x.adopted, x.stream)
 	a.meterMessage()
 	t := a.metering.tokens.Tokens()
-	if s != nil && (s == x.adopted || s.begun.Load() || s.openai != nil && a.readsEvents()) { // withheld tool calls count too
-		if streamed, ok := s.Answer.(interface{ Usage() usage.Tokens }); ok {
-			t = streamed.Usage()
-		}
+	if s != nil && s.calls == nil && (s == x.adopted || s.begun.Load() || s.openai != nil && a.readsEvents()) { // withheld tool calls count too
+		t = s.Usage()
 	}
 	return x.echo.Deduct(t)
 }

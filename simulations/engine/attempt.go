@@ -136,7 +136,7 @@ func (s *exchange) release(how regions.End) {
 		s.agent.region.wakeQueues(s.req.Model)
 	}
 	if s.req.From != "" {
-		s.agent.guests.Add(s.now(), s.req.Model, s.req.From, -1)
+		s.agent.guests.Count(s.now(), &s.req, -1)
 	}
 }
 

@@ -21,9 +21,6 @@ type Options struct {
 	StalledWait time.Duration
 	// Waits sets the queue timeout per model, in place of MaxWait.
 	Waits map[regions.ModelName]time.Duration
-	// CurrentWaits, if not nil, returns the queue timeout per model, and is used instead of Waits. It is called on each use,
-	// so the timeouts that it returns may change.
-	CurrentWaits func() map[regions.ModelName]time.Duration
 	// NewestFirst reports whether a model serves each user's newest request first, once that user has had requests queued
 	// for a second without a break. A key that names no users counts as one user. NewestFirst never applies to low
 	// priority, and may be nil.
@@ -91,9 +88,6 @@ func (o *Options) BusyWaitLimit(req regions.Request) time.Duration {
 // that StalledWait and LongestWait apply.
 func (o *Options) timeout(req *regions.Request) (limit time.Duration, isSet bool) {
 	own, has := o.Waits[req.Model]
-	if o.CurrentWaits != nil {
-		own, has = o.CurrentWaits()[req.Model]
-	}
 	switch {
 	case req.MaxWait > 0:
 		return min(req.MaxWait, max(own, o.LongestWait)), true

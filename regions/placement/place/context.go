@@ -38,9 +38,6 @@ func (s *Search) noLarger(at Place) []regions.PodID {
 		return nil
 	}
 	req := *s.Request
-	req.Tried = nil
-	if s.shunned != nil {
-		req.Tried = *s.shunned
-	}
-	return at.Pos.Places.Spill.NoLarger(&req)
+	req.Tried = s.shunned
+	return at.Pod.NoLarger(&req)
 }

@@ -20,18 +20,13 @@ func (s *Search) Shun(at Place) {
 	s.shunPods(at.PodID())
 }
 
-func (s *Search) shunPods(pods ...regions.PodID) {
-	if s.shunned != nil {
-		pods = slices.Concat(pods, *s.shunned)
-	}
-	s.shunned = &pods
-}
+func (s *Search) shunPods(pods ...regions.PodID) { s.shunned = slices.Concat(pods, s.shunned) }
 
 // local returns the request to offer to the local pods.
 func (s *Search) local() regions.Request {
 	req := *s.Request
 	if s.shunned != nil {
-		req.Tried = slices.Concat(req.Tried, *s.shunned)
+		req.Tried = slices.Concat(req.Tried, s.shunned)
 	}
 	if s.isElsewhere() {
 		req.Pods = []regions.PodID{}

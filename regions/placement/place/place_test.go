@@ -136,7 +136,7 @@ func TestSingleAttempt(t *testing.T) {
 		}
 		guests := &place.Guests{}
 		if c.guest != "" {
-			guests.Add(epoch, llama, c.guest, 1)
+			guests.Count(epoch, &regions.Request{Model: llama, From: c.guest}, 1)
 		}
 		c.req.Model = llama
 		s := place.Search{Places: &place.Places{Pool: pods, Spill: c.spill(), Guests: guests}, Request: &c.req, Rest: time.Second}
@@ -260,7 +260,7 @@ func TestSpilledInRequestsOverTime(t *testing.T) {
 		{25_000, "us", -2, "[us]", "map[llama:3]"}, {26_000, "ap", -3, "[]", "map[]"},
 	} {
 		if step.by != 0 {
-			g.Add(at(step.at), llama, step.from, step.by)
+			g.Count(at(step.at), &regions.Request{Model: llama, From: step.from}, step.by)
 		}
 		if got, counts := fmt.Sprint(g.From(at(step.at), llama)), fmt.Sprint(g.Counts()); got != step.want || counts != step.counts {
 			t.Errorf("step %d: from %v, %s", i, got, counts)

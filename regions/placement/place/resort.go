@@ -38,10 +38,7 @@ func (s *Search) claimResort(now time.Time) bool {
 
 func (s *Search) askNextRegion(now time.Time) bool {
 	req := *s.Request
-	if s.asked == nil {
-		s.asked = new([]regions.ID)
-	}
-	req.Not = slices.Concat(req.Not, *s.asked)
+	req.Not = slices.Concat(req.Not, s.asked)
 	lease, ok := s.Places.Spill.Spill(now, req, true)
 	if !ok {
 		lease, ok = s.askLastCopy(now, req)
@@ -52,7 +49,7 @@ func (s *Search) askNextRegion(now time.Time) bool {
 		if s.none {
 			s.reason = soonest.NoLocalPod
 		}
-		*s.asked = append(*s.asked, lease.Region())
+		s.asked = append(s.asked, lease.Region())
 	}
 	return ok
 }
@@ -62,6 +59,6 @@ func (s *Search) Resorted() bool { return s.resorted }
 
 // resortState is what a search remembers for [Search.resort].
 type resortState struct {
-	asked    *[]regions.ID // a pointer keeps Search comparable
+	asked    []regions.ID
 	resorted bool
 }

@@ -66,9 +66,8 @@ type Search struct {
 	lastSpill time.Time     // time of the latest one
 	again     regions.PodID // pod that failed on a reused connection and may be healthy
 	known     bool          // some region has the model
-	// shunned holds the pods that the request has left as stalled, or is too long for. It is never modified, and a
-	// pointer keeps Search comparable.
-	shunned *[]regions.PodID
+	// shunned holds the pods that the request has left as stalled, or is too long for. Forks share it, so it is never modified.
+	shunned []regions.PodID
 
 	announced       time.Time // when the request first looked for room in a cache
 	heldSince       time.Time // when the request first passed up a free slot for its cache

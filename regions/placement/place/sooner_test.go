@@ -115,7 +115,7 @@ func TestRegionThatOverflowsHereGetsNothingUnlessItHelps(t *testing.T) {
 	for helps, want := range map[bool]string{false: "wait", true: "region eu"} {
 		pods, peer, guests := podsOf(1, "a"), idleEU("eu"), new(place.Guests)
 		pods.Claim(epoch, regions.Request{Model: llama})
-		guests.Add(epoch, llama, "eu", 1)
+		guests.Count(epoch, &regions.Request{Model: llama, From: "eu"}, 1)
 		peer.target.Helps = helps
 		s := &place.Search{Places: &place.Places{Pool: crowdedPods{pods}, Spill: peer, Guests: guests}, Request: &regions.Request{Model: llama, Replayable: true}}
 		s.Begin(epoch)

@@ -31,12 +31,8 @@ type guests struct {
 	last time.Time // latest arrival
 }
 
-// Add adjusts the number of requests from a region. by is negative when they finish.
-func (g *Guests) Add(now time.Time, m regions.ModelName, from regions.ID, by int) {
-	g.Count(now, &regions.Request{Model: m, From: from}, by)
-}
-
-// Count is like [Guests.Add] for a request. One of low priority does not show that its region is full for others.
+// Count adjusts the number of requests from req's region. by is negative when they finish. A request of low priority
+// does not show that its region is full for others.
 func (g *Guests) Count(now time.Time, req *regions.Request, by int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -32,7 +32,7 @@ func TestFutileRetryInSomeRegionsDoesNotStopOthers(t *testing.T) {
 func TestDroppedRequestNeedsNoBudgetUntilARetryIsFutile(t *testing.T) {
 	now, budgets, futility := time.Unix(0, 0), new(Budgets), new(Futility)
 	pods := pool.New(pool.DefaultOptions())
-	pods.SetPods(now, []regions.Pod{{ID: "a", HTTP: netip.MustParseAddrPort("192.0.2.1:8000"), Budgets: []regions.PodModel{{Name: "m"}}}})
+	pods.SetPods(now, []regions.Pod{{ID: "a", HTTP: netip.MustParseAddrPort("192.0.2.1:8000"), Models: []regions.PodModel{{Name: "m"}}}})
 	pods.SetState(now, "a", "m", regions.PodReady)
 	lease, _ := pods.Claim(now, regions.Request{Model: "m"})
 	request := func(residency regions.Residency) *Policy {

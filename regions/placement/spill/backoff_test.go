@@ -4,12 +4,13 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 func TestFullRegionIsRarelyAskedAndSoonUsedAgain(t *testing.T) {
 	s := usAgent("us/a", known(nil))
 	s.Heard(at(0), rowFrom("us", "llama", room("eu", 20)))
-	take := func(ms int) (leases []*Lease) {
+	take := func(ms int) (leases []place.SpillLease) {
 		for {
 			l, ok := s.Spill(at(ms), regions.Request{Model: "llama"}, false)
 			if !ok {
@@ -18,7 +19,7 @@ func TestFullRegionIsRarelyAskedAndSoonUsedAgain(t *testing.T) {
 			leases = append(leases, l)
 		}
 	}
-	refuse := func(ms int, leases []*Lease) int {
+	refuse := func(ms int, leases []place.SpillLease) int {
 		for _, l := range leases {
 			l.Done(at(ms), regions.Outcome{End: regions.EndNotStarted})
 		}

@@ -36,9 +36,6 @@ func (l *Lease) recordPromptLocked(now time.Time, req *regions.Request) {
 
 // rtt returns the round-trip time to a region.
 func (s *Spiller) rtt(to regions.ID) time.Duration {
-	if s.opts.Trips == nil {
-		return unknownRTT
-	}
 	for _, t := range s.opts.Trips() {
 		if t.A == min(to, s.opts.Region) && t.B == max(to, s.opts.Region) {
 			return t.RTT.Duration()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 // helper is a target that helps, and has ten requests on two pods.
@@ -87,7 +88,7 @@ func TestBrokenLinkIsAvoidedForLongerEachTime(t *testing.T) {
 	pauseAfter := func(ends ...regions.End) time.Duration {
 		now = now.Add(time.Second)
 		describeEU(s, now, req)
-		var leases []*Lease
+		var leases []place.SpillLease
 		for range ends {
 			lease, _ := s.Spill(now, req, true)
 			leases = append(leases, lease)

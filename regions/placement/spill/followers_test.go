@@ -26,7 +26,7 @@ func withAdapters(t *testing.T, adapters map[regions.ID][]regions.ModelName) *Sp
 		library.Add(r)
 	}
 	library.Sync(s, epoch)
-	return New(Options{Region: "us", Names: noNames, Agent: "us/a", Snapshot: func() regions.Snapshot { return s }, Followers: library.Index})
+	return New(Options{Region: "us", Trips: noTrips, Names: noNames, Agent: "us/a", Snapshot: func() regions.Snapshot { return s }, Followers: library.Index})
 }
 
 // leases returns the regions in which a model gets slots, until it gets no more.

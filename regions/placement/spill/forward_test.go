@@ -48,7 +48,7 @@ func TestSequenceKeepsItsRegionWhileOthersAreUpgraded(t *testing.T) {
 			{Region: "eu", Listing: onlyLlama, Described: slices.Contains(upgraded, "eu")},
 			{Region: "jp", Listing: onlyLlama, Described: slices.Contains(upgraded, "jp")},
 		}}, epoch)
-		s := New(Options{Region: "us", Agent: "us/a", Snapshot: func() regions.Snapshot { return regions.NewSnapshot(nil) }})
+		s := New(Options{Region: "us", Trips: noTrips, Agent: "us/a", Snapshot: func() regions.Snapshot { return regions.NewSnapshot(nil) }})
 		s.Heard(epoch, regions.SpillRow{
 			Source: "us", Model: "llama", Lifetime: time.Minute,
 			Targets: []regions.SpillTarget{{Region: "eu"}, {Region: "jp", Budget: regions.Slots(8)}},
@@ -74,7 +74,7 @@ func twoRemoteRegions(pods regions.PodCounts) *Spiller {
 			Models: []regions.ModelStatus{{Name: "llama", Pods: pods}},
 		}})
 	}
-	spiller := New(Options{Region: "us", Agent: "us/a", Snapshot: func() regions.Snapshot { return regions.NewSnapshot(reports) }})
+	spiller := New(Options{Region: "us", Trips: noTrips, Agent: "us/a", Snapshot: func() regions.Snapshot { return regions.NewSnapshot(reports) }})
 	spiller.Heard(epoch, row)
 	spiller.opts.Names = func() *names.Table { return names.Build(sources, epoch) }
 	return spiller

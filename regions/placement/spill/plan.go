@@ -96,11 +96,7 @@ func (s *Spiller) stale(now time.Time) bool {
 func (s *Spiller) plan(now time.Time) map[regions.ModelName]regions.SpillRow {
 	snapshot, _ := roster.Project(s.opts.Snapshot(), s.followers(), nil, nil)
 	in := director.Inputs{Snapshot: snapshot, Cells: []regions.Cell{{ID: regions.UnknownCell}}}
-	var trips []regions.Trip
-	if s.opts.Trips != nil {
-		trips = s.opts.Trips()
-	}
-	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), trips)
+	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), s.opts.Trips())
 	in.Verdicts = director.JudgeRelayed(in.Snapshot, now, RelayedFor)
 	table, _ := director.Plan(in, now)
 	out := map[regions.ModelName]regions.SpillRow{}

@@ -25,7 +25,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
-// Options configures a [Spiller]. All fields but Followers, Trips and Prefixes are required.
+// Options configures a [Spiller]. All fields but Followers and Prefixes are required.
 type Options struct {
 	// Region and Agent identify the local agent.
 	Region regions.ID
@@ -36,7 +36,7 @@ type Options struct {
 	Names func() *names.Table
 	// Followers returns the names that regions serve without an entry in their statuses. It must not block.
 	Followers func() *roster.Index
-	// Trips returns the measured RTTs between regions. It may be nil.
+	// Trips returns the measured RTTs between regions.
 	Trips func() []regions.Trip
 	// Prefixes, if not nil, records which prompts each region was sent.
 	Prefixes *prefix.Index

@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,7 +28,7 @@ func at(ms int) time.Time { return epoch.Add(time.Duration(ms) * time.Millisecon
 
 // usAgent is the spiller of an agent of the region us.
 func usAgent(agent regions.AgentID, snapshot func() regions.Snapshot) *Spiller {
-	return New(Options{Region: "us", Names: noNames, Agent: agent, Snapshot: snapshot})
+	return New(Options{Region: "us", Trips: noTrips, Names: noNames, Agent: agent, Snapshot: snapshot})
 }
 
 // endpointOf returns a dummy endpoint.
@@ -154,7 +155,7 @@ func TestSpillOverTime(t *testing.T) {
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			s := usAgent("us/a", known(c.knows))
-			held := map[regions.ID][]*Lease{}
+			held := map[regions.ID][]place.SpillLease{}
 			for _, step := range c.steps {
 				now := at(step.at)
 				switch {
@@ -206,10 +207,11 @@ func TestSpillOverTime(t *testing.T) {
 func TestOwnPlanIsRenewed(t *testing.T) {
 	places := map[regions.ID]int32{"us": 0, "eu": 70}
 	calls := 0
-	s := usAgent("us/a", func() regions.Snapshot {
+	s := usAgent("us/a", func() regions.Snapshot { return known(places)() })
+	s.opts.Trips = func() []regions.Trip { // each plan reads them once
 		calls++
-		return known(places)()
-	})
+		return nil
+	}
 	spill := func(ms int) regions.ID {
 		lease, ok := s.Spill(at(ms), regions.Request{Model: "llama"}, true)
 		if !ok {
@@ -262,7 +264,7 @@ func TestSpillKeepsToBudgets(t *testing.T) {
 		s := usAgent("us/a", known(nil))
 		s.Heard(epoch, row)
 		used := map[regions.ID]int{}
-		var held []*Lease
+		var held []place.SpillLease
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			if len(held) > 0 && rapid.Bool().Draw(t, "end one") {
 				i := rapid.IntRange(0, len(held)-1).Draw(t, "which")
@@ -452,7 +454,7 @@ func TestSpillRespectsRegionRestriction(t *testing.T) {
 }
 
 func TestConversationReturnsToItsRegion(t *testing.T) {
-	s := New(Options{Region: "us", Names: noNames, Agent: "us/a", Snapshot: known(nil), Prefixes: new(prefix.Index)})
+	s := New(Options{Region: "us", Trips: noTrips, Names: noNames, Agent: "us/a", Snapshot: known(nil), Prefixes: new(prefix.Index)})
 	for i, step := range []struct {
 		eu, ap int // budgets
 		blocks []uint64
@@ -475,3 +477,5 @@ func TestConversationReturnsToItsRegion(t *testing.T) {
 var emptyTable = names.Of("")
 
 func noNames() *names.Table { return emptyTable }
+
+func noTrips() []regions.Trip { return nil }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 // TestBudgetExcludesReportedLoad checks that load that a row already reflects is not charged to its
@@ -12,7 +13,7 @@ import (
 func TestBudgetExcludesReportedLoad(t *testing.T) {
 	s := usAgent("us/a", func() regions.Snapshot { return regions.Snapshot{} })
 	req := regions.Request{Model: "llama"}
-	var leases []*Lease
+	var leases []place.SpillLease
 	spill := func(ms int) (n int) {
 		for {
 			lease, ok := s.Spill(at(ms), req, false)

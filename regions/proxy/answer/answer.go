@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
@@ -36,6 +37,12 @@ type Answer interface {
 	Payload
 	Listener
 	Narrator
+	// Complete reports whether the client has received the last event. A connection that breaks after that is no interruption.
+	Complete() bool
+	// Finishing reports whether the response is known to be about to end; see [resume.Session.Finishing].
+	Finishing() bool
+	// Usage returns the tokens so far. [Calls] has none, because it counts each inference on its own.
+	Usage() usage.Tokens
 }
 
 // Listener parses a pod's response.

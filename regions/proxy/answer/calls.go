@@ -27,10 +27,9 @@ import (
 //
 // Compressed or oversized messages pass unchanged and disable resumption for the stream.
 type Calls struct {
-	opts    CallOptions
-	from    io.ReadCloser
-	watcher promptWatcher // may be nil
-	pumped  chan struct{} // closed when reading from the client stops; nil before the first Open
+	opts   CallOptions
+	from   io.ReadCloser
+	pumped chan struct{} // closed when reading from the client stops; nil before the first Open
 
 	mu       sync.Mutex
 	change   sync.Cond
@@ -77,6 +76,8 @@ type CallOptions struct {
 	Resume bool
 	// Arrived is called for each request after the first. It may be nil.
 	Arrived func()
+	// Prompts is shown the requests. It may be nil.
+	Prompts PromptWatcher
 	// Replay allows a request without any response to be retried on a second pod.
 	Replay bool
 }
@@ -84,7 +85,6 @@ type CallOptions struct {
 // NewCalls returns a Calls that reads requests from client.
 func NewCalls(client Payload, o CallOptions) *Calls {
 	c := &Calls{opts: o, from: client.Open(func() {}), failed: map[string]struct{}{}, slots: Unbounded()}
-	c.watcher, _ = client.(promptWatcher)
 	c.change.L = &c.mu
 	if o.Profile.Cumulative {
 		c.untracked.Accumulate()

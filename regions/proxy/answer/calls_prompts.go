@@ -1,8 +1,8 @@
 package answer
 
-// promptWatcher is an optional interface of the client's Payload, for routing a stream's requests by their prompts. Its
+// PromptWatcher routes a stream's requests by their prompts. Its
 // methods get a message with its header, and are called with the stream's lock held.
-type promptWatcher interface {
+type PromptWatcher interface {
 	// Leads is called by [Calls.Await] with the request for which the next pod is chosen. The message is nil if the
 	// request was not parsed.
 	Leads(message []byte)
@@ -12,20 +12,20 @@ type promptWatcher interface {
 
 // reportLeaderLocked passes on the first waiting request of an idle stream.
 func (c *Calls) reportLeaderLocked() {
-	if c.watcher == nil {
+	if c.opts.Prompts == nil {
 		return
 	}
 	var message []byte
 	if len(c.requests) > 0 {
 		message = c.requests[0].frame
 	}
-	c.watcher.Leads(message)
+	c.opts.Prompts.Leads(message)
 }
 
 // reportSentLocked passes on a request that is sent to the current pod, unless it is the first.
 func (c *Calls) reportSentLocked(t *streamRequest) {
-	if c.watcher != nil && c.body.hasLeader {
-		c.watcher.Joins(t.frame)
+	if c.opts.Prompts != nil && c.body.hasLeader {
+		c.opts.Prompts.Joins(t.frame)
 	}
 	c.body.hasLeader = true
 }

@@ -199,3 +199,6 @@ func (c *Calls) chargeLocked(t *streamRequest, abandoned bool) {
 	}
 	t.charged, c.used = true, c.used.Plus(t.text.Usage())
 }
+
+// Usage implements [Answer].
+func (*Calls) Usage() usage.Tokens { return usage.Tokens{} }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
 // Account is a request's record while the request runs. The gateway passes it to the proxy in the
@@ -30,10 +29,8 @@ type Account struct {
 	// Progress, if not nil, is called when inferences finish while a gRPC stream stays open. Their tokens
 	// are not added to Record.
 	Progress func(Progress)
-	// SetPrompt, if not nil, makes req describe the prompt of a later message on a gRPC stream. Prefixes, if not nil,
-	// records the prompts of such messages that get no lease of their own. Any goroutine may use these two fields.
+	// SetPrompt, if not nil, makes req describe the prompt of a later message on a gRPC stream. Any goroutine may use it.
 	SetPrompt func(req *regions.Request, message []byte)
-	Prefixes  *prefix.Index
 
 	// HasOwnCache reports that the pod keeps the tenant's prompts apart from others'. Any goroutine may use it.
 	HasOwnCache atomic.Bool
