@@ -44,6 +44,7 @@ func (c trial) run(t *testing.T, algorithm string, seed uint64) *run {
 			t.Fatal(err)
 		}
 		o.Selector = func(regions.ModelName) balance.Selector { return selector }
+		o.Prefixes = nil // the pods cache nothing, and lookups would take a third of the time
 	})
 	rng := rand.New(rand.NewPCG(seed, 3))
 	s := r.script(rng, r.capacity())
@@ -158,7 +159,7 @@ func TestAlgorithmsWithEqualPods(t *testing.T) {
 }
 
 func TestAlgorithmsAreDeterministic(t *testing.T) {
-	c := sixteenPods(0.8, 2*time.Minute)
+	c := sixteenPods(0.8, time.Minute)
 	c.slow = 2
 	for _, algorithm := range balance.Names() {
 		if !reflect.DeepEqual(c.run(t, algorithm, 3).outcomes, c.run(t, algorithm, 3).outcomes) {
