@@ -18,6 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/dnsserver/delegation"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
 )
@@ -56,7 +57,7 @@ keys or routes do not load.`,
 			if generated, isOwn := settingsfile.Generated(v.File); isOwn && !home.IsAbsent(v.File) && !home.IsAbsent(generated) {
 				v.File = generated // own settings are only a part of a configuration
 			}
-			src.Warn = func(p config.Problem) { v.Warnings = append(v.Warnings, p) }
+			src.Warn = func(p strict.Problem) { v.Warnings = append(v.Warnings, p) }
 			if len(backends) > 0 {
 				src.Set = append(src.Set, "agent.backends="+strings.Join(backends, ","))
 			}
@@ -77,7 +78,7 @@ keys or routes do not load.`,
 				return v.reportErrors(cmd, fmt.Errorf("%s: %w", v.File, err))
 			}
 			if p := v.Running; p != nil && p.LeftOut != "" && !v.warnsOf(p.LeftOut) {
-				v.Warnings = append(v.Warnings, config.Problem{Source: v.File, What: "in the running rhumb " + p.Command + ", " + p.LeftOut, Remedy: roster.ExcessRemedy})
+				v.Warnings = append(v.Warnings, strict.Problem{Source: v.File, What: "in the running rhumb " + p.Command + ", " + p.LeftOut, Remedy: roster.ExcessRemedy})
 			}
 			if prints {
 				v.Settings = cfg.Effective()
@@ -137,21 +138,21 @@ type checkResult struct {
 	File     string           `json:"file"`
 	OK       bool             `json:"ok"`
 	Roles    []string         `json:"roles,omitempty"`
-	Problems []config.Problem `json:"problems,omitempty"`
-	Warnings []config.Problem `json:"warnings,omitempty"`
+	Problems []strict.Problem `json:"problems,omitempty"`
+	Warnings []strict.Problem `json:"warnings,omitempty"`
 	Settings config.Values    `json:"settings,omitempty"`
 	Running  *daemon.Pending  `json:"running,omitempty"`
 }
 
 // warnsOf reports whether a warning already has the given text.
 func (v checkResult) warnsOf(text string) bool {
-	return slices.ContainsFunc(v.Warnings, func(p config.Problem) bool { return p.What == text })
+	return slices.ContainsFunc(v.Warnings, func(p strict.Problem) bool { return p.What == text })
 }
 
 // String formats the result for a valid file, with any warnings first.
 func (v checkResult) String() string {
 	var b strings.Builder
-	b.WriteString(formatWarnings(mapSlice(v.Warnings, config.Problem.String)))
+	b.WriteString(formatWarnings(mapSlice(v.Warnings, strict.Problem.String)))
 	if v.Settings != nil {
 		b.WriteString(v.Settings.String() + "# ")
 	}
@@ -179,8 +180,8 @@ func describePending(p *daemon.Pending) string {
 // reportErrors prints the warnings and, with -o json, the problems. It returns err as a usage
 // error, so the problems always appear on stderr too.
 func (v checkResult) reportErrors(cmd *cobra.Command, err error) error {
-	cmd.PrintErr(formatWarnings(mapSlice(v.Warnings, config.Problem.String)))
-	var problems config.Problems
+	cmd.PrintErr(formatWarnings(mapSlice(v.Warnings, strict.Problem.String)))
+	var problems strict.Problems
 	if hasDetails := errors.As(err, &problems) || v.Running != nil; hasDetails && wantsJSON(cmd) {
 		v.Problems = problems
 		if err := show(cmd, v); err != nil {

@@ -30,15 +30,15 @@ type checker struct {
 	servers []server          // listeners seen so far, to detect port conflicts
 	disk    userfile.Disk     // opens the directories of output files
 
-	skip         bool            // do not read referenced files
-	now          time.Time       // time at which certificates must be valid
-	serving      bool            // see Source.Serving
-	onWarning    func(Problem)   // receives warnings
-	unreadable   map[string]bool // settings whose file cannot be read
-	certified    string          // the daemon that fleet.cert_file is for: "agent" or "director"
-	directorName string          // from fleet.cert_file
-	knownModels  []string        // see Source.Models
-	static       []sourcedRecord // the zone's valid static records
+	skip         bool                 // do not read referenced files
+	now          time.Time            // time at which certificates must be valid
+	serving      bool                 // see Source.Serving
+	onWarning    func(strict.Problem) // receives warnings
+	unreadable   map[string]bool      // settings whose file cannot be read
+	certified    string               // the daemon that fleet.cert_file is for: "agent" or "director"
+	directorName string               // from fleet.cert_file
+	knownModels  []string             // see Source.Models
+	static       []sourcedRecord      // the zone's valid static records
 }
 
 func (c *checker) all() {
@@ -97,9 +97,9 @@ func (c *checker) warn(path, what, remedy string) {
 }
 
 // at returns a problem attributed to the line, variable or flag that set path.
-func (c *checker) at(path, what, remedy string) Problem {
+func (c *checker) at(path, what, remedy string) strict.Problem {
 	if origin, ok := c.origin(path); ok {
-		return Problem{Source: origin, Path: path, What: what, Remedy: remedy}
+		return strict.Problem{Source: origin, Path: path, What: what, Remedy: remedy}
 	}
 	return c.doc.At(c.doc.Line(path), path, what, remedy)
 }
@@ -211,7 +211,7 @@ func (c *checker) emptyOrOneOf(path, value string, allowed ...string) {
 }
 
 // between checks a number, a duration or a size against its bounds.
-func between[T int | float64 | uint32 | Size | time.Duration](c *checker, path string, value, low, high T) {
+func between[T int | float64 | uint32 | strict.Size | time.Duration](c *checker, path string, value, low, high T) {
 	if value < low || value > high {
 		c.fail(path, short(value)+" is out of range", fmt.Sprintf("write a value from %s to %s", short(low), short(high)))
 	}

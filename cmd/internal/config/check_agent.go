@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -258,7 +259,7 @@ func (c *checker) probe(p Probe) {
 
 // limits rejects limits too low for any request to meet or too high to have an effect.
 func (c *checker) limits(l Limits) {
-	const kib, mib, gib = Size(1 << 10), Size(1 << 20), Size(1 << 30)
+	const kib, mib, gib = strict.Size(1 << 10), strict.Size(1 << 20), strict.Size(1 << 30)
 	between(c, "agent.limits.body", l.Body, kib, 16*gib)
 	between(c, "agent.limits.header", l.Header, 8*kib, mib)
 	between(c, "agent.limits.header_timeout", l.HeaderTimeout, time.Second, time.Minute)

@@ -258,7 +258,7 @@ func (c *checker) podFiles(a *Agent) {
 		if c.serving {
 			report = c.onWarning
 		}
-		var problems Problems
+		var problems strict.Problems
 		switch {
 		case errors.As(err, &problems):
 			for _, p := range problems {

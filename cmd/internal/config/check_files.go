@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/certificates/certseries"
 	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -296,7 +297,7 @@ func (c *checker) keys(a Auth) {
 		return
 	}
 	keys, err := keysfile.Load(a.KeysFile)
-	var problems Problems
+	var problems strict.Problems
 	switch {
 	case errors.As(err, &problems):
 		for _, p := range problems {

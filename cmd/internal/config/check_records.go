@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/acme"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -32,11 +33,11 @@ const (
 // sourcedRecord is a static record and the place that defines it.
 type sourcedRecord struct {
 	dnsserver.Record
-	place Problem // only Source, Line and Path are set
+	place strict.Problem // only Source, Line and Path are set
 }
 
 // problem returns a problem at the record's place.
-func (r sourcedRecord) problem(what, remedy string) Problem {
+func (r sourcedRecord) problem(what, remedy string) strict.Problem {
 	p := r.place
 	p.What, p.Remedy = what, remedy
 	return p
@@ -135,7 +136,7 @@ func (c *checker) fileRecords(z *Zone, zone *dnsserver.Zone) (served []sourcedRe
 	records, line, err := zone.ParseFile(text)
 	if err != nil {
 		what, remedy := splitRemedy(err, "write the record as NAME [TTL] [IN] TYPE DATA")
-		c.doc.Report(Problem{Source: z.File, Line: line, What: what, Remedy: remedy})
+		c.doc.Report(strict.Problem{Source: z.File, Line: line, What: what, Remedy: remedy})
 		return nil
 	}
 	if len(records) == 0 {
@@ -143,7 +144,7 @@ func (c *checker) fileRecords(z *Zone, zone *dnsserver.Zone) (served []sourcedRe
 	}
 	warned, seen := map[string]bool{}, map[string]bool{}
 	for _, record := range records {
-		r := sourcedRecord{record, Problem{Source: z.File, Line: record.Line}}
+		r := sourcedRecord{record, strict.Problem{Source: z.File, Line: record.Line}}
 		warnOnce := func(what, remedy string) {
 			if what != "" && !warned[what] {
 				warned[what] = true

@@ -1,5 +1,5 @@
 // Package config loads and validates the YAML configuration of agents and directors. An unknown
-// key, wrong unit, duplicate or invalid value is a [Problem] with a file, line, key and remedy. All
+// key, wrong unit, duplicate or invalid value is a [strict.Problem] with a file, line, key and remedy. All
 // problems are reported together.
 //
 // In increasing precedence, a value comes from the field's default tag, the file, the variable

@@ -3,6 +3,8 @@ package config
 import (
 	"net/netip"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 )
 
 // Agent holds the settings specific to agents.
@@ -216,9 +218,9 @@ type Pod struct {
 // run for as long as data flows.
 type Limits struct {
 	// Maximum request body.
-	Body Size `mapstructure:"body" default:"100MiB" reload:"live"`
+	Body strict.Size `mapstructure:"body" default:"100MiB" reload:"live"`
 	// Maximum request line and headers.
-	Header Size `mapstructure:"header" default:"32KiB"`
+	Header strict.Size `mapstructure:"header" default:"32KiB"`
 	// Time to receive the headers.
 	HeaderTimeout time.Duration `mapstructure:"header_timeout" default:"5s"`
 	// Time to connect to a pod or peer region.
@@ -262,11 +264,11 @@ type Limits struct {
 	// Maximum concurrent requests on an HTTP/2 connection or gRPC channel.
 	HTTP2Streams int `mapstructure:"http2_streams" default:"1000"`
 	// Most that an HTTP/2 or gRPC request can upload per round trip.
-	HTTP2Window Size `mapstructure:"http2_window" default:"16MiB"`
+	HTTP2Window strict.Size `mapstructure:"http2_window" default:"16MiB"`
 	// Memory for HTTP/2 and gRPC uploads that have arrived but not been read, over all connections.
-	HTTP2Buffer Size `mapstructure:"http2_buffer" default:"256MiB" reload:"live"`
+	HTTP2Buffer strict.Size `mapstructure:"http2_buffer" default:"256MiB" reload:"live"`
 	// Live memory above which new work is rejected. 0B means 80% of GOMEMLIMIT, if that is set.
-	Memory Size `mapstructure:"memory" default:"0B" reload:"live"`
+	Memory strict.Size `mapstructure:"memory" default:"0B" reload:"live"`
 }
 
 // Auth configures client authentication at the gateway.

@@ -3,6 +3,8 @@ package config
 import (
 	"net/netip"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 )
 
 // Director holds the settings specific to directors.
@@ -91,7 +93,7 @@ type Journal struct {
 	// File to write. Empty disables the journal.
 	Path string `mapstructure:"path"`
 	// Maximum size.
-	Size Size `mapstructure:"size" default:"256MiB"`
+	Size strict.Size `mapstructure:"size" default:"256MiB"`
 }
 
 // Geo configures how clients are located.

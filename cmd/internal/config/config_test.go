@@ -203,7 +203,7 @@ func TestLoadRefuses(t *testing.T) {
 func TestReportIsBounded(t *testing.T) {
 	_, err := Parse("rhumb.yaml", []byte(strings.Repeat("log: {}\n", 1000)), Source{SkipFiles: true})
 	const most = 50
-	var problems Problems
+	var problems strict.Problems
 	if !errors.As(err, &problems) || len(problems) != most+1 {
 		t.Fatalf("%d problems, want %d and a last line", len(problems), most)
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
@@ -102,7 +103,7 @@ func TestFileDiscoveryServing(t *testing.T) {
 	path := f.Write("rhumb.yaml", text)
 	var warned []string
 	for _, serving := range []bool{false, true} {
-		cfg, err := Load(path, Source{Now: atNoon, Serving: serving, Warn: func(p Problem) { warned = append(warned, plain(f, p.String())) }})
+		cfg, err := Load(path, Source{Now: atNoon, Serving: serving, Warn: func(p strict.Problem) { warned = append(warned, plain(f, p.String())) }})
 		if serving != (err == nil) {
 			t.Fatalf("serving %t: %v", serving, err)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 )
 
 // signed is a director configuration with a DNSSEC placeholder.
@@ -55,7 +56,7 @@ func TestZoneKeys(t *testing.T) {
 	} {
 		t.Run(test.dnssec, func(t *testing.T) {
 			var warned []string
-			cfg, err := Load(f.Write("rhumb.yaml", strings.Replace(signed, "DNSSEC", test.dnssec, 1)), Source{Now: atNoon, Warn: func(p Problem) { warned = append(warned, plain(f, p.String())) }})
+			cfg, err := Load(f.Write("rhumb.yaml", strings.Replace(signed, "DNSSEC", test.dnssec, 1)), Source{Now: atNoon, Warn: func(p strict.Problem) { warned = append(warned, plain(f, p.String())) }})
 			if all := strings.Join(warned, "\n"); (test.warns == "") != (all == "") || !strings.Contains(all, test.warns) {
 				t.Errorf("warned of %q, want %q", all, test.warns)
 			}

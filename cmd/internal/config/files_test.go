@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo/geotest"
 	"github.com/rhumb-lb/rhumb/internal/certificates/certseries"
 	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -69,7 +70,7 @@ func TestWarnings(t *testing.T) {
 			f.Write("none.yaml", "keys: []\n")
 			path := f.Write("rhumb.yaml", strings.NewReplacer("FLEET", c.fleet, "GATEWAY", c.gateway, "KEYS", c.keys, "gossip: {", "gossip: {"+c.links).Replace(served))
 			var warned []string
-			_, err := Load(path, Source{Now: atNoon, Serving: c.serving, Warn: func(p Problem) { warned = append(warned, plain(f, p.String())) }})
+			_, err := Load(path, Source{Now: atNoon, Serving: c.serving, Warn: func(p strict.Problem) { warned = append(warned, plain(f, p.String())) }})
 			all := strings.Join(warned, "\n")
 			if (c.warns == "") != (len(warned) == 0) || len(warned) > 1 || !strings.Contains(all, c.warns) {
 				t.Errorf("warnings:\n%s\nwant one with %q", all, c.warns)
@@ -87,7 +88,7 @@ func TestDaemonStartsAfterAllCertificatesHaveExpired(t *testing.T) {
 	const admin = "admin: {tls: {cert_file: GATEWAY.pem, key_file: GATEWAY.key}}\n"
 	path := f.Write("rhumb.yaml", strings.NewReplacer("FLEET", "eu-west", "GATEWAY", "gateway", "KEYS", "good.yaml").Replace(served+admin))
 	var warned string
-	src := Source{Now: func() time.Time { return noon.AddDate(200, 0, 0) }, Serving: true, Warn: func(p Problem) { warned += p.String() }}
+	src := Source{Now: func() time.Time { return noon.AddDate(200, 0, 0) }, Serving: true, Warn: func(p strict.Problem) { warned += p.String() }}
 	cfg, err := Load(path, src)
 	if err != nil {
 		t.Fatal(err)
@@ -137,7 +138,7 @@ func TestSeriesLastsUntilItsLastCertificate(t *testing.T) {
 	}
 	f.Write("gateway-expired.pem", string(certseries.Encode([][]byte{first.Leaf.Raw, second})))
 	path := f.Write("rhumb.yaml", strings.NewReplacer("FLEET", "eu-west", "GATEWAY", "gateway-expired", "KEYS", "good.yaml").Replace(served))
-	if _, err := Load(path, Source{Now: atNoon, Warn: func(p Problem) { t.Error(p) }}); err != nil {
+	if _, err := Load(path, Source{Now: atNoon, Warn: func(p strict.Problem) { t.Error(p) }}); err != nil {
 		t.Error(err)
 	}
 }
@@ -241,7 +242,7 @@ func TestModelsBeyondTheLimitAreNamed(t *testing.T) {
 		fmt.Fprintf(&text, "    - name: m%d\n", i)
 	}
 	var warned []string
-	_, err := Parse("rhumb.yaml", []byte(text.String()), Source{Warn: func(p Problem) { warned = append(warned, p.String()) }})
+	_, err := Parse("rhumb.yaml", []byte(text.String()), Source{Warn: func(p strict.Problem) { warned = append(warned, p.String()) }})
 	if err != nil || len(warned) != 1 || !strings.Contains(warned[0], "leaves out 2: m8192, m8193; unload") {
 		t.Errorf("got %q, %v", warned, err)
 	}

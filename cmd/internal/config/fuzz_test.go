@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 )
 
 // FuzzParse checks that Parse returns either a configuration or complete problems.
@@ -32,7 +34,7 @@ func FuzzParse(f *testing.F) {
 			}
 			return
 		}
-		var problems Problems
+		var problems strict.Problems
 		if !errors.As(err, &problems) || len(problems) == 0 {
 			t.Fatalf("not a list of problems: %v", err)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 )
 
 var rewrite = flag.Bool("update", false, "write the golden files of testdata/broken")
@@ -101,7 +102,7 @@ func TestInvalidConfigReports(t *testing.T) {
 			}
 			f := fixtureFiles(t)
 			_, err = Load(f.Write("rhumb.yaml", string(data)), Source{Now: atNoon})
-			var problems Problems
+			var problems strict.Problems
 			if !errors.As(err, &problems) {
 				t.Fatalf("got %v, want problems", err)
 			}

@@ -20,15 +20,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
 )
 
-// Problem is one configuration error or warning.
-type Problem = strict.Problem
-
-// Problems is the list of errors returned by [Load] and [Parse].
-type Problems = strict.Problems
-
-// Size is a number of bytes. It is written with its unit, as in "64KiB".
-type Size = strict.Size
-
 // Source holds the inputs to loading other than the file itself.
 type Source struct {
 	// Environ is in the format of os.Environ. Only RHUMB_ variables are read.
@@ -50,7 +41,7 @@ type Source struct {
 	// Models names models that the fleet serves, to warn of static records that would hide them.
 	Models []string
 	// Warn, if set, receives warnings.
-	Warn func(Problem)
+	Warn func(strict.Problem)
 	// Now is the clock for certificate validity. It defaults to time.Now.
 	Now func() time.Time
 	// Previous, if set, is the configuration being replaced. Unchanged GeoIP databases are then not
@@ -65,7 +56,7 @@ type Flag struct{ Name, Path, Value string }
 const maxFile = 4 << 20
 
 // Load reads and validates a configuration. Its sources are, in increasing precedence: the file at path, the operator's own
-// file beside that, the environment, and flags. An empty path means that there are no files. The error is [Problems] or an
+// file beside that, the environment, and flags. An empty path means that there are no files. The error is [strict.Problems] or an
 // I/O error.
 func Load(path string, src Source) (*Config, error) {
 	if path == "" {
@@ -105,7 +96,7 @@ func readConfig(path string) ([]byte, error) {
 }
 
 // Parse validates the contents of a configuration file. name appears in messages, and its directory
-// is the base of relative paths. The error is [Problems].
+// is the base of relative paths. The error is [strict.Problems].
 func Parse(name string, data []byte, src Source) (*Config, error) {
 	return parse(strict.New(name, reflect.TypeFor[Config]()), name, data, src)
 }
@@ -152,7 +143,7 @@ func parse(doc *strict.Document, name string, data []byte, src Source) (*Config,
 		c.now = src.Now()
 	}
 	if c.onWarning == nil {
-		c.onWarning = func(Problem) {}
+		c.onWarning = func(strict.Problem) {}
 	}
 	c.all()
 	if err := doc.Err(); err != nil {

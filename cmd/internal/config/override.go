@@ -45,7 +45,7 @@ func applySettings(v *viper.Viper, doc *strict.Document, src Source) map[string]
 		case known:
 			apply(v, doc, origins, "env "+name, s, text)
 		case looksLikeSetting(name, names):
-			doc.Report(Problem{Source: "env " + name, What: "no such setting", Remedy: envRemedy(name, names)})
+			doc.Report(strict.Problem{Source: "env " + name, What: "no such setting", Remedy: envRemedy(name, names)})
 		}
 	}
 	for _, entry := range src.Set {
@@ -53,9 +53,9 @@ func applySettings(v *viper.Viper, doc *strict.Document, src Source) map[string]
 		s, known := byPath[path]
 		switch {
 		case !found:
-			doc.Report(Problem{Source: "flag --set", What: "no \"=\" in " + strict.QuoteKey(entry), Remedy: "write --set zone.ttl=30s"})
+			doc.Report(strict.Problem{Source: "flag --set", What: "no \"=\" in " + strict.QuoteKey(entry), Remedy: "write --set zone.ttl=30s"})
 		case !known:
-			doc.Report(Problem{Source: "flag --set", Path: strict.QuoteKey(path), What: "no such setting", Remedy: "use the full path of a setting, like zone.ttl"})
+			doc.Report(strict.Problem{Source: "flag --set", Path: strict.QuoteKey(path), What: "no such setting", Remedy: "use the full path of a setting, like zone.ttl"})
 		default:
 			apply(v, doc, origins, "flag --set", s, text)
 		}
@@ -71,7 +71,7 @@ func apply(v *viper.Viper, doc *strict.Document, origins map[string]string, sour
 	path := s.Path
 	fail := func(what, remedy string) {
 		doc.Taint(path)
-		doc.Report(Problem{Source: source, Path: path, What: what, Remedy: remedy})
+		doc.Report(strict.Problem{Source: source, Path: path, What: what, Remedy: remedy})
 	}
 	if role := section(path); (role == "agent" || role == "director") && !doc.Has(role) {
 		fail("the file has no section "+role, "add the section or unset this")

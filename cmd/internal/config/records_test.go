@@ -8,6 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo/geotest"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/director/node/statefile"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 )
 
 // loadDirector loads text and the given files. It returns the director's options, and the warnings
@@ -18,7 +19,7 @@ func loadDirector(t *testing.T, text string, files map[string]string) (o node.Op
 	for name, content := range files {
 		f.Write(name, content)
 	}
-	cfg, err := Load(f.Write("rhumb.yaml", text), Source{Now: atNoon, Warn: func(p Problem) { report += "warning: " + p.String() + "\n" }})
+	cfg, err := Load(f.Write("rhumb.yaml", text), Source{Now: atNoon, Warn: func(p strict.Problem) { report += "warning: " + p.String() + "\n" }})
 	if err != nil {
 		return o, plain(f, report+err.Error())
 	}
@@ -167,7 +168,7 @@ func TestStaticRecordAtModelLabel(t *testing.T) {
     - {name: www, type: A, value: 192.0.2.8}`, ""))
 	var got []string
 	src := Source{Now: atNoon, Set: []string{"director.state_file=" + f.Path("ns1.state")}, Models: []string{"Mistral_7B"}}
-	src.Warn = func(p Problem) { got = append(got, p.Path+": "+p.What) }
+	src.Warn = func(p strict.Problem) { got = append(got, p.Path+": "+p.What) }
 	if _, err := Load(path, src); err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 )
 
 const standaloneAgent = `agent:
@@ -13,7 +15,7 @@ const standaloneAgent = `agent:
 `
 
 func TestAgentWithoutFleetSettings(t *testing.T) {
-	cfg, err := Parse("agent.yaml", []byte(standaloneAgent), Source{Warn: func(p Problem) { t.Error(p) }})
+	cfg, err := Parse("agent.yaml", []byte(standaloneAgent), Source{Warn: func(p strict.Problem) { t.Error(p) }})
 	if err != nil {
 		t.Fatal(err)
 	}

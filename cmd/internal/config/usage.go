@@ -3,6 +3,7 @@ package config
 import (
 	"net/url"
 
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
@@ -12,7 +13,7 @@ type Usage struct {
 	// directory. With off, which suits a read-only container, the totals start from zero with each run.
 	File string `mapstructure:"file" file:"output"`
 	// Size at which the file is rotated.
-	MaxSize Size `mapstructure:"max_size" default:"64MiB"`
+	MaxSize strict.Size `mapstructure:"max_size" default:"64MiB"`
 	// Number of rotated files to keep; 0 keeps all.
 	MaxFiles int `mapstructure:"max_files" default:"10"`
 	// Asks engines for the token counts of streams whose clients did not, and removes them from the responses.

@@ -27,6 +27,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/telemetry"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
@@ -142,8 +143,8 @@ func (k *daemonEnv) useCredentials(cfg *config.Config, c credentials, apply func
 
 // load reads the configuration and sets up logging and metrics.
 func (r role[O]) load(logTo io.Writer, file string, src config.Source) (*config.Config, *daemonEnv, error) {
-	var warnings config.Problems
-	src.Serving, src.Warn = true, func(p config.Problem) { warnings = append(warnings, p) }
+	var warnings strict.Problems
+	src.Serving, src.Warn = true, func(p strict.Problem) { warnings = append(warnings, p) }
 	cfg, err := config.Load(file, src)
 	if err != nil {
 		return nil, nil, err
@@ -177,7 +178,7 @@ func (r role[O]) load(logTo io.Writer, file string, src config.Source) (*config.
 	return cfg, k, nil
 }
 
-func (k *daemonEnv) warn(p config.Problem) {
+func (k *daemonEnv) warn(p strict.Problem) {
 	k.log.Warn("configuration problem found", "warning", p.String())
 }
 

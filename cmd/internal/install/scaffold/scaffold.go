@@ -26,6 +26,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
@@ -164,7 +165,7 @@ func Run(dir string, change Change, now time.Time) (*Result, error) {
 // checkConfigs validates every daemon's configuration as rhumb check config does, with the key files in
 // keysPath. It stops at the first invalid daemon, because the others usually have the same problem.
 func (s *Spec) checkConfigs(keysPath string, src config.Source) (warnings []string, err error) {
-	src.Warn = func(p config.Problem) {
+	src.Warn = func(p strict.Problem) {
 		if text := describe(p); !slices.Contains(warnings, text) {
 			warnings = append(warnings, text)
 		}
@@ -178,7 +179,7 @@ func (s *Spec) checkConfigs(keysPath string, src config.Source) (warnings []stri
 			return nil, err
 		}
 		_, err = config.Parse(filepath.Join(keysPath, m.Daemon+".yaml"), text, src)
-		if problems, ok := errors.AsType[config.Problems](err); ok {
+		if problems, ok := errors.AsType[strict.Problems](err); ok {
 			var all []error
 			for _, p := range problems {
 				all = append(all, fmt.Errorf("%s: %s", m.Name, describe(p)))
@@ -193,6 +194,6 @@ func (s *Spec) checkConfigs(keysPath string, src config.Source) (warnings []stri
 }
 
 // describe formats a problem without its position, because the checked text is not in a file.
-func describe(p config.Problem) string {
+func describe(p strict.Problem) string {
 	return fmt.Sprintf("%s: %s; %s", p.Path, p.What, p.Remedy)
 }
