@@ -4,7 +4,7 @@
 // that no other supersedes. Adding to a set is commutative and idempotent, so members that have received the same changes
 // agree, whatever the order. A [Batch] is the signed form, and a [File] keeps a set across restarts.
 //
-// batch.go also limits what a job's credential may sign. Package withdrawal ranks concurrent changes to one key.
+// batch.go also limits what a job's credential may sign. [keyring.Weight] ranks concurrent changes to one key.
 package changeset
 
 import (
@@ -177,7 +177,7 @@ func (c *Change) displaces(other *Change) bool {
 }
 
 // compare orders concurrent changes, the prevailing one first. A removal prevails over every change that was not made
-// in view of it or of a later removal. Package withdrawal ranks the others.
+// in view of it or of a later removal. [keyring.Weight] ranks the others.
 func (c *Change) compare(other *Change) int {
 	removes := func(c *Change) int {
 		if c.Remove {

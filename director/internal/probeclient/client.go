@@ -4,7 +4,7 @@
 // the TLS session, which takes a quarter of the bytes of a full handshake. It avoids http.Transport, which keeps dialing
 // after cancellation and would pile up two minutes of dials to an unresponsive region.
 //
-// Package probepolicy decides when a probe needs a new connection. nat.go probes the director's own machine behind NAT.
+// mind.NeedsConnection decides when a probe needs a new connection. nat.go probes the director's own machine behind NAT.
 package probeclient
 
 import (

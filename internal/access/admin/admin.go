@@ -1,6 +1,8 @@
 // Package admin implements the HTTP server behind the daemons' admin APIs: JSON
 // handlers, /metrics, /healthz and /readyz. It rejects cross-site browser requests, and
 // listens only on loopback unless it has TLS and a token.
+//
+// [LiveTLS] lets it and the daemons' other servers replace their certificates.
 package admin
 
 import (

@@ -6,11 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// This file provides a server TLS configuration that can be replaced at
-// run time without affecting established connections.
-
-// LiveTLS holds a TLS configuration that can be replaced. Its zero value has TLS
-// disabled.
+// LiveTLS holds a server's TLS configuration, which can be replaced without affecting established
+// connections. Its zero value has TLS disabled.
 type LiveTLS struct {
 	current atomic.Pointer[tls.Config]
 }
@@ -19,7 +16,7 @@ type LiveTLS struct {
 // listener.
 var ErrTLSSwitched = errors.New("only a restart can switch TLS on or off")
 
-// NewLiveTLS returns a Config that holds c. Nil disables TLS.
+// NewLiveTLS returns a LiveTLS that holds c. Nil disables TLS.
 func NewLiveTLS(c *tls.Config) *LiveTLS {
 	var l LiveTLS
 	l.current.Store(c)

@@ -1,5 +1,6 @@
 // Package keyring verifies a gateway's API keys and enforces their model, region and rate
-// limits. It stores only a keyed hash of each secret.
+// limits. It stores only a keyed hash of each secret. withdrawal.go decides between concurrent
+// changes to a key.
 package keyring
 
 import (

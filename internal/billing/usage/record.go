@@ -1,5 +1,7 @@
 // Package usage defines the record that a gateway keeps of each request, and what agents report to
 // directors about those records: daily totals, recent requests and their statistics. It performs no I/O.
+//
+// pricing.go describes how a record was priced, and usersource.go and username.go how it gets its end user.
 package usage
 
 import (

@@ -15,7 +15,7 @@ import (
 )
 
 // This file decides which model serves a request that names an alias, a weighted split or a
-// model with a fallback. Its functions have no side effects.
+// model with a fallback.
 
 // Route maps the name that clients send to the models that serve it. Those models are the engines' own:
 // a route never leads to another route.
@@ -154,18 +154,6 @@ func (r *Route) Find(allows Allows, matches func(Target) bool) (Target, bool) {
 
 // Routes holds routes by name. It must not be modified once it is in use.
 type Routes map[regions.ModelName]*Route
-
-// NewRoutes indexes routes. It returns nil if there are none.
-func NewRoutes(routes []Route) Routes {
-	if len(routes) == 0 {
-		return nil
-	}
-	t := make(Routes, len(routes))
-	for _, r := range routes {
-		t[r.Name] = &r
-	}
-	return t
-}
 
 // Lists reports whether a key lists model under any spelling.
 func (t Routes) Lists(allows Allows, model regions.ModelName) bool {

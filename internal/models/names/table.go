@@ -6,7 +6,8 @@
 //   - table.go: looking a name up.
 //   - build.go: combining the regions' listings, and remembering what has left them.
 //   - fleet.go: taking the listings from gossip.
-//   - routes.go: the operator's routes, and the names by which a request is priced.
+//   - route.go: choosing the model behind an alias, a split or a fallback.
+//   - routes.go: the operator's routes in a table, and the names by which a request is priced.
 //   - rights.go: what an API key may use.
 //   - holders.go: the regions that can serve a request.
 //   - reach.go: a request that is bound to regions which lack its model.

@@ -79,10 +79,6 @@ type Destination struct {
 	// Quiet means that it has held the request for seconds without any output. A stalled pod that has just passed its
 	// checks again is quiet, although it is not yet [Silent].
 	Quiet bool
-	// Wanted is always false. Other programs can read it from the result of pool.Lease.Condition.
-	//
-	// Deprecated: No decision depends on it.
-	Wanted bool
 }
 
 // Mobility says how a request could be served elsewhere.

@@ -2,7 +2,7 @@
 // reads it, [Format] writes it, and [File.Plan] compares it with a store. The package performs no I/O.
 //
 // A plan revives no revoked key, and a pruned or disabled one only if the file says so.
-// It relies on the marks of package keysfile and, in a fleet, on package fleetchange.
+// It relies on the marks of package keysfile and, in a fleet, on package changeset.
 package accessfile
 
 import (
