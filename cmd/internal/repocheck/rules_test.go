@@ -51,8 +51,10 @@ func TestCheckImports(t *testing.T) {
 		{"cmd/rhumb", "github.com/spf13/cobra", ""},
 		{"cmd/rhumb", m + "simulations/demo/live", ""},
 		{"simulations/demo/live", m + "simulations", ""},
-		{"regions/internal/new", m + "regions/pool", ""},
-		{"regions/gateway", m + "regions/internal/new", ""},
+		{"gossip", m + "regions", ""},
+		{"gossip/wire", m + "regions/formats/peek", "only the shared types"},
+		{"internal/billing/usage", m + "regions/pool", "only the shared types"},
+		{"regions/gateway", m + "internal/billing/usage", ""},
 	} {
 		got := strings.Join(CheckImports([]Package{{ImportPath: m + test.from, Imports: []string{test.imported}}}), "\n")
 		if (got == "") != (test.rule == "") || !strings.Contains(got, test.rule) {
