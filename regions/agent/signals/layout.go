@@ -5,24 +5,14 @@ import (
 	"net/netip"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
 
-// layoutReader is an [Asker] that can also read a Triton model's configuration.
-type layoutReader interface {
-	Layout(ctx context.Context, at netip.AddrPort, model regions.ModelName) (modelconfig.Layout, error)
-}
-
 // refreshLayout reads a model's layout. After an error, the previous one still applies.
 func (s *Signals) refreshLayout(ctx context.Context, w *watch, at netip.AddrPort, name regions.ModelName) {
-	reader, ok := s.asker.(layoutReader)
-	if !ok {
-		return
-	}
 	within, cancel := context.WithTimeout(ctx, s.options.Timeout)
 	defer cancel()
-	layout, err := reader.Layout(within, at, name)
+	layout, err := s.asker.Layout(within, at, name)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m := w.models[name]

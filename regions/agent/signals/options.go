@@ -10,17 +10,19 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
 
-// Asker fetches metrics and fingerprints from pods. [triton.Client] implements
-// it.
+// Asker fetches metrics and the descriptions of models from pods.
 type Asker interface {
 	// Metrics scrapes the metrics server at an address.
 	Metrics(ctx context.Context, at netip.AddrPort) (triton.Metrics, error)
 	// Fingerprint identifies the version and configuration of a model on the
 	// server at an address.
 	Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error)
+	// Layout reads a Triton model's batching configuration.
+	Layout(ctx context.Context, at netip.AddrPort, model regions.ModelName) (modelconfig.Layout, error)
 }
 
 // Options configure [Signals]. Start from [DefaultOptions].

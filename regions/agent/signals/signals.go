@@ -5,20 +5,14 @@ package signals
 
 import (
 	"context"
-	"math/rand/v2"
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
 
 const (
-	// jitter is the maximum fraction by which a scrape interval is shortened, to
-	// desynchronize pods.
-	jitter = 0.1
-
 	// countsTTL is how long in-flight counts are cached. They only distinguish
 	// busy from idle pods, and fetching them takes the pool's lock.
 	countsTTL = 500 * time.Millisecond
@@ -37,7 +31,6 @@ type Signals struct {
 	asker     Asker
 	metrics   *metrics
 	scrapeSem chan struct{} // limits concurrent scrapes
-	added     chan struct{} // signals that watches may have new entries; capacity 1
 
 	mu      sync.Mutex // guards the fields below; acquire before watch.mu
 	watches map[regions.PodID]*watch
@@ -47,12 +40,12 @@ type Signals struct {
 	counted time.Time             // guarded by countMu
 }
 
-// New returns a Signals that queries pods through asker. Scraping starts with
-// [Signals.Run], unless the caller has a schedule of its own for [Signals.Refresh].
+// New returns a Signals that queries pods through asker. It has no schedule of its own: call
+// [Signals.Refresh] for each pod at least every [Options.Busy].
 func New(o Options, asker Asker) *Signals {
 	o.complete()
 	s := &Signals{
-		options: o, asker: asker, scrapeSem: make(chan struct{}, o.Concurrency), added: make(chan struct{}, 1),
+		options: o, asker: asker, scrapeSem: make(chan struct{}, o.Concurrency),
 		watches: map[regions.PodID]*watch{},
 	}
 	s.metrics = newMetrics(s)
@@ -60,28 +53,6 @@ func New(o Options, asker Asker) *Signals {
 		o.Registry.MustRegister(s.metrics)
 	}
 	return s
-}
-
-// Run scrapes pods until ctx is canceled, waits for running scrapes and returns
-// nil. Call it only once.
-func (s *Signals) Run(ctx context.Context) error {
-	var all sync.WaitGroup
-	defer all.Wait()
-	for {
-		s.mu.Lock()
-		for _, w := range s.watches {
-			if !w.running {
-				w.running = true
-				all.Go(func() { s.watch(ctx, w) })
-			}
-		}
-		s.mu.Unlock()
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-s.added:
-		}
-	}
 }
 
 // SetPods replaces the pod set. State is kept while a pod's ID and address stay
@@ -107,10 +78,9 @@ func (s *Signals) SetPods(pods []regions.Pod) {
 		}
 	}
 	s.watches = next
-	wakeup.Notify(s.added)
 }
 
-// Changed records a health state change. The model's fingerprint is fetched
+// Changed records a health state change. The model's fingerprint is due
 // when the pod enters rotation. It is cleared when the pod leaves, because the
 // pod may return with a different version.
 func (s *Signals) Changed(pod regions.PodID, model regions.ModelName, to regions.PodState) {
@@ -129,10 +99,7 @@ func (s *Signals) Changed(pod regions.PodID, model regions.ModelName, to regions
 		return
 	}
 	m.taking, m.fetched = takes, time.Time{}
-	switch {
-	case takes:
-		wakeup.Notify(w.wake)
-	case m.fingerprint != (regions.Fingerprint{}):
+	if !takes && m.fingerprint != (regions.Fingerprint{}) {
 		m.last, m.fingerprint = m.fingerprint, regions.Fingerprint{}
 		s.publishLocked(w, model, m, s.options.Now())
 	}
@@ -221,12 +188,10 @@ func (s *Signals) busy(id regions.PodID) bool {
 // Refresh fetches the metrics and fingerprints of a pod that are due. Calls for one pod take turns, so that
 // one does what a canceled one has left.
 func (s *Signals) Refresh(ctx context.Context, pod regions.PodID) {
-	if w := s.find(pod); w != nil {
-		s.refresh(ctx, w)
+	w := s.find(pod)
+	if w == nil {
+		return
 	}
-}
-
-func (s *Signals) refresh(ctx context.Context, w *watch) {
 	select {
 	case <-ctx.Done():
 		return
@@ -244,25 +209,4 @@ func (s *Signals) refresh(ctx context.Context, w *watch) {
 	s.scrape(ctx, w)
 	s.refreshFingerprints(ctx, w)
 	s.updateSlots(w)
-}
-
-// watch runs the scrape loop for one pod.
-func (s *Signals) watch(ctx context.Context, w *watch) {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-w.ended:
-			return
-		case <-w.wake:
-		case <-timer.C:
-		}
-		s.refresh(ctx, w)
-		if ctx.Err() != nil {
-			return
-		}
-		timer.Reset(s.options.Busy - time.Duration(rand.Float64()*jitter*float64(s.options.Busy)))
-	}
 }

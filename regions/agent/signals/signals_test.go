@@ -15,9 +15,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/signals"
+	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
 
@@ -88,6 +90,10 @@ func (w *world) Fingerprint(_ context.Context, at netip.AddrPort, model regions.
 	return mark, nil
 }
 
+func (*world) Layout(context.Context, netip.AddrPort, regions.ModelName) (modelconfig.Layout, error) {
+	return modelconfig.Layout{}, nil
+}
+
 func (w *world) learn(pod regions.PodID, model regions.ModelName, f regions.Facts) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -113,8 +119,32 @@ func (w *world) scraped(at string) []time.Duration {
 // wait lets virtual time pass.
 func wait(d time.Duration) { <-time.After(d); synctest.Wait() }
 
+// scraper refreshes each pod as an agent's rounds of checks do: at once, after a change of health, and at intervals.
+type scraper struct {
+	*signals.Signals
+	start func(pod regions.PodID, wake <-chan struct{})
+	wakes map[regions.PodID]chan struct{}
+}
+
+func (s *scraper) SetPods(pods []regions.Pod) {
+	s.Signals.SetPods(pods)
+	for _, p := range pods {
+		if s.wakes[p.ID] == nil {
+			s.wakes[p.ID] = make(chan struct{}, 1)
+			s.start(p.ID, s.wakes[p.ID])
+		} else {
+			wakeup.Notify(s.wakes[p.ID])
+		}
+	}
+}
+
+func (s *scraper) Changed(pod regions.PodID, model regions.ModelName, to regions.PodState) {
+	s.Signals.Changed(pod, model, to)
+	wakeup.Notify(s.wakes[pod])
+}
+
 // run starts signals in the bubble and stops them at the test's end.
-func run(t *testing.T, w *world, o signals.Options) *signals.Signals {
+func run(t *testing.T, w *world, o signals.Options) *scraper {
 	t.Helper()
 	o.OnFacts = w.learn
 	o.InFlight = func() map[regions.PodID]int {
@@ -126,16 +156,21 @@ func run(t *testing.T, w *world, o signals.Options) *signals.Signals {
 		}
 		return out
 	}
-	s := signals.New(o, w)
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-ended; err != nil {
-			t.Errorf("Run: %v", err)
-		}
-	})
+	s := &scraper{Signals: signals.New(o, w), wakes: map[regions.PodID]chan struct{}{}}
+	var loops sync.WaitGroup
+	t.Cleanup(loops.Wait)
+	s.start = func(pod regions.PodID, wake <-chan struct{}) {
+		loops.Go(func() {
+			for t.Context().Err() == nil {
+				s.Refresh(t.Context(), pod)
+				select {
+				case <-t.Context().Done():
+				case <-wake:
+				case <-time.After(signals.DefaultOptions().Busy * 95 / 100):
+				}
+			}
+		})
+	}
 	return s
 }
 
@@ -178,18 +213,18 @@ func TestPodsMetrics(t *testing.T) {
 	other.Models = moved.Models[1:]
 	virtualtime.Test(t, func(t *testing.T) {
 		w, registry := newWorld(), prometheus.NewRegistry()
-		says := func(at, page string) func(*signals.Signals) {
-			return func(*signals.Signals) { w.with(func() { w.pages[at] = page }) }
+		says := func(at, page string) func(*scraper) {
+			return func(*scraper) { w.with(func() { w.pages[at] = page }) }
 		}
-		set := func(pods ...regions.Pod) func(*signals.Signals) {
-			return func(s *signals.Signals) { s.SetPods(pods) }
+		set := func(pods ...regions.Pod) func(*scraper) {
+			return func(s *scraper) { s.SetPods(pods) }
 		}
 		w.pages = map[string]string{oneAt: busyPage(.5, 3), twoAt: busyPage(.25, 0), movedAt: busyPage(1, 7)}
 		s := run(t, w, signals.Options{Registry: registry})
 		const mistral = pending + `{model="mistral",pod="one"} 2`
 		for _, step := range []struct {
 			what  string
-			do    func(*signals.Signals)
+			do    func(*scraper)
 			after time.Duration
 			want  []string
 		}{
@@ -622,14 +657,12 @@ func TestCanceledScrapesAreNotFailures(t *testing.T) {
 		w, registry := newWorld(), prometheus.NewRegistry()
 		w.hangs[oneAt] = true
 		s := signals.New(signals.Options{Registry: registry}, w)
-		s.SetPods([]regions.Pod{pod("one", 1)}) // before Run
+		s.SetPods([]regions.Pod{pod("one", 1)})
 		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error, 1)
-		go func() { ended <- s.Run(ctx) }()
-		wait(second)
-		cancel()
-		if err := <-ended; err != nil || w.running != 0 || len(w.scrapes) != 1 {
-			t.Errorf("%v, %d readings are left of %d", err, w.running, len(w.scrapes))
+		time.AfterFunc(second, cancel)
+		s.Refresh(ctx, "one")
+		if w.running != 0 || len(w.scrapes) != 1 {
+			t.Errorf("%d readings are left of %d", w.running, len(w.scrapes))
 		}
 		expect(t, "ended", registry, []string{"rhumb_pod_scrape_failures_total 0"}, "rhumb_pod_scrape_failures_total")
 	})

@@ -15,10 +15,8 @@ import (
 
 // watch holds the scrape state of one pod.
 type watch struct {
-	wake    chan struct{} // capacity 1: a fingerprint is due
-	turn    chan struct{} // capacity 1: a refresh is running
-	ended   chan struct{}
-	running bool // Run has started its loop; guarded by Signals.mu
+	turn  chan struct{} // capacity 1: a refresh is running
+	ended chan struct{}
 
 	mu        sync.Mutex // guards the fields below and serializes OnFacts
 	pod       regions.Pod
@@ -59,7 +57,6 @@ const maxReported = 1 << 16
 
 func newWatch(pod regions.Pod) *watch {
 	w := &watch{
-		wake:   make(chan struct{}, 1),
 		turn:   make(chan struct{}, 1),
 		ended:  make(chan struct{}),
 		models: map[regions.ModelName]*model{},
