@@ -153,16 +153,16 @@ func (a *Agent) assembleProbes() {
 	if o.Probe.LetSleep {
 		a.letSleep(&probes)
 	}
-	a.runner = probe.NewRunner(probes, nil)
+	a.runner = probe.NewRunner(probes)
 }
 
 // probeTimeouts returns the timeouts of health checks.
 func (o *Options) probeTimeouts() inventory.Timeouts {
-	defaults := probe.DefaultOptions()
+	reach := probe.ReachTimeout
 	if o.Standalone {
-		defaults.Timeout = defaults.PortsTimeout // a standalone agent's pods may be far away
+		reach = probe.AnswerTimeout // a standalone agent's pods may be far away
 	}
-	return inventory.Timeouts{Reach: cmp.Or(o.Probe.Timeout, defaults.Timeout), Answer: max(o.Probe.Timeout, defaults.PortsTimeout)}
+	return inventory.Timeouts{Reach: cmp.Or(o.Probe.Timeout, reach), Answer: max(o.Probe.Timeout, probe.AnswerTimeout)}
 }
 
 // assembleGateway creates the request path: connection guard, gateway, proxy

@@ -46,7 +46,7 @@ func (x *prober) schedule(after time.Duration) {
 func (x *prober) probe() {
 	c := &x.agent.w.clock
 	x.probed, x.busy = c.Time(), true
-	sight, took := x.pod.probeResult(probe.DefaultOptions().Timeout)
+	sight, took := x.pod.probeResult(probe.ReachTimeout)
 	c.After(took, func() {
 		x.busy = false
 		if x.ended || x.agent.ended {

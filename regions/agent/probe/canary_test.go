@@ -296,7 +296,8 @@ func TestHealthIsPerModel(t *testing.T) {
 			defer mu.Unlock()
 			states[model] = to
 		}
-		r := probe.NewRunner(o, models)
+		o.Round = roundOf(models)
+		r := probe.NewRunner(o)
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- r.Run(ctx) }()

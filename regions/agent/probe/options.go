@@ -22,15 +22,8 @@ type Prober interface {
 // Options configure a [Runner].
 type Options struct {
 	Policy Policy
-	// Timeout is how long a probe waits for a response.
-	Timeout time.Duration
-	// Ports, if not nil, is a second prober that runs after each probe that finds the model ready.
-	// It checks the pod's other ports, which may respond more slowly.
-	Ports Prober
-	// PortsTimeout is how long Ports waits for a response.
-	PortsTimeout time.Duration
-	// Round, if not nil, replaces the prober, Ports, their timeouts and Concurrency. It checks a whole pod, even one
-	// without models, and passes each model's result to report as soon as it is known. Zero means inconclusive.
+	// Round is required. It checks a whole pod, even one without models, and passes each model's result to report as soon
+	// as it is known. Zero means inconclusive.
 	Round func(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight))
 	// Activity, if not nil, returns the number of requests on a pod and the time since its last output. A healthy pod's
 	// rounds are then up to 2 s apart while it delivers output, or has no requests in a pool of over 250 pods.
@@ -38,8 +31,6 @@ type Options struct {
 	// After holds slower work that follows a pod's rounds, even postponed ones, without delaying them. Rounds that end
 	// while a function is running lead to one more call.
 	After []func(context.Context, regions.PodID)
-	// Concurrency is how many probes run at a time.
-	Concurrency int
 	// Canary runs the synthetic inference probes scheduled by [Policy.Canary].
 	// Nil disables them.
 	Canary Prober
@@ -63,20 +54,20 @@ type Options struct {
 	Registry *prometheus.Registry
 }
 
-// DefaultOptions returns the defaults. With a 400 ms timeout, each probe ends
-// before the next is due, and a hung pod is detected within 1.3 s (one interval
-// plus two timeouts). A concurrency of 256 lets that many pods hang without
-// delaying each other's probes, at the cost of 256 file descriptors.
-//
-// PortsTimeout is 2 s, because most OpenAI servers run one event loop, which a large prompt blocks
-// while it is parsed.
+// The default timeouts of the checks in a round.
+const (
+	// ReachTimeout lets each probe end before the next is due. A hung pod is then detected within 1.3 s (one interval plus
+	// two timeouts).
+	ReachTimeout = 400 * time.Millisecond
+	// AnswerTimeout is longer, because most OpenAI servers run one event loop, which a large prompt blocks while it is parsed.
+	AnswerTimeout = 2 * time.Second
+)
+
+// DefaultOptions returns the defaults.
 //
 // A canary gets 10 s, ample for one token from a short prompt on an idle pod. A
 // concurrency of 32 allows 3 canaries per second if all of them hang, and
 // hundreds otherwise.
 func DefaultOptions() Options {
-	return Options{
-		Policy: DefaultPolicy(), Timeout: 400 * time.Millisecond, Concurrency: 256,
-		PortsTimeout: 2 * time.Second, CanaryTimeout: 10 * time.Second, CanaryConcurrency: 32,
-	}
+	return Options{Policy: DefaultPolicy(), CanaryTimeout: 10 * time.Second, CanaryConcurrency: 32}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/internal/net/probetimeout"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
@@ -31,9 +30,7 @@ const (
 // round at a time, so a slow pod does not delay the others.
 type Runner struct {
 	options   Options
-	prober    Prober
 	metrics   *metrics
-	probeSem  chan struct{} // limits concurrent probes
 	canarySem chan struct{} // limits concurrent canaries
 	added     chan struct{} // signals new entries in fresh; capacity 1
 
@@ -42,9 +39,8 @@ type Runner struct {
 	fresh   []func(context.Context) // loops not yet started
 }
 
-// NewRunner returns a runner that uses prober, which may be nil if [Options.Round] is set. Probing starts with
-// [Runner.Run].
-func NewRunner(o Options, prober Prober) *Runner {
+// NewRunner returns a runner. Probing starts with [Runner.Run].
+func NewRunner(o Options) *Runner {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.OnChange == nil {
 		o.OnChange = func(regions.PodID, regions.ModelName, regions.PodState, regions.PodState, string) {}
@@ -56,22 +52,14 @@ func NewRunner(o Options, prober Prober) *Runner {
 		o.OnSuspect = func(regions.PodID, regions.ModelName, bool) {}
 	}
 	d := DefaultOptions()
-	o.Concurrency = cmp.Or(max(0, o.Concurrency), d.Concurrency)
-	o.Timeout = cmp.Or(max(0, o.Timeout), d.Timeout)
-	o.PortsTimeout = cmp.Or(max(0, o.PortsTimeout), d.PortsTimeout)
 	o.CanaryConcurrency = cmp.Or(max(0, o.CanaryConcurrency), d.CanaryConcurrency)
 	o.CanaryTimeout = cmp.Or(max(0, o.CanaryTimeout), d.CanaryTimeout)
-	r := &Runner{
-		options: o, prober: prober, metrics: newMetrics(o.Registry),
-		probeSem:  make(chan struct{}, o.Concurrency),
+	return &Runner{
+		options: o, metrics: newMetrics(o.Registry),
 		canarySem: make(chan struct{}, o.CanaryConcurrency),
 		added:     make(chan struct{}, 1),
 		watches:   map[regions.PodID]*watch{},
 	}
-	if o.Round == nil {
-		r.options.Round = r.probeEach
-	}
-	return r
 }
 
 // Run probes pods until ctx is canceled, waits for running probes and returns
@@ -240,37 +228,6 @@ func (r *Runner) round(ctx context.Context, w *watch, began time.Time) {
 	if awaited != nil {
 		close(awaited)
 	}
-}
-
-// probeEach is the default round. It runs the prober, and then Options.Ports, for each model.
-func (r *Runner) probeEach(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
-	var all sync.WaitGroup
-	defer all.Wait()
-	for _, m := range pod.Models {
-		select {
-		case <-ctx.Done():
-			return
-		case r.probeSem <- struct{}{}:
-		}
-		all.Go(func() {
-			sight := probeWithin(ctx, r.options.Timeout, r.prober, pod, m.Name)
-			if sight == regions.SawReady && r.options.Ports != nil {
-				sight = probeWithin(ctx, r.options.PortsTimeout, r.options.Ports, pod, m.Name)
-			}
-			<-r.probeSem
-			report(m.Name, sight)
-		})
-	}
-}
-
-func probeWithin(ctx context.Context, timeout time.Duration, p Prober, pod regions.Pod, model regions.ModelName) regions.Sight {
-	ctx, cancel := probetimeout.WithTimeout(ctx, timeout)
-	defer cancel()
-	sight := p.Probe(ctx, pod, model).Sight
-	if sight == 0 && probetimeout.Expired(ctx) {
-		return regions.SawTimeout
-	}
-	return sight
 }
 
 // apply records an observation from a probe or a request. It does nothing if m is nil.

@@ -31,7 +31,6 @@ type fakePods struct {
 	took    time.Duration                   // how long an answer takes
 	probes  map[regions.PodID][]time.Duration
 	running int
-	most    int // probes at a time
 	changes []change
 }
 
@@ -49,7 +48,6 @@ func (w *fakePods) Probe(ctx context.Context, pod regions.Pod, _ regions.ModelNa
 	w.mu.Lock()
 	w.probes[pod.ID] = append(w.probes[pod.ID], time.Since(w.begin))
 	w.running++
-	w.most = max(w.most, w.running)
 	sight, took := w.does[pod.ID], w.took
 	w.mu.Unlock()
 	if sight == regions.SawTimeout {
@@ -93,11 +91,27 @@ func (w *fakePods) probed(id regions.PodID) []time.Duration {
 	return slices.Clone(w.probes[id])
 }
 
+// roundOf returns a round that probes each of a pod's models in turn.
+func roundOf(p probe.Prober) func(context.Context, regions.Pod, func(regions.ModelName, regions.Sight)) {
+	return func(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
+		for _, m := range pod.Models {
+			within, cancel := context.WithTimeout(ctx, probe.ReachTimeout)
+			sight := p.Probe(within, pod, m.Name).Sight
+			if sight == 0 && within.Err() != nil {
+				sight = regions.SawTimeout
+			}
+			cancel()
+			report(m.Name, sight)
+		}
+	}
+}
+
 // run starts a runner in the bubble and stops it at the test's end.
 func run(t *testing.T, w *fakePods, o probe.Options) *probe.Runner {
 	t.Helper()
 	o.OnChange = w.onChange
-	r := probe.NewRunner(o, w)
+	o.Round = roundOf(w)
+	r := probe.NewRunner(o)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- r.Run(ctx) }()
@@ -275,30 +289,6 @@ func TestSlowPodDoesNotDelayProbes(t *testing.T) {
 	})
 }
 
-func TestConcurrencyIsBounded(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
-		w := newFakePods()
-		var ids []regions.PodID
-		for i := range 40 {
-			ids = append(ids, regions.PodID(fmt.Sprint("pod-", i)))
-			w.set(ids[i], regions.SawTimeout)
-		}
-		o := probe.DefaultOptions()
-		o.Concurrency = 4
-		r := run(t, w, o)
-		r.SetPods(pods(ids...))
-		wait(10 * time.Second)
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if w.most != 4 {
-			t.Errorf("%d probes at a time, want 4", w.most)
-		}
-		if len(w.probes) != len(ids) {
-			t.Errorf("%d of %d pods were probed", len(w.probes), len(ids))
-		}
-	})
-}
-
 func TestSetPods(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
@@ -365,7 +355,8 @@ func TestRunEndsWithItsProbes(t *testing.T) {
 		w.set("a", regions.SawTimeout)
 		o := probe.DefaultOptions()
 		o.OnChange = w.onChange
-		r := probe.NewRunner(o, w)
+		o.Round = roundOf(w)
+		r := probe.NewRunner(o)
 		r.SetPods(pods("a")) // before Run
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
