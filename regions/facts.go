@@ -42,28 +42,6 @@ type Facts struct {
 	At time.Time
 }
 
-// reportHalfLife is the time in which a pod's load report loses half its weight. A report ages
-// quickly: the running requests that it counts end within 1 to 60 s, and queue lengths change even
-// sooner. 5 s is also the scrape interval for idle pods.
-const reportHalfLife = 5 * time.Second
-
-// Trust returns the weight of the pod's report at now: full when new, half
-// after 5 s, an eighth after 15 s and zero after 50 s, linear between halvings.
-// The decay is smooth so that a balancer does not shift traffic abruptly.
-func (f *Facts) Trust(now time.Time) Permille {
-	if f.At.IsZero() {
-		return 0
-	}
-	age := max(0, now.Sub(f.At))
-	halvings := age / reportHalfLife
-	if halvings >= 10 { // 1000 >> 10 is 0
-		return 0
-	}
-	whole := Whole >> halvings
-	lost := int64(whole-whole/2) * int64(age%reportHalfLife) / int64(reportHalfLife)
-	return whole - Permille(lost)
-}
-
 // PodLoad is one agent's in-flight request count on one pod. The agents of a
 // region exchange these counts.
 type PodLoad struct {

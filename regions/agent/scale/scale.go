@@ -115,16 +115,11 @@ func Demand(f *Facts, now time.Time) ([]Slots, error) {
 	return out, nil
 }
 
-// Pods returns how many pods the model's demand would fill, or false if a pod's capacity is unknown.
-func (m *Model) Pods() (float64, bool) {
-	return float64(m.requests()) / float64(max(1, m.PodSlots)), m.PodSlots > 0
-}
-
 // firstPod is the demand in pods while a pod's capacity is unknown. It makes an autoscaler whose target
 // is between 0.5 and 1 start exactly one pod, whose capacity then sizes the rest.
 const firstPod = 0.5
 
-// PodsOrFirst is like [Model.Pods], but also has a result for a region that has not had a pod yet: zero
+// PodsOrFirst returns how many pods the model's demand would fill. In a region that has not had a pod yet, that is zero
 // without demand, and otherwise enough to start one pod. Like [Demand], it is above zero while the model is in use.
 func (m *Model) PodsOrFirst() float64 {
 	return max(m.podsOrFirst(m.requests()), float64(m.least())/float64(regions.Slots(1)))

@@ -160,12 +160,12 @@ func TestDemandFollowsWhatFitsInAPod(t *testing.T) {
 		{256, 256, 320, 1.25},
 		{64, 256, 1280, 5}, // memory is full at a quarter of the configured slots
 		{64, 0, 320, 5},
-		{0, 0, 320, 0},
+		{0, 0, 320, 0.5},
 	} {
 		m := scale.Model{Name: "llama", InFlight: 300, Queued: 20, PodSlots: regions.Slots(c.fitting), ConfiguredSlots: regions.Slots(c.configured)}
-		pods, known := m.Pods()
-		if got := demand(t, m); got != regions.Slots(c.slots) || known != (c.pods > 0) || known && pods != c.pods {
-			t.Errorf("%+v: %d milli-slots, %v pods, known %v", c, got, pods, known)
+		pods := m.PodsOrFirst()
+		if got := demand(t, m); got != regions.Slots(c.slots) || pods != c.pods {
+			t.Errorf("%+v: %d milli-slots, %v pods", c, got, pods)
 		}
 	}
 }

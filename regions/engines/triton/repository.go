@@ -13,14 +13,11 @@ import (
 // ModelState is Triton's state of one model version in a repository.
 type ModelState string
 
-// The states of a model version, from Triton's model repository extension of
+// Two of the states of a model version, from Triton's model repository extension of
 // the KServe v2 protocol. A model that was never loaded has none.
 const (
-	StateUnknown     ModelState = "UNKNOWN"
 	StateReady       ModelState = "READY"
 	StateUnavailable ModelState = "UNAVAILABLE"
-	StateLoading     ModelState = "LOADING"
-	StateUnloading   ModelState = "UNLOADING"
 )
 
 // IndexEntry is one version of a model in a server's repository.
