@@ -132,17 +132,7 @@ func (o *Object) Failed(status int) (int, []byte, bool) {
 	return status, body, true
 }
 
-// Result returns the status and body of a complete response.
-func (o *Object) Result() (status int, body []byte) {
-	status, r, _ := o.OpenResult()
-	body, err := io.ReadAll(r)
-	if err != nil {
-		return http.StatusInternalServerError, []byte(`{"error":"failed to read the prompt"}`)
-	}
-	return status, body
-}
-
-// OpenResult is like Result, but does not load the prompt into memory.
+// OpenResult returns the status and body of a complete response. It does not load the prompt into memory.
 func (o *Object) OpenResult() (status int, body io.Reader, size int64) {
 	status, text := o.gather.Answer()
 	body, size = o.request.expand(text)

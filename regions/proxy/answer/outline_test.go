@@ -53,7 +53,8 @@ func TestGatherDoesNotHoldPrompt(t *testing.T) {
 		t.Error("wrong continuation")
 	}
 	o.Hear([]byte(`data: {"text_output":"b","finish_reason":"length"}` + "\n\n"))
-	if _, got := o.Result(); string(got) != `{"text_output":"`+prompt+`ab"}` {
+	_, result, _ := o.OpenResult()
+	if got, _ := io.ReadAll(result); string(got) != `{"text_output":"`+prompt+`ab"}` {
 		t.Error("wrong result")
 	}
 }

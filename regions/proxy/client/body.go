@@ -272,14 +272,6 @@ func (b *Body) Failure() error {
 	return nil
 }
 
-// Peek returns a placeholder for the outbound request's body. Each attempt replaces it.
-func (b *Body) Peek() io.ReadCloser {
-	if b.length == 0 {
-		return http.NoBody
-	}
-	return io.NopCloser(bytes.NewReader(nil))
-}
-
 // Open returns the body from its start, for one attempt. For a stream or a
 // large body, each read calls onProgress, so that the caller can tell
 // progress from a stall.

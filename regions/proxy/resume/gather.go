@@ -48,9 +48,6 @@ func (g *Gathering) Body() []byte { return g.session.Body() }
 // Refusal returns why the response cannot be resumed; see [Session.Refusal].
 func (g *Gathering) Refusal() Reason { return g.session.Refusal() }
 
-// Counts returns the statistics so far; see [Session.Counts].
-func (g *Gathering) Counts() Counts { return g.session.Counts() }
-
 // Stopped reports whether a stop string spanned two pods' output; see
 // [Session.Stopped].
 func (g *Gathering) Stopped() bool { return g.session.Stopped() }

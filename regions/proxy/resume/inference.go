@@ -133,12 +133,6 @@ func (i *Inference) Wished() bool { return i.wantsMarker }
 // Refusal returns why the response cannot be resumed; see [Session.Refusal].
 func (i *Inference) Refusal() Reason { return i.session.Refusal() }
 
-// Detail returns the parameter that prevents resumption; see [Session.Detail].
-func (i *Inference) Detail() string { return i.session.Detail() }
-
-// Counts returns the statistics so far; see [Session.Counts].
-func (i *Inference) Counts() Counts { return i.session.Counts() }
-
 // Stopped reports whether a stop string spanned two pods' output; see
 // [Session.Stopped].
 func (i *Inference) Stopped() bool { return i.session.Stopped() }

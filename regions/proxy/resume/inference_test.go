@@ -243,7 +243,7 @@ func TestInferenceCutAnywhere(t *testing.T) {
 			for cut := range len(want) + 2 {
 				i := resume.OpenInference(profile(t, c.profile), resume.DefaultLimits(), c.request)
 				if i.Refusal() != "" {
-					t.Fatalf("refused: %s %s", i.Refusal(), i.Detail())
+					t.Fatalf("refused: %s", i.Refusal())
 				}
 				first := p.responses(t, i.Request(), c.raw)
 				have := relayed(t, i, first[:min(cut, len(first))])

@@ -75,13 +75,6 @@ func (v *Vigil) Pause() {
 	v.waits = false
 }
 
-// Waiting reports whether the proxy is waiting for the pod.
-func (v *Vigil) Waiting() bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.waits
-}
-
 // Silence returns how long the current wait has lasted, or 0 if the proxy is not waiting for the pod.
 func (v *Vigil) Silence() time.Duration {
 	v.mu.Lock()
