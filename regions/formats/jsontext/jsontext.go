@@ -1,6 +1,6 @@
 // Package jsontext scans JSON text (RFC 8259) without decoding or copying it. The gateway scans every
 // prompt and every event, and nearly all of their bytes are in strings, so strings are scanned eight
-// bytes at a time, or 64 with AVX2.
+// bytes at a time.
 package jsontext
 
 import (
@@ -35,9 +35,7 @@ func StringRun(p []byte) int {
 				n += bits.TrailingZeros64(mask) / 8
 				goto found
 			}
-			if n += 8; hasVectors && len(p)-n > 64 {
-				n += skipPlain(p[n:])
-			}
+			n += 8
 		}
 		for n < len(p) && p[n] != '"' && p[n] != '\\' && p[n] >= ' ' {
 			n++
