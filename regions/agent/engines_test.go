@@ -65,11 +65,11 @@ func startOnServers(t *testing.T, o *Options, servers ...*httptest.Server) *site
 		if server.URL == "" {
 			server.Start()
 		}
-		source, err := discovery.NewURL(server.URL)
+		pod, err := discovery.ParseURL(server.URL)
 		if err != nil {
 			t.Fatal(err)
 		}
-		o.Sources = append(o.Sources, source)
+		o.Sources = append(o.Sources, discovery.NewPod(pod))
 	}
 	a, err := New(*o)
 	if err != nil {

@@ -193,12 +193,12 @@ func TestTenantsStayApartInAnotherRegion(t *testing.T) {
 		us := m.start(o, pods)
 		o, _ = m.options("eu-west", "m")
 		o.Models = nil
-		source, err := discovery.NewURL(newSaltingEngine(t, owner).URL)
+		salting, err := discovery.ParseURL(newSaltingEngine(t, owner).URL)
 		if err != nil {
 			t.Fatal(err)
 		}
 		o.Keys = ringOf(t, "red", "blue")
-		o.Sources = []discovery.Source{source}
+		o.Sources = []discovery.Source{discovery.NewPod(salting)}
 		eu := m.start(o, nil)
 		regionstest.Eventually(t, testTimeout, eu.ready, "the target has a pod")
 		row := spillRowFrom("us-east", "m", eu.target(8))

@@ -15,25 +15,15 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// NewURL returns a source with a single pod: the server at an http or https
-// URL, which serves [regions.AnyModel]. A host name is resolved by the system,
-// and counts as one pod even if it has several addresses. The URL's path, without a final /v1, becomes the pod's Path,
-// and its user and password the pod's BasicAuth. The pod's ID is HOST:PORT. A fragment such as
-// #engine=vllm&serve_as=llama sets its Engine and ServeAs.
-func NewURL(raw string) (Source, error) {
-	pod, err := ParseURL(raw)
-	if err != nil {
-		return nil, err
-	}
-	return NewPod(pod), nil
-}
-
-// NewPod returns a source with a single pod from [ParseURL], whose ID may have been changed.
+// NewPod returns a source with a single pod from [ParseURL], whose ID may have been changed. A host name is resolved by
+// the system, and counts as one pod even if it has several addresses.
 func NewPod(pod regions.Pod) Source {
 	return &Static{pods: []regions.Pod{pod}, name: string(pod.ID), lookup: net.DefaultResolver.LookupNetIP}
 }
 
-// ParseURL returns the pod that [NewURL] describes. With a host name, its address has only a port.
+// ParseURL returns the pod at an http or https URL, which serves [regions.AnyModel]. With a host name, its address has only
+// a port. The URL's path, without a final /v1, becomes the pod's Path, and its user and password the pod's BasicAuth. The
+// pod's ID is HOST:PORT. A fragment such as #engine=vllm&serve_as=llama sets its Engine and ServeAs.
 func ParseURL(raw string) (regions.Pod, error) {
 	u, err := url.Parse(raw)
 	// The URL is not quoted in errors because it may contain a secret.

@@ -21,7 +21,7 @@ func TestNewURLRejects(t *testing.T) {
 		"", "host:80", "ftp://host", "http://", "http://u:1/secret@host", "http://u:1#secret@host", "http://u:secret@host:0", "http://host?key=secret", "http://host/a/../v1", "http://host//v1", "http://host/a%20b", "http://host/v1/chat/completions",
 		"http://host:0", "http://host:65536",
 	} {
-		if _, err := NewURL(raw); err == nil || strings.Contains(err.Error(), "secret") {
+		if _, err := ParseURL(raw); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%q: error %v", raw, err)
 		}
 	}
@@ -31,10 +31,11 @@ func TestURLPrefersTheListeningAddress(t *testing.T) {
 	server := httptest.NewServer(nil)
 	defer server.Close()
 	at := netip.MustParseAddrPort(server.Listener.Addr().String())
-	s, err := NewURL(strings.Replace(server.URL, "http://127.0.0.1", "https://pod.test", 1) + "/v1/")
+	pod, err := ParseURL(strings.Replace(server.URL, "http://127.0.0.1", "https://pod.test", 1) + "/v1/")
 	if err != nil {
 		t.Fatal(err)
 	}
+	s := NewPod(pod)
 	s.(*Static).lookup = func(context.Context, string, string) ([]netip.Addr, error) {
 		return []netip.Addr{at.Addr().Next(), at.Addr()}, nil
 	}
@@ -62,8 +63,8 @@ func TestResetKeepsPodsUntilAllSourcesReport(t *testing.T) {
 
 func TestUnresolvedNameIsLeftOut(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		source, _ := NewURL("http://pod.test")
-		s := source.(*Static)
+		pod, _ := ParseURL("http://pod.test")
+		s := NewPod(pod).(*Static)
 		var known atomic.Bool
 		s.lookup = func(context.Context, string, string) ([]netip.Addr, error) {
 			if known.Load() {
