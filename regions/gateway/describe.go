@@ -4,15 +4,15 @@ import (
 	"cmp"
 	"net/http"
 
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // details returns the engines' fields for a name in /v1/models. A route has those of the targets that the
 // request's key may reach.
-func (g *Gateway) details(inbound *requestState, name regions.ModelName) (merged engine.Details) {
+func (g *Gateway) details(inbound *requestState, name regions.ModelName) (merged listing.Details) {
 	route := inbound.rights().Route(name)
 	if route == nil {
 		model, _ := g.lookUp(inbound, inbound.names.Canonical(name))

@@ -13,7 +13,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -26,8 +25,8 @@ type describingForwarder struct {
 
 func (f *describingForwarder) Names() *names.Table {
 	return names.Of(f.region,
-		listing.Model{Name: "llama", Details: engine.Details{Root: "org/llama", MaxModelLen: 8192}},
-		listing.Model{Name: "mistral", Details: engine.Details{MaxModelLen: 4096}},
+		listing.Model{Name: "llama", Details: listing.Details{Root: "org/llama", MaxModelLen: 8192}},
+		listing.Model{Name: "mistral", Details: listing.Details{MaxModelLen: 4096}},
 	)
 }
 

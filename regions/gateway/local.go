@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
 func writeJSON(w http.ResponseWriter, v any) {
@@ -83,7 +83,7 @@ type listed struct {
 	Object  string            `json:"object"`
 	Created int64             `json:"created"`
 	OwnedBy string            `json:"owned_by"`
-	engine.Details
+	listing.Details
 }
 
 func (g *Gateway) listed(inbound *requestState, m regions.ModelName) listed {

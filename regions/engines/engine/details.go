@@ -6,13 +6,10 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 )
 
-// Details holds the fields of a model list's entry that clients rely on.
-type Details = listing.Details
-
 // parseDetails returns the details of each entry of a model list.
-func parseDetails(body []byte) []Details {
+func parseDetails(body []byte) []listing.Details {
 	var list struct {
-		Data []Details `json:"data"`
+		Data []listing.Details `json:"data"`
 	}
 	_ = json.Unmarshal(body, &list) // a field of an unexpected type stays empty
 	return list.Data

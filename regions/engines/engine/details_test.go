@@ -31,8 +31,8 @@ func TestDetails(t *testing.T) {
 }
 
 func TestMergeKeepsTheSmallerContext(t *testing.T) {
-	a, b := Details{Root: "r", MaxModelLen: 8192}, Details{MaxModelLen: 4096, ContextWindow: 2048}
-	want := Details{Root: "r", MaxModelLen: 4096, ContextWindow: 2048}
+	a, b := listing.Details{Root: "r", MaxModelLen: 8192}, listing.Details{MaxModelLen: 4096, ContextWindow: 2048}
+	want := listing.Details{Root: "r", MaxModelLen: 4096, ContextWindow: 2048}
 	if a.Merge(b) != want || b.Merge(a) != want {
 		t.Errorf("got %+v and %+v, want %+v", a.Merge(b), b.Merge(a), want)
 	}

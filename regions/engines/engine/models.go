@@ -8,6 +8,7 @@ import (
 	"hash/fnv"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -25,7 +26,7 @@ type Model struct {
 	// Base is the base model if this entry is a LoRA adapter, and otherwise empty.
 	Base regions.ModelName `json:"base,omitempty"`
 	// Details holds the entry's fields that the gateway repeats in its own list.
-	Details Details `json:"-"`
+	Details listing.Details `json:"-"`
 
 	weights weights
 }
