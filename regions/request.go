@@ -24,9 +24,6 @@ type Request struct {
 	// Blocks holds the same hashes for any model. They tell a cache miss from a slow pod. Blocks is nil unless the
 	// request has a single prompt from which to generate text.
 	Blocks []uint64
-	// Turns holds the points of the prompt at which an earlier turn of its conversation may have ended, in order: one for
-	// each of Blocks. It remains for other programs; the pool follows conversations by Prefix.
-	Turns []Turn
 	// Frontend is the protocol port that the request needs. Pods without it are
 	// skipped.
 	Frontend Frontend
@@ -105,12 +102,6 @@ type Request struct {
 	Tried []PodID
 	// LastResort, if not nil, may take the request when neither a pod nor another region can.
 	LastResort LastResort
-}
-
-// Turn identifies a leading part of a prompt.
-type Turn struct {
-	Hash  uint64
-	Bytes int // its size, counted like Request.PromptBytes
 }
 
 // Patience postpones the end of a request's wait for a slot.

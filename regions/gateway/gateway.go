@@ -128,13 +128,10 @@ type Options struct {
 	// Affinity returns a model's session affinity setting. Nil disables affinity.
 	Affinity func(regions.ModelName) regions.Affinity
 	// CacheAware reports whether a model's requests need [regions.Request.Prefix]. An empty name asks
-	// whether any model's do. Nil means that none do, unless HashTurns is set.
+	// whether any model's do. Nil means that none do.
 	CacheAware func(regions.ModelName) bool
 	// HashPrompts sets [regions.Request.Blocks] for the prompts of all models.
 	HashPrompts bool
-	// HashTurns sets [regions.Request.Turns], and implies HashPrompts. If CacheAware is nil, it also makes all models
-	// cache-aware. It remains for other programs; the agent does not use it.
-	HashTurns bool
 	// Guest verifies the Rhumb-Spill token of a request spilled over from another
 	// region. If it is nil, all such requests are rejected.
 	Guest func(r *http.Request, now time.Time) (regions.Guest, error)
@@ -207,7 +204,7 @@ func (o Options) withDefaults() Options {
 		o.Generates = func(regions.ModelName) bool { return false }
 	}
 	if o.CacheAware == nil {
-		o.CacheAware = func(regions.ModelName) bool { return o.HashTurns }
+		o.CacheAware = func(regions.ModelName) bool { return false }
 	}
 	if o.Affinity == nil {
 		o.Affinity = func(regions.ModelName) regions.Affinity { return regions.Affinity{} }

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 )
 
@@ -21,7 +20,7 @@ func (g *Gateway) needsHashes(inbound *requestState) bool {
 
 // hashesPromptsOf reports whether a model's prompts are hashed or, for an empty name, whether any model's are.
 func (g *Gateway) hashesPromptsOf(model regions.ModelName) bool {
-	return g.opts.HashPrompts || g.opts.HashTurns || g.opts.CacheAware(model)
+	return g.opts.HashPrompts || g.opts.CacheAware(model)
 }
 
 // partition changes and returns the hashes of a prompt's blocks, so that prompts that the engine caches apart share none.
@@ -41,16 +40,4 @@ func (g *Gateway) setPrompt(req *regions.Request, inbound *requestState, size in
 	if blocks != nil && !inbound.fields.BypassesCache && g.opts.CacheAware(inbound.route.model) {
 		req.Prefix = blocks
 	}
-	req.Turns = g.turns(size, blocks)
-}
-
-// turns returns [regions.Request.Turns].
-func (g *Gateway) turns(size int, blocks []uint64) (turns []regions.Turn) {
-	if !g.opts.HashTurns {
-		return nil
-	}
-	for i, hash := range blocks {
-		turns = append(turns, regions.Turn{Hash: hash, Bytes: min(prefix.Bytes(i+1), size)})
-	}
-	return turns
 }

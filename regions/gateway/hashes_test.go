@@ -97,31 +97,18 @@ func TestTokenIDsAreHashed(t *testing.T) {
 	}
 }
 
-func TestHashTurnsStillFollowsConversations(t *testing.T) {
-	e := newEngines(t, gateway.Policy{})
-	e.gateway = gateway.New(gateway.Options{Forward: e, HashTurns: true})
-	e.send("", "POST /v1/chat/completions", `{"model":"v1",`+chatOf(message("user", agentRules))+`}`)
-	if req := e.reqs[0]; len(req.Prefix) == 0 || len(req.Turns) != len(req.Prefix) {
-		t.Errorf("got %d blocks and %d turns", len(req.Prefix), len(req.Turns))
-	}
-}
-
-// FuzzTurns checks that the turns of any body are in order, and within its prompt.
-func FuzzTurns(f *testing.F) {
+// FuzzPrompt checks that any body can be hashed, and that a prompt with blocks has a size.
+func FuzzPrompt(f *testing.F) {
 	f.Add(chatOf(marked(agentRules[:880]), "{}", "[{}]", "1", message("user", "go on")))
 	f.Add(`"prompt":"` + agentRules[:880] + `","input":[{}],"extra_body":{"messages":[{}]}`)
 	f.Add(`"extra_body":{"prompt":"a"},` + chatOf(message("user", agentRules[:880])))
 	f.Fuzz(func(t *testing.T, fields string) {
 		e := newEngines(t, gateway.Policy{})
-		e.gateway = gateway.New(gateway.Options{Forward: e, HashTurns: true})
+		e.gateway = gateway.New(gateway.Options{Forward: e, HashPrompts: true})
 		e.send("", "POST /v1/chat/completions", `{"model":"v1",`+fields+`}`)
 		for _, req := range e.reqs {
-			last := 0
-			for _, turn := range req.Turns {
-				if turn.Bytes < last || turn.Bytes > req.PromptBytes {
-					t.Fatalf("a prompt of %d bytes has the turns %v", req.PromptBytes, req.Turns)
-				}
-				last = turn.Bytes
+			if len(req.Blocks) > 0 && req.PromptBytes <= 0 {
+				t.Fatalf("a prompt of %d bytes has %d blocks", req.PromptBytes, len(req.Blocks))
 			}
 		}
 	})
