@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/access/ticket"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // keyHeader carries an API key, as an alternative to Authorization.
@@ -106,7 +106,7 @@ func (g *Gateway) findKey(policy *accessPolicy, inbound *requestState, r *http.R
 	if len(r.Header["Authorization"]) > 1 || len(r.Header[keyHeader]) > 1 {
 		err = errInvalidKey
 	} else {
-		inbound.tokens = [2]string{bearer, header.Get(r.Header, keyHeader)}
+		inbound.tokens = [2]string{bearer, heads.Get(r.Header, keyHeader)}
 		inbound.key, err = policy.checkEither(r.Context(), bearer, inbound.tokens[1], inbound.begun)
 	}
 	if errors.Is(err, errTwoKeys) && r.Header["Authorization"] == nil { // a header takes precedence over a ticket

@@ -11,10 +11,10 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
+	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // IsControl reports whether name is a field or a header that [Policy.Controls] can allow.
@@ -50,7 +50,7 @@ func listsModels(key *keyring.Key) bool { return key != nil && len(key.Models) >
 // dropControls makes a JSON request say to the engine only what the gateway has read and allowed.
 func (inbound *requestState) dropControls(r *http.Request, body *client.Body, limits client.Limits) error {
 	// Given another type, LiteLLM and llama-swap would read the body as a form, which one of its strings could hold.
-	if inbound.key != nil && !inbound.fields.Triton && header.Get(r.Header, "Content-Type") != "application/json" {
+	if inbound.key != nil && !inbound.fields.Triton && heads.Get(r.Header, "Content-Type") != "application/json" {
 		r.Header.Set("Content-Type", "application/json")
 	}
 	if !inbound.fields.IsEdited() {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/cors"
 	"github.com/rhumb-lb/rhumb/internal/net/localname"
-	"github.com/rhumb-lb/rhumb/regions/formats/header"
+	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // routePreflight is the route name of CORS preflight requests.
@@ -14,7 +14,7 @@ const routePreflight = "preflight"
 
 // allowOrigin makes the response carry CORS headers, and reports whether the request's origin may read it.
 func (policy *accessPolicy) allowOrigin(inbound *requestState, r *http.Request) (allowed bool) {
-	origin := header.Get(r.Header, "Origin")
+	origin := heads.Get(r.Header, "Origin")
 	if len(policy.origins) == 0 && !localname.IsOrigin(origin) {
 		return false
 	}

@@ -7,12 +7,12 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/gateway/cachehits"
 	"github.com/rhumb-lb/rhumb/regions/gateway/tenant"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // tenancy says which of the engines' state is kept apart for each tenant. A tenant is a team, or a key without a team.
@@ -109,7 +109,7 @@ func (w *hitHider) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 func (w *hitHider) WriteHeader(status int) {
 	w.started = status >= http.StatusOK
 	if status == http.StatusOK && !w.account.HasOwnCache.Load() {
-		if kind := header.Get(w.Header(), "Content-Type"); strings.Contains(kind, "json") || strings.Contains(kind, "event-stream") {
+		if kind := heads.Get(w.Header(), "Content-Type"); strings.Contains(kind, "json") || strings.Contains(kind, "event-stream") {
 			w.Header().Del("Content-Length")
 			w.json = &rewrite.JSON{To: w.ResponseWriter, Edits: cachehits.Edits}
 		}

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
-	"github.com/rhumb-lb/rhumb/regions/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // isEventStream reports whether res is a successful event stream in a content
@@ -20,7 +20,7 @@ func isLineStream(res *http.Response) bool {
 }
 
 func isReadable(res *http.Response) bool {
-	switch strings.ToLower(header.Get(res.Header, "Content-Encoding")) {
+	switch strings.ToLower(heads.Get(res.Header, "Content-Encoding")) {
 	case "", "identity", "gzip", "deflate":
 		return res.StatusCode == http.StatusOK
 	default:
@@ -32,14 +32,14 @@ func isReadable(res *http.Response) bool {
 func hasEvents(h http.Header) bool { return hasType(h, "text/event-stream") }
 
 func hasType(h http.Header, mediaType string) bool {
-	kind, _, _ := strings.Cut(header.Get(h, "Content-Type"), ";")
+	kind, _, _ := strings.Cut(heads.Get(h, "Content-Type"), ";")
 	return strings.EqualFold(strings.TrimSpace(kind), mediaType)
 }
 
 // decodeResponse removes the content coding of a server that has ignored
 // Accept-Encoding: identity.
 func decodeResponse(res *http.Response) {
-	coding := strings.ToLower(header.Get(res.Header, "Content-Encoding"))
+	coding := strings.ToLower(heads.Get(res.Header, "Content-Encoding"))
 	if coding != "gzip" && coding != "deflate" {
 		return
 	}

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // The paths of the OpenAI port whose streams can be resumed.
@@ -49,7 +49,7 @@ const toolCallsHeader, wholeCalls, streamedCalls = "Rhumb-Tool-Calls", "whole", 
 
 // checkToolCalls rejects an unknown value of toolCallsHeader.
 func checkToolCalls(h http.Header) error {
-	switch strings.ToLower(header.Get(h, toolCallsHeader)) {
+	switch strings.ToLower(heads.Get(h, toolCallsHeader)) {
 	case "", wholeCalls, streamedCalls:
 		return nil
 	default:
@@ -63,5 +63,5 @@ func (x *exchange) toolCalls() string {
 	if x.route.WholeCalls {
 		configured = wholeCalls
 	}
-	return cmp.Or(strings.ToLower(header.Get(x.in.Header, toolCallsHeader)), configured)
+	return cmp.Or(strings.ToLower(heads.Get(x.in.Header, toolCallsHeader)), configured)
 }

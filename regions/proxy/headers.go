@@ -14,8 +14,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
-	"github.com/rhumb-lb/rhumb/regions/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
+	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // connectionOptions lists the hop-by-hop names allowed in Connection (RFC 9110 section 7.6.1).
@@ -104,8 +104,8 @@ func (x *exchange) outboundHeader(withholds func(name string) bool) http.Header 
 	if x.in.TLS != nil {
 		proto = "https"
 	}
-	set("X-Forwarded-Proto", cmp.Or(header.Get(in, "X-Forwarded-Proto"), proto))
-	set("X-Forwarded-Host", cmp.Or(header.Get(in, "X-Forwarded-Host"), x.in.Host))
+	set("X-Forwarded-Proto", cmp.Or(heads.Get(in, "X-Forwarded-Proto"), proto))
+	set("X-Forwarded-Host", cmp.Or(heads.Get(in, "X-Forwarded-Host"), x.in.Host))
 	return h
 }
 

@@ -9,13 +9,13 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/transport/grpcunary"
+	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 	"github.com/rhumb-lb/rhumb/regions/transport/http1"
 )
 
@@ -230,7 +230,7 @@ func (a *podAttempt) release(outcome regions.Outcome) {
 // also asked for it.
 func (a *podAttempt) reportLoad(h http.Header) {
 	x := a.x
-	report := header.Get(h, loadHeader)
+	report := heads.Get(h, loadHeader)
 	if report == "" || x.proxy.opts.Load == nil {
 		return
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions/caches/cachedtokens"
-	"github.com/rhumb-lb/rhumb/regions/formats/header"
+	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // An engine may count its cache hits without reporting them in responses. The record then gets the pool's estimate, which no
@@ -24,7 +24,7 @@ func (a *attempt) shareQuote(h http.Header) {
 
 // takeQuote removes a peer's quote from its response.
 func (a *attempt) takeQuote(h http.Header) {
-	if text := header.Get(h, cachedHeader); text != "" {
+	if text := heads.Get(h, cachedHeader); text != "" {
 		a.metering.quote = cachedtokens.Parse(text)
 	}
 	delete(h, cachedHeader)

@@ -14,10 +14,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/formats/header"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/proxy/tensors"
+	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // This file counts the responses of Triton's text models that arrive in one piece.
@@ -180,7 +180,7 @@ func (a *attempt) meterMessage() {
 
 // jsonSize returns the length of the JSON that precedes the binary data of an infer body, or 0.
 func jsonSize(h http.Header) int {
-	n, _ := strconv.Atoi(cmp.Or(header.Get(h, JSONSizeHeader), "0")) // an error would be allocated
+	n, _ := strconv.Atoi(cmp.Or(heads.Get(h, JSONSizeHeader), "0")) // an error would be allocated
 	return n
 }
 

@@ -5,6 +5,8 @@
 //
 // The package scans bytes as they are read. At the first violation it substitutes invalid
 // input, so that net/http responds with 400 and closes the connection.
+//
+// [Get] reads a parsed header on the request path.
 package heads
 
 import (

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/header"
+	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // Names of gRPC headers, in net/http's canonical form.
@@ -99,7 +99,7 @@ func IsType(contentType string) bool {
 
 // IsCall reports whether r is a gRPC call.
 func IsCall(r *http.Request) bool {
-	return r.ProtoMajor == 2 && r.Method == http.MethodPost && IsType(header.Get(r.Header, "Content-Type"))
+	return r.ProtoMajor == 2 && r.Method == http.MethodPost && IsType(heads.Get(r.Header, "Content-Type"))
 }
 
 // Refuse writes a trailers-only response. Nothing else may be written to w, before or after.
@@ -133,9 +133,9 @@ func Trailer(code Code, message string) http.Header {
 // Answered returns the gRPC status in h, as a header or an http.TrailerPrefix trailer, or false
 // if there is none.
 func Answered(h http.Header) (Code, bool) {
-	value := header.Get(h, StatusHeader)
+	value := heads.Get(h, StatusHeader)
 	if value == "" {
-		value = header.Get(h, http.TrailerPrefix+StatusHeader)
+		value = heads.Get(h, http.TrailerPrefix+StatusHeader)
 	}
 	if value == "" {
 		return Unknown, false

@@ -1,5 +1,4 @@
-// Package header reads HTTP headers on the request path.
-package header
+package heads
 
 import "net/http"
 
