@@ -18,24 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/transport/sock"
 )
 
-// Listen wraps a plain HTTP listener with the check. HTTP/2 with prior knowledge passes
-// unchanged.
-//
-// Deprecated: Call [Check] for each connection that net/http is to serve.
-func Listen(l net.Listener) net.Listener { return &listener{l} }
-
-type listener struct{ net.Listener }
-
-// Accept accepts the next connection.
-func (l *listener) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return Check(c), nil
-}
-
-// Check adds the check to a connection whose next bytes begin a request.
+// Check adds the check to a connection whose next bytes begin a request. HTTP/2 with prior knowledge passes unchanged.
 func Check(c net.Conn) net.Conn { return &conn{Conn: c} }
 
 // Unchecked removes the check from a connection that has not been read, for a server that is at least

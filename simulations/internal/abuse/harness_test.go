@@ -115,7 +115,7 @@ func attack(t *testing.T, tune func(*limits)) *victim {
 	watch.Attach(server.Config)
 	v.addr = server.Listener.Addr().String()
 	watched, ended := watch.Listen(server.Listener), make(chan error, 1)
-	go func() { ended <- server.Config.Serve(heads.Listen(watched)) }() //nolint:staticcheck // net/http serves every connection here
+	go func() { ended <- server.Config.Serve(checkedListener{watched}) }()
 	t.Cleanup(func() {
 		_ = server.Config.Close()
 		if err := <-ended; !errors.Is(err, http.ErrServerClosed) {
@@ -382,3 +382,14 @@ func (v *victim) waitReleased(but int) {
 }
 
 func (v *victim) connections() int { return int(v.metric("rhumb_guard_connections")) }
+
+// checkedListener adds the check of request headers to every connection, all of which net/http serves here.
+type checkedListener struct{ net.Listener }
+
+func (l checkedListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return heads.Check(c), nil
+}
