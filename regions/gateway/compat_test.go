@@ -8,13 +8,12 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions/gateway/responseid"
 )
 
 var fixtureDir = flag.String("write-fixtures", "", "write the fixtures to this folder (used by cmd/internal/compat/regenerate)")
 
 // releasedSealer returns the sealer of a gateway with a fixed pepper, and the owner of one key's responses.
-func releasedSealer(t *testing.T) (sealer *responseid.Sealer, owner string) {
+func releasedSealer(t *testing.T) (sealer *idSealer, owner string) {
 	keys, err := keyring.New(slices.Repeat([]byte{7}, 32), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +29,7 @@ func TestWriteFixtures(t *testing.T) {
 		t.Skip("run by cmd/internal/compat/regenerate")
 	}
 	sealer, owner := releasedSealer(t)
-	id := sealer.Seal(owner, "resp_engine", responseid.HintOf("llama"))
+	id := sealer.Seal(owner, "resp_engine", modelHintOf("llama"))
 	if err := os.WriteFile(filepath.Join(*fixtureDir, "response.id"), []byte(id), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +47,7 @@ func TestReleasedResponseIDsOpen(t *testing.T) {
 			t.Fatal(err)
 		}
 		engineID, model, ok := sealer.Open(owner, string(id))
-		if !ok || engineID != "resp_engine" || model != responseid.HintOf("llama") {
+		if !ok || engineID != "resp_engine" || model != modelHintOf("llama") {
 			t.Errorf("%s: Open = %q, %d, %t; want resp_engine and the hint of llama", release.Name(), engineID, model, ok)
 		}
 	}

@@ -55,7 +55,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/lanes"
-	"github.com/rhumb-lb/rhumb/regions/gateway/responseid"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
@@ -279,7 +278,7 @@ type accessPolicy struct {
 	routes         []names.Route
 	names          atomic.Pointer[routedNames]
 	book           budget.Book
-	responses      *responseid.Sealer
+	responses      *idSealer
 	shareResponses bool
 	tenancy        tenancy
 }
@@ -339,7 +338,7 @@ func (g *Gateway) SetPolicy(p Policy) {
 	policy.tokens = p.Tokens
 	policy.origins = p.Origins
 	policy.routes = slices.Clone(p.Routes)
-	policy.responses = responseid.New(p.Keys.Secret("response IDs"))
+	policy.responses = newIDSealer(p.Keys.Secret("response IDs"))
 	policy.shareResponses = p.ShareResponses
 	policy.tenancy = newTenancy(&p)
 	if p.Keys != nil {

@@ -6,18 +6,17 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
-	"github.com/rhumb-lb/rhumb/regions/gateway/responseid"
 )
 
 // storedID is the ID of the stored response that a request names, after it has been decrypted.
 type storedID struct {
 	client, engine string // both are empty if the request names no encrypted ID
-	model          responseid.Hint
+	model          modelHint
 }
 
 // heldBy reports whether model may hold the response.
 func (id storedID) heldBy(model regions.ModelName) bool {
-	return id.engine == "" || id.model == responseid.HintOf(model)
+	return id.engine == "" || id.model == modelHintOf(model)
 }
 
 // owner returns the ID of the key that stored responses are bound to, or "" if all clients share them.
@@ -67,7 +66,7 @@ func (policy *accessPolicy) sealResponseIDs(w http.ResponseWriter, inbound *requ
 			return stored.client
 		case latest.engine:
 		default:
-			latest = storedID{engine: engineID, client: policy.responses.Seal(policy.owner(inbound), engineID, responseid.HintOf(inbound.route.model))}
+			latest = storedID{engine: engineID, client: policy.responses.Seal(policy.owner(inbound), engineID, modelHintOf(inbound.route.model))}
 		}
 		return latest.client
 	}

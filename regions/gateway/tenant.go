@@ -9,7 +9,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
-	"github.com/rhumb-lb/rhumb/regions/gateway/cachehits"
 	"github.com/rhumb-lb/rhumb/regions/gateway/tenant"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/transport/heads"
@@ -111,7 +110,7 @@ func (w *hitHider) WriteHeader(status int) {
 	if status == http.StatusOK && !w.account.HasOwnCache.Load() {
 		if kind := heads.Get(w.Header(), "Content-Type"); strings.Contains(kind, "json") || strings.Contains(kind, "event-stream") {
 			w.Header().Del("Content-Length")
-			w.json = &rewrite.JSON{To: w.ResponseWriter, Edits: cachehits.Edits}
+			w.json = &rewrite.JSON{To: w.ResponseWriter, Edits: cacheHitEdits}
 		}
 	}
 	w.ResponseWriter.WriteHeader(status)

@@ -1,4 +1,4 @@
-package responseid
+package gateway
 
 import (
 	"strings"
@@ -6,9 +6,9 @@ import (
 )
 
 func TestOnlyTheOwnerOpensAnID(t *testing.T) {
-	s, model := New([32]byte{1}), HintOf("llama")
+	s, model := newIDSealer([32]byte{1}), modelHintOf("llama")
 	id := s.Seal("team-a", "resp_123", model)
-	if engineID, hint, ok := New([32]byte{1}).Open("team-a", id); !ok || engineID != "resp_123" || hint != model {
+	if engineID, hint, ok := newIDSealer([32]byte{1}).Open("team-a", id); !ok || engineID != "resp_123" || hint != model {
 		t.Errorf("another agent opened %q, %x, %v", engineID, hint, ok)
 	}
 	if id != s.Seal("team-a", "resp_123", model) || strings.Contains(id, "123") {
@@ -17,14 +17,14 @@ func TestOnlyTheOwnerOpensAnID(t *testing.T) {
 	if _, _, ok := s.Open("team-b", id); ok {
 		t.Error("another key opened the ID")
 	}
-	if _, _, ok := New([32]byte{2}).Open("team-a", id); ok {
+	if _, _, ok := newIDSealer([32]byte{2}).Open("team-a", id); ok {
 		t.Error("another secret opened the ID")
 	}
 }
 
 func FuzzOpen(f *testing.F) {
-	s := New([32]byte{1})
-	for _, seed := range []string{s.Seal("a", "resp_1", 7), "resp_1", prefix, prefix + "AAAAAAAAAAAAAAAA"} {
+	s := newIDSealer([32]byte{1})
+	for _, seed := range []string{s.Seal("a", "resp_1", 7), "resp_1", sealedIDPrefix, sealedIDPrefix + "AAAAAAAAAAAAAAAA"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, id string) {

@@ -1,6 +1,4 @@
-// Package cachehits removes from a response every count that shows how much of its prompt was cached. In a cache that
-// tenants share, those counts would tell one tenant what another has sent.
-package cachehits
+package gateway
 
 import (
 	"encoding/json"
@@ -11,25 +9,28 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
 )
 
-// Edits make a response read as if nothing had been cached. The result has the same form with and without a hit.
-var Edits = []rewrite.Edit{
-	{Key: "usage", ReplaceValue: inObject(hideInUsage)},
-	{Parent: "message", Key: "usage", ReplaceValue: inObject(hideInUsage)},
-	{Parent: "response", Key: "usage", ReplaceValue: inObject(hideInUsage)},
+// This file removes from a response every count that shows how much of its prompt was cached. In a cache that
+// tenants share, those counts would tell one tenant what another has sent.
+
+// cacheHitEdits make a response read as if nothing had been cached. The result has the same form with and without a hit.
+var cacheHitEdits = []rewrite.Edit{
+	{Key: "usage", ReplaceValue: inObject(hideHitsInUsage)},
+	{Parent: "message", Key: "usage", ReplaceValue: inObject(hideHitsInUsage)},
+	{Parent: "response", Key: "usage", ReplaceValue: inObject(hideHitsInUsage)},
 	// llama.cpp
-	{Key: "timings", ReplaceValue: inObject(hideInTimings)},
-	{Parent: "__verbose", Key: "timings", ReplaceValue: inObject(hideInTimings)},
+	{Key: "timings", ReplaceValue: inObject(hideHitsInTimings)},
+	{Parent: "__verbose", Key: "timings", ReplaceValue: inObject(hideHitsInTimings)},
 	{Key: "prompt_progress", ReplaceValue: func([]byte) []byte { return []byte("null") }},
 	// Ollama
 	{Key: "prompt_eval_cached_count", ReplaceValue: func([]byte) []byte { return []byte("0") }},
 }
 
-type object map[string]json.RawMessage
+type jsonObject map[string]json.RawMessage
 
 // inObject returns a function that applies edit to a JSON value, if that is an object.
-func inObject(edit func(object)) func([]byte) []byte {
+func inObject(edit func(jsonObject)) func([]byte) []byte {
 	return func(value []byte) []byte {
-		var members object
+		var members jsonObject
 		if value[0] != '{' || json.Unmarshal(value, &members) != nil {
 			return value
 		}
@@ -39,7 +40,7 @@ func inObject(edit func(object)) func([]byte) []byte {
 	}
 }
 
-func hideInUsage(usage object) {
+func hideHitsInUsage(usage jsonObject) {
 	usage.addTo("input_tokens", "cache_read_input_tokens", "cache_creation_input_tokens") // Anthropic's input excludes those
 	maps.DeleteFunc(usage, func(name string, _ json.RawMessage) bool {
 		return strings.Contains(name, "cache") || name == "prompt_tokens_details" // some engines send details only after a hit
@@ -49,7 +50,7 @@ func hideInUsage(usage object) {
 	}
 }
 
-func hideInTimings(timings object) {
+func hideHitsInTimings(timings jsonObject) {
 	timings.addTo("prompt_n", "cache_n")
 	if timings["cache_n"] != nil {
 		timings["cache_n"] = json.RawMessage("0")
@@ -60,7 +61,7 @@ func hideInTimings(timings object) {
 }
 
 // addTo adds the counts named parts to the count named total, if the object has that.
-func (o object) addTo(total string, parts ...string) {
+func (o jsonObject) addTo(total string, parts ...string) {
 	sum, err := strconv.Atoi(string(o[total]))
 	if err != nil {
 		return

@@ -1,4 +1,4 @@
-package cachehits
+package gateway
 
 import (
 	"encoding/json"
@@ -8,10 +8,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
 )
 
-// hide edits a response that arrives in pieces of the given size.
-func hide(t *testing.T, response string, size int) string {
+// hideCacheHits edits a response that arrives in pieces of the given size.
+func hideCacheHits(t *testing.T, response string, size int) string {
 	var out strings.Builder
-	editor := rewrite.JSON{To: &out, Edits: Edits}
+	editor := rewrite.JSON{To: &out, Edits: cacheHitEdits}
 	for rest := []byte(response); len(rest) > 0; rest = rest[min(size, len(rest)):] {
 		if _, err := editor.Write(rest[:min(size, len(rest))]); err != nil {
 			t.Fatal(err)
@@ -49,7 +49,7 @@ func TestHitAndMissLookAlike(t *testing.T) {
 		},
 	} {
 		for _, size := range []int{1, 7, 1000} {
-			if hit, miss := hide(t, tt.hit, size), hide(t, tt.miss, size); hit != tt.want || miss != tt.want {
+			if hit, miss := hideCacheHits(t, tt.hit, size), hideCacheHits(t, tt.miss, size); hit != tt.want || miss != tt.want {
 				t.Errorf("%s in pieces of %d: a hit reads\n%s, a miss\n%s, want\n%s", name, size, hit, miss, tt.want)
 			}
 		}
@@ -58,7 +58,7 @@ func TestHitAndMissLookAlike(t *testing.T) {
 
 func TestGeneratedTextStays(t *testing.T) {
 	const response = `{"choices":[{"message":{"content":"\"usage\":{\"cache\":1}","usage":{"cache":1}}}],"content":[{"input":{"timings":{"cache_n":1}}}]}`
-	if got := hide(t, response, 5); got != response {
+	if got := hideCacheHits(t, response, 5); got != response {
 		t.Errorf("got %s", got)
 	}
 }
@@ -66,8 +66,8 @@ func TestGeneratedTextStays(t *testing.T) {
 func FuzzEditsKeepJSONValid(f *testing.F) {
 	f.Add(`{"usage":{"input_tokens":1,"a":[{}]},"timings":-1e3 ,"prompt_progress":"}","prompt_eval_cached_count":[1]}`, uint8(3))
 	f.Fuzz(func(t *testing.T, response string, size uint8) {
-		got := hide(t, response, int(size)+1)
-		if whole := hide(t, response, len(response)+1); got != whole || json.Valid([]byte(response)) && !json.Valid([]byte(got)) {
+		got := hideCacheHits(t, response, int(size)+1)
+		if whole := hideCacheHits(t, response, len(response)+1); got != whole || json.Valid([]byte(response)) && !json.Valid([]byte(got)) {
 			t.Errorf("got %q in pieces, and %q at once", got, whole)
 		}
 	})
