@@ -1,8 +1,8 @@
 package pool
 
 import (
-	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -28,43 +28,78 @@ type cache struct {
 
 func (b *backend) mayCache() bool { return !b.cache.isOff }
 
-// describeCache fills in the fields of c, the description of b as a candidate, that say how much of req's prompt b has
-// cached and what that is worth.
-func (p *Pool) describeCache(now time.Time, b *backend, req *regions.Request, c *balance.Candidate) {
-	if len(req.Prefix) == 0 {
-		return
+// maxCacheSizes is the most estimates of cache size that a model keeps. A model needs one for each kind of GPU or
+// configuration among its pods.
+const maxCacheSizes = 16
+
+// cacheSizeFor returns the estimate of the real cache size of those of the model's pods that report a size of reported
+// tokens. It creates the estimate if necessary.
+func (m *model) cacheSizeFor(reported int64) *cachesize.Estimate {
+	if i := slices.IndexFunc(m.cacheSizes, func(e *cachesize.Estimate) bool { return e.Covers(reported) }); i >= 0 {
+		return m.cacheSizes[i]
 	}
-	b.cache.match = p.matchLocked(now, b, req)
-	c.Cached = b.cache.retention.Expect(now, b.cache.match)
-	c.Continues = b.cache.match.Continues
-	c.ServiceBytes = b.model.serviceBytes()
-	c.Parallel = b.parallel()
+	made := &cachesize.Estimate{Shown: cachesize.Shown{Reported: reported}}
+	m.cacheSizes = append(m.cacheSizes[max(0, len(m.cacheSizes)+1-maxCacheSizes):], made)
+	return made
 }
 
-// describeSharingLocked fills in, for each candidate, how much of req's prompt other conversations share, and how much other
-// text has recently been used in the candidate's cache. It returns the longest leading part of the prompt that any candidate
-// has been sent before.
-func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *regions.Request) (longest prefix.Match) {
-	if len(req.Prefix) == 0 {
-		return longest
+// applyCacheFacts records what f, a new report from the pod, says about the pod's cache, and passes the counts of hits to
+// the meter that measures the cache's real size.
+func (b *backend) applyCacheFacts(now time.Time, f *regions.Facts) {
+	c := &b.cache
+	c.reported = f.CacheTokens
+	c.isOff = f.CacheOff
+	b.countCachedTokens(now, f)
+	c.owner = b
+	if isLLM := f.CacheTokens > 0 || f.CacheHits > 0; isLLM && f.Engine != "" {
+		c.owner = b.pod.backends[slices.IndexFunc(b.pod.backends, b.sharesCacheWith)]
 	}
-	for _, b := range choice.backends {
-		if b.cache.match.Whole.Bytes > longest.Whole.Bytes {
-			longest = b.cache.match
-		}
+	if c.owner != b || c.meter == nil && f.CacheTokens == 0 && f.CacheQueries == 0 && f.CacheHits == 0 {
+		return
 	}
-	sharedBytes, sharedUses := p.sharedTexts.Find(now, req, longest.Whole.Bytes)
-	for i, b := range choice.backends {
-		var own prefix.Match
-		if b.cache.match.Whole.Bytes == longest.Whole.Bytes {
-			own = b.cache.match
-		}
-		c := &choice.candidates[i]
-		c.RecentBytes = b.cache.recent.Besides(now, own)
-		c.SharedBytes = sharedBytes
-		c.SharedUses = sharedUses
+	if c.meter == nil {
+		c.meter = new(cachesize.Meter)
 	}
-	return longest
+	if estimate := b.model.cacheSizeFor(f.CacheTokens); estimate != c.meter.Estimate {
+		c.meter.Empty()
+		c.meter.Estimate = estimate
+	}
+	c.meter.Count(now, cachesize.Counters{Queries: f.CacheQueries, Hits: f.CacheHits})
+}
+
+// sharesCacheWith reports whether other, a backend of the same pod, runs on the same engine as b and so uses the same
+// cache. It reports true if other is b.
+func (b *backend) sharesCacheWith(other *backend) bool {
+	return other == b || other.listed && b.facts.Engine != "" && other.facts.Engine == b.facts.Engine
+}
+
+// cacheMeter returns the meter that measures the size of the cache that the backend uses, or nil if there is none.
+func (b *backend) cacheMeter() *cachesize.Meter {
+	if b.cache.owner == nil {
+		return nil
+	}
+	return b.cache.owner.cache.meter
+}
+
+// emptyCache records that the pod's cache is empty, because the engine has started or has loaded another version of the model.
+func (b *backend) emptyCache(now time.Time) {
+	b.cache.emptied = now
+	if b.cache.meter != nil {
+		b.cache.meter.Empty()
+	}
+}
+
+// matchLocked returns the leading part of req's prompt that b's pod has been sent since its cache was last emptied. The
+// match is empty if the pod's cache is off.
+func (p *Pool) matchLocked(now time.Time, b *backend, req *regions.Request) prefix.Match {
+	if !b.mayCache() {
+		return prefix.Match{}
+	}
+	maxAge := now.Sub(b.cache.emptied)
+	if len(b.model.backends) <= scanLimit {
+		return prefix.Within(maxAge, p.options.Prefixes.Find(now, string(b.pod.id), req))
+	}
+	return prefix.Within(maxAge, p.options.Prefixes.FindHinted(now, string(b.pod.id), req, &p.hints))
 }
 
 // recordPrompt records that req's prompt is being sent to the lease's pod, so that later requests can find it in that pod's
@@ -90,53 +125,6 @@ func (l *Lease) mayMiss() bool {
 	}
 	fresh := l.forecast.PromptBytes - l.forecast.Whole.Bytes
 	return l.uncached > 2*max(1, fresh)
-}
-
-// For doubtCrowdedCaches, a pod is crowded if it has more than crowdedFactor times the requests per slot of the least
-// loaded candidate, plus crowdedSlack requests.
-const (
-	crowdedFactor = 2
-	crowdedSlack  = 4
-)
-
-// doubtCrowdedCaches stops crediting a candidate with cached text if it has far more requests than the others (see
-// crowdedFactor), and nothing else is known about the pod. Without first tokens, gauges or reported cache hits, the pod may
-// have a long queue and no cache at all. The candidates from index withRoom on are full and were added only for their
-// caches, so such a pod among them is removed.
-func (choice *podChoice) doubtCrowdedCaches(now time.Time, req *regions.Request, withRoom int) {
-	if len(req.Prefix) == 0 || req.Streams {
-		return
-	}
-	lowest := math.Inf(1)
-	for i := range choice.candidates {
-		c := &choice.candidates[i]
-		lowest = min(lowest, float64(c.InFlight)/float64(c.ModelSlots))
-	}
-	for i, b := range slices.Backward(choice.backends) {
-		c := &choice.candidates[i]
-		isOpaque := !b.cache.retention.HasHit() && now.Sub(b.gauged) >= gaugesFor
-		if isOpaque && float64(c.InFlight) > crowdedFactor*lowest*float64(c.ModelSlots)+crowdedSlack {
-			c.Cached = 0
-			if i >= withRoom {
-				choice.remove(i)
-			}
-		}
-	}
-}
-
-// exclusiveBytes returns how many more bytes of the prompt the candidate at index chosen has cached than the candidate with
-// the fewest. If there is no other candidate, all its cached bytes count. A miss of those bytes must not make the chosen pod
-// look slow.
-func (choice *podChoice) exclusiveBytes(chosen int) int {
-	cached := choice.candidates[chosen].Cached
-	if cached == 0 || len(choice.candidates) == 1 {
-		return cached
-	}
-	common := cached
-	for i := range choice.candidates {
-		common = min(common, choice.candidates[i].Cached)
-	}
-	return cached - common
 }
 
 // paceDespiteMiss returns a stream's pace, less the slowness that a cache miss could explain if the pod has evicted the
@@ -172,87 +160,108 @@ func (l *Lease) learnRetention(now time.Time, out regions.Outcome) {
 	}
 }
 
-// prefillRate returns the prompt bytes that one of the model's pods reads per second, or 0 if unknown.
-func (m *model) prefillRate() float64 {
-	took := m.promptTTFT.Value().Duration()
-	if took == 0 {
-		return 0
+// This file connects each backend to the book in which package cachedtokens estimates what its engine does not report.
+
+// CachedTokens returns the estimate that applies if the response reports no cached tokens.
+func (l *Lease) CachedTokens() cachedtokens.Quote { return l.quote }
+
+// quoteCachedTokens enters req in the backend's book. seen is the bytes of it that the pod was sent before, if the model has no
+// cache-aware balancing.
+func (l *Lease) quoteCachedTokens(now time.Time, req *regions.Request, seen int) {
+	if req.Frontend != regions.OpenAI {
+		return
 	}
-	return float64(m.promptBytes.Value()) / took.Seconds()
+	b := l.backend
+	path, _, _ := strings.Cut(req.URI, "?")
+	prompt := cachedtokens.Prompt{By: l.by, Path: path, Bytes: req.PromptBytes, Blocks: max(len(req.Blocks), len(req.Prefix))}
+	if len(req.Prefix) > 0 {
+		prompt.Match = b.cache.match
+	} else if _, bypassesCache := b.model.selector.(balance.CacheAware); !bypassesCache {
+		prompt.Match = prefix.Match{Whole: prefix.Sent{Bytes: seen}}
+	}
+	l.quote, l.entry = b.cache.book.Open(now, prompt)
 }
 
-// readingRate returns the prompt bytes that one of the model's pods reads per second, or 0 if that is unknown. Unlike
-// prefillRate, it estimates the rate from the service time if no response was streamed.
-func (m *model) readingRate() float64 {
-	service := m.residence.Value().Duration()
-	if rate := m.prefillRate(); rate > 0 || service == 0 {
-		return rate
+// countCachedTokens passes a new report from the pod to its book.
+func (b *backend) countCachedTokens(now time.Time, f *regions.Facts) {
+	reading := cachedtokens.Engine{Queries: f.CacheQueries, Hits: f.CacheHits, Size: f.CacheTokens, Block: f.CacheBlock, IsOff: f.CacheOff}
+	if meter := b.cacheMeter(); meter != nil {
+		reading.Size = meter.Estimate.Tokens(f.CacheTokens)
 	}
-	return float64(m.serviceBytes()) / service.Seconds()
+	b.cache.book.Count(now, reading)
 }
 
-// Caches returns how much of req's prompt the model's pods in rotation are expected to have cached, for comparing this
-// region with others. The result is zero if the caches of all the pods are off. Other regions probably run the same engine,
-// so their caches then attract no requests either.
-func (p *Pool) Caches(now time.Time, req regions.Request) prefix.Local {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	var out prefix.Local
-	m := p.models[req.Model]
-	if m == nil || !slices.ContainsFunc(m.backends, (*backend).mayCache) {
-		return out
-	}
-	out.Evicted = m.retention.Evicted(now)
-	out.BytesPerSecond = m.readingRate()
-	p.readHintsLocked(now, m, &req)
-	var among []*backend
-	if m.maySample(&req) {
-		among = p.hintedLocked(m, &req)
-	} else {
-		among = p.allowedLocked(m, req.Pods)
-	}
-	for _, b := range among {
-		if b.open() == 0 || !b.fits(&req) {
-			continue
-		}
-		match := p.matchLocked(now, b, &req)
-		out.Cached = max(out.Cached, b.cache.retention.Expect(now, match))
-		if match.Whole.Bytes > out.Longest.Whole.Bytes {
-			out.Longest = match
-		}
-	}
-	if sharedBytes, uses := p.sharedTexts.Find(now, &req, out.Longest.Whole.Bytes); sharedBytes == out.Longest.Whole.Bytes {
-		out.SharedUses = uses
-	}
-	return out
+const (
+	// seenSize is the number of prompt blocks that one table of seenBlocks remembers as sent to a pod. A table takes 256
+	// KiB.
+	seenSize = 1 << 16
+	// maxSeenTables is the number of models that get a table of their own for the prompt blocks that were sent to their
+	// pods. Further models share those tables.
+	maxSeenTables = 16
+)
+
+// seenTables holds the hash tables in which a pool's models record which prompt blocks were sent to which pods; see
+// seenBlocks.
+type seenTables struct {
+	tables [maxSeenTables]*[seenSize]uint32
+	users  uint64
 }
 
-// Backlog returns the time that the least busy of the named model's pods needs to read the prompts that it has not read
-// yet, less the time that its cache saves on a new prompt. cached is the number of bytes of that prompt that are in the
-// cache. The result is 0 if the time is unknown.
-func (p *Pool) Backlog(now time.Time, name regions.ModelName, cached int) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	m := p.models[name]
-	if m == nil || m.prefillRate() == 0 {
-		return 0
+// next returns an empty record of sent prompt blocks for one more model, and allocates its table if necessary.
+func (t *seenTables) next() seenBlocks {
+	table := &t.tables[t.users%maxSeenTables]
+	if *table == nil {
+		*table = new([seenSize]uint32)
 	}
-	// The reading rate says little about prompts far above the usual size. Each prompt therefore counts for at most twice
-	// the mean, so that a few huge prompts do not send other requests to another region.
-	longest := 2 * int(m.promptBytes.Value())
-	least := 0
-	for _, b := range m.backends {
-		prompts := len(b.starting)
-		for i := range b.peerLoads {
-			prompts += b.peerLoads[i].starting
+	salt := t.users / maxSeenTables * 0xbf58476d1ce4e5b9
+	t.users++
+	return seenBlocks{*table, salt}
+}
+
+// seenBlocks records which prompt blocks this agent has sent to which pods, for a model without cache-aware balancing. The
+// measurement of speed needs this to tell a cache miss from a slow pod. Otherwise a region with cold caches would look
+// slow, lose its clients and never warm up. If two entries collide in the table, the newer overwrites the older.
+type seenBlocks struct {
+	table *[seenSize]uint32
+	salt  uint64 // distinguishes the models that share a table
+}
+
+// record notes that holder, which identifies a pod, was sent a prompt with the given block hashes. It returns how many
+// leading bytes of the prompt that holder had been sent before.
+func (t *seenBlocks) record(holder uint64, blocks []uint64) int {
+	for n := len(blocks); n > 0; n-- {
+		key := blocks[n-1] ^ holder*0x9e3779b97f4a7c15 ^ t.salt
+		entry := &t.table[key%seenSize]
+		tag := uint32(key >> 32)
+		if *entry == tag {
+			return prefix.Bytes(n)
 		}
-		switch bytes := min(b.backlog(now), prompts*longest) - cached; {
-		case b.open() == 0:
-		case bytes <= 0:
-			return 0
-		case least == 0 || bytes < least:
-			least = bytes
-		}
+		*entry = tag
 	}
-	return time.Duration(float64(least) / m.prefillRate() * float64(time.Second))
+	return 0
+}
+
+// anyPod stands in for a pod in seenBlocks. Every prompt is also recorded under it, which shows whether any pod has been
+// sent that text.
+const anyPod = 1 << 63
+
+// unseenBytes records that b's pod is sent req's prompt, and returns how many bytes of the prompt the pod was sent before, and
+// how many it has probably not cached. The latter is 0 if that is in doubt: the prompt begins like one that went to another pod, so another agent may have
+// sent the same text to this pod too.
+func (b *backend) unseenBytes(req *regions.Request, tables *seenTables) (seen, unseen int) {
+	if len(req.Blocks) == 0 {
+		return 0, max(1, req.PromptBytes)
+	}
+	m := b.model
+	if m.seen.table == nil {
+		m.seen = tables.next()
+	}
+	// The holder includes the count of outages, because a pod that has left rotation has probably lost its cache.
+	seen = m.seen.record(uint64(b.outages)<<32|uint64(b.pod.draw), req.Blocks)
+	here := max(1, req.PromptBytes-seen)
+	anywhere := max(1, req.PromptBytes-m.seen.record(anyPod, req.Blocks))
+	if 2*here > 3*anywhere {
+		return seen, 0
+	}
+	return seen, here
 }

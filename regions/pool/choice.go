@@ -1,8 +1,13 @@
 package pool
 
 import (
+	"cmp"
+	"iter"
 	"slices"
+	"time"
 
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
@@ -43,4 +48,255 @@ func (choice *podChoice) prefer(suits func(*backend) bool) {
 			choice.remove(i)
 		}
 	}
+}
+
+// candidate describes the backend for a selector, and reports whether the backend has room for another request. open is its
+// number of open slots.
+func (b *backend) candidate(now time.Time, open int) (c balance.Candidate, room bool) {
+	c = balance.Candidate{
+		Pod: b.pod.id, LastClaim: b.pod.lastClaim, Draw: b.pod.draw,
+		ModelInFlight: b.load(now) + b.unreportedByPeers(now), ModelSlots: b.weight(open), Pace: b.pace, Record: &b.record,
+	}
+	c.InFlight = c.ModelInFlight
+	c.Slots = c.ModelSlots
+	c.Prefill = b.backlog(now)
+	admits := b.admits(open)
+	others := b.pod.restingRoom - b.group.room
+	for _, g := range b.pod.awake {
+		for _, other := range g.awake {
+			if other != b {
+				c.Prefill += other.backlog(now)
+			}
+		}
+		if g != b.group {
+			leader := g.leader()
+			c.InFlight += leader.load(now) + leader.unreportedByPeers(now)
+			others += leader.room()
+		}
+	}
+	c.Slots += others
+	if isIdleBatcher := b.facts.Batch > 0 && c.InFlight == 0; isIdleBatcher && open == b.slots && b.pace <= regions.Whole {
+		c.ModelSlots *= idleBatcherWeight
+	}
+	isBelowLimit := c.ModelInFlight < admits
+	isBelowShare := b.size.Shared && open == b.slots && b.ownLoad()*(1+len(b.peerLoads)) < admits
+	room = isBelowLimit || isBelowShare
+	return c, room && !now.Before(b.fullUntil)
+}
+
+// idleBatcherWeight multiplies the weight of an idle Triton pod. A small idle pod then wins over a large busy pod, which
+// would first have to finish its current batch.
+const idleBatcherWeight = 4
+
+// weight returns the backend's weight for balancing, which slow start lowers in proportion to open, its number of open slots.
+func (b *backend) weight(open int) regions.MilliSlots {
+	whole := regions.Slots(b.size.Weight)
+	if open == b.slots {
+		return whole
+	}
+	return max(1, whole*regions.MilliSlots(open)/regions.MilliSlots(b.slots))
+}
+
+const (
+	// scanLimit is the largest number of pods for which every request examines them all. A larger pool is sampled.
+	scanLimit = 128
+
+	// sampleSize is the number of random pods in one sample of a large pool. The best of 8 pods is in the less loaded half
+	// of the pool 255 times in 256. After maxSamples samples without a free slot, all pods are examined.
+	sampleSize, maxSamples = 8, 8
+)
+
+// eachAllowedLocked yields the model's backends on the given pods, or on all if pods is nil.
+func (p *Pool) eachAllowedLocked(m *model, pods []regions.PodID) iter.Seq[*backend] {
+	return func(yield func(*backend) bool) {
+		if pods == nil {
+			slices.Values(m.backends)(yield)
+		}
+		for _, id := range pods {
+			if b := p.backendLocked(id, m.name); b != nil && !yield(b) {
+				return
+			}
+		}
+	}
+}
+
+// allowedLocked returns the model's backends on the given pods, or on all pods if pods is nil, sorted by pod ID. The result
+// is valid only until p.shortlist is filled again.
+func (p *Pool) allowedLocked(m *model, pods []regions.PodID) []*backend {
+	if pods == nil {
+		return m.backends
+	}
+	p.shortlist = slices.AppendSeq(p.shortlist[:0], p.eachAllowedLocked(m, pods))
+	slices.SortFunc(p.shortlist, func(a, b *backend) int { return cmp.Compare(a.pod.id, b.pod.id) })
+	return slices.Compact(p.shortlist)
+}
+
+// maySample reports whether req has enough pods to choose from that a random sample of them should be tried first.
+// Selectors that hash or go round-robin need all pods, and never get a sample.
+func (m *model) maySample(req *regions.Request) bool {
+	if len(m.backends) <= scanLimit || req.Pods != nil && len(req.Pods) <= 2*sampleSize {
+		return false
+	}
+	switch m.selector.(type) {
+	case balance.LeastConnections, balance.CacheAware, *balance.PeakEWMA, *balance.Lanes:
+		return true
+	default:
+		return false
+	}
+}
+
+// hintedLocked returns the backends that may have req's prompt cached according to p.hints, which readHintsLocked must have
+// filled, and that req is allowed to use. The result is valid only until p.shortlist is filled again.
+func (p *Pool) hintedLocked(m *model, req *regions.Request) []*backend {
+	p.shortlist = p.shortlist[:0]
+	for _, holder := range p.hints.Holders {
+		if b := p.holders[holder].backend(m.name); b.allowed(req) {
+			p.shortlist = append(p.shortlist, b)
+		}
+	}
+	return p.shortlist
+}
+
+// allowed reports whether b is not nil and req may use b's pod according to req.Pods.
+func (b *backend) allowed(req *regions.Request) bool {
+	return b != nil && (req.Pods == nil || slices.Contains(req.Pods, b.pod.id))
+}
+
+// sampleLocked returns a random sample of the backends that req is allowed to use. It adds the backends that may have req's
+// prompt cached, and one that has a connection which req could reuse. The result is valid only until p.shortlist is filled
+// again.
+func (p *Pool) sampleLocked(now time.Time, m *model, req *regions.Request) []*backend {
+	p.shortlist = p.hintedLocked(m, req)
+	add := func(b *backend) {
+		if b != nil && !slices.Contains(p.shortlist, b) {
+			p.shortlist = append(p.shortlist, b)
+		}
+	}
+	if b := m.connected.latest(now, p.options.ReuseWithin); p.prefersConnected(m, req) && b.allowed(req) {
+		add(b)
+	}
+	for range sampleSize {
+		if req.Pods == nil {
+			add(m.backends[p.rng.IntN(len(m.backends))])
+		} else {
+			add(p.backendLocked(req.Pods[p.rng.IntN(len(req.Pods))], m.name))
+		}
+	}
+	return p.shortlist
+}
+
+// readHintsLocked fills p.hints with the pods that may have req's prompt cached, so that a large pool need not examine every
+// pod to find them. Only a pool with more than scanLimit pods uses hints.
+func (p *Pool) readHintsLocked(now time.Time, m *model, req *regions.Request) {
+	if len(m.backends) <= scanLimit || len(req.Prefix) == 0 {
+		p.hints.Holders = p.hints.Holders[:0]
+		return
+	}
+	p.options.Prefixes.Hints(now, req, p.isHolderLocked, &p.hints)
+}
+
+func (p *Pool) isHolderLocked(h prefix.Holder) bool { return p.holders[h] != nil }
+
+// recordHintsLocked records that req's prompt went to b's pod in the hints, by which a pool too large to scan finds the pods
+// that have a prompt cached. Recording begins at half of scanLimit pods, well before the hints are needed, so that
+// conversations keep their pods when the pool grows past that limit.
+func (p *Pool) recordHintsLocked(now time.Time, b *backend, req *regions.Request) {
+	if len(b.model.backends) > scanLimit/2 {
+		p.options.Prefixes.AddHints(now, b.pod.holder, req)
+	}
+}
+
+// A request that cannot be retried may reuse a connection only if the connection was in use a moment ago. If equally loaded
+// pods were used in strict rotation, each such request to a lightly loaded pool would have to open a new connection. Such a
+// request therefore prefers a pod with a recent connection.
+
+const (
+	// maxConnected limits how many idle connections to its pods a model remembers, so that requests can prefer those pods.
+	maxConnected = 64
+
+	// maxDetours is how many times in a row a pod with a recent connection may replace the pod that the selector chose. The
+	// limit ensures that all pods still get requests, by which their health is judged.
+	maxDetours = 15
+)
+
+// connected lists the pods on which a request has just ended and left a connection, oldest first.
+type connected struct {
+	ends    []ending
+	detours int
+}
+
+type ending struct {
+	on *backend
+	at time.Time
+}
+
+// recordConnection records that the lease's request was served, and has left an idle connection, for which a later request
+// may prefer its pod.
+func (l *Lease) recordConnection(now time.Time) {
+	if !l.reuses {
+		return
+	}
+	c := &l.backend.model.connected
+	if len(c.ends) == maxConnected {
+		c.ends = slices.Delete(c.ends, 0, maxConnected/2)
+	}
+	c.ends = append(c.ends, ending{l.backend, now})
+}
+
+// latest returns the backend with the most recently used connection, or nil if that connection has been idle for longer
+// than maxIdle.
+func (c *connected) latest(now time.Time, maxIdle time.Duration) *backend {
+	if n := len(c.ends); n > 0 && now.Sub(c.ends[n-1].at) <= maxIdle {
+		return c.ends[n-1].on
+	}
+	return nil
+}
+
+// take removes the most recently used connection to b from the list, because a request is about to reuse it. It reports
+// whether there was one that had been idle for at most maxIdle.
+func (c *connected) take(now time.Time, b *backend, maxIdle time.Duration) bool {
+	for i := len(c.ends) - 1; i >= 0 && now.Sub(c.ends[i].at) <= maxIdle; i-- {
+		if c.ends[i].on == b {
+			c.ends = slices.Delete(c.ends, i, i+1)
+			return true
+		}
+	}
+	return false
+}
+
+// prefersConnected reports whether req should go to a pod with a recent connection when several pods are equally loaded.
+func (p *Pool) prefersConnected(m *model, req *regions.Request) bool {
+	if p.options.ReuseWithin <= 0 || req.Replayable || req.Frontend != regions.HTTP || len(req.Prefix) > 0 {
+		return false
+	}
+	switch m.selector.(type) {
+	case balance.LeastConnections, balance.CacheAware:
+		return true
+	default:
+		return false
+	}
+}
+
+// preferConnectedLocked returns the index of the candidate to use, given that the selector has picked the index chosen. If
+// that pod has no recent connection and an equally loaded pod has one, it returns the other pod's index. Otherwise it
+// returns chosen.
+func (p *Pool) preferConnectedLocked(now time.Time, choice *podChoice, m *model, chosen int) int {
+	c := &m.connected
+	maxIdle := p.options.ReuseWithin
+	if c.take(now, choice.backends[chosen], maxIdle) {
+		return chosen
+	}
+	other := slices.Index(choice.backends, c.latest(now, maxIdle))
+	if other < 0 || c.detours >= maxDetours || !equallyLoaded(&choice.candidates[other], &choice.candidates[chosen]) {
+		c.detours = 0
+		return chosen
+	}
+	c.detours++
+	c.take(now, choice.backends[other], maxIdle)
+	return other
+}
+
+func equallyLoaded(a, b *balance.Candidate) bool {
+	return a.InFlight == b.InFlight && a.Slots == b.Slots && a.ModelInFlight == b.ModelInFlight && a.ModelSlots == b.ModelSlots &&
+		a.Prefill == b.Prefill && max(a.Pace, regions.Whole) == max(b.Pace, regions.Whole)
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
-	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -144,41 +143,6 @@ func (p *Pool) occupyChosenLocked(now time.Time, b *backend, req *regions.Reques
 	return l
 }
 
-// occupyLocked takes a slot of b for req and returns the lease. cached is the number of bytes of the prompt that b is
-// expected to have cached.
-func (p *Pool) occupyLocked(now time.Time, b *backend, req *regions.Request, cached int) *Lease {
-	p.wakeLocked(b)
-	inFlight := b.load(now)
-	b.pod.lastClaim = p.claims
-	ticket := b.arrivals.Add(now, b.inFlight, inFlight-b.inFlight, b.ended)
-	b.claim()
-	p.notifyLoaded()
-	l := p.leaseLocked(Lease{backend: b, slots: b.slots, inFlight: inFlight, ahead: b.waiting(now), served: b.served, ended: b.ended, by: sender.Of(req)})
-	l.ticket = ticket
-	l.order = b.claimed
-	l.onlyOwn = b.pod.load(now) == b.inFlight
-	l.loads = b.expectLoad(now)
-	if req.Class < regions.ClassNormal {
-		l.low = p.reserves[b.model.name]
-	}
-	l.countLow(1)
-	l.recordPrompt(now, req)
-	if req.Streams {
-		l.awaitFirstToken(now, max(0, req.PromptBytes-cached))
-	}
-	b.step(now, verdict.EventTick, &p.options)
-	l.claimedAt = now
-	l.size = sizeOf(req)
-	l.unseen = max(1, req.PromptBytes-cached)
-	var seen int
-	if req.Prefix == nil {
-		seen, l.unseen = b.unseenBytes(req, &p.seen)
-	}
-	l.quoteCachedTokens(now, req, seen)
-	b.expectPrompt(now, max(l.mostWork, req.PromptBytes))
-	return l
-}
-
 // findCandidatesLocked fills choice with the pods that may get req, and with the pods that are full. It returns the refusal
 // that applies if there is no candidate. In a large pool it first tries random samples, and examines all pods only if the
 // samples contain no pod that has a free slot and is free of suspicion.
@@ -252,25 +216,6 @@ func (b *backend) holdsSlotFor(req *regions.Request) bool {
 	return b.facts.Sequences && req.State.Kind == regions.StateSequence && !req.State.Creates
 }
 
-// leaseBatch is the number of leases allocated together. Leases are never
-// reused, so that a double release can be detected.
-const leaseBatch = 32
-
-// leaseLocked fills in the fields of l that every lease has, and returns a copy of l in preallocated storage.
-func (p *Pool) leaseLocked(l Lease) *Lease {
-	l.pool = p
-	l.spec = l.backend.pod.spec
-	l.fingerprint = l.backend.facts.Fingerprint
-	l.incarnation = l.backend.incarnation
-	if len(p.leases) == 0 {
-		p.leases = make([]Lease, leaseBatch)
-	}
-	made := &p.leases[0]
-	p.leases = p.leases[1:]
-	*made = l
-	return made
-}
-
 // trialPod returns the index of a candidate that is idle and newly readmitted after an ejection, so that req can test that pod.
 // It returns -1 if there is none, or if req could not be retried on another pod after a failed test. The choice bypasses the
 // selector, which would use a readmitted pod only when all others are full, and so greatly delay the pod's recovery.
@@ -289,12 +234,4 @@ func (p *Pool) claimSlotlessLocked(choice *podChoice) *Lease {
 	p.wakeLocked(best)
 	best.slotless++
 	return p.leaseLocked(Lease{backend: best, slotless: true})
-}
-
-// fits reports whether the pod meets the request's port, version and fingerprint constraints.
-func (b *backend) fits(req *regions.Request) bool {
-	if !b.hasAPI(req) || b.lacksVersion(req) {
-		return false
-	}
-	return req.Same == (regions.Fingerprint{}) || req.Same == b.facts.Fingerprint
 }

@@ -30,53 +30,6 @@ func (b *backend) step(now time.Time, kind verdict.EventKind, o *Options) {
 	b.outlier = o.Outlier.Step(b.outlier, verdict.Event{Kind: kind, Slots: b.slots, Waited: waited}, now)
 }
 
-// tickLocked runs a tick, unless the last one was less than TickEvery ago. A tick expires peers and ejections, advances slow
-// start, looks for stalls and compares the pods' latencies.
-func (p *Pool) tickLocked(now time.Time) {
-	if now.Sub(p.ticked) < TickEvery {
-		return
-	}
-	passed := min(now.Sub(p.ticked), maxTick)
-	p.ticked = now
-	p.forgetLocked(func(x *peer) bool { return now.Sub(x.at) >= goneAfter })
-	compare := now.Sub(p.compared) >= compareEvery
-	if compare {
-		p.compared = now
-	}
-	changed := false
-	all := compare && now.Sub(p.tickedAll) >= restingEvery
-	if all {
-		p.tickedAll = now
-	}
-	p.settleLocked(now, all)
-	for _, m := range p.dueLocked(all) {
-		if compare {
-			m.refreshSlots(now, &p.options)
-		}
-		for _, b := range m.backends {
-			old := b.state()
-			b.sampleOutput(now)
-			if b.outlier.Pod() != regions.PodReady { // time changes nothing for a ready pod
-				b.step(now, verdict.EventTick, &p.options)
-			}
-			changed = changed || b.state() != old
-		}
-		changed = m.divideWorkers(now, &p.options) || changed
-		changed = p.checkSaturationLocked(now, m) || changed
-		p.tickHealthLocked(now, m, passed)
-		m.noteBusy(now)
-		if compare {
-			p.compareLocked(now, m)
-			m.sampleLateStreams(now)
-			m.speed.update(now)
-		}
-	}
-	p.listAwakeLocked(p.dueLocked(all))
-	if changed {
-		p.notify()
-	}
-}
-
 // checkSaturationLocked tracks how long a model's pool has been full, and after saturatedAfter returns the pods that were
 // ejected as slow to rotation. It reports whether it readmitted any.
 func (p *Pool) checkSaturationLocked(now time.Time, m *model) bool {
@@ -293,4 +246,17 @@ func (p *Pool) readmitExcessLocked(now time.Time, m *model) bool {
 		readmitted = true
 	}
 	return readmitted
+}
+
+// Blame counts the lease's request, which ended with [regions.EndFailed], as a failure of the pod. Call it once another pod
+// has served the same request, which shows that the request was valid.
+func (l *Lease) Blame(now time.Time) {
+	p := l.pool
+	b := l.backend
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	l.setSuspectLocked(false)
+	b.failed++
+	b.step(now, verdict.EventRefused, &p.options)
+	p.maybeEjectLocked(now, b)
 }

@@ -1,6 +1,110 @@
 package pool
 
-import "github.com/rhumb-lb/rhumb/regions"
+import (
+	"math"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
+)
+
+// fits reports whether the pod meets the request's port, version and fingerprint constraints.
+func (b *backend) fits(req *regions.Request) bool {
+	if !b.hasAPI(req) || b.lacksVersion(req) {
+		return false
+	}
+	return req.Same == (regions.Fingerprint{}) || req.Same == b.facts.Fingerprint
+}
+
+// hasPort reports whether the pod has a port for the protocol f.
+func (b *backend) hasPort(f regions.Frontend) bool { return int(f) < len(b.ports) && b.ports[f] }
+
+// hasAPI reports whether the pod has the port that req needs, and runs the engine that req needs, if any.
+func (b *backend) hasAPI(req *regions.Request) bool {
+	return b.hasPort(req.Frontend) && (req.Engine == "" || req.Engine == b.pod.engine)
+}
+
+// SetVersions replaces the record of which versions of each Triton model each pod has loaded. A pod without an entry in
+// loaded is assumed to have every version. Call it after [Pool.SetPods].
+func (p *Pool) SetVersions(loaded map[regions.Seat][]int64) {
+	p.mu.Lock()
+	for _, m := range p.models {
+		m.versions = map[int64]bool{}
+		for _, b := range m.backends {
+			b.versions = loaded[regions.Seat{Pod: b.pod.id, Model: m.name}]
+			for _, version := range b.versions {
+				m.versions[version] = true
+			}
+		}
+	}
+	p.mu.Unlock()
+	p.notifyAllFree()
+}
+
+// lacksVersion reports whether req names a model version that this pod lacks and another pod has. If no pod is known to
+// have the version, any pod may be tried: it may just have loaded the version, and otherwise its error informs the client.
+func (b *backend) lacksVersion(req *regions.Request) bool {
+	return req.Version != 0 && b.versions != nil && !Pinned(*req) && b.model.versions[req.Version] && !slices.Contains(b.versions, req.Version)
+}
+
+// Check tells whether it is worthwhile for req to wait for a pod of this pool, and returns [Claimed] if so. It returns
+// [NoPort] if no pod offers req's API, and [PinnedOut] if no pod that holds req's state takes requests. It does not reserve
+// a slot. A model without pods is worth waiting for, because it may be scaling up from zero.
+func (p *Pool) Check(req regions.Request) Refusal {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[req.Model]
+	if m == nil {
+		return Claimed
+	}
+	pinned := Pinned(req)
+	refusal := Claimed
+	if pinned {
+		refusal = PinnedOut
+	}
+	for b := range p.eachAllowedLocked(m, req.Pods) {
+		switch {
+		case !b.listed, pinned && b.open() == 0:
+		case b.hasAPI(&req):
+			return Claimed
+		case b.open() > 0, req.Frontend != regions.OpenAI && !b.terminating:
+			// The pod lacks the port. The lack is final for a pod in rotation, but not for an OpenAI
+			// request to a pod that is still starting, since inspection may yet show it to be an
+			// OpenAI server.
+			refusal = NoPort
+		}
+	}
+	return refusal
+}
+
+// Pinned reports whether a request needs state that only the pods in req.Pods hold.
+func Pinned(req regions.Request) bool { return req.Pods != nil && req.Adapter == "" }
+
+// AllServe reports whether every pod of the named model has a port for the protocol f, and no pod limits a particular
+// sender. If not, a request further back in the queue may find a pod although the first request finds none.
+func (p *Pool) AllServe(name regions.ModelName, f regions.Frontend) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[name]
+	return m == nil || !slices.ContainsFunc(m.backends, func(b *backend) bool { return !b.hasPort(f) || b.limitsSender() })
+}
+
+// Serves reports whether a pod in rotation, busy or not, has the model, the API and the version that req needs.
+func (p *Pool) Serves(req *regions.Request) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.models[req.Model]
+	if m == nil {
+		return false
+	}
+	for b := range p.eachAllowedLocked(m, req.Pods) {
+		hasVersion := req.Version == 0 || b.versions == nil || slices.Contains(b.versions, req.Version)
+		if hasVersion && b.open() > 0 && b.hasAPI(req) {
+			return true
+		}
+	}
+	return false
+}
 
 // Eligible returns the pods that could serve req now, whether or not they have a free slot.
 func (p *Pool) Eligible(req regions.Request) []regions.PodID {
@@ -43,4 +147,94 @@ func (p *Pool) HasAlternative(req regions.Request, to regions.PodID) bool {
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
 	return m != nil && !m.health.silent && p.hasOtherLocked(m, &req, to)
+}
+
+// The pods of a model may have different context sizes, which limit the tokens of a request. The size of a prompt in tokens
+// is only an estimate, which can be wrong several times over in either direction. The estimate is therefore used only to
+// rank the pods that have a free slot. A pod is ruled out only after an engine has refused the request as too long.
+
+// SetContexts replaces the context size, in tokens, that each pod reports for each model. Call it after [Pool.SetPods].
+func (p *Pool) SetContexts(listed map[regions.Seat]int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, m := range p.models {
+		for _, b := range m.backends {
+			b.context = listed[regions.Seat{Pod: b.pod.id, Model: m.name}]
+		}
+		m.contextsDiffer = slices.ContainsFunc(m.backends, func(b *backend) bool { return b.context != m.backends[0].context })
+	}
+}
+
+// preferLargeContexts acts if the context size of any candidate seems too small for req. It then keeps only the candidates
+// that are likeliest to hold the request; see backend.contextRank.
+func (choice *podChoice) preferLargeContexts(m *model, req *regions.Request) {
+	if !m.contextsDiffer || len(req.Blocks) == 0 { // the size of a batch or a file says little about its context
+		return
+	}
+	tokens := meter.Estimate(req.PromptBytes) + req.MaxTokens
+	best := int64(0)
+	anyTooSmall := false
+	for _, b := range choice.backends {
+		best = max(best, b.contextRank(tokens))
+		anyTooSmall = anyTooSmall || b.contextRank(tokens) < rankUnlisted
+	}
+	if !anyTooSmall {
+		return
+	}
+	kept := 0
+	for i, b := range choice.backends {
+		if b.contextRank(tokens) == best {
+			choice.backends[kept] = b
+			choice.candidates[kept] = choice.candidates[i]
+			kept++
+		}
+	}
+	choice.truncate(kept)
+}
+
+// The two highest results of contextRank, which orders pods by how likely a request is to fit in their context size: for a
+// pod that reports no context size, and for a pod whose context is large enough.
+const (
+	rankUnlisted = math.MaxInt64 - 1
+	rankFits     = math.MaxInt64
+)
+
+// contextRank ranks the pod by how likely its context is to hold a request of the given number of tokens; higher is likelier. A
+// pod whose context is large enough ranks highest, then a pod that reports no size, then the others by their size.
+func (b *backend) contextRank(tokens int64) int64 {
+	switch {
+	case b.context == 0:
+		return rankUnlisted
+	case b.context >= tokens:
+		return rankFits
+	default:
+		return b.context
+	}
+}
+
+// NoLarger returns the pods to exclude after the lease's pod has refused req as too long. These are the pods that report
+// the same context size or a smaller one; if the lease's pod reports no size, they are the pods that report none either.
+// NoLarger returns nil unless some other pod could serve req, whether or not that pod has a free slot.
+func (l *Lease) NoLarger(req *regions.Request) []regions.PodID {
+	p := l.pool
+	m := l.backend.model
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !m.contextsDiffer {
+		return nil
+	}
+	var pods []regions.PodID
+	hasOther := false
+	for b := range p.eachAllowedLocked(m, req.Pods) {
+		isSmaller := b.context > 0 && b.context < l.backend.context
+		if isSmaller || b.context == l.backend.context {
+			pods = append(pods, b.pod.id)
+		} else if b.open() > 0 && b.fits(req) && !slices.Contains(req.Tried, b.pod.id) {
+			hasOther = true
+		}
+	}
+	if !hasOther {
+		return nil
+	}
+	return pods
 }

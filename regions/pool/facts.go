@@ -15,18 +15,10 @@ const (
 	goneAfter = 3 * time.Second
 )
 
-// reportWeight returns the fraction of a peer's reported requests that still count toward a pod's load, if the report has
-// the given age.
-func reportWeight(age time.Duration) regions.Permille {
-	switch {
-	case age <= freshFor:
-		return regions.Whole
-	case age >= goneAfter:
-		return 0
-	default:
-		return regions.Permille((goneAfter - age) * time.Duration(regions.Whole) / (goneAfter - freshFor))
-	}
-}
+// incarnation is a period in which a backend stays in rotation with the same
+// loaded model. Leases point to it, so that a lease can read the model's
+// fingerprint even if it was fetched after the lease was claimed.
+type incarnation struct{ fingerprint regions.Fingerprint }
 
 // report is the load that a pod has reported about itself, with the agents' own counts at the time of that report.
 type report struct {
@@ -95,36 +87,6 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 	p.notifyFree(name)
 }
 
-// backendLocked returns the backend for a currently discovered pod and model,
-// or nil.
-func (p *Pool) backendLocked(id regions.PodID, name regions.ModelName) *backend {
-	current := p.pods[id]
-	if current == nil {
-		return nil
-	}
-	if b := current.backend(name); b != nil && b.listed {
-		return b
-	}
-	return nil
-}
-
-// load estimates the model's requests on the pod from all agents. It is the sum of the local and
-// peer counts, or the pod's self-reported load if that is higher. The self-reported load is
-// adjusted for local requests that started or finished after the report, so that a burst between
-// two reports does not all go to one pod.
-func (b *backend) load(now time.Time) int {
-	peers := b.reportedByPeers(now)
-	known := b.inFlight + peers + b.sharedLoad(now)
-	if b.reported.at.IsZero() || now.Sub(b.reported.at) > freshFor {
-		return known
-	}
-	reported := b.reported.load + b.ownLoad() - b.reported.own
-	if reported >= b.open() { // slots that peers have freed must not lie idle until the next report
-		reported -= max(0, b.reported.peers-peers)
-	}
-	return max(known, reported)
-}
-
 // waiting returns the pod's reported queue length, or zero without a recent
 // report.
 func (b *backend) waiting(now time.Time) int {
@@ -132,4 +94,32 @@ func (b *backend) waiting(now time.Time) int {
 		return 0
 	}
 	return b.reported.waiting
+}
+
+// countsTokens reports whether the engine has a counter of generated tokens, and the latest reading of that counter is current.
+func (b *backend) countsTokens(now time.Time) bool {
+	return b.facts.Generated > 0 && now.Sub(b.facts.At) < counterLasts
+}
+
+// Facts returns what the lease's pod has last reported about the model. configured is the number of slots that the operator
+// has set, or 0 if none is set.
+func (l *Lease) Facts() (reported regions.Facts, configured int) {
+	l.pool.mu.Lock()
+	defer l.pool.mu.Unlock()
+	return l.backend.facts, max(0, l.backend.configured)
+}
+
+// Fingerprint returns the fingerprint of the model serving the request, or zero if unknown. A
+// fingerprint fetched after the claim is used only if it arrived while the request was running and
+// the pod was still in rotation. After that, the pod may have reloaded the model.
+func (l *Lease) Fingerprint() regions.Fingerprint {
+	if l.fingerprint != (regions.Fingerprint{}) {
+		return l.fingerprint
+	}
+	l.pool.mu.Lock()
+	defer l.pool.mu.Unlock()
+	if l.incarnation == nil {
+		return regions.Fingerprint{}
+	}
+	return l.incarnation.fingerprint
 }

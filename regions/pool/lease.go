@@ -1,7 +1,6 @@
 package pool
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -66,83 +65,68 @@ type Lease struct {
 // Pod returns the pod's description as it was at claim time. The caller must not modify its Models.
 func (l *Lease) Pod() regions.Pod { return *l.spec }
 
-// Fingerprint returns the fingerprint of the model serving the request, or zero if unknown. A
-// fingerprint fetched after the claim is used only if it arrived while the request was running and
-// the pod was still in rotation. After that, the pod may have reloaded the model.
-func (l *Lease) Fingerprint() regions.Fingerprint {
-	if l.fingerprint != (regions.Fingerprint{}) {
-		return l.fingerprint
+// occupyLocked takes a slot of b for req and returns the lease. cached is the number of bytes of the prompt that b is
+// expected to have cached.
+func (p *Pool) occupyLocked(now time.Time, b *backend, req *regions.Request, cached int) *Lease {
+	p.wakeLocked(b)
+	inFlight := b.load(now)
+	b.pod.lastClaim = p.claims
+	ticket := b.arrivals.Add(now, b.inFlight, inFlight-b.inFlight, b.ended)
+	b.claim()
+	p.notifyLoaded()
+	l := p.leaseLocked(Lease{backend: b, slots: b.slots, inFlight: inFlight, ahead: b.waiting(now), served: b.served, ended: b.ended, by: sender.Of(req)})
+	l.ticket = ticket
+	l.order = b.claimed
+	l.onlyOwn = b.pod.load(now) == b.inFlight
+	l.loads = b.expectLoad(now)
+	if req.Class < regions.ClassNormal {
+		l.low = p.reserves[b.model.name]
 	}
-	l.pool.mu.Lock()
-	defer l.pool.mu.Unlock()
-	if l.incarnation == nil {
-		return regions.Fingerprint{}
+	l.countLow(1)
+	l.recordPrompt(now, req)
+	if req.Streams {
+		l.awaitFirstToken(now, max(0, req.PromptBytes-cached))
 	}
-	return l.incarnation.fingerprint
+	b.step(now, verdict.EventTick, &p.options)
+	l.claimedAt = now
+	l.size = sizeOf(req)
+	l.unseen = max(1, req.PromptBytes-cached)
+	var seen int
+	if req.Prefix == nil {
+		seen, l.unseen = b.unseenBytes(req, &p.seen)
+	}
+	l.quoteCachedTokens(now, req, seen)
+	b.expectPrompt(now, max(l.mostWork, req.PromptBytes))
+	return l
 }
 
-// Began records that the first byte of a streamed response arrived, ttft after the claim. Without
-// this call, the pool would notice a slow pod only at [Lease.Done], which is late for long streams.
-// Call it at most once, before Done. prompt is the request's size in bytes, as in
-// [regions.Outcome].
-func (l *Lease) Began(now time.Time, ttft time.Duration, prompt int) {
+// leaseBatch is the number of leases allocated together. Leases are never
+// reused, so that a double release can be detected.
+const leaseBatch = 32
+
+// leaseLocked fills in the fields of l that every lease has, and returns a copy of l in preallocated storage.
+func (p *Pool) leaseLocked(l Lease) *Lease {
+	l.pool = p
+	l.spec = l.backend.pod.spec
+	l.fingerprint = l.backend.facts.Fingerprint
+	l.incarnation = l.backend.incarnation
+	if len(p.leases) == 0 {
+		p.leases = make([]Lease, leaseBatch)
+	}
+	made := &p.leases[0]
+	p.leases = p.leases[1:]
+	*made = l
+	return made
+}
+
+// Beside returns another lease on l's pod, even if that pod is full or out of rotation. It is for a request that can
+// neither wait nor go to another pod. l may already have been released.
+func (l *Lease) Beside(now time.Time, req regions.Request) *Lease {
 	p := l.pool
-	b := l.backend
 	p.mu.Lock()
-	first := !l.began && !l.done && !l.slotless && ttft > 0
-	if first {
-		l.recordFirstToken(now, ttft)
-		l.begin(now, regions.MicrosOf(ttft), prompt)
-	}
-	p.mu.Unlock()
-	if first {
-		p.notifyFree(b.model.name)
-	}
-}
-
-// begin records a stream's time to first byte. The model's mean TTFT excludes requests that queued inside the pod.
-//
-// To compare pods, begin uses only the part of that time that was spent on the request's own uncached prompt bytes,
-// relative to the usual time for prompts of that size. Otherwise a pod would look slow because of a cache miss, or because
-// it read other prompts first.
-func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
-	m := l.backend.model
-	o := &l.pool.options
-	if l.ahead == 0 && l.typical() {
-		m.ttft.Add(now, ttft, o.HalfLife)
-	}
-	if l.mayMiss() {
-		l.recordFirstByte(now, ttft, regions.Whole)
-		return
-	}
-	l.sampleSpeed(now, ttft)
-	pace := o.pace(now, m.baseline.ttftFor(cmp.Or(l.uncached, prompt)), l.ownShare(ttft))
-	l.recordFirstByte(now, ttft, l.paceDespiteMiss(pace))
-}
-
-// recordFirstByte records the latency of a response's first byte, for balancing and for outlier detection. took is that
-// latency, and pace is the latency relative to that of similar requests.
-func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions.Permille) {
-	l.began = true
-	p := l.pool
-	b := l.backend
-	b.recordStart(now)
-	if l.done {
-		b.recordOvertaking(l.inFlight, l.ended+1) // the lease's own end does not count
-	} else {
-		b.recordOvertaking(l.inFlight, l.ended)
-	}
-	b.model.first.Add(now, took, p.options.HalfLife)
-	b.record.Answered(now, pace, l.inFlight)
-	if l.showsSpeed() {
-		b.plausiblePace = l.plausiblePace(pace)
-	} else if b.plausiblePace == slowestPace {
-		b.plausiblePace = 0 // an earlier stream's confirmation does not extend to requests that have waited
-	}
-	b.step(now, verdict.EventAnswered, &p.options)
-	if b.outlier.Trial() {
-		p.maybeEjectLocked(now, b)
-	}
+	defer p.mu.Unlock()
+	p.claims++
+	return p.occupyLocked(now, l.backend, &req, 0)
 }
 
 // More reserves another slot on the lease's pod, for a request that runs several generations at once. It reports whether a
@@ -188,26 +172,6 @@ func (l *Lease) Less() {
 	}
 }
 
-// notifyFree calls OnFree for every model on the lease's pod, since those models share the pod's capacity. The lease's own
-// model comes last, so that the models on one engine get freed slots in rotation.
-func (l *Lease) notifyFree() {
-	models := l.spec.Models
-	if len(models) > fewModels {
-		var scratch [fewModels]regions.ModelName
-		l.pool.mu.Lock()
-		names := l.backend.waitingNames(scratch[:0])
-		l.pool.mu.Unlock()
-		for _, name := range names {
-			l.pool.notifyFree(name)
-		}
-		return
-	}
-	own := slices.IndexFunc(models, func(m regions.PodModel) bool { return m.Name == l.backend.model.name })
-	for i := range models {
-		l.pool.notifyFree(models[(own+1+i)%len(models)].Name)
-	}
-}
-
 // Done releases the lease and records the outcome. Call it exactly once;
 // further calls only increment a metric.
 func (l *Lease) Done(now time.Time, out regions.Outcome) {
@@ -225,55 +189,6 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 	if p.options.OnDone != nil {
 		p.options.OnDone(now, Result{Pod: l.spec.ID, Model: b.model.name, InFlight: l.inFlight, Ahead: l.ahead, Outcome: out})
 	}
-}
-
-// Full records that the pod refused the request because it is full. Call it before [Lease.Done], which then lowers the pod's
-// limit to the number of other requests that the pod holds. At first the lower limit applies only to this request's sender.
-// It applies to all senders once the pod has recently refused three senders, or all recent senders. The refusal does not
-// count against the pod's health.
-func (l *Lease) Full() {
-	l.pool.mu.Lock()
-	defer l.pool.mu.Unlock()
-	l.full = true
-}
-
-// Doubt marks the pod as suspect while a request that ended with
-// [regions.EndFailed] is retried elsewhere. Other pods are preferred until
-// [Lease.Blame] or [Lease.Trust]. A pod that fails immediately always has free
-// slots, and would otherwise attract all new requests.
-func (l *Lease) Doubt() { l.setSuspect(true) }
-
-// Trust undoes [Lease.Doubt], if that was called, so that other pods are no longer preferred because of this request's
-// failure.
-func (l *Lease) Trust() { l.setSuspect(false) }
-
-func (l *Lease) setSuspect(suspect bool) {
-	l.pool.mu.Lock()
-	defer l.pool.mu.Unlock()
-	l.setSuspectLocked(suspect)
-}
-
-func (l *Lease) setSuspectLocked(suspect bool) {
-	switch {
-	case suspect && !l.suspect:
-		l.backend.pendingRetries++
-	case !suspect && l.suspect:
-		l.backend.pendingRetries--
-	}
-	l.suspect = suspect
-}
-
-// Blame counts the lease's request, which ended with [regions.EndFailed], as a failure of the pod. Call it once another pod
-// has served the same request, which shows that the request was valid.
-func (l *Lease) Blame(now time.Time) {
-	p := l.pool
-	b := l.backend
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	l.setSuspectLocked(false)
-	b.failed++
-	b.step(now, verdict.EventRefused, &p.options)
-	p.maybeEjectLocked(now, b)
 }
 
 // release frees the lease's slots. It returns false if they were already freed.
@@ -371,40 +286,22 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 	b.step(now, verdict.EventTick, &l.pool.options)
 }
 
-// measure adds a completed request to the latency means. An outcome without a
-// TTFT was not a generation and is ignored.
-//
-// The service time r excludes queueing inside the pod. With n requests ahead and c slots, a request
-// waits about r·n/c, so took = r + r·n/c and r = took·c/(c+n).
-func (l *Lease) measure(now time.Time, out regions.Outcome) {
-	if out.TTFT <= 0 {
+// notifyFree calls OnFree for every model on the lease's pod, since those models share the pod's capacity. The lease's own
+// model comes last, so that the models on one engine get freed slots in rotation.
+func (l *Lease) notifyFree() {
+	models := l.spec.Models
+	if len(models) > fewModels {
+		var scratch [fewModels]regions.ModelName
+		l.pool.mu.Lock()
+		names := l.backend.waitingNames(scratch[:0])
+		l.pool.mu.Unlock()
+		for _, name := range names {
+			l.pool.notifyFree(name)
+		}
 		return
 	}
-	m := l.backend.model
-	o := &l.pool.options
-	if !l.began && out.Parts {
-		l.begin(now, regions.MicrosOf(out.TTFT), out.Prompt)
+	own := slices.IndexFunc(models, func(m regions.PodModel) bool { return m.Name == l.backend.model.name })
+	for i := range models {
+		l.pool.notifyFree(models[(own+1+i)%len(models)].Name)
 	}
-	took := int64(regions.MicrosOf(out.Took))
-	residence := regions.Micros(took * int64(l.slots) / int64(l.slots+l.ahead))
-	pace := o.pace(now, m.baseline.serviceTimeFor(out), residence)
-	if !l.began {
-		l.recordFirstByte(now, regions.MicrosOf(out.TTFT), pace)
-	}
-	running := residence
-	if b := l.backend; !l.timed {
-		sample := l.ticket.Sample(b.ended-1, out.Took)
-		sample.Streamed = l.streaming
-		running = min(running, regions.MicrosOf(b.recordServed(now, sample, o)))
-	}
-	if out.Parts {
-		m.generating.Add(now, regions.MicrosOf(out.Took-out.TTFT), o.HalfLife)
-	} else {
-		m.answerBytes.Add(now, int64(out.Answer), o.HalfLife)
-		m.baseline.running[promptBucket(out.Prompt)].Add(now, running, o.HalfLife)
-	}
-	l.measureLoad(now, out, running)
-	m.residence.Add(now, residence, o.HalfLife)
-	m.service.add(now, residence, m.residence.Value(), m.residence.Samples(now, o.HalfLife))
-	l.backend.record.Residence.Add(now, pace, o.HalfLife)
 }

@@ -150,30 +150,6 @@ func (p passingPlace) isPending(load int) bool {
 	return p.to != nil && !p.to.began && !p.to.done && load >= p.load
 }
 
-// running estimates how many requests of all agents the pod is running, as opposed to queueing, from the first tokens of
-// streams. Engines start requests in order, so every request that was sent up to the newest stream with a token has
-// started. The peers' requests are assumed to fare like this agent's. If the pod has gauges, no estimate is needed, and
-// running counts only this agent's streams that have had a token.
-func (b *backend) running(now time.Time) int {
-	if now.Sub(b.gauged) < gaugesFor {
-		return b.streaming
-	}
-	later := int(b.claimed-b.lastStarted) - b.endedUnstarted
-	own := max(b.streaming, b.inFlight-max(later, len(b.starting)))
-	sum := own
-	for i := range b.peerLoads {
-		f := &b.peerLoads[i]
-		sum += f.weigh(now, min(f.inFlight-f.starting, f.inFlight*own/max(1, b.inFlight)))
-	}
-	return sum
-}
-
-// backlog returns the prompt bytes, of the streams of all agents, that the pod must read before a new prompt. The ranks of a
-// data-parallel server read at the same time, so there it is the mean of the ranks.
-func (b *backend) backlog(now time.Time) int {
-	return (b.prefill + b.backlogOfPeers(now)) / b.pod.ranks.count()
-}
-
 // backlogOfPeers returns the prompt bytes that the pod has yet to read for the streams of the other agents.
 func (b *backend) backlogOfPeers(now time.Time) (sum int) {
 	for i := range b.peerLoads {
@@ -228,4 +204,17 @@ func (p *Pool) Loads() []regions.PodLoad {
 	}
 	slices.SortFunc(out, func(x, y regions.PodLoad) int { return compareBackends(x.Pod, y.Pod, x.Model, y.Model) })
 	return out
+}
+
+// reportWeight returns the fraction of a peer's reported requests that still count toward a pod's load, if the report has
+// the given age.
+func reportWeight(age time.Duration) regions.Permille {
+	switch {
+	case age <= freshFor:
+		return regions.Whole
+	case age >= goneAfter:
+		return 0
+	default:
+		return regions.Permille((goneAfter - age) * time.Duration(regions.Whole) / (goneAfter - freshFor))
+	}
 }

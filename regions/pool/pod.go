@@ -9,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/caches/cachesize"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
@@ -112,11 +113,6 @@ type backend struct {
 	claimedWhenAsked uint64 // the value of claimed when Pool.InUse last returned this model
 }
 
-// incarnation is a period in which a backend stays in rotation with the same
-// loaded model. Leases point to it, so that a lease can read the model's
-// fingerprint even if it was fetched after the lease was claimed.
-type incarnation struct{ fingerprint regions.Fingerprint }
-
 // model is the pool's state for one model: its backends, and the statistics that they share.
 type model struct {
 	name        regions.ModelName
@@ -168,105 +164,6 @@ type model struct {
 	podSlots, podConfigured regions.MilliSlots // last result of Pool.PodSize
 	shownSize               regions.MilliSlots // the mean size of the pods that were last seen to be full
 }
-
-// open returns the number of usable slots, occupied or not. It is zero exactly
-// when the backend is out of rotation.
-func (b *backend) open() int {
-	if !b.state().Takes() {
-		return 0
-	}
-	return b.outlier.Open(b.slots)
-}
-
-// admits returns the load at which the backend gets no more requests. open is its number of open slots. During slow start, a
-// pod with a known limit is held to its open slots. A pod without such a limit is not, unless it is being tested after an
-// ejection.
-func (b *backend) admits(open int) int {
-	hasLimit := !b.rampsByWeight && b.size.Admits < capacity.Unlimited
-	isLimited := hasLimit || b.outlier.Trial()
-	if isSlowed := open < b.slots && isLimited; isSlowed || open == 0 {
-		return open
-	}
-	return b.size.Admits
-}
-
-// weight returns the backend's weight for balancing, which slow start lowers in proportion to open, its number of open slots.
-func (b *backend) weight(open int) regions.MilliSlots {
-	whole := regions.Slots(b.size.Weight)
-	if open == b.slots {
-		return whole
-	}
-	return max(1, whole*regions.MilliSlots(open)/regions.MilliSlots(b.slots))
-}
-
-// idleBatcherWeight multiplies the weight of an idle Triton pod. A small idle pod then wins over a large busy pod, which
-// would first have to finish its current batch.
-const idleBatcherWeight = 4
-
-// candidate describes the backend for a selector, and reports whether the backend has room for another request. open is its
-// number of open slots.
-func (b *backend) candidate(now time.Time, open int) (c balance.Candidate, room bool) {
-	c = balance.Candidate{
-		Pod: b.pod.id, LastClaim: b.pod.lastClaim, Draw: b.pod.draw,
-		ModelInFlight: b.load(now) + b.unreportedByPeers(now), ModelSlots: b.weight(open), Pace: b.pace, Record: &b.record,
-	}
-	c.InFlight = c.ModelInFlight
-	c.Slots = c.ModelSlots
-	c.Prefill = b.backlog(now)
-	admits := b.admits(open)
-	others := b.pod.restingRoom - b.group.room
-	for _, g := range b.pod.awake {
-		for _, other := range g.awake {
-			if other != b {
-				c.Prefill += other.backlog(now)
-			}
-		}
-		if g != b.group {
-			leader := g.leader()
-			c.InFlight += leader.load(now) + leader.unreportedByPeers(now)
-			others += leader.room()
-		}
-	}
-	c.Slots += others
-	if isIdleBatcher := b.facts.Batch > 0 && c.InFlight == 0; isIdleBatcher && open == b.slots && b.pace <= regions.Whole {
-		c.ModelSlots *= idleBatcherWeight
-	}
-	isBelowLimit := c.ModelInFlight < admits
-	isBelowShare := b.size.Shared && open == b.slots && b.ownLoad()*(1+len(b.peerLoads)) < admits
-	room = isBelowLimit || isBelowShare
-	return c, room && !now.Before(b.fullUntil)
-}
-
-// load returns the number of requests that all agents have on the pod, for all its models.
-func (p *pod) load(now time.Time) (sum int) {
-	for _, g := range p.awake {
-		sum += g.leader().load(now)
-	}
-	return sum
-}
-
-// trusted reports whether the pod is free of suspicion: it is not marked as suspect, no request that it failed is being
-// retried, it passes its health checks, and it does not stand by. Other pods get requests only when no trusted pod has a
-// free slot.
-func (b *backend) trusted() bool {
-	return !b.suspect && b.pendingRetries == 0 && b.probed.Pass() && !b.standsBy()
-}
-
-// claim counts a request that takes a slot.
-func (b *backend) claim() {
-	b.inFlight++
-	b.claimed++
-	b.record.Claimed()
-}
-
-// release frees one slot.
-func (b *backend) release() {
-	b.inFlight--
-	b.ended++
-}
-
-// idle reports whether the backend has no requests.
-func (b *backend) idle() bool { return b.inFlight == 0 && b.slotless == 0 }
 
 // update syncs the pod's backends with spec and reports whether anything changed. Backends that are missing from spec get no
 // new requests, and are kept until their last request ends.
@@ -361,4 +258,30 @@ func (m *model) addBackend(b *backend) {
 		return cmp.Compare(x.pod.id, y.pod.id)
 	})
 	m.backends = slices.Insert(m.backends, i, b)
+}
+
+// SetEngines records the name of each pod's engine; see [regions.Request.Engine]. A pod for which engines has no name keeps
+// the name that was recorded earlier. Call it after [Pool.SetPods].
+func (p *Pool) SetEngines(engines map[regions.PodID]string) {
+	p.mu.Lock()
+	for _, pod := range p.pods {
+		if name := engines[pod.id]; name != "" && name != pod.engine {
+			pod.setEngine(p.ticked, name, &p.options)
+		}
+		for _, b := range pod.backends {
+			b.model.loading.onDemand = b.model.loading.onDemand || pod.memory.onDemand
+		}
+	}
+	p.mu.Unlock()
+	p.notifyAllFree()
+}
+
+func (p *pod) setEngine(now time.Time, name string, o *Options) {
+	e := engine.Named(name)
+	p.engine = name
+	p.small = e.Small
+	p.memory = podMemory{onDemand: e.Small && e.LoadsOnDemand}
+	for _, b := range p.backends {
+		b.updateSlots(now, o)
+	}
 }

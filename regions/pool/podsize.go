@@ -2,7 +2,6 @@ package pool
 
 import (
 	"cmp"
-	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
@@ -11,12 +10,6 @@ import (
 // steadyUse is the utilization that pods of unproven size are reported to have; see [Pool.PodSize]. It is just below the
 // documented target for autoscalers, 0.7, so that an autoscaler neither adds nor removes pods.
 const steadyUse regions.Permille = 690
-
-// proof returns how many requests the pod can be relied on to run at once, and whether it is known to be full at that number.
-func (b *backend) proof(now time.Time, o *Options) capacity.Proof {
-	given, _ := b.given(now, o)
-	return b.estimator.Proof(given, b.size)
-}
 
 // PodSize returns the size of one of the named model's pods for autoscalers, as two means over the pods in rotation.
 // fitting is how many requests an autoscaler should count for one pod, ignoring slow start. configured is the configured

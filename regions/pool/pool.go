@@ -1,87 +1,3 @@
-// Package pool assigns requests to a region's pods, and judges the health and capacity of those pods. It combines the set
-// of pods from discovery, the results of health checks, the pods' own metrics and its own counts of requests. [Pool.Claim]
-// chooses a pod for a request and returns a [Lease], which holds a slot on that pod until [Lease.Done].
-//
-// One lock covers all models, because models on the same pod share a GPU. Methods whose names end in Locked need that lock.
-// The package has no clock, goroutines or I/O. Callers pass the time, so the simulator can run the same code. Changes that
-// depend on time happen in a tick. [Pool.Claim], [Pool.Canaries], [Pool.Models] and [Pool.Tick] each run a tick if 100 ms
-// have passed since the last one.
-//
-// # Terms
-//
-//   - A backend is one model on one pod. A comment on a backend often calls it "the pod". The engine is the pod's server
-//     software. A fingerprint identifies the version and configuration of the model that a pod has loaded.
-//   - A slot is a pod's capacity for one request. Each backend's estimator learns the number of slots (see package
-//     capacity).
-//   - A pod is in rotation while it takes requests. Outlier detection ejects a failing or slow pod from rotation for a
-//     time. After a pod returns, slow start gradually raises its open slots, which are those that may be used.
-//   - An agent is a gateway process with its own pool. A peer is another agent of the region, which uses the same pods. A
-//     pod's load is the requests that it has from all agents. Directors divide clients among regions, by the regions'
-//     status.
-//   - A candidate is a pod that may get a request. The model's selector (see package balance) picks one of the candidates.
-//   - A sender is the party that controls a request, usually an API key. What only one or two senders experience is not
-//     evidence about a pod, because their own requests may be the cause.
-//   - Gauges are an engine's own metrics of its running requests, its queue and its KV cache.
-//   - A proof is the number of requests that a pod is known to run at once.
-//   - A stream is a request whose response is sent token by token. It is starting until its first token arrives, and
-//     overdue if that takes much longer than the usual time to first token (TTFT).
-//   - A pace is a latency as a multiple of the usual latency for requests of that size, so a higher pace is slower.
-//   - A pod is silent while it holds requests but sends no output, and stalled once no normal work explains the silence. A
-//     model is silent if it seems stalled as a whole. A canary is a request for one token, with which the agent tests a pod
-//     or a model.
-//   - A model's breaker is open while the model is failing in this region. New requests then go to other regions if
-//     possible.
-//   - A speed curve gives a model's TTFT by prompt size. The published curve is the one that directors see. The usual curve
-//     is the model's normal speed, and a slowdown is a time in which the published curve is much slower than that.
-//   - A model's ledger tracks the cache memory that conversations need. Each request of a conversation is a turn (see
-//     package conversations).
-//   - A router is a pod that passes requests on to workers, and is also called their frontend. A rank is one of the engines
-//     of a data-parallel server, with its own batch and cache.
-//   - On a pod with many models, an idle backend rests, so that most ticks skip it. All other backends are awake.
-//
-// # Reading order
-//
-//  1. pool.go, options.go, models.go, pod.go and timing.go: the pool, and its state for each pod, backend and model.
-//  2. claim.go and choice.go: how a request gets a pod. shortlist.go samples large pools. check.go, eligible.go and
-//     versions.go say which pods can serve a request.
-//  3. lease.go: what the start and end of a response record. beside.go, observed.go and lease_facts.go have further methods
-//     of a lease.
-//  4. facts.go and peers.go: a pod's load, from its own reports and from peers.
-//  5. capacity.go: how many requests a pod gets.
-//  6. verdict.go and ejection.go: whether a pod is in rotation, and the tick.
-//  7. status.go, busy.go, activity.go, servicetime.go and metrics.go: what the pool reports.
-//
-// # Where each rule is
-//
-// The choice of a pod:
-//
-//   - warm.go: a request waits for a full pod that has its prompt cached. cache.go estimates what each pod has cached.
-//   - contexts.go: a conversation without room in the caches moves or waits. cachesize.go supplies the sizes of the caches.
-//   - context.go: a long prompt goes to a pod with a larger context size.
-//   - loadcost.go: a model is loaded on another server. loaded.go tracks which models each server has in memory.
-//   - ranks.go: a rank of a data-parallel server is chosen.
-//   - reserve.go: requests of low priority leave slots free for others.
-//   - standby.go: a pod that Kubernetes marks unready gets only what the ready pods cannot take.
-//   - connected.go: a pod with an open connection wins a tie.
-//
-// Capacity:
-//
-//   - refusal.go: a pod that refuses a request as full gets fewer requests.
-//   - gaugedoubt.go: late first tokens overrule an engine's gauges; senderbacklog.go does the same for a single sender.
-//     undercount.go ignores gauges that count too few running requests.
-//   - workers.go: the workers behind a router are counted. engines.go lets models on one engine share its slots.
-//   - podsize.go: the size of a pod is computed for autoscalers.
-//   - saved.go and copy.go: proofs and knowledge of the caches survive a restart of the agent.
-//   - rest.go: the idle models of a pod with many models rest, so that most ticks skip them.
-//
-// Health:
-//
-//   - evidence.go: a model is found to be failing in this region. health.go collects the evidence, and breaker.go times the
-//     recovery.
-//   - stall.go: a pod is found to be silent or stalled. canary.go tests the suspicion, and usual.go estimates a normal wait.
-//   - speed.go: the region's TTFT is measured, by which directors find the region slow. atypical.go and seen.go leave out
-//     misleading samples.
-//   - baseline.go: a pod's latency is compared only with that of similar requests.
 package pool
 
 import (
@@ -98,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 // Pool is one agent's view of its region's pods. It is safe for concurrent use.
@@ -164,6 +81,9 @@ func New(o Options) *Pool {
 // changes state or slots. Signals are coalesced and meant for a single
 // receiver.
 func (p *Pool) Changed() <-chan struct{} { return p.changed }
+
+// notify signals the channel of [Pool.Changed] without blocking, so that the caller publishes a new status.
+func (p *Pool) notify() { wakeup.Notify(p.changed) }
 
 // SetPods replaces the pod set. A new pod, or a known ID at a new address, gets no requests until [Pool.SetState] or
 // [Pool.SetChecks] marks it ready. Terminating and removed pods drain until their leases end. A model stays known after its
@@ -232,6 +152,19 @@ func (p *Pool) sweepLocked() {
 	p.leaving = slices.DeleteFunc(p.leaving, func(left *pod) bool { return !left.sweep() })
 }
 
+// backendLocked returns the backend for a currently discovered pod and model,
+// or nil.
+func (p *Pool) backendLocked(id regions.PodID, name regions.ModelName) *backend {
+	current := p.pods[id]
+	if current == nil {
+		return nil
+	}
+	if b := current.backend(name); b != nil && b.listed {
+		return b
+	}
+	return nil
+}
+
 // modelLocked returns the state of the named model, and registers the model if it is not known.
 func (p *Pool) modelLocked(name regions.ModelName) *model {
 	m := p.models[name]
@@ -249,18 +182,58 @@ func (p *Pool) modelLocked(name regions.ModelName) *model {
 	return m
 }
 
-// SetSuspect sets whether a pod is suspected of having failed. A suspect pod
-// gets requests only when no other pod has a free slot.
-func (p *Pool) SetSuspect(id regions.PodID, name regions.ModelName, suspect bool) {
+// AddModel registers a model, so that it is known even without pods, and sets its selector.
+func (p *Pool) AddModel(name regions.ModelName, selector balance.Selector) {
 	p.mu.Lock()
-	if b := p.backendLocked(id, name); b != nil {
-		b.suspect = suspect
+	defer p.mu.Unlock()
+	p.modelLocked(name).selector = selector
+	p.notify()
+}
+
+// RemoveModel unregisters a model, unless a current pod still lists it. Requests in flight finish
+// normally.
+func (p *Pool) RemoveModel(name regions.ModelName) {
+	p.mu.Lock()
+	if m := p.models[name]; m != nil && !slices.ContainsFunc(m.backends, func(b *backend) bool { return b.listed }) {
+		delete(p.models, name)
+		p.removed[name] = m
+		p.sorted = nil
+		p.awake = slices.DeleteFunc(p.awake, func(other *model) bool { return other == m })
+		m.awake = false
+		p.notify()
+	}
+	for gone, m := range p.removed {
+		if len(m.backends) == 0 {
+			delete(p.removed, gone)
+			delete(p.reserves, gone)
+		}
 	}
 	p.mu.Unlock()
-	if !suspect {
-		p.notifyFree(name)
-	}
+	p.notifyFree(name)
 }
+
+// sortedModelsLocked returns the models in order of their names. The result must not be modified.
+func (p *Pool) sortedModelsLocked() []*model {
+	if p.sorted == nil {
+		p.sorted = slices.SortedFunc(maps.Values(p.models), func(a, b *model) int { return cmp.Compare(a.name, b.name) })
+	}
+	return p.sorted
+}
+
+const (
+	// TickEvery is the minimum interval between ticks. Slow start needs no finer resolution.
+	TickEvery = 100 * time.Millisecond
+
+	// maxTick is the most time that one tick adds to a pod's silence. A longer gap between ticks means that this process
+	// was paused, and so could not have read the pod's output.
+	maxTick = 500 * time.Millisecond
+
+	// ShareEvery is the interval at which an agent sends changing [Pool.Loads] to the other agents of its region.
+	// With ten busy agents, each sends each peer 20 packets of 1 KB per second (1.8 MB/s in total) and verifies
+	// 180 signatures per second (1% of a core). A longer interval costs accuracy: until the next report, an
+	// agent does not see its peers' new requests and may overfill a pod.
+	ShareEvery = 50 * time.Millisecond
+)
 
 // Tick advances slow start, ends expired ejections, drops peers that have stopped reporting, and wakes queued requests
 // through [Options.OnFree]. Call it about every 100 ms, unless the queues are polled. Claim, Canaries and Models do the same
@@ -270,6 +243,53 @@ func (p *Pool) Tick(now time.Time) {
 	p.tickLocked(now)
 	p.mu.Unlock()
 	p.notifyAllFree()
+}
+
+// tickLocked runs a tick, unless the last one was less than TickEvery ago. A tick expires peers and ejections, advances slow
+// start, looks for stalls and compares the pods' latencies.
+func (p *Pool) tickLocked(now time.Time) {
+	if now.Sub(p.ticked) < TickEvery {
+		return
+	}
+	passed := min(now.Sub(p.ticked), maxTick)
+	p.ticked = now
+	p.forgetLocked(func(x *peer) bool { return now.Sub(x.at) >= goneAfter })
+	compare := now.Sub(p.compared) >= compareEvery
+	if compare {
+		p.compared = now
+	}
+	changed := false
+	all := compare && now.Sub(p.tickedAll) >= restingEvery
+	if all {
+		p.tickedAll = now
+	}
+	p.settleLocked(now, all)
+	for _, m := range p.dueLocked(all) {
+		if compare {
+			m.refreshSlots(now, &p.options)
+		}
+		for _, b := range m.backends {
+			old := b.state()
+			b.sampleOutput(now)
+			if b.outlier.Pod() != regions.PodReady { // time changes nothing for a ready pod
+				b.step(now, verdict.EventTick, &p.options)
+			}
+			changed = changed || b.state() != old
+		}
+		changed = m.divideWorkers(now, &p.options) || changed
+		changed = p.checkSaturationLocked(now, m) || changed
+		p.tickHealthLocked(now, m, passed)
+		m.noteBusy(now)
+		if compare {
+			p.compareLocked(now, m)
+			m.sampleLateStreams(now)
+			m.speed.update(now)
+		}
+	}
+	p.listAwakeLocked(p.dueLocked(all))
+	if changed {
+		p.notify()
+	}
 }
 
 // notifyFree calls [Options.OnFree], so that the named model's queued requests try again for a slot. The caller must not
@@ -307,14 +327,3 @@ func (p *Pool) notifyAwakeFree() {
 		p.notifyFree(name)
 	}
 }
-
-// sortedModelsLocked returns the models in order of their names. The result must not be modified.
-func (p *Pool) sortedModelsLocked() []*model {
-	if p.sorted == nil {
-		p.sorted = slices.SortedFunc(maps.Values(p.models), func(a, b *model) int { return cmp.Compare(a.name, b.name) })
-	}
-	return p.sorted
-}
-
-// notify signals the channel of [Pool.Changed] without blocking, so that the caller publishes a new status.
-func (p *Pool) notify() { wakeup.Notify(p.changed) }

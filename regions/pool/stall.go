@@ -173,11 +173,6 @@ func (b *backend) counterStandsStill(now time.Time) bool {
 	return b.countsTokens(now) && b.stall.silent >= evict.LongSilence && b.streaming > 0 && b.streaming >= max(b.load(now), b.facts.Open)
 }
 
-// countsTokens reports whether the engine has a counter of generated tokens, and the latest reading of that counter is current.
-func (b *backend) countsTokens(now time.Time) bool {
-	return b.facts.Generated > 0 && now.Sub(b.facts.At) < counterLasts
-}
-
 // seemsHung reports whether the pod, on which the canary c has just timed out, has been stalled for a long time and has no
 // work that could explain the stall. Such a pod is reported as failing, but keeps its requests.
 func (b *backend) seemsHung(now time.Time, c Canary) bool {
@@ -266,21 +261,6 @@ func (m *model) hasTwoInRotation() bool {
 	inRotation := func(b *backend) bool { return b.open() > 0 }
 	first := slices.IndexFunc(m.backends, inRotation)
 	return slices.ContainsFunc(m.backends[first+1:], inRotation)
-}
-
-// mayBeFull reports whether the pod's requests may take all its real slots although b.slots says otherwise. That is
-// possible if b.slots is only an estimate, no pod of the model has been seen to run more requests at once, and the engine
-// has no token counter that would show it working.
-func (b *backend) mayBeFull() bool {
-	return b.source == regions.SlotsLearned && b.facts.Generated <= 0 && b.inFlight >= b.model.parallel
-}
-
-// recordOvertaking updates the most requests that a pod of the model has been seen to run at once, after this pod has
-// responded to a request. held is the number of other requests that the pod had when that request was sent, and ended is
-// the value of b.ended at that time. Engines start requests in order, so the request ran beside all of those others that
-// have not ended since.
-func (b *backend) recordOvertaking(held int, ended uint64) {
-	b.model.parallel = max(b.model.parallel, 1+held-int(b.ended-ended))
 }
 
 // overdue reports whether the pod has been silent for longer than even a response that is not streamed should take.

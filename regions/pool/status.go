@@ -232,3 +232,18 @@ func (b *backend) info(now time.Time, o *Options) PodInfo {
 func compareBackends(a, b regions.PodID, m, n regions.ModelName) int {
 	return cmp.Or(cmp.Compare(a, b), cmp.Compare(m, n))
 }
+
+// Subset returns the status that the named model would have if it had only the given pods.
+func (p *Pool) Subset(name regions.ModelName, pods []regions.PodID) regions.ModelStatus {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	part := model{name: name}
+	if m := p.models[name]; m != nil {
+		part = *m
+	}
+	part.backends = nil
+	if len(pods) > 0 {
+		part.backends = p.allowedLocked(&part, pods)
+	}
+	return part.status(p.ticked, 0, &p.options)
+}

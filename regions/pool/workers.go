@@ -6,7 +6,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 // A pod may be the frontend of a router, which passes requests on to workers. The pod's slots are then those of its
@@ -87,21 +86,6 @@ func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine
 		p.notify()
 	}
 	return changed
-}
-
-// forgetLimits discards the limits that were learned for the pod. The pod's proof is kept until the pod contradicts it.
-func (b *backend) forgetLimits() {
-	b.estimator.DropLimits()
-	b.refused = nil
-	b.refusesIdle = false
-	b.stall.limit = b.estimator.Queue
-	b.stall.proof = b.estimator.Shown()
-}
-
-// forgetSize discards all that was learned about the pod's size, including its proof.
-func (b *backend) forgetSize() {
-	b.estimator = capacity.Estimator{}
-	b.forgetLimits()
 }
 
 // divideWorkers divides each set of workers among the model's frontends that are in rotation and share that set. It reports

@@ -1,11 +1,95 @@
 package pool
 
 import (
+	"math"
 	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
+
+// claim counts a request that takes a slot.
+func (b *backend) claim() {
+	b.inFlight++
+	b.claimed++
+	b.record.Claimed()
+}
+
+// release frees one slot.
+func (b *backend) release() {
+	b.inFlight--
+	b.ended++
+}
+
+// idle reports whether the backend has no requests.
+func (b *backend) idle() bool { return b.inFlight == 0 && b.slotless == 0 }
+
+// load estimates the model's requests on the pod from all agents. It is the sum of the local and
+// peer counts, or the pod's self-reported load if that is higher. The self-reported load is
+// adjusted for local requests that started or finished after the report, so that a burst between
+// two reports does not all go to one pod.
+func (b *backend) load(now time.Time) int {
+	peers := b.reportedByPeers(now)
+	known := b.inFlight + peers + b.sharedLoad(now)
+	if b.reported.at.IsZero() || now.Sub(b.reported.at) > freshFor {
+		return known
+	}
+	reported := b.reported.load + b.ownLoad() - b.reported.own
+	if reported >= b.open() { // slots that peers have freed must not lie idle until the next report
+		reported -= max(0, b.reported.peers-peers)
+	}
+	return max(known, reported)
+}
+
+// load returns the number of requests that all agents have on the pod, for all its models.
+func (p *pod) load(now time.Time) (sum int) {
+	for _, g := range p.awake {
+		sum += g.leader().load(now)
+	}
+	return sum
+}
+
+// Alone reports whether the lease's request is the only one that its pod is known to hold. If such a pod refuses the request
+// as full, its load cannot be the cause.
+func (l *Lease) Alone(now time.Time) bool {
+	l.pool.mu.Lock()
+	defer l.pool.mu.Unlock()
+	return l.backend.load(now) <= 1
+}
+
+// Activity returns the number of requests that the region's agents have on a pod, and the longest time for which any of its
+// models has delivered no output. The caller may postpone the health check of a pod that is evidently working.
+func (p *Pool) Activity(now time.Time, id regions.PodID) (requests int, silence time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	current := p.pods[id]
+	if current == nil {
+		return 0, math.MaxInt64
+	}
+	for _, b := range current.backends {
+		requests += b.inFlight + b.slotless + b.reportedByPeers(now)
+		silence = max(silence, now.Sub(b.stall.delivered))
+	}
+	return requests, silence
+}
+
+// InUse returns the models for which this agent has had requests on the pod id since the previous call for that pod. On a
+// pod with many models, the caller refreshes the fingerprints of those models more often than the others.
+func (p *Pool) InUse(id regions.PodID) (names []regions.ModelName) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	current := p.pods[id]
+	if current == nil {
+		return nil
+	}
+	for _, b := range current.backends {
+		if b.inFlight > 0 || b.claimed != b.claimedWhenAsked {
+			names = append(names, b.model.name)
+			b.claimedWhenAsked = b.claimed
+		}
+	}
+	return names
+}
 
 // LastBusy returns the latest time at which a pod that req may use was working on other requests, and so could be expected
 // to free a slot. The caller counts the limit on req's wait in the queue from that time. The result is now if such a pod is

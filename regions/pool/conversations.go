@@ -226,3 +226,51 @@ func (p *Pool) MergeContexts(now time.Time, report []byte) error {
 		return nil
 	})
 }
+
+// This file gives each model's ledger the sizes of its pods' caches, which package cachesize measures.
+
+// ledgerPod describes the backend's cache for the model's ledger. stated is the size in tokens that the operator has set,
+// or 0.
+func (b *backend) ledgerPod(stated int64) conversations.Pod {
+	pod := conversations.Pod{Name: b.pod.name(), Tokens: b.cache.reported, Meter: b.cacheMeter()}
+	switch {
+	case stated > 0:
+		pod.Tokens = stated
+		pod.Proven = stated
+	case pod.Meter != nil:
+		pod.Tokens = pod.Meter.Estimate.Tokens(b.cache.reported)
+		pod.Proven = pod.Meter.Estimate.Assured()
+	}
+	if b.facts.Engine == "" || pod.Tokens == 0 && pod.Proven == 0 {
+		return pod
+	}
+	var others float64
+	for _, other := range b.pod.backends {
+		if other != b && b.sharesCacheWith(other) {
+			others += other.model.ledger.TokensPerPod()
+		}
+	}
+	return pod.Sharing(b.model.ledger.TokensPerPod(), others)
+}
+
+// ledgerPodsLocked describes the caches of m's pods in rotation, for m's ledger. A new pod is left out until it reports the
+// size of its cache, or has served a request without reporting a size.
+func (p *Pool) ledgerPodsLocked(m *model) (pods []conversations.Pod) {
+	var stated int64
+	if p.options.CacheTokens != nil {
+		stated = p.options.CacheTokens(m.name)
+	}
+	isMetered := func(b *backend) bool { return b.cacheMeter() != nil }
+	if stated == 0 && m.ledger.IsEmpty() && len(m.ledgerPods) == 0 && !slices.ContainsFunc(m.backends, isMetered) {
+		return nil // no cache is known, as for any model that is not an LLM
+	}
+	for _, b := range m.backends {
+		if b.open() == 0 || b.fenced() {
+			continue
+		}
+		if pod := b.ledgerPod(stated); pod.Tokens > 0 || b.served > 0 {
+			pods = append(pods, pod)
+		}
+	}
+	return pods
+}

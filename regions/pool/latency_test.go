@@ -1,9 +1,13 @@
 package pool_test
 
 import (
+	"math"
+	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -132,5 +136,55 @@ func TestLongRequestTimeoutsDoNotEject(t *testing.T) {
 		if got := p.Pods()[0].State; got != c.want {
 			t.Errorf("%s: the pod is %v, want %v", c.name, got, c.want)
 		}
+	}
+}
+
+func TestSmallRequestsSayLittleAboutALargeOne(t *testing.T) {
+	small := regions.Request{PromptBytes: 700, MaxTokens: 8}
+	for name, c := range map[string]struct {
+		served, held regions.Request
+		isPatient    bool
+	}{
+		"the same size":             {small, small, false},
+		"twice the size":            {small, regions.Request{PromptBytes: 1400, MaxTokens: 16}, false},
+		"a longer prompt":           {small, regions.Request{PromptBytes: 2600, MaxTokens: 8}, true},
+		"a longer response":         {small, regions.Request{PromptBytes: 700, MaxTokens: 60}, true},
+		"the first without a limit": {small, regions.Request{PromptBytes: 700}, true},
+		"a longer stream":           {small, regions.Request{PromptBytes: 700, Streams: true}, false},
+		"a large one after others":  {regions.Request{PromptBytes: 2600}, regions.Request{PromptBytes: 2600}, false},
+	} {
+		r := newRegion(t, "a=llama:4")
+		for range 5 {
+			r.start(c.served).Done(r.now, regions.Outcome{End: regions.EndServed, Took: 300 * time.Millisecond})
+		}
+		due := evict.OverdueFactor * r.start(c.held).Usual(r.now, c.held.PromptBytes, c.held.Streams)
+		isRight := due > 0 && due <= 25*time.Second
+		if c.isPatient {
+			isRight = due == 2*time.Minute
+		}
+		if !isRight {
+			t.Errorf("%s is overdue after %v", name, due)
+		}
+	}
+}
+
+func TestPublishedServiceTimeFollowsOnlyRealChanges(t *testing.T) {
+	p, rng, now := ready("a=llama"), rand.New(rand.NewPCG(1, 0)), epoch
+	serve := func(period, median time.Duration) (published []regions.Micros) {
+		for end := now.Add(period); now.Before(end); now = now.Add(250 * time.Millisecond) {
+			took := time.Duration(float64(median) * math.Exp(1.3*rng.NormFloat64()))
+			l, _ := p.Claim(now, regions.Request{Model: "llama"})
+			l.Done(now, regions.Outcome{End: regions.EndServed, TTFT: took, Took: took})
+			published = append(published, p.Models(now, nil)[0].Residence)
+		}
+		return slices.Compact(published)
+	}
+	serve(2*time.Minute, time.Second)
+	steady := serve(8*time.Minute, time.Second)
+	if len(steady) > 4 {
+		t.Errorf("under a steady load, the service time was %v", steady)
+	}
+	if slowed := serve(20*time.Second, 4*time.Second); slices.Max(slowed) < 2*steady[0] {
+		t.Errorf("in 20 s at a quarter of the speed, it was %v", slowed)
 	}
 }

@@ -1,0 +1,350 @@
+package pool
+
+import (
+	"cmp"
+	"math"
+	"math/bits"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/routing/evict"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool/balance"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
+)
+
+// begin records a stream's time to first byte. The model's mean TTFT excludes requests that queued inside the pod.
+//
+// To compare pods, begin uses only the part of that time that was spent on the request's own uncached prompt bytes,
+// relative to the usual time for prompts of that size. Otherwise a pod would look slow because of a cache miss, or because
+// it read other prompts first.
+func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
+	m := l.backend.model
+	o := &l.pool.options
+	if l.ahead == 0 && l.typical() {
+		m.ttft.Add(now, ttft, o.HalfLife)
+	}
+	if l.mayMiss() {
+		l.recordFirstByte(now, ttft, regions.Whole)
+		return
+	}
+	l.sampleSpeed(now, ttft)
+	pace := o.pace(now, m.baseline.ttftFor(cmp.Or(l.uncached, prompt)), l.ownShare(ttft))
+	l.recordFirstByte(now, ttft, l.paceDespiteMiss(pace))
+}
+
+// recordFirstByte records the latency of a response's first byte, for balancing and for outlier detection. took is that
+// latency, and pace is the latency relative to that of similar requests.
+func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions.Permille) {
+	l.began = true
+	p := l.pool
+	b := l.backend
+	b.recordStart(now)
+	if l.done {
+		b.recordOvertaking(l.inFlight, l.ended+1) // the lease's own end does not count
+	} else {
+		b.recordOvertaking(l.inFlight, l.ended)
+	}
+	b.model.first.Add(now, took, p.options.HalfLife)
+	b.record.Answered(now, pace, l.inFlight)
+	if l.showsSpeed() {
+		b.plausiblePace = l.plausiblePace(pace)
+	} else if b.plausiblePace == slowestPace {
+		b.plausiblePace = 0 // an earlier stream's confirmation does not extend to requests that have waited
+	}
+	b.step(now, verdict.EventAnswered, &p.options)
+	if b.outlier.Trial() {
+		p.maybeEjectLocked(now, b)
+	}
+}
+
+// measure adds a completed request to the latency means. An outcome without a
+// TTFT was not a generation and is ignored.
+//
+// The service time r excludes queueing inside the pod. With n requests ahead and c slots, a request
+// waits about r·n/c, so took = r + r·n/c and r = took·c/(c+n).
+func (l *Lease) measure(now time.Time, out regions.Outcome) {
+	if out.TTFT <= 0 {
+		return
+	}
+	m := l.backend.model
+	o := &l.pool.options
+	if !l.began && out.Parts {
+		l.begin(now, regions.MicrosOf(out.TTFT), out.Prompt)
+	}
+	took := int64(regions.MicrosOf(out.Took))
+	residence := regions.Micros(took * int64(l.slots) / int64(l.slots+l.ahead))
+	pace := o.pace(now, m.baseline.serviceTimeFor(out), residence)
+	if !l.began {
+		l.recordFirstByte(now, regions.MicrosOf(out.TTFT), pace)
+	}
+	running := residence
+	if b := l.backend; !l.timed {
+		sample := l.ticket.Sample(b.ended-1, out.Took)
+		sample.Streamed = l.streaming
+		running = min(running, regions.MicrosOf(b.recordServed(now, sample, o)))
+	}
+	if out.Parts {
+		m.generating.Add(now, regions.MicrosOf(out.Took-out.TTFT), o.HalfLife)
+	} else {
+		m.answerBytes.Add(now, int64(out.Answer), o.HalfLife)
+		m.baseline.running[promptBucket(out.Prompt)].Add(now, running, o.HalfLife)
+	}
+	l.measureLoad(now, out, running)
+	m.residence.Add(now, residence, o.HalfLife)
+	m.service.add(now, residence, m.residence.Value(), m.residence.Samples(now, o.HalfLife))
+	l.backend.record.Residence.Add(now, pace, o.HalfLife)
+}
+
+// firstTokenDue returns the longest normal time to first token for a prompt of which uncached bytes must be read. It
+// returns 0 if the model's usual time is not known yet.
+func (m *model) firstTokenDue(uncached int) time.Duration {
+	usual := m.promptTTFT.Value().Duration()
+	if usual == 0 {
+		return 0
+	}
+	if mean := m.promptBytes.Value(); mean > 0 && int64(uncached) > mean {
+		usual = time.Duration(float64(usual) * float64(uncached) / float64(mean))
+	}
+	return overdueFactor*usual + overdueSlack
+}
+
+// prefillRate returns the prompt bytes that one of the model's pods reads per second, or 0 if unknown.
+func (m *model) prefillRate() float64 {
+	took := m.promptTTFT.Value().Duration()
+	if took == 0 {
+		return 0
+	}
+	return float64(m.promptBytes.Value()) / took.Seconds()
+}
+
+// readingRate returns the prompt bytes that one of the model's pods reads per second, or 0 if that is unknown. Unlike
+// prefillRate, it estimates the rate from the service time if no response was streamed.
+func (m *model) readingRate() float64 {
+	service := m.residence.Value().Duration()
+	if rate := m.prefillRate(); rate > 0 || service == 0 {
+		return rate
+	}
+	return float64(m.serviceBytes()) / service.Seconds()
+}
+
+const (
+	// readPerGenerated is about how many bytes of a prompt a GPU reads while it generates one byte of a response.
+	readPerGenerated = 150
+
+	// assumedAnswerBytes is the size that a model's responses are assumed to have until one has ended. It is about 200 tokens.
+	assumedAnswerBytes = 800
+)
+
+// serviceBytes returns the model's mean service time in units of prompt bytes: how many bytes a pod could read in the time
+// for which one request holds its slot. Only streams show how fast a pod reads, so for other responses the result is
+// estimated from their size. Time spent in queues is left out, or an overload would make it seem cheap to move a request
+// away from its cache.
+func (m *model) serviceBytes() int {
+	measured := float64(m.promptBytes.Value()) + m.generating.Value().Duration().Seconds()*m.prefillRate()
+	bySize := readPerGenerated * float64(m.answerBytes.Value())
+	return cmp.Or(int(min(max(measured, bySize), maxPrefill)), readPerGenerated*assumedAnswerBytes)
+}
+
+const (
+	// sizeBuckets is the number of power-of-two buckets by which latencies are grouped, by the size of the prompt or the
+	// response. Bucket 0 is for unknown sizes, and the last for 4 MiB and more.
+	sizeBuckets = 24
+
+	// promptBuckets is the number of power-of-four prompt buckets for
+	// non-streamed responses. They are coarser because each is subdivided by
+	// response size.
+	promptBuckets = sizeBuckets / 2
+
+	// slowestPace is the highest pace that is recorded for one request.
+	slowestPace = 1000 * regions.Whole
+)
+
+// baseline holds a model's mean latencies by request size. Pods are compared
+// only on similar requests; otherwise one that happened to get short requests
+// would look fast and attract more traffic.
+type baseline struct {
+	// ttft is the time to first byte of streamed responses, by prompt size.
+	ttft [sizeBuckets]balance.Mean[regions.Micros]
+	// streamed and whole are service times by response size. Non-streamed ones
+	// are also indexed by prompt size, since their time may depend on the input
+	// alone.
+	streamed [sizeBuckets]balance.Mean[regions.Micros]
+	whole    [promptBuckets][sizeBuckets]balance.Mean[regions.Micros]
+	// running is the duration of non-streamed responses by prompt size, less any wait behind other requests inside the pod.
+	running [promptBuckets]balance.Mean[regions.Micros]
+}
+
+// sizeBucket returns the index under which the baseline keeps the mean latency for a prompt or response of n bytes. Each
+// bucket covers sizes up to twice those of the previous bucket.
+func sizeBucket(n int) int { return min(bits.Len(uint(max(0, n))), sizeBuckets-1) }
+
+// promptBucket returns the index under which the baseline keeps the mean duration of responses that are not streamed, for a
+// prompt of n bytes. Each bucket covers sizes up to four times those of the previous bucket.
+func promptBucket(n int) int { return sizeBucket(n) / 2 }
+
+// ttftFor returns the mean time to first byte for a prompt size.
+func (u *baseline) ttftFor(prompt int) *balance.Mean[regions.Micros] {
+	return &u.ttft[sizeBucket(prompt)]
+}
+
+// serviceTimeFor returns the mean service time of requests similar to out.
+func (u *baseline) serviceTimeFor(out regions.Outcome) *balance.Mean[regions.Micros] {
+	if out.Parts {
+		return &u.streamed[sizeBucket(out.Answer)]
+	}
+	return &u.whole[promptBucket(out.Prompt)][sizeBucket(out.Answer)]
+}
+
+// pace returns the pace of a request with the latency took. The parameter of is the mean latency of similar requests, to
+// which pace then adds took. If the mean has no samples, the pace is 1.
+func (o *Options) pace(now time.Time, of *balance.Mean[regions.Micros], took regions.Micros) regions.Permille {
+	expected := of.Value()
+	of.Add(now, took, o.HalfLife)
+	if expected <= 0 {
+		return regions.Whole
+	}
+	return regions.Permille(min(int64(took)*int64(regions.Whole)/int64(expected), int64(slowestPace)))
+}
+
+const (
+	// slowPrefill is the speed, in prompt bytes per second, at which a pod is assumed to read if no speed has been
+	// measured. Together with [evict.OverdueFactor], it allows enough time for an engine that runs on CPUs.
+	slowPrefill = 1000
+	// smallPrompt is the size in bytes below which a prompt hardly affects a request's duration.
+	smallPrompt = 1024
+	// usualIfUnprecedented is the least result of [Lease.Usual] for a request that is much larger than any that the model
+	// has served. Smaller requests say little about such a request, so it becomes overdue only after two minutes.
+	usualIfUnprecedented = 2 * time.Minute / evict.OverdueFactor
+)
+
+// requestSize holds the size of a request's prompt in bytes, and the most tokens that its response may have.
+type requestSize struct{ prompt, output int64 }
+
+func sizeOf(req *regions.Request) requestSize {
+	return requestSize{prompt: int64(req.PromptBytes), output: cmp.Or(req.MaxTokens, math.MaxInt64)}
+}
+
+func (s *requestSize) include(other requestSize) {
+	s.prompt = max(s.prompt, other.prompt)
+	s.output = max(s.output, other.output)
+}
+
+// Usual returns how long the model's requests usually wait for output if their prompt has prompt bytes, or 0 if that is
+// unknown. firstToken means that the first token ends the wait; otherwise only the whole response does. The caller treats a
+// request that waits several times as long as overdue.
+func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration {
+	l.pool.mu.Lock()
+	defer l.pool.mu.Unlock()
+	usual := l.measuredWait(now, prompt, firstToken)
+	largest := l.backend.model.largest
+	showsTokens := firstToken || l.backend.countsTokens(now)
+	readsMore := l.size.prompt/2 > max(smallPrompt, largest.prompt)
+	writesMore := !showsTokens && l.size.output/2 > largest.output
+	// A pod that loads models on demand gets no canary, so nothing distinguishes a hang from a model that reasons at length.
+	mayReason := !showsTokens && l.size.output == math.MaxInt64 && l.backend.pod.memory.onDemand
+	if isUnprecedented := readsMore || writesMore || mayReason; isUnprecedented && usual > 0 {
+		return max(usual, usualIfUnprecedented)
+	}
+	return usual
+}
+
+// measuredWait estimates the usual wait for output from the requests that the model has served. prompt is the prompt's size
+// in bytes, and firstToken means that the first token ends the wait. The result is 0 if the wait is unknown.
+func (l *Lease) measuredWait(now time.Time, prompt int, firstToken bool) time.Duration {
+	b := l.backend
+	m := l.backend.model
+	missedCanary := b.stall.timedOut.After(b.stall.lastOutput)
+	reading := m.baseline.usualTTFT(prompt)
+	whole := cmp.Or(m.baseline.usualWhole(prompt), m.residence.Value().Duration()+slowReading(prompt))
+	switch {
+	case b.countsTokens(now): // the counter shows output, and stops only while a prompt is read
+		return cmp.Or(reading, min(whole, slowReading(prompt)))
+	case m.completions == 0, m.completions < fewRequests && !missedCanary:
+		return 0
+	case firstToken:
+		return cmp.Or(reading, whole)
+	default:
+		return whole
+	}
+}
+
+func slowReading(prompt int) time.Duration {
+	return time.Duration(max(1, prompt)) * (time.Second / slowPrefill)
+}
+
+// longestReading returns the longest time that a healthy pod may take to read a prompt of prompt bytes. After that time,
+// the prompt no longer explains the pod's silence.
+func (m *model) longestReading(prompt int) time.Duration {
+	measured := cmp.Or(m.baseline.usualTTFT(prompt), m.baseline.usualWhole(prompt))
+	return evict.OverdueFactor * max(measured, slowReading(prompt))
+}
+
+// usualTTFT returns the mean time to first token for a prompt of prompt bytes, or 0 if no stream has been measured.
+func (u *baseline) usualTTFT(prompt int) time.Duration { return fromNearestBucket(prompt, u.ttft[:]) }
+
+// usualWhole returns the mean time of a response that is not streamed, for a prompt of prompt bytes. It returns 0 if no
+// such response has been measured.
+func (u *baseline) usualWhole(prompt int) time.Duration {
+	return fromNearestBucket(prompt, u.running[:])
+}
+
+// fromNearestBucket returns the mean time for a prompt of prompt bytes from means, which has one bucket for each range of
+// prompt sizes. It uses the nearest bucket that has samples. If that bucket is for smaller prompts, its mean is scaled up
+// in proportion to the size.
+func fromNearestBucket(prompt int, means []balance.Mean[regions.Micros]) time.Duration {
+	buckets := len(means)
+	width := sizeBuckets / buckets
+	own := sizeBucket(prompt) / width
+	for distance := range buckets {
+		for _, i := range [...]int{min(own+distance, buckets-1), max(own-distance, 0)} {
+			if mean := means[i].Value().Duration(); mean > 0 {
+				largest := max(smallPrompt, 1<<((i+1)*width-1))
+				return time.Duration(float64(mean) * max(1, float64(prompt)/float64(largest)))
+			}
+		}
+	}
+	return 0
+}
+
+const (
+	// steadyHalfLife is the half-life of the long-term mean of the service time. It spans about a thousand requests of a
+	// small region.
+	steadyHalfLife = 3 * time.Minute
+
+	// chanceDeviations sets how far the recent mean of the service time can move by chance: chanceDeviations times the mean
+	// deviation, divided by the square root of the number of samples. The lengths of responses have a long tail, for which
+	// this is about three standard errors.
+	chanceDeviations = 6
+
+	// Directors ignore differences in service time of about 1/harmlessPart. If chance moves the recent mean by less than
+	// that, the recent mean is published unchanged, because load shedding needs a current value in a surge.
+	harmlessPart = 3
+
+	// A change of less than 1/ignoredPart of the service time is not published if chance could explain it.
+	ignoredPart = 5
+)
+
+// steadyService smooths the service time that a region publishes, by which directors compare the regions' speeds. In a
+// small region, the lengths of a few responses can change the recent mean by half, which would move clients back and forth.
+type steadyService struct {
+	mean, deviation balance.Mean[regions.Micros]
+	value           regions.Micros
+}
+
+// add records sample, one request's service time, and updates s.value. recent is the recent mean, which already includes
+// sample, and recentSamples is the number of samples in that mean. The value is the long-term mean, but is kept as near to
+// recent as chance can explain, so that it follows a real change promptly.
+func (s *steadyService) add(now time.Time, sample, recent regions.Micros, recentSamples int) {
+	s.mean.Add(now, sample, steadyHalfLife)
+	usual := s.mean.Value()
+	s.deviation.Add(now, max(sample-usual, usual-sample), steadyHalfLife)
+	chance := regions.Micros(chanceDeviations * float64(s.deviation.Value()) / math.Sqrt(float64(max(1, recentSamples))))
+	if chance < recent/harmlessPart {
+		s.value = recent
+		return
+	}
+	next := min(max(usual, recent-chance), recent+chance)
+	if max(next-s.value, s.value-next) > min(chance, next/ignoredPart) {
+		s.value = next
+	}
+}
