@@ -15,16 +15,16 @@ import (
 // requests left their pod whenever it was full, their prompts would be read again on other pods, which would evict other
 // prompts and fill more pods.
 
-// describeCache fills in the fields of c, the description of b as a candidate, that say how much of req's prompt b has
+// describeCacheLocked fills in the fields of c, the description of b as a candidate, that say how much of req's prompt b has
 // cached and what that is worth.
-func (p *Pool) describeCache(now time.Time, b *backend, req *regions.Request, c *balance.Candidate) {
+func (p *Pool) describeCacheLocked(now time.Time, b *backend, req *regions.Request, c *balance.Candidate) {
 	if len(req.Prefix) == 0 {
 		return
 	}
 	b.cache.match = p.matchLocked(now, b, req)
 	c.Cached = b.cache.retention.Expect(now, b.cache.match)
 	c.Continues = b.cache.match.Continues
-	c.ServiceBytes = b.model.serviceBytes()
+	c.ServiceBytes = b.model.latency.serviceBytes()
 	c.Parallel = b.parallel()
 }
 
@@ -59,7 +59,7 @@ func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *regi
 // not be sent another request, the request waits in the gateway instead; choice.awaited lists those pods.
 func (p *Pool) addWarmPodsLocked(now time.Time, choice *podChoice, req *regions.Request) {
 	choice.awaited = choice.awaited[:0]
-	if len(req.Prefix) == 0 || len(req.Tried) > 0 || p.restrainsLocked(now, req) {
+	if len(req.Prefix) == 0 || len(req.Tried) > 0 || p.reserves.restrains(now, req) {
 		return
 	}
 	held := now.Sub(cmp.Or(req.HeldSince, now))
@@ -68,12 +68,12 @@ func (p *Pool) addWarmPodsLocked(now time.Time, choice *podChoice, req *regions.
 		longest = max(longest, choice.candidates[i].Cached)
 	}
 	for _, b := range choice.full {
-		if !b.trusted() || b.open() < b.slots {
+		if !b.trusted() || b.open() < b.size.Slots {
 			continue
 		}
-		c, _ := b.candidate(now, b.slots)
-		p.describeCache(now, b, req, &c)
-		service := b.model.residence.Value().Duration()
+		c, _ := b.candidate(now, b.size.Slots)
+		p.describeCacheLocked(now, b, req, &c)
+		service := b.model.latency.serviceTime()
 		switch {
 		case c.Cached <= longest:
 			continue
@@ -89,18 +89,18 @@ func (p *Pool) addWarmPodsLocked(now time.Time, choice *podChoice, req *regions.
 	}
 }
 
-// For doubtCrowdedCaches, a pod is crowded if it has more than crowdedFactor times the requests per slot of the least
+// For discountCrowdedCaches, a pod is crowded if it has more than crowdedFactor times the requests per slot of the least
 // loaded candidate, plus crowdedSlack requests.
 const (
 	crowdedFactor = 2
 	crowdedSlack  = 4
 )
 
-// doubtCrowdedCaches stops crediting a candidate with cached text if it has far more requests than the others (see
+// discountCrowdedCaches stops crediting a candidate with cached text if it has far more requests than the others (see
 // crowdedFactor), and nothing else is known about the pod. Without first tokens, gauges or reported cache hits, the pod may
 // have a long queue and no cache at all. The candidates from index withRoom on are full and were added only for their
 // caches, so such a pod among them is removed.
-func (choice *podChoice) doubtCrowdedCaches(now time.Time, req *regions.Request, withRoom int) {
+func (choice *podChoice) discountCrowdedCaches(now time.Time, req *regions.Request, withRoom int) {
 	if len(req.Prefix) == 0 || req.Streams {
 		return
 	}
@@ -111,7 +111,7 @@ func (choice *podChoice) doubtCrowdedCaches(now time.Time, req *regions.Request,
 	}
 	for i, b := range slices.Backward(choice.backends) {
 		c := &choice.candidates[i]
-		isOpaque := !b.cache.retention.HasHit() && now.Sub(b.gauged) >= gaugesFor
+		isOpaque := !b.cache.retention.HasHit() && !b.size.hasGauges(now)
 		if isOpaque && float64(c.InFlight) > crowdedFactor*lowest*float64(c.ModelSlots)+crowdedSlack {
 			c.Cached = 0
 			if i >= withRoom {
@@ -147,8 +147,8 @@ func (p *Pool) Caches(now time.Time, req regions.Request) prefix.Local {
 	if m == nil || !slices.ContainsFunc(m.backends, (*backend).mayCache) {
 		return out
 	}
-	out.Evicted = m.retention.Evicted(now)
-	out.BytesPerSecond = m.readingRate()
+	out.Evicted = m.caches.retention.Evicted(now)
+	out.BytesPerSecond = m.latency.readingRate()
 	p.readHintsLocked(now, m, &req)
 	var among []*backend
 	if m.maySample(&req) {
@@ -179,18 +179,15 @@ func (p *Pool) Backlog(now time.Time, name regions.ModelName, cached int) time.D
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
-	if m == nil || m.prefillRate() == 0 {
+	if m == nil || m.latency.prefillRate() == 0 {
 		return 0
 	}
 	// The reading rate says little about prompts far above the usual size. Each prompt therefore counts for at most twice
 	// the mean, so that a few huge prompts do not send other requests to another region.
-	longest := 2 * int(m.promptBytes.Value())
+	longest := 2 * int(m.latency.promptBytes.Value())
 	least := 0
 	for _, b := range m.backends {
-		prompts := len(b.starting)
-		for i := range b.peerLoads {
-			prompts += b.peerLoads[i].starting
-		}
+		prompts := len(b.streams.starting) + b.peers.starting()
 		switch bytes := min(b.backlog(now), prompts*longest) - cached; {
 		case b.open() == 0:
 		case bytes <= 0:
@@ -199,5 +196,5 @@ func (p *Pool) Backlog(now time.Time, name regions.ModelName, cached int) time.D
 			least = bytes
 		}
 	}
-	return time.Duration(float64(least) / m.prefillRate() * float64(time.Second))
+	return time.Duration(float64(least) / m.latency.prefillRate() * float64(time.Second))
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/cachedtokens"
 	"github.com/rhumb-lb/rhumb/regions/caches/cachesize"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
@@ -26,20 +27,58 @@ type cache struct {
 	match     prefix.Match // scratch space for Claim
 }
 
+// empty records that the cache is empty, because the engine has started or has loaded another version of the model.
+func (c *cache) empty(now time.Time) {
+	c.emptied = now
+	if c.meter != nil {
+		c.meter.Empty()
+	}
+}
+
+// forget discards what was learned about the cache of an earlier process. It keeps the book, which holds running requests.
+func (c *cache) forget() { *c = cache{emptied: c.emptied, book: c.book} }
+
+// sharedMeter returns the meter that measures the cache's size, which may be that of another backend. It returns nil if
+// there is none.
+func (c *cache) sharedMeter() *cachesize.Meter {
+	if c.owner == nil {
+		return nil
+	}
+	return c.owner.cache.meter
+}
+
+// modelCaches is what an agent knows about the prefix caches of all of a model's pods.
+type modelCaches struct {
+	retention prefix.Retention // how long the caches keep prompts
+	seen      seenBlocks       // where prompts were sent; zero until a prompt is recorded
+	sizes     []*cachesize.Estimate
+}
+
+// prompt is the part of a lease that relates the request's prompt to the pod's cache.
+type prompt struct {
+	size      requestSize
+	unseen    int                 // bytes that the pod probably has not cached, with any selector; 0 if unsure
+	exclusive int                 // bytes that this pod has cached, but some other candidate has not
+	forecast  *prefix.Forecast    // the expected cache hit; nil unless the request has prompt hashes
+	turn      *conversations.Turn // nil unless the model's ledger counts the request
+	quote     cachedtokens.Quote
+	entry     cachedtokens.Ticket
+}
+
 func (b *backend) mayCache() bool { return !b.cache.isOff }
 
 // maxCacheSizes is the most estimates of cache size that a model keeps. A model needs one for each kind of GPU or
 // configuration among its pods.
 const maxCacheSizes = 16
 
-// cacheSizeFor returns the estimate of the real cache size of those of the model's pods that report a size of reported
-// tokens. It creates the estimate if necessary.
-func (m *model) cacheSizeFor(reported int64) *cachesize.Estimate {
-	if i := slices.IndexFunc(m.cacheSizes, func(e *cachesize.Estimate) bool { return e.Covers(reported) }); i >= 0 {
-		return m.cacheSizes[i]
+// sizeFor returns the estimate of the real cache size of those of the model's pods that report a size of reported tokens.
+// It creates the estimate if necessary.
+func (c *modelCaches) sizeFor(reported int64) *cachesize.Estimate {
+	if i := slices.IndexFunc(c.sizes, func(e *cachesize.Estimate) bool { return e.Covers(reported) }); i >= 0 {
+		return c.sizes[i]
 	}
 	made := &cachesize.Estimate{Shown: cachesize.Shown{Reported: reported}}
-	m.cacheSizes = append(m.cacheSizes[max(0, len(m.cacheSizes)+1-maxCacheSizes):], made)
+	c.sizes = append(c.sizes[max(0, len(c.sizes)+1-maxCacheSizes):], made)
 	return made
 }
 
@@ -60,7 +99,7 @@ func (b *backend) applyCacheFacts(now time.Time, f *regions.Facts) {
 	if c.meter == nil {
 		c.meter = new(cachesize.Meter)
 	}
-	if estimate := b.model.cacheSizeFor(f.CacheTokens); estimate != c.meter.Estimate {
+	if estimate := b.model.caches.sizeFor(f.CacheTokens); estimate != c.meter.Estimate {
 		c.meter.Empty()
 		c.meter.Estimate = estimate
 	}
@@ -70,23 +109,7 @@ func (b *backend) applyCacheFacts(now time.Time, f *regions.Facts) {
 // sharesCacheWith reports whether other, a backend of the same pod, runs on the same engine as b and so uses the same
 // cache. It reports true if other is b.
 func (b *backend) sharesCacheWith(other *backend) bool {
-	return other == b || other.listed && b.facts.Engine != "" && other.facts.Engine == b.facts.Engine
-}
-
-// cacheMeter returns the meter that measures the size of the cache that the backend uses, or nil if there is none.
-func (b *backend) cacheMeter() *cachesize.Meter {
-	if b.cache.owner == nil {
-		return nil
-	}
-	return b.cache.owner.cache.meter
-}
-
-// emptyCache records that the pod's cache is empty, because the engine has started or has loaded another version of the model.
-func (b *backend) emptyCache(now time.Time) {
-	b.cache.emptied = now
-	if b.cache.meter != nil {
-		b.cache.meter.Empty()
-	}
+	return other == b || other.discovery.listed && b.facts.Engine != "" && other.facts.Engine == b.facts.Engine
 }
 
 // matchLocked returns the leading part of req's prompt that b's pod has been sent since its cache was last emptied. The
@@ -99,20 +122,39 @@ func (p *Pool) matchLocked(now time.Time, b *backend, req *regions.Request) pref
 	if len(b.model.backends) <= scanLimit {
 		return prefix.Within(maxAge, p.options.Prefixes.Find(now, string(b.pod.id), req))
 	}
-	return prefix.Within(maxAge, p.options.Prefixes.FindHinted(now, string(b.pod.id), req, &p.hints))
+	return prefix.Within(maxAge, p.options.Prefixes.FindHinted(now, string(b.pod.id), req, &p.scratch.hints))
 }
 
-// recordPrompt records that req's prompt is being sent to the lease's pod, so that later requests can find it in that pod's
-// cache.
-func (l *Lease) recordPrompt(now time.Time, req *regions.Request) {
-	if len(req.Prefix) == 0 {
-		return
+// recordPrompt records that req's prompt is being sent to the lease's pod, which is expected to have cached that many bytes
+// of it.
+func (l *Lease) recordPrompt(now time.Time, req *regions.Request, cached int) {
+	if len(req.Prefix) > 0 {
+		l.indexPrompt(now, req)
 	}
+	l.prompt.size = sizeOf(req)
+	l.prompt.unseen = max(1, req.PromptBytes-cached)
+	var seen int
+	if req.Prefix == nil {
+		seen, l.prompt.unseen = l.backend.unseenBytes(req, &l.pool.seen)
+	}
+	l.quoteCachedTokens(now, req, seen)
+}
+
+// endPrompt removes the lease's request, which has ended with out, from the backend's book and the model's ledger.
+func (l *Lease) endPrompt(now time.Time, out *regions.Outcome) {
+	l.backend.cache.book.Close(l.prompt.entry, int64(out.PromptTokens), int64(out.CachedTokens))
+	if l.prompt.turn != nil {
+		l.backend.model.ledger.End(now, l.prompt.turn, out)
+	}
+}
+
+// indexPrompt records the hashes of req's prompt, so that later requests can find it in the cache of the lease's pod.
+func (l *Lease) indexPrompt(now time.Time, req *regions.Request) {
 	b := l.backend
 	l.pool.options.Prefixes.Add(now, string(b.pod.id), req)
 	l.pool.recordHintsLocked(now, b, req)
 	l.startTurn(now, req)
-	l.forecast = &prefix.Forecast{Match: b.cache.match, PromptBytes: req.PromptBytes, By: l.by}
+	l.prompt.forecast = &prefix.Forecast{Match: b.cache.match, PromptBytes: req.PromptBytes, By: l.by}
 	b.cache.lastSent = now
 	b.cache.recent.Add(now, b.cache.match, prefix.Bytes(len(req.Prefix)))
 }
@@ -120,50 +162,50 @@ func (l *Lease) recordPrompt(now time.Time, req *regions.Request) {
 // mayMiss reports whether a stream's time to first token depends mostly on whether the pod has evicted text that it was
 // sent before. That time then says little about the pod's speed.
 func (l *Lease) mayMiss() bool {
-	if l.forecast == nil {
+	if l.prompt.forecast == nil {
 		return false
 	}
-	fresh := l.forecast.PromptBytes - l.forecast.Whole.Bytes
-	return l.uncached > 2*max(1, fresh)
+	fresh := l.prompt.forecast.PromptBytes - l.prompt.forecast.Whole.Bytes
+	return l.stream.uncached > 2*max(1, fresh)
 }
 
 // paceDespiteMiss returns a stream's pace, less the slowness that a cache miss could explain if the pod has evicted the
 // stream's text. Misses must not make a pod look slow: ejecting it would move all its conversations, and overflow the next
 // pod's cache.
 func (l *Lease) paceDespiteMiss(pace regions.Permille) regions.Permille {
-	if pace <= regions.Whole || l.exclusive == 0 {
+	if pace <= regions.Whole || l.prompt.exclusive == 0 {
 		return pace
 	}
-	return max(regions.Whole, regions.Permille(int64(pace)*int64(l.uncached)/int64(l.uncached+l.exclusive)))
+	return max(regions.Whole, regions.Permille(int64(pace)*int64(l.stream.uncached)/int64(l.stream.uncached+l.prompt.exclusive)))
 }
 
 // mayHaveOvertaken reports whether the pod may have read this request's prompt before that of the earlier request which was
 // to put the same text in the cache. A cache miss is then no sign of an eviction. Counting it as one would keep a pod that
 // has just got a popular prefix from getting more requests with that prefix.
 func (l *Lease) mayHaveOvertaken() bool {
-	othersAreUnread := l.inFlight > 0
-	if l.work > 0 { // for a stream, the unread bytes that were ahead of it are known
-		othersAreUnread = l.work > l.uncached
+	othersAreUnread := l.arrival.inFlight > 0
+	if l.stream.work > 0 { // for a stream, the unread bytes that were ahead of it are known
+		othersAreUnread = l.stream.work > l.stream.uncached
 	}
-	return othersAreUnread && l.forecast.Whole.Bytes > 0 && l.forecast.Whole.Age <= time.Second
+	return othersAreUnread && l.prompt.forecast.Whole.Bytes > 0 && l.prompt.forecast.Whole.Age <= time.Second
 }
 
 // learnRetention corrects the estimates of how long the pod's and the model's caches keep text. It compares the expected
 // cache hit with the cached tokens that the engine has reported for a completed request.
 func (l *Lease) learnRetention(now time.Time, out regions.Outcome) {
-	if l.forecast == nil {
+	if l.prompt.forecast == nil {
 		return
 	}
 	if isHit := 2*out.CachedTokens > out.PromptTokens; isHit || !l.mayHaveOvertaken() {
-		l.backend.cache.retention.Learn(now, *l.forecast, out)
-		l.backend.model.retention.Learn(now, *l.forecast, out)
+		l.backend.cache.retention.Learn(now, *l.prompt.forecast, out)
+		l.backend.model.caches.retention.Learn(now, *l.prompt.forecast, out)
 	}
 }
 
-// This file connects each backend to the book in which package cachedtokens estimates what its engine does not report.
+// Each backend has a book, in which package cachedtokens estimates the cached tokens that its engine does not report.
 
 // CachedTokens returns the estimate that applies if the response reports no cached tokens.
-func (l *Lease) CachedTokens() cachedtokens.Quote { return l.quote }
+func (l *Lease) CachedTokens() cachedtokens.Quote { return l.prompt.quote }
 
 // quoteCachedTokens enters req in the backend's book. seen is the bytes of it that the pod was sent before, if the model has no
 // cache-aware balancing.
@@ -179,13 +221,13 @@ func (l *Lease) quoteCachedTokens(now time.Time, req *regions.Request, seen int)
 	} else if _, bypassesCache := b.model.selector.(balance.CacheAware); !bypassesCache {
 		prompt.Match = prefix.Match{Whole: prefix.Sent{Bytes: seen}}
 	}
-	l.quote, l.entry = b.cache.book.Open(now, prompt)
+	l.prompt.quote, l.prompt.entry = b.cache.book.Open(now, prompt)
 }
 
 // countCachedTokens passes a new report from the pod to its book.
 func (b *backend) countCachedTokens(now time.Time, f *regions.Facts) {
 	reading := cachedtokens.Engine{Queries: f.CacheQueries, Hits: f.CacheHits, Size: f.CacheTokens, Block: f.CacheBlock, IsOff: f.CacheOff}
-	if meter := b.cacheMeter(); meter != nil {
+	if meter := b.cache.sharedMeter(); meter != nil {
 		reading.Size = meter.Estimate.Tokens(f.CacheTokens)
 	}
 	b.cache.book.Count(now, reading)
@@ -246,20 +288,20 @@ func (t *seenBlocks) record(holder uint64, blocks []uint64) int {
 const anyPod = 1 << 63
 
 // unseenBytes records that b's pod is sent req's prompt, and returns how many bytes of the prompt the pod was sent before, and
-// how many it has probably not cached. The latter is 0 if that is in doubt: the prompt begins like one that went to another pod, so another agent may have
-// sent the same text to this pod too.
+// how many it has probably not cached. The latter is 0 if that is in doubt: the prompt begins like one that went to another
+// pod, so another agent may have sent the same text to this pod too.
 func (b *backend) unseenBytes(req *regions.Request, tables *seenTables) (seen, unseen int) {
 	if len(req.Blocks) == 0 {
 		return 0, max(1, req.PromptBytes)
 	}
 	m := b.model
-	if m.seen.table == nil {
-		m.seen = tables.next()
+	if m.caches.seen.table == nil {
+		m.caches.seen = tables.next()
 	}
 	// The holder includes the count of outages, because a pod that has left rotation has probably lost its cache.
-	seen = m.seen.record(uint64(b.outages)<<32|uint64(b.pod.draw), req.Blocks)
+	seen = m.caches.seen.record(uint64(b.checks.outages)<<32|uint64(b.pod.draw), req.Blocks)
 	here := max(1, req.PromptBytes-seen)
-	anywhere := max(1, req.PromptBytes-m.seen.record(anyPod, req.Blocks))
+	anywhere := max(1, req.PromptBytes-m.caches.seen.record(anyPod, req.Blocks))
 	if 2*here > 3*anywhere {
 		return seen, 0
 	}

@@ -34,6 +34,57 @@ type Canary struct {
 // AfterErrors reports whether the canary was caused by the model's errors, as opposed to a pod's silence.
 func (c Canary) AfterErrors() bool { return c.forModel }
 
+// podCanary schedules the canaries that test a silent pod.
+type podCanary struct {
+	running  bool
+	next     time.Time // the earliest time for the next canary
+	timedOut time.Time // when a canary on this pod last got no response
+}
+
+// start marks a canary as running if one may be sent now, and reports whether it did.
+func (c *podCanary) start(now time.Time) bool {
+	if c.running || now.Before(c.next) {
+		return false
+	}
+	c.running = true
+	return true
+}
+
+// finish records that the canary has ended, and that the next one must wait for pause.
+func (c *podCanary) finish(now time.Time, pause time.Duration) {
+	c.running, c.next = false, now.Add(pause)
+}
+
+// modelCanaries schedules the canaries that test a model after errors.
+type modelCanaries struct {
+	valid     bool // a canary has succeeded before, so canaries are valid requests for this model
+	suspected bool // the model is under suspicion, so a canary should test it
+	running   bool
+	failed    int       // the number of consecutive canaries that failed
+	next      time.Time // the earliest time for the next canary
+	turn      int       // a counter that rotates the canaries over the pods
+}
+
+func (c *modelCanaries) suspect() { c.suspected = true }
+
+// finish records sight, the result of a canary, and reports whether the canary failed. After a failure the model stays under
+// suspicion, and further canaries follow at once, until one does not fail, the breaker is open, or more than
+// [sender.PerSender] have failed in a row.
+func (c *modelCanaries) finish(now time.Time, sight regions.Sight, isBreakerOpen bool) (failed bool) {
+	c.running = false
+	failed = sight != 0 && sight != regions.SawReady && sight != regions.SawTimeout // a timeout may only mean a long queue
+	c.suspected = failed && !isBreakerOpen && c.failed < sender.PerSender
+	if !c.suspected {
+		c.next = now.Add(canaryPause)
+	}
+	if failed {
+		c.failed++
+	} else if sight != regions.SawTimeout {
+		c.failed = 0
+	}
+	return failed
+}
+
 // Canaries returns the canaries that are due. The caller must send each and pass the result to
 // [Pool.CanaryDone].
 func (p *Pool) Canaries(now time.Time) []Canary {
@@ -44,14 +95,13 @@ func (p *Pool) Canaries(now time.Time) []Canary {
 	for _, m := range p.sortedModelsLocked() {
 		for _, b := range m.backends {
 			st := &b.stall
-			suspected := st.stalled || st.silent >= suspectSilence || b.mayShareStall(now)
-			if suspected && b.listed && !st.checking && !now.Before(st.nextCanary) {
-				st.checking = true
+			suspected := st.isSilent() || b.mayShareStall(now)
+			if suspected && b.discovery.listed && st.canary.start(now) {
 				out = append(out, b.canary(now, false))
 			}
 		}
 		if b := m.nextToCheck(now); b != nil {
-			m.health.checking = true
+			m.health.canaries.running = true
 			out = append(out, b.canary(now, true))
 		}
 	}
@@ -65,25 +115,26 @@ func (p *Pool) Canaries(now time.Time) []Canary {
 // a canary unanswered, so it is tested only once the whole model is silent.
 func (b *backend) mayShareStall(now time.Time) bool {
 	h := &b.model.health
-	afterPod := b.stall.nextCanary.Before(h.stallSeen) && b.load(now) < b.open()
-	afterModel := b.stall.nextCanary.Before(h.silenceSeen) && b.open() > 0
+	afterPod := b.stall.canary.next.Before(h.stalls.stallSeen) && b.load(now) < b.open()
+	afterModel := b.stall.canary.next.Before(h.stalls.silenceSeen) && b.open() > 0
 	unchecked := afterPod || afterModel
-	return unchecked && b.inFlight == 0 && now.Sub(b.reported.at) < gaugesFor
+	return unchecked && b.requests.inFlight == 0 && now.Sub(b.facts.load.at) < gaugesFor
 }
 
 func (b *backend) canary(now time.Time, forModel bool) Canary {
-	return Canary{Pod: *b.pod.spec, Model: b.model.name, backend: b, began: now, held: b.inFlight, ended: b.ended, forModel: forModel}
+	r := &b.requests
+	return Canary{Pod: *b.pod.spec, Model: b.model.name, backend: b, began: now, held: r.inFlight, ended: r.ended, forModel: forModel}
 }
 
 // nextToCheck returns the pod that should get the model's next canary, or nil if none is due.
 func (m *model) nextToCheck(now time.Time) *backend {
 	h := &m.health
-	if !h.suspected && !h.breaker.open || h.checking || now.Before(h.nextCanary) {
+	if !h.canaries.suspected && !h.breaker.open || h.canaries.running || now.Before(h.canaries.next) {
 		return nil
 	}
 	for range m.backends {
-		h.canaries++
-		if b := m.backends[h.canaries%len(m.backends)]; b.open() > 0 && !b.stall.stalled {
+		h.canaries.turn++
+		if b := m.backends[h.canaries.turn%len(m.backends)]; b.open() > 0 && !b.stall.stalled {
 			return b
 		}
 	}
@@ -104,68 +155,51 @@ func (p *Pool) CanaryDone(now time.Time, c Canary, sight regions.Sight) {
 	if sight == regions.SawReady {
 		b.recordOvertaking(c.held, c.ended)
 	}
-	p.judgePodLocked(now, b, sight)
-	if sight == regions.SawTimeout && !b.stall.hung && b.seemsHung(now, c) {
-		b.stall.hung = true
-		p.notify()
+	p.applyPodCanaryLocked(now, b, sight)
+	if sight == regions.SawTimeout {
+		p.checkHungLocked(now, b, c)
 	}
-	if !c.forModel {
-		b.stall.checking = false
-		b.stall.nextCanary = now.Add(canaryPause)
-		if sight == 0 && !b.stall.stalled {
-			b.stall.nextCanary = now.Add(suspectSilence) // wait as long as if the canary had ended the silence
-		}
-		return
+	switch {
+	case c.forModel:
+		p.applyModelCanaryLocked(now, b.model, sight)
+	case sight == 0 && !b.stall.stalled:
+		b.stall.canary.finish(now, suspectSilence) // wait as long as if the canary had ended the silence
+	default:
+		b.stall.canary.finish(now, canaryPause)
 	}
-	p.judgeModelLocked(now, b.model, sight)
 }
 
-// judgePodLocked decides from a canary's result whether a pod has stalled.
-func (p *Pool) judgePodLocked(now time.Time, b *backend, sight regions.Sight) {
+// applyPodCanaryLocked decides from a canary's result whether a pod has stalled.
+func (p *Pool) applyPodCanaryLocked(now time.Time, b *backend, sight regions.Sight) {
 	if sight == regions.SawTimeout {
-		b.stall.timedOut = now
+		b.stall.canary.timedOut = now
 	}
 	switch {
 	case sight == regions.SawReady:
-		b.model.health.canaryValid = true
+		b.model.health.canaries.valid = true
 		b.recordStart(now)
 	case !b.responsive():
-	case sight == regions.SawTimeout, b.inFlight > 0 && b.overdue() && !b.explainsSilence(now):
-		p.markStalled(now, b)
-	case sight != 0 && now.Sub(b.stall.timedOut) < evidenceFor:
+	case sight == regions.SawTimeout, b.requests.inFlight > 0 && b.isOverdue() && !b.explainsSilence(now):
+		p.markStalledLocked(now, b)
+	case sight != 0 && now.Sub(b.stall.canary.timedOut) < evidenceFor:
 		// An error does not show that the pod has recovered from a recent timeout. If only errors follow, though, the model
 		// may just reject canaries, so this case lasts only for evidenceFor.
-	case b.inFlight == 0:
+	case b.requests.inFlight == 0:
 		// The canary cannot tell, so let requests try the pod again.
-		b.endSilence()
+		b.stall.endSilence(&b.size.estimator)
 	}
 	b.watchProgress(now, 0)
 }
 
-// judgeModelLocked adds sight, the result of a canary, to the evidence about m. After a failed canary the model stays under
-// suspicion, and further canaries follow at once, until one does not fail, the breaker opens, or more than
-// [sender.PerSender] have failed in a row.
-func (p *Pool) judgeModelLocked(now time.Time, m *model, sight regions.Sight) {
+// applyModelCanaryLocked adds sight, the result of a canary, to the evidence about m.
+func (p *Pool) applyModelCanaryLocked(now time.Time, m *model, sight regions.Sight) {
 	h := &m.health
-	h.checking = false
-	failed := sight != 0 && sight != regions.SawReady && sight != regions.SawTimeout // a timeout may only mean a long queue
-	h.suspected = failed && !h.breaker.open && h.failedCanaries < sender.PerSender
-	if !h.suspected {
-		h.nextCanary = now.Add(canaryPause)
-	}
-	switch {
-	case failed:
-		h.failedCanaries++
-		h.breaker.passes = 0
+	failed := h.canaries.finish(now, sight, h.breaker.open)
+	if failed {
 		h.evidence.Add(now, sender.Agent, FailedHere)
-	case sight == regions.SawTimeout:
-		h.breaker.passes = 0
-	case sight == regions.SawReady:
+	} else if sight == regions.SawReady {
 		h.evidence.Add(now, sender.Agent, Served)
-		fallthrough
-	default:
-		h.failedCanaries = 0
-		h.breaker.passes++
 	}
-	p.judgeLocked(now, m)
+	h.breaker.recordCanary(!failed && sight != regions.SawTimeout)
+	p.evaluateHealthLocked(now, m)
 }

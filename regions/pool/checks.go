@@ -9,6 +9,38 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
+// checks holds the results of a backend's health checks, and the suspicions that no check has confirmed yet.
+type checks struct {
+	suspect        bool   // the pod may have failed, so others are preferred; set by Pool.SetSuspect
+	delivering     bool   // as of the last tick, the pod has output although its checks fail
+	outages        uint32 // how often the checks have taken the pod out of rotation
+	pendingRetries int    // failed requests that are being retried on another pod
+	latest         verdict.Checks
+	wentDown       time.Time // when the checks last found the server down
+}
+
+// record stores next, a new result of the checks.
+func (c *checks) record(now time.Time, next verdict.Checks) {
+	c.latest = next
+	if next.Down() {
+		c.wentDown = now
+	}
+}
+
+// forget discards the latest result, and the suspicion that Pool.SetSuspect has raised.
+func (c *checks) forget() { c.latest, c.suspect = verdict.Checks{}, false }
+
+// noteOutput updates c.delivering from delivered, the time of the pod's last output.
+func (c *checks) noteOutput(now, delivered time.Time) {
+	c.delivering = !c.latest.Pass() && c.latest.Delivering(delivered, now)
+}
+
+// pass reports whether the checks pass, and the pod is not marked as suspect.
+func (c *checks) pass() bool { return !c.suspect && c.latest.Pass() }
+
+// timeOut reports whether the pod leaves its checks unanswered.
+func (c *checks) timeOut() bool { return c.latest.Finding == verdict.Unanswered }
+
 // SetState records st, the result of a health check of the named model on the pod id, which may put the pod into rotation or
 // take it out. It returns the state that the pod had before. For an unknown pod or model it does nothing and returns
 // [regions.PodGone].
@@ -44,9 +76,9 @@ func (p *Pool) setChecks(now time.Time, id regions.PodID, name regions.ModelName
 		return regions.PodGone, false
 	}
 	p.wakeLocked(b)
-	before := b.judge(false)
+	before := b.healthState(false)
 	restarted = b.applyChecks(now, c, &p.options)
-	if p.readmitExcessLocked(now, b.model) || b.judge(false) != before {
+	if p.readmitExcessLocked(now, b.model) || b.healthState(false) != before {
 		b.model.noteReady()
 		p.notify()
 	}
@@ -60,23 +92,20 @@ func (p *Pool) setChecks(now time.Time, id regions.PodID, name regions.ModelName
 func (b *backend) applyChecks(now time.Time, c verdict.Checks, o *Options) (restarted bool) {
 	b.noteDeath(now, c)
 	b.sampleOutput(now)
-	wasUp := b.outlier.Pod() != regions.PodGone
-	wasUnanswered := b.probed.Finding == verdict.Unanswered
-	survived := wasUp && wasUnanswered && b.stall.delivered.After(b.probed.Since)
-	b.probed = c
+	wasUp := b.ejection.state.Pod() != regions.PodGone
+	wasUnanswered := b.checks.timeOut()
+	survived := wasUp && wasUnanswered && b.stall.delivered.After(b.checks.latest.Since)
+	b.checks.record(now, c)
 	b.sampleOutput(now)
-	if c.Down() {
-		b.wentDown = now
-	}
 	if c.Finding == verdict.Unanswered || c.Pass() && survived {
 		return false
 	}
 	restarted = wasUp && (wasUnanswered || !c.Pass())
 	if restarted {
-		b.incarnation = new(incarnation)
-		b.outages++
-		b.emptyCache(now)
-		b.step(now, verdict.EventDown, o)
+		b.facts.reincarnate()
+		b.checks.outages++
+		b.cache.empty(now)
+		b.stepOutlier(now, verdict.EventDown, o)
 	}
 	if c.Pass() {
 		b.admit(now, c.Recovered, o)
@@ -87,16 +116,15 @@ func (b *backend) applyChecks(now time.Time, c verdict.Checks, o *Options) (rest
 // admit puts a pod that passes its checks into rotation, with a slow start if it has recovered.
 func (b *backend) admit(now time.Time, recovered bool, o *Options) {
 	if !recovered {
-		b.step(now, verdict.EventKnown, o)
+		b.stepOutlier(now, verdict.EventKnown, o)
 		return
 	}
-	wasWarming := b.outlier.Pod() == regions.PodWarming
-	b.step(now, verdict.EventUp, o)
-	if !wasWarming && b.outlier.Pod() == regions.PodWarming {
+	wasWarming := b.ejection.state.Pod() == regions.PodWarming
+	b.stepOutlier(now, verdict.EventUp, o)
+	if !wasWarming && b.ejection.state.Pod() == regions.PodWarming {
 		// A recovered pod is a new process, so earlier failures do not count against it.
-		b.record.Forget()
-		b.pace = 0
-		b.cache = cache{emptied: b.cache.emptied, book: b.cache.book} // running requests are in the book
+		b.ejection.forgetLatencies()
+		b.cache.forget()
 		b.forgetLimits()
 		b.updateSlots(now, o)
 	}
@@ -105,18 +133,18 @@ func (b *backend) admit(now time.Time, recovered bool, o *Options) {
 // evidence returns the facts from which package verdict judges the backend's health. It leaves out the backend's load.
 func (b *backend) evidence() verdict.Evidence {
 	return verdict.Evidence{
-		Removed: !b.listed, Terminating: b.terminating, StandsBy: b.standsBy(),
-		Finding: b.probed.Finding, Delivering: b.delivering,
-		Requests: b.outlier.Pod(), Ejection: b.why,
-		RefusesIdle: b.refusesIdle,
+		Removed: !b.discovery.listed, Terminating: b.discovery.terminating, StandsBy: b.standsBy(),
+		Finding: b.checks.latest.Finding, Delivering: b.checks.delivering,
+		Requests: b.ejection.state.Pod(), Ejection: b.ejection.why,
+		RefusesIdle: b.refusals.whileIdle,
 		Stalled:     b.stall.stalled, StallProven: b.stall.failing || b.stall.hung,
-		AllStalled: b.stall.stalled && b.model.health.stalledPods >= b.model.health.takingPods,
+		AllStalled: b.stall.stalled && b.model.health.stalls.stalledPods >= b.model.health.stalls.takingPods,
 	}
 }
 
-// judge returns the backend's verdict, which says whether the pod gets requests, and why. noRoom says that the backend has
+// healthState returns the backend's verdict, which says whether the pod gets requests, and why. noRoom says that the backend has
 // no free slot, which only decides between the verdicts full and serving.
-func (b *backend) judge(noRoom bool) verdict.Verdict {
+func (b *backend) healthState(noRoom bool) verdict.Verdict {
 	e := b.evidence()
 	e.NoRoom = noRoom
 	return verdict.Of(&e)
@@ -124,7 +152,7 @@ func (b *backend) judge(noRoom bool) verdict.Verdict {
 
 // responsive reports whether the pod passes its health checks, or misses them only because it is busy.
 func (b *backend) responsive() bool {
-	if b.probed.Pass() {
+	if b.checks.latest.Pass() {
 		return true
 	}
 	e := b.evidence()
@@ -134,18 +162,18 @@ func (b *backend) responsive() bool {
 // state returns whether the backend is ready, in slow start, ejected, draining or gone, from discovery, health checks and
 // the results of requests.
 func (b *backend) state() regions.PodState {
-	if b.listed && verdict.Untroubled(b.terminating || b.unready, b.probed.Finding) {
-		return b.outlier.Pod()
+	if b.discovery.listed && verdict.Untroubled(b.discovery.terminating || b.discovery.unready, b.checks.latest.Finding) {
+		return b.ejection.state.Pod()
 	}
-	return b.judge(false).State
+	return b.healthState(false).State
 }
 
 // fenced reports whether the pod is stalled, and so is in rotation only for requests that no other pod can serve.
-func (b *backend) fenced() bool { return b.stall.stalled && b.judge(false).Fenced }
+func (b *backend) fenced() bool { return b.stall.stalled && b.healthState(false).Fenced }
 
 // verdict returns whether the pod is serving, full, paused, failing or dead, and why. It takes the pod's load into account.
 func (b *backend) verdict(now time.Time) verdict.Verdict {
-	return b.judge(b.load(now) >= b.admits(b.open()) || now.Before(b.fullUntil))
+	return b.healthState(b.load(now) >= b.admits(b.open()) || b.refusals.isPaused(now))
 }
 
 // Verdict returns the current condition of the lease's pod: serving, full, paused, failing or dead, whether the pod is in
@@ -162,12 +190,12 @@ func (l *Lease) Verdict(now time.Time) verdict.Verdict {
 func (l *Lease) Lost() bool {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
-	return l.lost()
+	return l.podWentDown()
 }
 
-func (l *Lease) lost() bool {
+func (l *Lease) podWentDown() bool {
 	b := l.backend
-	return b.probed.Down() || !l.slotless && b.wentDown.After(l.claimedAt)
+	return b.checks.latest.Down() || !l.slot.none && b.checks.wentDown.After(l.arrival.at)
 }
 
 // LastAnswered reports whether the health checks of the lease's pod time out now. If so, began is the start of the latest
@@ -175,14 +203,14 @@ func (l *Lease) lost() bool {
 func (l *Lease) LastAnswered() (began time.Time, timesOut bool) {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
-	return l.backend.probed.Passed, l.backend.probed.Finding == verdict.Unanswered
+	return l.backend.checks.latest.Passed, l.backend.checks.timeOut()
 }
 
 // trusted reports whether the pod is free of suspicion: it is not marked as suspect, no request that it failed is being
 // retried, it passes its health checks, and it does not stand by. Other pods get requests only when no trusted pod has a
 // free slot.
 func (b *backend) trusted() bool {
-	return !b.suspect && b.pendingRetries == 0 && b.probed.Pass() && !b.standsBy()
+	return b.checks.pass() && b.checks.pendingRetries == 0 && !b.standsBy()
 }
 
 // SetSuspect sets whether a pod is suspected of having failed. A suspect pod
@@ -190,7 +218,7 @@ func (b *backend) trusted() bool {
 func (p *Pool) SetSuspect(id regions.PodID, name regions.ModelName, suspect bool) {
 	p.mu.Lock()
 	if b := p.backendLocked(id, name); b != nil {
-		b.suspect = suspect
+		b.checks.suspect = suspect
 	}
 	p.mu.Unlock()
 	if !suspect {
@@ -216,12 +244,12 @@ func (l *Lease) setSuspect(suspect bool) {
 
 func (l *Lease) setSuspectLocked(suspect bool) {
 	switch {
-	case suspect && !l.suspect:
-		l.backend.pendingRetries++
-	case !suspect && l.suspect:
-		l.backend.pendingRetries--
+	case suspect && !l.state.suspect:
+		l.backend.checks.pendingRetries++
+	case !suspect && l.state.suspect:
+		l.backend.checks.pendingRetries--
 	}
-	l.suspect = suspect
+	l.state.suspect = suspect
 }
 
 // A pod that Kubernetes marks unready may be warming up, or may just be too busy for its readiness probe, or have lost its
@@ -229,11 +257,12 @@ func (l *Lease) setSuspectLocked(suspect bool) {
 // cannot take them. If no ready pod works, readiness makes no difference.
 
 // standsBy reports whether the pod is unready while its model has a ready pod that works.
-func (b *backend) standsBy() bool { return b.unready && b.model.hasReady }
+func (b *backend) standsBy() bool { return b.discovery.unready && b.model.hasReady }
 
 // noteReady updates m.hasReady.
 func (m *model) noteReady() {
-	m.hasReady = slices.ContainsFunc(m.backends, func(b *backend) bool { return !b.unready && b.open() > 0 && !b.stall.stalled })
+	works := func(b *backend) bool { return !b.discovery.unready && b.open() > 0 && !b.stall.stalled }
+	m.hasReady = slices.ContainsFunc(m.backends, works)
 }
 
 // dropStandbys drops the candidates that stand by if another pod can take the request, now or once its guessed limit has risen.
@@ -243,7 +272,7 @@ func (choice *podChoice) dropStandbys(now time.Time) {
 	}
 	choice.prefer(func(b *backend) bool { return !b.standsBy() })
 	isAtGuess := func(b *backend) bool {
-		return !b.unready && b.size.Basis == capacity.Guessed && !b.pod.small && b.load(now)+b.unreportedByPeers(now) >= b.size.Admits
+		return !b.discovery.unready && b.size.Basis == capacity.Guessed && !b.pod.small && b.expectedLoad(now) >= b.size.Admits
 	}
 	if choice.backends[0].standsBy() && slices.ContainsFunc(choice.full, isAtGuess) {
 		choice.truncate(0)

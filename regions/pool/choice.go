@@ -55,14 +55,14 @@ func (choice *podChoice) prefer(suits func(*backend) bool) {
 func (b *backend) candidate(now time.Time, open int) (c balance.Candidate, room bool) {
 	c = balance.Candidate{
 		Pod: b.pod.id, LastClaim: b.pod.lastClaim, Draw: b.pod.draw,
-		ModelInFlight: b.load(now) + b.unreportedByPeers(now), ModelSlots: b.weight(open), Pace: b.pace, Record: &b.record,
+		ModelInFlight: b.expectedLoad(now), ModelSlots: b.weight(open), Pace: b.ejection.pace, Record: &b.ejection.record,
 	}
 	c.InFlight = c.ModelInFlight
 	c.Slots = c.ModelSlots
 	c.Prefill = b.backlog(now)
 	admits := b.admits(open)
-	others := b.pod.restingRoom - b.group.room
-	for _, g := range b.pod.awake {
+	others := b.pod.groups.restingRoom - b.group.room
+	for _, g := range b.pod.groups.awake {
 		for _, other := range g.awake {
 			if other != b {
 				c.Prefill += other.backlog(now)
@@ -70,18 +70,18 @@ func (b *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 		}
 		if g != b.group {
 			leader := g.leader()
-			c.InFlight += leader.load(now) + leader.unreportedByPeers(now)
+			c.InFlight += leader.expectedLoad(now)
 			others += leader.room()
 		}
 	}
 	c.Slots += others
-	if isIdleBatcher := b.facts.Batch > 0 && c.InFlight == 0; isIdleBatcher && open == b.slots && b.pace <= regions.Whole {
+	if isIdleBatcher := b.facts.Batch > 0 && c.InFlight == 0; isIdleBatcher && open == b.size.Slots && b.ejection.pace <= regions.Whole {
 		c.ModelSlots *= idleBatcherWeight
 	}
 	isBelowLimit := c.ModelInFlight < admits
-	isBelowShare := b.size.Shared && open == b.slots && b.ownLoad()*(1+len(b.peerLoads)) < admits
+	isBelowShare := b.size.Shared && open == b.size.Slots && b.ownLoad()*(1+len(b.peers.loads)) < admits
 	room = isBelowLimit || isBelowShare
-	return c, room && !now.Before(b.fullUntil)
+	return c, room && !b.refusals.isPaused(now)
 }
 
 // idleBatcherWeight multiplies the weight of an idle Triton pod. A small idle pod then wins over a large busy pod, which
@@ -91,10 +91,10 @@ const idleBatcherWeight = 4
 // weight returns the backend's weight for balancing, which slow start lowers in proportion to open, its number of open slots.
 func (b *backend) weight(open int) regions.MilliSlots {
 	whole := regions.Slots(b.size.Weight)
-	if open == b.slots {
+	if open == b.size.Slots {
 		return whole
 	}
-	return max(1, whole*regions.MilliSlots(open)/regions.MilliSlots(b.slots))
+	return max(1, whole*regions.MilliSlots(open)/regions.MilliSlots(b.size.Slots))
 }
 
 const (
@@ -121,14 +121,14 @@ func (p *Pool) eachAllowedLocked(m *model, pods []regions.PodID) iter.Seq[*backe
 }
 
 // allowedLocked returns the model's backends on the given pods, or on all pods if pods is nil, sorted by pod ID. The result
-// is valid only until p.shortlist is filled again.
+// is valid only until p.scratch.shortlist is filled again.
 func (p *Pool) allowedLocked(m *model, pods []regions.PodID) []*backend {
 	if pods == nil {
 		return m.backends
 	}
-	p.shortlist = slices.AppendSeq(p.shortlist[:0], p.eachAllowedLocked(m, pods))
-	slices.SortFunc(p.shortlist, func(a, b *backend) int { return cmp.Compare(a.pod.id, b.pod.id) })
-	return slices.Compact(p.shortlist)
+	p.scratch.shortlist = slices.AppendSeq(p.scratch.shortlist[:0], p.eachAllowedLocked(m, pods))
+	slices.SortFunc(p.scratch.shortlist, func(a, b *backend) int { return cmp.Compare(a.pod.id, b.pod.id) })
+	return slices.Compact(p.scratch.shortlist)
 }
 
 // maySample reports whether req has enough pods to choose from that a random sample of them should be tried first.
@@ -145,16 +145,16 @@ func (m *model) maySample(req *regions.Request) bool {
 	}
 }
 
-// hintedLocked returns the backends that may have req's prompt cached according to p.hints, which readHintsLocked must have
-// filled, and that req is allowed to use. The result is valid only until p.shortlist is filled again.
+// hintedLocked returns the backends that may have req's prompt cached according to p.scratch.hints, which readHintsLocked must have
+// filled, and that req is allowed to use. The result is valid only until p.scratch.shortlist is filled again.
 func (p *Pool) hintedLocked(m *model, req *regions.Request) []*backend {
-	p.shortlist = p.shortlist[:0]
-	for _, holder := range p.hints.Holders {
+	p.scratch.shortlist = p.scratch.shortlist[:0]
+	for _, holder := range p.scratch.hints.Holders {
 		if b := p.holders[holder].backend(m.name); b.allowed(req) {
-			p.shortlist = append(p.shortlist, b)
+			p.scratch.shortlist = append(p.scratch.shortlist, b)
 		}
 	}
-	return p.shortlist
+	return p.scratch.shortlist
 }
 
 // allowed reports whether b is not nil and req may use b's pod according to req.Pods.
@@ -163,13 +163,13 @@ func (b *backend) allowed(req *regions.Request) bool {
 }
 
 // sampleLocked returns a random sample of the backends that req is allowed to use. It adds the backends that may have req's
-// prompt cached, and one that has a connection which req could reuse. The result is valid only until p.shortlist is filled
+// prompt cached, and one that has a connection which req could reuse. The result is valid only until p.scratch.shortlist is filled
 // again.
 func (p *Pool) sampleLocked(now time.Time, m *model, req *regions.Request) []*backend {
-	p.shortlist = p.hintedLocked(m, req)
+	p.scratch.shortlist = p.hintedLocked(m, req)
 	add := func(b *backend) {
-		if b != nil && !slices.Contains(p.shortlist, b) {
-			p.shortlist = append(p.shortlist, b)
+		if b != nil && !slices.Contains(p.scratch.shortlist, b) {
+			p.scratch.shortlist = append(p.scratch.shortlist, b)
 		}
 	}
 	if b := m.connected.latest(now, p.options.ReuseWithin); p.prefersConnected(m, req) && b.allowed(req) {
@@ -182,17 +182,17 @@ func (p *Pool) sampleLocked(now time.Time, m *model, req *regions.Request) []*ba
 			add(p.backendLocked(req.Pods[p.rng.IntN(len(req.Pods))], m.name))
 		}
 	}
-	return p.shortlist
+	return p.scratch.shortlist
 }
 
-// readHintsLocked fills p.hints with the pods that may have req's prompt cached, so that a large pool need not examine every
+// readHintsLocked fills p.scratch.hints with the pods that may have req's prompt cached, so that a large pool need not examine every
 // pod to find them. Only a pool with more than scanLimit pods uses hints.
 func (p *Pool) readHintsLocked(now time.Time, m *model, req *regions.Request) {
 	if len(m.backends) <= scanLimit || len(req.Prefix) == 0 {
-		p.hints.Holders = p.hints.Holders[:0]
+		p.scratch.hints.Holders = p.scratch.hints.Holders[:0]
 		return
 	}
-	p.options.Prefixes.Hints(now, req, p.isHolderLocked, &p.hints)
+	p.options.Prefixes.Hints(now, req, p.isHolderLocked, &p.scratch.hints)
 }
 
 func (p *Pool) isHolderLocked(h prefix.Holder) bool { return p.holders[h] != nil }
@@ -233,7 +233,7 @@ type ending struct {
 // recordConnection records that the lease's request was served, and has left an idle connection, for which a later request
 // may prefer its pod.
 func (l *Lease) recordConnection(now time.Time) {
-	if !l.reuses {
+	if !l.slot.reuses {
 		return
 	}
 	c := &l.backend.model.connected

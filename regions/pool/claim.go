@@ -42,7 +42,7 @@ func (p *Pool) Arrive(name regions.ModelName) bool {
 	defer p.mu.Unlock()
 	m := p.models[name]
 	if m != nil {
-		m.arrivals++
+		m.traffic.arrivals++
 	}
 	return m != nil
 }
@@ -66,9 +66,9 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 		return nil, UnknownModel
 	}
 	p.tickLocked(now)
-	m.senders.Add(now, sender.Of(req))
-	p.renewReserveLocked(now, req)
-	choice := &p.choice
+	m.traffic.senders.Add(now, sender.Of(req))
+	p.reserves.renew(now, req)
+	choice := &p.scratch.choice
 	refusal := p.findCandidatesLocked(now, choice, m, req)
 	if len(choice.backends) == 0 {
 		p.holdLocked(now, choice, m)
@@ -80,7 +80,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	}
 	withRoom := len(choice.candidates)
 	p.addWarmPodsLocked(now, choice, req)
-	choice.doubtCrowdedCaches(now, req, withRoom)
+	choice.discountCrowdedCaches(now, req, withRoom)
 	p.keepToRoomLocked(now, choice, m, req)
 	choice.preferLargeContexts(m, req)
 	choice.preferRoomyCaches(m, req)
@@ -99,10 +99,10 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	}
 	l := p.occupyChosenLocked(now, choice.backends[i], req, &choice.candidates[i])
 	if req.Owed {
-		l.backend.passing = passingPlace{l, l.backend.load(now)}
+		l.backend.peers.recordTakeover(l, l.backend.load(now))
 	}
-	l.reuses = reuses
-	l.exclusive = choice.exclusiveBytes(i)
+	l.slot.reuses = reuses
+	l.prompt.exclusive = choice.exclusiveBytes(i)
 	return l, Claimed
 }
 
@@ -179,14 +179,13 @@ func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *regions.Requ
 		}
 		c, room := b.candidate(now, open)
 		if req.Owed && !room {
-			room = b.mayPassPlace(now, c.ModelInFlight, open)
+			room = b.mayTakeOverSlot(now, c.ModelInFlight, open)
 		}
 		room = room && !p.isReservedLocked(now, b, req)
 		room = room || b.holdsSlotFor(req)
-		if fenced := b.fenced() && !Pinned(*req) || b.refuses(now, b.model.senders.Latest()); (!room || fenced) && !req.Aside {
-			p.wakeLocked(b)
+		if fenced := b.fenced() && !Pinned(*req) || b.refuses(now, b.model.traffic.senders.Latest()); (!room || fenced) && !req.Aside {
+			p.wantLocked(now, b)
 			refusal = Full
-			b.wanted = now
 			if !fenced {
 				choice.full = append(choice.full, b)
 			}
@@ -201,7 +200,7 @@ func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *regions.Requ
 			choice.full = append(choice.full, choice.backends...)
 			choice.truncate(0)
 		}
-		p.describeCache(now, b, req, &c)
+		p.describeCacheLocked(now, b, req, &c)
 		choice.add(b, &c)
 	}
 	if !trusted {
@@ -223,7 +222,7 @@ func (choice *podChoice) trialPod(req *regions.Request) int {
 	if !req.Replayable || len(req.Tried) > 0 || len(choice.backends) == 1 {
 		return -1
 	}
-	return slices.IndexFunc(choice.backends, func(b *backend) bool { return b.outlier.Trial() && b.inFlight == 0 })
+	return slices.IndexFunc(choice.backends, func(b *backend) bool { return b.ejection.state.Trial() && b.requests.inFlight == 0 })
 }
 
 // claimSlotlessLocked spreads requests that take no slot round-robin over the
@@ -232,6 +231,8 @@ func (p *Pool) claimSlotlessLocked(choice *podChoice) *Lease {
 	best := slices.MinFunc(choice.backends, func(a, b *backend) int { return cmp.Compare(a.pod.lastSlotless, b.pod.lastSlotless) })
 	best.pod.lastSlotless = p.claims
 	p.wakeLocked(best)
-	best.slotless++
-	return p.leaseLocked(Lease{backend: best, slotless: true})
+	best.requests.slotless++
+	l := p.newLeaseLocked(best)
+	l.slot.none = true
+	return l
 }

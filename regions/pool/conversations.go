@@ -10,42 +10,50 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
-// This file connects each model's [conversations.Ledger] to its pods and requests.
+// ledger connects a model's [conversations.Ledger] to the model's pods and requests.
+type ledger struct {
+	conversations.Ledger
+
+	model   conversations.Name  // the hash of the model's name, by which peers know the model
+	pods    []conversations.Pod // the pods of the last update
+	updated time.Time
+	isOn    bool // conversations are tracked: the operator's setting allows it, and a pod may cache prompts
+}
 
 // ledgerLocked returns m's ledger, after updating the ledger if that is due.
 func (p *Pool) ledgerLocked(now time.Time, m *model) *conversations.Ledger {
-	if now.Sub(m.ledgerUpdated) < conversations.UpdateEvery {
-		return &m.ledger
+	if now.Sub(m.ledger.updated) < conversations.UpdateEvery {
+		return &m.ledger.Ledger
 	}
-	m.ledgerUpdated = now
+	m.ledger.updated = now
 	overflow := conversations.Spill
 	if p.options.CacheOverflow != nil {
 		overflow = p.options.CacheOverflow(m.name)
 	}
 	// While no pod is in rotation, the ledger keeps its previous pods. A short outage would otherwise release all the
 	// requests that wait for room in a cache at once.
-	m.countsContexts = overflow != conversations.Ignore && slices.ContainsFunc(m.backends, (*backend).mayCache)
-	if !m.countsContexts && len(m.backends) > 0 {
-		m.ledgerPods = nil
+	m.ledger.isOn = overflow != conversations.Ignore && slices.ContainsFunc(m.backends, (*backend).mayCache)
+	if !m.ledger.isOn && len(m.backends) > 0 {
+		m.ledger.pods = nil
 	} else if pods := p.ledgerPodsLocked(m); len(pods) > 0 {
-		m.ledgerPods = pods
+		m.ledger.pods = pods
 	}
-	m.ledger.Update(now, overflow, m.ledgerPods)
+	m.ledger.Update(now, overflow, m.ledger.pods)
 	if m.ledger.HasNews() {
 		p.notifyLoaded()
 	}
-	return &m.ledger
+	return &m.ledger.Ledger
 }
 
-// name returns the hash by which ledgers know the pod. It is also the pod's key in Pool.holders.
-func (p *pod) name() conversations.Name { return conversations.Name(p.holder) }
+// ledgerName returns the hash by which ledgers know the pod. It is also the pod's key in Pool.holders.
+func (p *pod) ledgerName() conversations.Name { return conversations.Name(p.holder) }
 
 // newTurnLocked adds req to m's ledger and returns its turn. It returns nil if the ledger does not track the request.
 func (p *Pool) newTurnLocked(now time.Time, m *model, req *regions.Request) *conversations.Turn {
 	if !conversations.Counts(req) {
 		return nil
 	}
-	if ledger := p.ledgerLocked(now, m); !m.countsContexts && !ledger.KnowsSize() {
+	if ledger := p.ledgerLocked(now, m); !m.ledger.isOn && !ledger.KnowsSize() {
 		return nil
 	}
 	p.turns++
@@ -63,7 +71,7 @@ func (p *Pool) waitingTurnLocked(now time.Time, req *regions.Request) (*conversa
 	if m == nil {
 		return nil, nil
 	}
-	return &m.ledger, p.ledgerLocked(now, m).Waiting(req.Announced)
+	return &m.ledger.Ledger, p.ledgerLocked(now, m).Waiting(req.Announced)
 }
 
 // Announce adds a request that is still looking for a pod or a region to its model's ledger, and holds the request back if
@@ -145,17 +153,17 @@ func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req 
 	if reserved == nil || reserved.open() == 0 || !reserved.trusted() {
 		return
 	}
-	hasRoom := func(b *backend) bool { return m.ledger.Allows(t, b.pod.name()) }
+	hasRoom := func(b *backend) bool { return m.ledger.Allows(t, b.pod.ledgerName()) }
 	if !slices.ContainsFunc(choice.backends, hasRoom) {
 		c, _ := reserved.candidate(now, reserved.open())
 		switch {
-		case !p.restrainsLocked(now, req) && reserved.mayQueue(now, c.ModelInFlight, &p.options):
+		case !p.reserves.restrains(now, req) && reserved.mayQueue(now, c.ModelInFlight, &p.options):
 		case req.HeldSince.IsZero():
 			return
 		default:
 			choice.awaited = append(choice.awaited, reserved)
 		}
-		p.describeCache(now, reserved, req, &c)
+		p.describeCacheLocked(now, reserved, req, &c)
 		choice.add(reserved, &c)
 	}
 	choice.prefer(hasRoom)
@@ -169,24 +177,24 @@ func (choice *podChoice) preferRoomyCaches(m *model, req *regions.Request) {
 		return
 	}
 	meanFill := m.ledger.MeanFill(t)
-	choice.prefer(func(b *backend) bool { return !m.ledger.Overfills(t, b.pod.name(), meanFill) })
+	choice.prefer(func(b *backend) bool { return !m.ledger.Overfills(t, b.pod.ledgerName(), meanFill) })
 }
 
 // startTurn records in the model's ledger that req has started on the lease's pod. A prompt that the ledger does not track
 // is reported only to the meter that measures the size of the pod's cache.
 func (l *Lease) startTurn(now time.Time, req *regions.Request) {
 	m := l.backend.model
-	l.turn = m.ledger.Waiting(req.Announced)
-	if l.turn == nil {
-		l.turn = l.pool.newTurnLocked(now, m, req)
+	l.prompt.turn = m.ledger.Waiting(req.Announced)
+	if l.prompt.turn == nil {
+		l.prompt.turn = l.pool.newTurnLocked(now, m, req)
 	}
-	if l.turn != nil {
-		m.ledger.Start(now, l.turn, l.backend.pod.name())
+	if l.prompt.turn != nil {
+		m.ledger.Start(now, l.prompt.turn, l.backend.pod.ledgerName())
 		return
 	}
 	const bytesPerToken = 4
 	fresh := req.PromptBytes - l.backend.cache.match.Whole.Bytes
-	l.backend.cacheMeter().SendShort(int64(req.PromptBytes/bytesPerToken), int64(max(0, fresh)/bytesPerToken))
+	l.backend.cache.sharedMeter().SendShort(int64(req.PromptBytes/bytesPerToken), int64(max(0, fresh)/bytesPerToken))
 }
 
 // ContextPods returns, for autoscalers, the number of pods whose caches the named model's active conversations would fill.
@@ -207,7 +215,7 @@ func (p *Pool) ReportContexts(now time.Time) (report []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.sortedModelsLocked() {
-		report = m.ledger.AppendReport(report, now, m.hash)
+		report = m.ledger.AppendReport(report, now, m.ledger.model)
 	}
 	return report
 }
@@ -219,7 +227,7 @@ func (p *Pool) MergeContexts(now time.Time, report []byte) error {
 	defer p.mu.Unlock()
 	return conversations.Merge(now, report, func(hash conversations.Name) *conversations.Ledger {
 		for _, m := range p.sortedModelsLocked() {
-			if m.hash == hash {
+			if m.ledger.model == hash {
 				return p.ledgerLocked(now, m)
 			}
 		}
@@ -227,12 +235,10 @@ func (p *Pool) MergeContexts(now time.Time, report []byte) error {
 	})
 }
 
-// This file gives each model's ledger the sizes of its pods' caches, which package cachesize measures.
-
 // ledgerPod describes the backend's cache for the model's ledger. stated is the size in tokens that the operator has set,
 // or 0.
 func (b *backend) ledgerPod(stated int64) conversations.Pod {
-	pod := conversations.Pod{Name: b.pod.name(), Tokens: b.cache.reported, Meter: b.cacheMeter()}
+	pod := conversations.Pod{Name: b.pod.ledgerName(), Tokens: b.cache.reported, Meter: b.cache.sharedMeter()}
 	switch {
 	case stated > 0:
 		pod.Tokens = stated
@@ -260,15 +266,15 @@ func (p *Pool) ledgerPodsLocked(m *model) (pods []conversations.Pod) {
 	if p.options.CacheTokens != nil {
 		stated = p.options.CacheTokens(m.name)
 	}
-	isMetered := func(b *backend) bool { return b.cacheMeter() != nil }
-	if stated == 0 && m.ledger.IsEmpty() && len(m.ledgerPods) == 0 && !slices.ContainsFunc(m.backends, isMetered) {
+	isMetered := func(b *backend) bool { return b.cache.sharedMeter() != nil }
+	if stated == 0 && m.ledger.IsEmpty() && len(m.ledger.pods) == 0 && !slices.ContainsFunc(m.backends, isMetered) {
 		return nil // no cache is known, as for any model that is not an LLM
 	}
 	for _, b := range m.backends {
 		if b.open() == 0 || b.fenced() {
 			continue
 		}
-		if pod := b.ledgerPod(stated); pod.Tokens > 0 || b.served > 0 {
+		if pod := b.ledgerPod(stated); pod.Tokens > 0 || b.requests.served > 0 {
 			pods = append(pods, pod)
 		}
 	}

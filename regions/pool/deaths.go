@@ -25,16 +25,27 @@ type Death struct {
 
 // noteDeath records a death if the new result of the health checks shows one. Call it before that result is applied.
 func (b *backend) noteDeath(now time.Time, c verdict.Checks) {
-	hasServed := b.outages > 0 || b.outlier.Pod() != regions.PodGone
-	wasOff := b.probed.Down() || b.probed.Finding == verdict.Suspended || b.probed.Finding == verdict.Unchecked
-	if !c.Down() || wasOff || !hasServed || !b.listed || b.terminating {
+	hasServed := b.checks.outages > 0 || b.ejection.state.Pod() != regions.PodGone
+	wasOff := b.checks.latest.Down() || b.checks.latest.Finding == verdict.Suspended || b.checks.latest.Finding == verdict.Unchecked
+	if !c.Down() || wasOff || !hasServed || !b.discovery.isStaying() {
 		return
 	}
-	b.model.health.addDeath(Death{Pod: b.pod.id, At: now})
+	b.model.health.deaths.add(Death{Pod: b.pod.id, At: now})
 }
 
-func (h *health) addDeath(d Death) {
-	h.deaths = append(h.deaths[max(0, len(h.deaths)+1-maxDeaths):], d)
+// deaths holds the latest deaths among a model's pods, oldest first.
+type deaths []Death
+
+func (ds *deaths) add(d Death) { *ds = append((*ds)[max(0, len(*ds)+1-maxDeaths):], d) }
+
+// addSuspect counts a request that was sent to pod at the time sent among the suspects of the first death since then. It
+// records a death if there is none.
+func (ds *deaths) addSuspect(now time.Time, pod regions.PodID, sent time.Time) {
+	if i := slices.IndexFunc(*ds, func(d Death) bool { return d.Pod == pod && !d.At.Before(sent) }); i >= 0 {
+		(*ds)[i].Suspects++
+	} else {
+		ds.add(Death{Pod: pod, At: now, Suspects: 1})
+	}
 }
 
 // hasCrashed returns the value of [regions.ModelStatus.Crashed]. Discovery may report a deliberate stop a moment after the
@@ -42,7 +53,7 @@ func (h *health) addDeath(d Death) {
 func (m *model) hasCrashed(now time.Time, pods regions.PodCounts) bool {
 	return pods.Taking() == 0 && slices.ContainsFunc(m.health.deaths, func(d Death) bool {
 		return now.Sub(d.At) < crashReportedFor && slices.ContainsFunc(m.backends, func(b *backend) bool {
-			return b.pod.id == d.Pod && b.listed && !b.terminating
+			return b.pod.id == d.Pod && b.discovery.isStaying()
 		})
 	})
 }
@@ -59,10 +70,5 @@ func (l *Lease) Deaths() []Death {
 func (l *Lease) Indict(now time.Time) {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
-	h, pod := &l.backend.model.health, l.backend.pod.id
-	if i := slices.IndexFunc(h.deaths, func(d Death) bool { return d.Pod == pod && !d.At.Before(l.claimedAt) }); i >= 0 {
-		h.deaths[i].Suspects++
-	} else {
-		h.addDeath(Death{Pod: pod, At: now, Suspects: 1})
-	}
+	l.backend.model.health.deaths.addSuspect(now, l.backend.pod.id, l.arrival.at)
 }

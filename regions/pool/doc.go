@@ -41,45 +41,20 @@
 //
 // # Reading order
 //
-//  1. pool.go, options.go, models.go, pod.go and timing.go: the pool, and its state for each pod, backend and model.
-//  2. claim.go and choice.go: how a request gets a pod. shortlist.go samples large pools. check.go, eligible.go and
-//     versions.go say which pods can serve a request.
-//  3. lease.go: what the start and end of a response record. beside.go, observed.go and lease_facts.go have further methods
-//     of a lease.
-//  4. facts.go and peers.go: a pod's load, from its own reports and from peers.
-//  5. capacity.go: how many requests a pod gets.
-//  6. verdict.go and ejection.go: whether a pod is in rotation, and the tick.
-//  7. status.go, busy.go, activity.go, servicetime.go and metrics.go: what the pool reports.
+// Start with pod.go. It declares the pod, the backend and the model as lists of parts, one for each subject. The file of a
+// subject declares its parts, and has the rules that combine them with those of other subjects.
 //
-// # Where each rule is
-//
-// The choice of a pod:
-//
-//   - warm.go: a request waits for a full pod that has its prompt cached. cache.go estimates what each pod has cached.
-//   - contexts.go: a conversation without room in the caches moves or waits. cachesize.go supplies the sizes of the caches.
-//   - context.go: a long prompt goes to a pod with a larger context size.
-//   - loadcost.go: a model is loaded on another server. loaded.go tracks which models each server has in memory.
-//   - ranks.go: a rank of a data-parallel server is chosen.
-//   - reserve.go: requests of low priority leave slots free for others.
-//   - standby.go: a pod that Kubernetes marks unready gets only what the ready pods cannot take.
-//   - connected.go: a pod with an open connection wins a tie.
-//
-// Capacity:
-//
-//   - refusal.go: a pod that refuses a request as full gets fewer requests.
-//   - gaugedoubt.go: late first tokens overrule an engine's gauges; senderbacklog.go does the same for a single sender.
-//     undercount.go ignores gauges that count too few running requests.
-//   - workers.go: the workers behind a router are counted. engines.go lets models on one engine share its slots.
-//   - podsize.go: the size of a pod is computed for autoscalers.
-//   - saved.go and copy.go: proofs and knowledge of the caches survive a restart of the agent.
-//   - rest.go: the idle models of a pod with many models rest, so that most ticks skip them.
-//
-// Health:
-//
-//   - evidence.go: a model is found to be failing in this region. health.go collects the evidence, and breaker.go times the
-//     recovery.
-//   - stall.go: a pod is found to be silent or stalled. canary.go tests the suspicion, and usual.go estimates a normal wait.
-//   - speed.go: the region's TTFT is measured, by which directors find the region slow. atypical.go and seen.go leave out
-//     misleading samples.
-//   - baseline.go: a pod's latency is compared only with that of similar requests.
+//  1. The pool: pool.go has the set of pods and the tick, and options.go the settings.
+//  2. A request: eligible.go says which pods can serve it, claim.go and choice.go choose one, and lease.go holds the slot.
+//     reserve.go keeps slots from requests of low priority.
+//  3. A pod's load: load.go counts this agent's requests, and streams.go follows their first tokens. peers.go adds the
+//     requests of other agents, and facts.go the pod's own reports.
+//  4. A pod's size: sizing.go passes the evidence to package capacity, and refusal.go handles a pod that says it is full.
+//  5. A pod's health: checks.go applies health checks, ejection.go detects outliers, and stall.go watches output.
+//  6. A model's health: health.go opens the breaker, canary.go tests suspicions, and deaths.go records crashes.
+//  7. Caches: cache.go tracks what each pod has cached, affinity.go sends requests there, and conversations.go keeps
+//     conversations from overfilling the caches.
+//  8. Special servers: workers.go (routers), ranks.go (data-parallel servers), groups.go (many models on a pod) and
+//     loading.go (models that are loaded on demand).
+//  9. Results: status.go, with the figures of latency.go, speed.go and podsize.go. saved.go carries state over a restart.
 package pool

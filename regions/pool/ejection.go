@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
@@ -20,14 +21,66 @@ const (
 	saturatedAfter = 30 * time.Second
 )
 
-// step passes an event of the given kind to the backend's outlier detection, which tracks its ejection and slow start.
+// ejection is a backend's state for outlier detection and slow start, which derives from the results of its requests.
+type ejection struct {
+	pace          regions.Permille // how much slower than the other pods it serves, for balancing; zero until known
+	state         verdict.OutlierState
+	record        balance.Record
+	plausiblePace regions.Permille // the highest median pace at which the pod may be ejected as slow; see confirmPace
+	why           string           // the reason for the last ejection
+	slow          bool             // the last ejection was for latency
+}
+
+// forgetLatencies discards the pod's latencies, because they no longer describe the pod.
+func (e *ejection) forgetLatencies() {
+	e.record.Forget()
+	e.pace = 0
+}
+
+// reset returns to the state of a pod that has never been in rotation.
+func (e *ejection) reset() {
+	e.state = verdict.OutlierState{}
+	e.forgetLatencies()
+}
+
+// confirmPace sets the highest pace at which a request with the given pace makes it credible that the pod is slow. A higher
+// median may come from requests that waited inside the pod, and so ejects no pod. showsSpeed means that this request has not
+// waited. A stream confirms any median, because its pace already leaves out the wait for other prompts.
+func (e *ejection) confirmPace(pace regions.Permille, showsSpeed, isStream bool) {
+	switch {
+	case !showsSpeed:
+		if e.plausiblePace == slowestPace {
+			e.plausiblePace = 0 // an earlier stream's confirmation does not extend to requests that have waited
+		}
+	case isStream:
+		e.plausiblePace = slowestPace
+	case pace > regions.Whole:
+		e.plausiblePace = 2 * pace
+	default:
+		e.plausiblePace = 0
+	}
+}
+
+// comparison is the state from which a model's pods are found to be slow.
+type comparison struct {
+	median    regions.Permille // the median of the pods' paces when they were last compared
+	pods      int              // the number of pods whose paces were last compared
+	fullSince time.Time        // when the pool became full; zero while a slot is free
+}
+
+// saturated reports whether the pool has been full so long that it needs even its slow pods.
+func (c *comparison) saturated(now time.Time) bool {
+	return !c.fullSince.IsZero() && now.Sub(c.fullSince) >= saturatedAfter
+}
+
+// stepOutlier passes an event of the given kind to the backend's outlier detection, which tracks its ejection and slow start.
 //
 // Slow start pauses while a stream awaits its first token. A response that is not streamed is silent until its end, which
 // can take minutes, so it pauses slow start only on a pod that is being tested after an ejection.
-func (b *backend) step(now time.Time, kind verdict.EventKind, o *Options) {
-	isOnTrial := b.outlier.Trial() && b.record.Waited() > 0
-	waited := len(b.starting) > 0 || isOnTrial
-	b.outlier = o.Outlier.Step(b.outlier, verdict.Event{Kind: kind, Slots: b.slots, Waited: waited}, now)
+func (b *backend) stepOutlier(now time.Time, kind verdict.EventKind, o *Options) {
+	isOnTrial := b.ejection.state.Trial() && b.ejection.record.Waited() > 0
+	waited := len(b.streams.starting) > 0 || isOnTrial
+	b.ejection.state = o.Outlier.Step(b.ejection.state, verdict.Event{Kind: kind, Slots: b.size.Slots, Waited: waited}, now)
 }
 
 // checkSaturationLocked tracks how long a model's pool has been full, and after saturatedAfter returns the pods that were
@@ -37,19 +90,19 @@ func (p *Pool) checkSaturationLocked(now time.Time, m *model) bool {
 	for _, b := range m.backends {
 		if open := b.open(); open > 0 {
 			if b.hasFreeSlot(now, open) {
-				m.fullSince = time.Time{}
+				m.comparison.fullSince = time.Time{}
 				return false
 			}
 			full = true
 		}
 	}
-	if full && m.fullSince.IsZero() {
-		m.fullSince = now
+	if full && m.comparison.fullSince.IsZero() {
+		m.comparison.fullSince = now
 	}
 	readmitted := false
 	for _, b := range m.backends {
-		if m.saturated(now) && b.slow && b.state() == regions.PodEjected {
-			b.step(now, verdict.EventPardoned, &p.options)
+		if m.comparison.saturated(now) && b.ejection.slow && b.state() == regions.PodEjected {
+			b.stepOutlier(now, verdict.EventPardoned, &p.options)
 			readmitted = true
 		}
 	}
@@ -65,30 +118,25 @@ func (b *backend) hasFreeSlot(now time.Time, open int) bool {
 	return room && c.ModelInFlight < open
 }
 
-// saturated reports whether the pool has been full so long that it needs even
-// its slow pods.
-func (m *model) saturated(now time.Time) bool {
-	return !m.fullSince.IsZero() && now.Sub(m.fullSince) >= saturatedAfter
-}
-
 // compareLocked compares the paces of a model's pods. It records how much slower than the median each pod is, so that slower
 // pods get fewer requests, and ejects the pods that are failing or much too slow.
 func (p *Pool) compareLocked(now time.Time, m *model) {
-	p.paces = p.paces[:0]
-	p.residences = p.residences[:0]
+	p.scratch.paces = p.scratch.paces[:0]
+	p.scratch.serviceTimes = p.scratch.serviceTimes[:0]
 	for _, b := range m.backends {
-		if pace, n := b.record.Pace(now); b.state().Takes() && n >= p.options.Outlier.Samples {
-			p.paces = append(p.paces, pace)
+		if pace, n := b.ejection.record.Pace(now); b.state().Takes() && n >= p.options.Outlier.Samples {
+			p.scratch.paces = append(p.scratch.paces, pace)
 		}
-		if b.record.Residence.Samples(now, p.options.HalfLife) > 0 {
-			p.residences = append(p.residences, b.record.Residence.Value())
+		if b.ejection.record.Residence.Samples(now, p.options.HalfLife) > 0 {
+			p.scratch.serviceTimes = append(p.scratch.serviceTimes, b.ejection.record.Residence.Value())
 		}
 	}
-	m.median = verdict.Median(p.paces)
-	m.compared = len(p.paces)
-	residence := verdict.Median(p.residences)
+	m.comparison.median = verdict.Median(p.scratch.paces)
+	m.comparison.pods = len(p.scratch.paces)
+	service := verdict.Median(p.scratch.serviceTimes)
 	for _, b := range m.backends {
-		b.pace = verdict.ResidencePace(b.record.Residence.Value(), b.record.Residence.Samples(now, p.options.HalfLife), residence)
+		own := &b.ejection.record.Residence
+		b.ejection.pace = verdict.ResidencePace(own.Value(), own.Samples(now, p.options.HalfLife), service)
 	}
 	for _, b := range m.backends {
 		p.maybeEjectLocked(now, b)
@@ -102,21 +150,22 @@ func (p *Pool) maybeEjectLocked(now time.Time, b *backend) {
 		return
 	}
 	policy := &p.options.Outlier
-	m := b.model
-	pace, n := b.record.Pace(now)
-	isConfirmed := pace <= b.plausiblePace
+	m, c := b.model, &b.model.comparison
+	pace, n := b.ejection.record.Pace(now)
+	isConfirmed := pace <= b.ejection.plausiblePace
 	evidence := n
-	if b.slow && b.outlier.Trial() {
+	if b.ejection.slow && b.ejection.state.Trial() {
 		evidence = policy.Samples // a trial only has to confirm the samples that ejected the pod
 	}
 	var reason, why string
 	switch {
-	case policy.Errs(&b.outlier):
+	case policy.Errs(&b.ejection.state):
 		reason = "errors"
 		why = "consecutive requests failed"
-	case isConfirmed && !m.saturated(now) && policy.Slow(&b.outlier, pace, n, m.median, m.compared, m.first.Value()) && (policy.Clearly(pace, evidence, m.median) || m.canSpare(now, b)):
+	case isConfirmed && !c.saturated(now) && policy.Slow(&b.ejection.state, pace, n, c.median, c.pods, m.latency.firstByte.Value()) &&
+		(policy.Clearly(pace, evidence, c.median) || m.canSpare(now, b)):
 		reason = "slow"
-		why = fmt.Sprintf("time to first byte is %.1f times the pool's median", float64(pace)/float64(m.median))
+		why = fmt.Sprintf("time to first byte is %.1f times the pool's median", float64(pace)/float64(c.median))
 	default:
 		return
 	}
@@ -127,29 +176,14 @@ func (p *Pool) maybeEjectLocked(now time.Time, b *backend) {
 // other requests or ran in one batch with them, since the latency then shows only how long those requests were. Nor does it
 // if the pod had to load the model.
 func (l *Lease) showsSpeed() bool {
-	runsBesideOthers := l.streaming || l.backend.facts.Generated > 0
-	endedMeanwhile := l.backend.ended - l.ended
-	if l.done {
+	runsBesideOthers := l.stream.producing || l.backend.facts.Generated > 0
+	endedMeanwhile := l.backend.requests.ended - l.arrival.ended
+	if l.state.done {
 		endedMeanwhile--
 	}
-	waitedForNone := l.onlyOwn && (l.inFlight == 0 || endedMeanwhile == 0)
+	waitedForNone := l.arrival.onlyOwn && (l.arrival.inFlight == 0 || endedMeanwhile == 0)
 	startedAtOnce := waitedForNone || runsBesideOthers && !l.mayBeQueued()
-	return startedAtOnce && !l.loads
-}
-
-// plausiblePace returns the highest pace at which this request makes it credible that the pod is slow. A pod is ejected as
-// slow only if its median pace is no higher than the result, because a higher median may come from requests that waited
-// inside the pod. pace is the pace of this request, which must not have waited. A stream confirms any median, because its
-// pace already leaves out the wait for other prompts.
-func (l *Lease) plausiblePace(pace regions.Permille) regions.Permille {
-	switch {
-	case l.streaming:
-		return slowestPace
-	case pace > regions.Whole:
-		return 2 * pace
-	default:
-		return 0
-	}
+	return startedAtOnce && !l.arrival.loads
 }
 
 // ejectLocked ejects b and reports whether it did. It does not if more than half of the model's pods would then be ejected.
@@ -159,11 +193,10 @@ func (p *Pool) ejectLocked(now time.Time, b *backend, reason, why string) bool {
 		return false
 	}
 	p.wakeLocked(b)
-	b.step(now, verdict.EventEjected, &p.options)
-	b.record.Forget()
-	b.why = why
-	b.slow = reason == "slow"
-	b.pace = 0
+	b.stepOutlier(now, verdict.EventEjected, &p.options)
+	b.ejection.forgetLatencies()
+	b.ejection.why = why
+	b.ejection.slow = reason == "slow"
 	p.metrics.ejections.WithLabelValues(string(b.model.name), reason).Inc()
 	p.notify()
 	return true
@@ -182,14 +215,14 @@ func (l *Lease) EjectBroken(now time.Time, senders, errors, contrasts int) bool 
 	b := l.backend
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	hasQuorum := senders > sender.Doubted(b.model.senders.Since(now.Add(-evidenceFor)))
-	mayBeSlow := (b.inFlight-1)*contrastsPerRunning > contrasts
+	hasQuorum := senders > sender.Doubted(b.model.traffic.recentSenders(now))
+	mayBeSlow := (b.requests.inFlight-1)*contrastsPerRunning > contrasts
 	if p.options.Outlier.Errors == 0 || !b.state().Takes() || !hasQuorum || mayBeSlow {
 		return false
 	}
 	ejected := p.ejectLocked(now, b, "errors", "it fails requests like those that other pods serve")
 	if ejected {
-		b.failed += uint64(max(0, errors))
+		b.requests.failed += uint64(max(0, errors))
 	}
 	return ejected
 }
@@ -217,11 +250,11 @@ func (m *model) canSpare(now time.Time, slow *backend) bool {
 // of those pods may be ejected.
 func (m *model) countEjected() (taking, ejected int) {
 	for _, b := range m.backends {
-		if !b.listed || b.terminating || !b.responsive() {
+		if !b.discovery.isStaying() || !b.responsive() {
 			continue
 		}
 		taking++
-		if b.outlier.Pod() == regions.PodEjected {
+		if b.ejection.state.Pod() == regions.PodEjected {
 			ejected++
 		}
 	}
@@ -235,14 +268,15 @@ func (p *Pool) readmitExcessLocked(now time.Time, m *model) bool {
 	for verdict.TooManyEjected(m.countEjected()) {
 		var first *backend
 		for _, b := range m.backends {
-			if b.state() == regions.PodEjected && b.responsive() && (first == nil || b.outlier.Until().Before(first.outlier.Until())) {
+			endsFirst := first == nil || b.ejection.state.Until().Before(first.ejection.state.Until())
+			if b.state() == regions.PodEjected && b.responsive() && endsFirst {
 				first = b
 			}
 		}
 		if first == nil {
 			return readmitted
 		}
-		first.step(now, verdict.EventPardoned, &p.options)
+		first.stepOutlier(now, verdict.EventPardoned, &p.options)
 		readmitted = true
 	}
 	return readmitted
@@ -256,7 +290,7 @@ func (l *Lease) Blame(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l.setSuspectLocked(false)
-	b.failed++
-	b.step(now, verdict.EventRefused, &p.options)
+	b.requests.failed++
+	b.stepOutlier(now, verdict.EventRefused, &p.options)
 	p.maybeEjectLocked(now, b)
 }

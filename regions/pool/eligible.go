@@ -8,6 +8,36 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
+// offer describes which requests a backend can serve.
+type offer struct {
+	ports    [regions.OpenAI + 1]bool // by frontend, whether the pod has a port for it
+	versions []int64                  // the loaded versions of a Triton model; nil if unknown
+	context  int64                    // the most tokens that a request may have; 0 if the pod does not say
+}
+
+// offers summarizes the offers of a model's backends.
+type offers struct {
+	versions       map[int64]bool // the versions that any backend has
+	contextsDiffer bool           // the backends do not all have the same context size
+}
+
+// setPorts records the ports in spec. A pod without an OpenAI port is assumed to have the KServe HTTP port.
+func (o *offer) setPorts(spec *regions.Pod) {
+	o.ports = [...]bool{
+		regions.HTTP:   spec.HTTP.IsValid() || !spec.OpenAI.IsValid(),
+		regions.GRPC:   spec.GRPC.IsValid(),
+		regions.OpenAI: spec.OpenAI.IsValid(),
+	}
+}
+
+// hasPort reports whether the pod has a port for the protocol f.
+func (o *offer) hasPort(f regions.Frontend) bool { return int(f) < len(o.ports) && o.ports[f] }
+
+// mayHaveVersion reports false only if the pod is known to lack the given version of the model. Version 0 means any version.
+func (o *offer) mayHaveVersion(version int64) bool {
+	return version == 0 || o.versions == nil || slices.Contains(o.versions, version)
+}
+
 // fits reports whether the pod meets the request's port, version and fingerprint constraints.
 func (b *backend) fits(req *regions.Request) bool {
 	if !b.hasAPI(req) || b.lacksVersion(req) {
@@ -16,12 +46,9 @@ func (b *backend) fits(req *regions.Request) bool {
 	return req.Same == (regions.Fingerprint{}) || req.Same == b.facts.Fingerprint
 }
 
-// hasPort reports whether the pod has a port for the protocol f.
-func (b *backend) hasPort(f regions.Frontend) bool { return int(f) < len(b.ports) && b.ports[f] }
-
 // hasAPI reports whether the pod has the port that req needs, and runs the engine that req needs, if any.
 func (b *backend) hasAPI(req *regions.Request) bool {
-	return b.hasPort(req.Frontend) && (req.Engine == "" || req.Engine == b.pod.engine)
+	return b.offer.hasPort(req.Frontend) && (req.Engine == "" || req.Engine == b.pod.engine)
 }
 
 // SetVersions replaces the record of which versions of each Triton model each pod has loaded. A pod without an entry in
@@ -29,11 +56,11 @@ func (b *backend) hasAPI(req *regions.Request) bool {
 func (p *Pool) SetVersions(loaded map[regions.Seat][]int64) {
 	p.mu.Lock()
 	for _, m := range p.models {
-		m.versions = map[int64]bool{}
+		m.offers.versions = map[int64]bool{}
 		for _, b := range m.backends {
-			b.versions = loaded[regions.Seat{Pod: b.pod.id, Model: m.name}]
-			for _, version := range b.versions {
-				m.versions[version] = true
+			b.offer.versions = loaded[regions.Seat{Pod: b.pod.id, Model: m.name}]
+			for _, version := range b.offer.versions {
+				m.offers.versions[version] = true
 			}
 		}
 	}
@@ -44,7 +71,7 @@ func (p *Pool) SetVersions(loaded map[regions.Seat][]int64) {
 // lacksVersion reports whether req names a model version that this pod lacks and another pod has. If no pod is known to
 // have the version, any pod may be tried: it may just have loaded the version, and otherwise its error informs the client.
 func (b *backend) lacksVersion(req *regions.Request) bool {
-	return req.Version != 0 && b.versions != nil && !Pinned(*req) && b.model.versions[req.Version] && !slices.Contains(b.versions, req.Version)
+	return !b.offer.mayHaveVersion(req.Version) && !Pinned(*req) && b.model.offers.versions[req.Version]
 }
 
 // Check tells whether it is worthwhile for req to wait for a pod of this pool, and returns [Claimed] if so. It returns
@@ -64,10 +91,10 @@ func (p *Pool) Check(req regions.Request) Refusal {
 	}
 	for b := range p.eachAllowedLocked(m, req.Pods) {
 		switch {
-		case !b.listed, pinned && b.open() == 0:
+		case !b.discovery.listed, pinned && b.open() == 0:
 		case b.hasAPI(&req):
 			return Claimed
-		case b.open() > 0, req.Frontend != regions.OpenAI && !b.terminating:
+		case b.open() > 0, req.Frontend != regions.OpenAI && !b.discovery.terminating:
 			// The pod lacks the port. The lack is final for a pod in rotation, but not for an OpenAI
 			// request to a pod that is still starting, since inspection may yet show it to be an
 			// OpenAI server.
@@ -86,7 +113,7 @@ func (p *Pool) AllServe(name regions.ModelName, f regions.Frontend) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
-	return m == nil || !slices.ContainsFunc(m.backends, func(b *backend) bool { return !b.hasPort(f) || b.limitsSender() })
+	return m == nil || !slices.ContainsFunc(m.backends, func(b *backend) bool { return !b.offer.hasPort(f) || b.limitsSender() })
 }
 
 // Serves reports whether a pod in rotation, busy or not, has the model, the API and the version that req needs.
@@ -98,8 +125,7 @@ func (p *Pool) Serves(req *regions.Request) bool {
 		return false
 	}
 	for b := range p.eachAllowedLocked(m, req.Pods) {
-		hasVersion := req.Version == 0 || b.versions == nil || slices.Contains(b.versions, req.Version)
-		if hasVersion && b.open() > 0 && b.hasAPI(req) {
+		if b.offer.mayHaveVersion(req.Version) && b.open() > 0 && b.hasAPI(req) {
 			return true
 		}
 	}
@@ -146,7 +172,7 @@ func (p *Pool) HasAlternative(req regions.Request, to regions.PodID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
-	return m != nil && !m.health.silent && p.hasOtherLocked(m, &req, to)
+	return m != nil && !m.health.stalls.silent && p.hasOtherLocked(m, &req, to)
 }
 
 // The pods of a model may have different context sizes, which limit the tokens of a request. The size of a prompt in tokens
@@ -159,31 +185,32 @@ func (p *Pool) SetContexts(listed map[regions.Seat]int64) {
 	defer p.mu.Unlock()
 	for _, m := range p.models {
 		for _, b := range m.backends {
-			b.context = listed[regions.Seat{Pod: b.pod.id, Model: m.name}]
+			b.offer.context = listed[regions.Seat{Pod: b.pod.id, Model: m.name}]
 		}
-		m.contextsDiffer = slices.ContainsFunc(m.backends, func(b *backend) bool { return b.context != m.backends[0].context })
+		differs := func(b *backend) bool { return b.offer.context != m.backends[0].offer.context }
+		m.offers.contextsDiffer = slices.ContainsFunc(m.backends, differs)
 	}
 }
 
 // preferLargeContexts acts if the context size of any candidate seems too small for req. It then keeps only the candidates
-// that are likeliest to hold the request; see backend.contextRank.
+// that are likeliest to hold the request; see offer.contextRank.
 func (choice *podChoice) preferLargeContexts(m *model, req *regions.Request) {
-	if !m.contextsDiffer || len(req.Blocks) == 0 { // the size of a batch or a file says little about its context
+	if !m.offers.contextsDiffer || len(req.Blocks) == 0 { // the size of a batch or a file says little about its context
 		return
 	}
 	tokens := meter.Estimate(req.PromptBytes) + req.MaxTokens
 	best := int64(0)
 	anyTooSmall := false
 	for _, b := range choice.backends {
-		best = max(best, b.contextRank(tokens))
-		anyTooSmall = anyTooSmall || b.contextRank(tokens) < rankUnlisted
+		best = max(best, b.offer.contextRank(tokens))
+		anyTooSmall = anyTooSmall || b.offer.contextRank(tokens) < rankUnlisted
 	}
 	if !anyTooSmall {
 		return
 	}
 	kept := 0
 	for i, b := range choice.backends {
-		if b.contextRank(tokens) == best {
+		if b.offer.contextRank(tokens) == best {
 			choice.backends[kept] = b
 			choice.candidates[kept] = choice.candidates[i]
 			kept++
@@ -201,14 +228,14 @@ const (
 
 // contextRank ranks the pod by how likely its context is to hold a request of the given number of tokens; higher is likelier. A
 // pod whose context is large enough ranks highest, then a pod that reports no size, then the others by their size.
-func (b *backend) contextRank(tokens int64) int64 {
+func (o *offer) contextRank(tokens int64) int64 {
 	switch {
-	case b.context == 0:
+	case o.context == 0:
 		return rankUnlisted
-	case b.context >= tokens:
+	case o.context >= tokens:
 		return rankFits
 	default:
-		return b.context
+		return o.context
 	}
 }
 
@@ -220,14 +247,14 @@ func (l *Lease) NoLarger(req *regions.Request) []regions.PodID {
 	m := l.backend.model
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !m.contextsDiffer {
+	if !m.offers.contextsDiffer {
 		return nil
 	}
 	var pods []regions.PodID
 	hasOther := false
 	for b := range p.eachAllowedLocked(m, req.Pods) {
-		isSmaller := b.context > 0 && b.context < l.backend.context
-		if isSmaller || b.context == l.backend.context {
+		isSmaller := b.offer.context > 0 && b.offer.context < l.backend.offer.context
+		if isSmaller || b.offer.context == l.backend.offer.context {
 			pods = append(pods, b.pod.id)
 		} else if b.open() > 0 && b.fits(req) && !slices.Contains(req.Tried, b.pod.id) {
 			hasOther = true

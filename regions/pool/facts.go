@@ -15,6 +15,32 @@ const (
 	goneAfter = 3 * time.Second
 )
 
+// facts holds a pod's latest report on a model.
+type facts struct {
+	load        report
+	incarnation *incarnation
+	regions.Facts
+}
+
+// identify records the fingerprint in a new report, before that report replaces f.Facts. It reports whether the pod has
+// replaced a known version or configuration of the model, which begins a new incarnation.
+func (f *facts) identify(next regions.Fingerprint) (isReplaced bool) {
+	isReplaced = f.Fingerprint != next && f.incarnation.fingerprint != (regions.Fingerprint{})
+	if isReplaced {
+		f.reincarnate()
+	}
+	f.incarnation.fingerprint = next
+	return isReplaced
+}
+
+// reincarnate begins a new incarnation, whose fingerprint is not known yet.
+func (f *facts) reincarnate() { f.incarnation = new(incarnation) }
+
+// countsTokens reports whether the engine has a counter of generated tokens, and the latest reading of that counter is current.
+func (f *facts) countsTokens(now time.Time) bool {
+	return f.Generated > 0 && now.Sub(f.At) < counterLasts
+}
+
 // incarnation is a period in which a backend stays in rotation with the same
 // loaded model. Leases point to it, so that a lease can read the model's
 // fingerprint even if it was fetched after the lease was claimed.
@@ -27,6 +53,26 @@ type report struct {
 	waiting int
 	own     int // this agent's requests on the pod at that time
 	peers   int // the peers' requests on the pod at that time
+}
+
+func (r *report) isFresh(now time.Time) bool { return !r.at.IsZero() && now.Sub(r.at) <= freshFor }
+
+// queued returns the pod's reported queue length, or zero if the report is not fresh.
+func (r *report) queued(now time.Time) int {
+	if !r.isFresh(now) {
+		return 0
+	}
+	return r.waiting
+}
+
+// adjusted returns the reported load, corrected for the requests that have started or ended since the report. own and peers
+// are the agents' present counts, and open is the pod's number of open slots.
+func (r *report) adjusted(own, peers, open int) int {
+	load := r.load + own - r.own
+	if load >= open { // slots that peers have freed must not lie idle until the next report
+		load -= max(0, r.peers-peers)
+	}
+	return load
 }
 
 // Learn replaces what the pool knows about the named model on the pod id by f, the pod's latest configuration and gauges.
@@ -48,26 +94,24 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 		p.wakeLocked(b)
 	}
 	changed := b.facts.Fingerprint != f.Fingerprint
-	if changed && b.incarnation.fingerprint != (regions.Fingerprint{}) {
-		b.incarnation = new(incarnation)
-		b.emptyCache(now)
+	if b.facts.identify(f.Fingerprint) {
+		b.cache.empty(now)
 		b.forgetLimits()
 	}
-	b.incarnation.fingerprint = f.Fingerprint
 	b.checkProof(f.Fingerprint)
 	given, source := b.given(now, &p.options)
 	fresh := f.At.After(b.facts.At)
-	if fresh && f.Generated > b.facts.Generated && b.facts.Generated > 0 && !b.resting {
+	if fresh && f.Generated > b.facts.Generated && b.facts.Generated > 0 && !b.rest.resting {
 		b.stall.progress.Mark() // for responses that are not streamed, the counter is the only sign of output
 	}
 	engine := b.sharedEngine()
-	b.facts = f
+	b.facts.Facts = f
 	if b.sharedEngine() != engine {
 		p.relinkLocked(now, b, engine)
 	}
-	if f.At.After(b.reported.at) && (f.Active >= 0 || f.Waiting >= 0) {
+	if f.At.After(b.facts.load.at) && (f.Active >= 0 || f.Waiting >= 0) {
 		waiting := max(0, f.Waiting)
-		b.reported = report{at: f.At, load: max(0, f.Active) + waiting, waiting: waiting, own: b.ownLoad(), peers: b.reportedByPeers(now)}
+		b.facts.load = report{at: f.At, load: max(0, f.Active) + waiting, waiting: waiting, own: b.ownLoad(), peers: b.peers.inFlight(now)}
 	}
 	// Signal a change only if the pod's maximum slots or their source changed. The current limit
 	// below that maximum moves with every report, and the next periodic status publishes it soon
@@ -87,39 +131,39 @@ func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f 
 	p.notifyFree(name)
 }
 
-// waiting returns the pod's reported queue length, or zero without a recent
-// report.
-func (b *backend) waiting(now time.Time) int {
-	if b.reported.at.IsZero() || now.Sub(b.reported.at) > freshFor {
-		return 0
-	}
-	return b.reported.waiting
-}
-
-// countsTokens reports whether the engine has a counter of generated tokens, and the latest reading of that counter is current.
-func (b *backend) countsTokens(now time.Time) bool {
-	return b.facts.Generated > 0 && now.Sub(b.facts.At) < counterLasts
-}
-
 // Facts returns what the lease's pod has last reported about the model. configured is the number of slots that the operator
 // has set, or 0 if none is set.
 func (l *Lease) Facts() (reported regions.Facts, configured int) {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
-	return l.backend.facts, max(0, l.backend.configured)
+	return l.backend.facts.Facts, max(0, l.backend.discovery.slots)
+}
+
+// leaseFingerprint identifies the model that a lease's pod had loaded at claim time, even if that is learned later.
+type leaseFingerprint struct {
+	atClaim     regions.Fingerprint
+	incarnation *incarnation // nil if the lease was released before the fingerprint was known
+}
+
+// release stops following an incarnation whose fingerprint is still unknown.
+func (f *leaseFingerprint) release() {
+	if f.incarnation.fingerprint == (regions.Fingerprint{}) {
+		f.incarnation = nil
+	}
 }
 
 // Fingerprint returns the fingerprint of the model serving the request, or zero if unknown. A
 // fingerprint fetched after the claim is used only if it arrived while the request was running and
 // the pod was still in rotation. After that, the pod may have reloaded the model.
 func (l *Lease) Fingerprint() regions.Fingerprint {
-	if l.fingerprint != (regions.Fingerprint{}) {
-		return l.fingerprint
+	f := &l.fingerprint
+	if f.atClaim != (regions.Fingerprint{}) {
+		return f.atClaim
 	}
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
-	if l.incarnation == nil {
+	if f.incarnation == nil {
 		return regions.Fingerprint{}
 	}
-	return l.incarnation.fingerprint
+	return f.incarnation.fingerprint
 }

@@ -14,15 +14,31 @@ import (
 // engineGroup holds the backends of a pod that share the slots of one engine. Most backends are the only member of their group.
 type engineGroup struct {
 	members []*backend         // sorted by model
-	awake   []*backend         // the members that are not resting; see rest.go
-	isAwake bool               // the group is not resting, and so is in pod.awake
-	room    regions.MilliSlots // while the group rests, its capacity as counted in pod.restingRoom
+	awake   []*backend         // the members that are not resting
+	isAwake bool               // the group is not resting, and so is in engineGroups.awake
+	room    regions.MilliSlots // while the group rests, its capacity as counted in engineGroups.restingRoom
+}
+
+// engineGroups holds the groups of a pod.
+type engineGroups struct {
+	awake            []*engineGroup     // the groups that are not resting
+	restingRoom      regions.MilliSlots // the total capacity of the resting groups
+	restingDelivered time.Time          // when a resting backend last had output
+	byEngine         map[regions.ModelName]*engineGroup
+}
+
+// load returns the number of requests that all agents have on the pod, for all its models.
+func (gs *engineGroups) load(now time.Time) (sum int) {
+	for _, g := range gs.awake {
+		sum += g.leader().load(now)
+	}
+	return sum
 }
 
 // sharedEngine returns the name of the engine whose slots the backend may share with other models, or "" if there is none.
 // A model for which the operator has configured slots shares none.
 func (b *backend) sharedEngine() regions.ModelName {
-	if b.configured > 0 {
+	if b.discovery.slots > 0 {
 		return ""
 	}
 	return b.facts.Engine
@@ -30,7 +46,7 @@ func (b *backend) sharedEngine() regions.ModelName {
 
 // linkEngines regroups the pod's backends by the engine whose slots they share, and wakes all of them.
 func (p *pod) linkEngines() {
-	p.engines = map[regions.ModelName]*engineGroup{}
+	p.groups.byEngine = map[regions.ModelName]*engineGroup{}
 	for _, b := range p.backends {
 		b.join()
 	}
@@ -40,12 +56,12 @@ func (p *pod) linkEngines() {
 // join adds the backend to the group of the pod's backends that share its engine's slots, or to a group of its own.
 func (b *backend) join() {
 	name := b.sharedEngine()
-	b.group = b.pod.engines[name]
+	b.group = b.pod.groups.byEngine[name]
 	if b.group == nil {
 		b.group = new(engineGroup)
 	}
 	if name != "" {
-		b.pod.engines[name] = b.group
+		b.pod.groups.byEngine[name] = b.group
 	}
 	i, _ := slices.BinarySearchFunc(b.group.members, b, func(x, y *backend) int { return cmp.Compare(x.model.name, y.model.name) })
 	b.group.members = slices.Insert(b.group.members, i, b)
@@ -59,11 +75,11 @@ func (p *Pool) relinkLocked(now time.Time, b *backend, previous regions.ModelNam
 	left.members = slices.DeleteFunc(left.members, isThis)
 	left.awake = slices.DeleteFunc(left.awake, isThis)
 	if len(left.members) == 0 {
-		delete(b.pod.engines, previous)
+		delete(b.pod.groups.byEngine, previous)
 	}
-	b.pod.restIdleGroups(now)
+	b.pod.groups.restIdle(now)
 	b.join()
-	b.resting = true // so that wakeLocked adds b to the new group's awake members
+	b.rest.resting = true // so that wakeLocked adds b to the new group's awake members
 	p.wakeLocked(b)
 }
 
@@ -71,7 +87,7 @@ func (p *Pool) relinkLocked(now time.Time, b *backend, previous regions.ModelNam
 func (b *backend) sharedLoad(now time.Time) (load int) {
 	for _, other := range b.group.awake {
 		if other != b {
-			load += other.inFlight + other.reportedByPeers(now)
+			load += other.requests.inFlight + other.peers.inFlight(now)
 		}
 	}
 	return load
@@ -80,7 +96,7 @@ func (b *backend) sharedLoad(now time.Time) (load int) {
 // ownLoad returns the number of requests that this agent has on the backend's engine, for all models that share the engine.
 func (b *backend) ownLoad() (load int) {
 	for _, member := range b.group.awake {
-		load += member.inFlight
+		load += member.requests.inFlight
 	}
 	return load
 }
@@ -111,6 +127,12 @@ const (
 	wantedFor = 2 * time.Second
 )
 
+// rest says whether a backend rests.
+type rest struct {
+	resting bool
+	wanted  time.Time // when a request last found the backend full
+}
+
 // room returns the capacity that the backend contributes to its pod's total if it stands for the backends that share its
 // engine. The result is 0 while the backend is out of rotation.
 func (b *backend) room() regions.MilliSlots {
@@ -124,8 +146,8 @@ func (b *backend) room() regions.MilliSlots {
 func (p *pod) isCrowded() bool { return len(p.backends) > fewModels }
 
 // eachAwake yields the pod's backends that are not resting.
-func (p *pod) eachAwake(yield func(*backend) bool) {
-	for _, g := range p.awake {
+func (gs *engineGroups) eachAwake(yield func(*backend) bool) {
+	for _, g := range gs.awake {
 		for _, b := range g.awake {
 			if !yield(b) {
 				return
@@ -138,30 +160,30 @@ func (p *pod) eachAwake(yield func(*backend) bool) {
 func (b *backend) isQuiet(now time.Time) bool {
 	st := &b.stall
 	h := &b.model.health
-	hasWork := !b.idle() || b.reportedByPeers(now) > 0 || now.Sub(b.wanted) < wantedFor
-	hasOutput := st.fresh || st.progress.marked.Load() || b.delivering
-	isWatched := st.isSilent() || h.silent || h.breaker.open || b.outlier.Pod() == regions.PodEjected
-	return b.listed && !hasWork && !hasOutput && !isWatched
+	hasWork := !b.requests.idle() || b.peers.inFlight(now) > 0 || now.Sub(b.rest.wanted) < wantedFor
+	hasOutput := st.hasNewOutput() || b.checks.delivering
+	isWatched := st.isSilent() || h.stalls.silent || h.breaker.open || b.ejection.state.Pod() == regions.PodEjected
+	return b.discovery.listed && !hasWork && !hasOutput && !isWatched
 }
 
 // settle puts the pod's idle backends to rest; see backend.isQuiet.
-func (p *pod) settle(now time.Time) {
-	for _, g := range p.awake {
+func (gs *engineGroups) settle(now time.Time) {
+	for _, g := range gs.awake {
 		g.awake = slices.DeleteFunc(g.awake, func(b *backend) bool {
-			b.resting = b.isQuiet(now)
-			if b.resting && b.stall.delivered.After(p.restingDelivered) {
-				p.restingDelivered = b.stall.delivered
+			b.rest.resting = b.isQuiet(now)
+			if b.rest.resting && b.stall.delivered.After(gs.restingDelivered) {
+				gs.restingDelivered = b.stall.delivered
 			}
-			return b.resting
+			return b.rest.resting
 		})
 	}
-	p.restIdleGroups(now)
+	gs.restIdle(now)
 }
 
-// restIdleGroups puts to rest each group of backends on one engine whose members are all resting, and adds the group's
-// capacity to p.restingRoom. A group stays awake while the pod reports requests for it.
-func (p *pod) restIdleGroups(now time.Time) {
-	p.awake = slices.DeleteFunc(p.awake, func(g *engineGroup) bool {
+// restIdle puts to rest each group of backends on one engine whose members are all resting, and adds the group's
+// capacity to gs.restingRoom. A group stays awake while the pod reports requests for it.
+func (gs *engineGroups) restIdle(now time.Time) {
+	gs.awake = slices.DeleteFunc(gs.awake, func(g *engineGroup) bool {
 		if len(g.members) == 0 {
 			return true
 		}
@@ -170,29 +192,35 @@ func (p *pod) restIdleGroups(now time.Time) {
 		}
 		g.isAwake = false
 		g.room = g.leader().room()
-		p.restingRoom += g.room
+		gs.restingRoom += g.room
 		return true
 	})
 }
 
 // wakeLocked wakes b and its model if b is resting. Call it before giving the backend work or changing its state.
 func (p *Pool) wakeLocked(b *backend) {
-	if b.resting {
+	if b.rest.resting {
 		b.wake()
 		p.wakeModelLocked(b.model)
 	}
+}
+
+// wantLocked records that a request has found b full, and keeps b awake for wantedFor.
+func (p *Pool) wantLocked(now time.Time, b *backend) {
+	p.wakeLocked(b)
+	b.rest.wanted = now
 }
 
 func (b *backend) wake() {
 	g := b.group
 	p := b.pod
 	if !g.isAwake {
-		p.awake = append(p.awake, g)
-		p.restingRoom -= g.room
+		p.groups.awake = append(p.groups.awake, g)
+		p.groups.restingRoom -= g.room
 		g.isAwake = true
 		g.room = 0
 	}
-	b.resting = false
+	b.rest.resting = false
 	g.awake = append(g.awake, b)
 }
 
@@ -206,15 +234,15 @@ func (p *Pool) wakeModelLocked(m *model) {
 
 // wakeModelsLocked marks the model of each awake backend on the given pod as awake, so that the next tick visits it.
 func (p *Pool) wakeModelsLocked(of *pod) {
-	for b := range of.eachAwake {
+	for b := range of.groups.eachAwake {
 		p.wakeModelLocked(b.model)
 	}
 }
 
 // wakeAll wakes all of the pod's backends. It does not mark their models as awake.
 func (p *pod) wakeAll() {
-	p.awake = p.awake[:0]
-	p.restingRoom = 0
+	p.groups.awake = p.groups.awake[:0]
+	p.groups.restingRoom = 0
 	for _, b := range p.backends {
 		b.group.isAwake = false
 		b.group.awake = b.group.awake[:0]
@@ -233,7 +261,7 @@ func (p *Pool) settleLocked(now time.Time, all bool) {
 			current.wakeAll()
 		}
 		if current.isCrowded() {
-			current.settle(now)
+			current.groups.settle(now)
 		}
 	}
 }
@@ -251,7 +279,7 @@ func (p *Pool) dueLocked(all bool) []*model {
 func (p *Pool) listAwakeLocked(visited []*model) {
 	p.awake = p.awake[:0] // visited may be this same slice, which is safe because writes never get ahead of reads
 	for _, m := range visited {
-		hasAwakeBackend := slices.ContainsFunc(m.backends, func(b *backend) bool { return !b.resting })
+		hasAwakeBackend := slices.ContainsFunc(m.backends, func(b *backend) bool { return !b.rest.resting })
 		m.awake = hasAwakeBackend || len(m.backends) == 0
 		if m.awake {
 			p.awake = append(p.awake, m)
@@ -264,10 +292,10 @@ func (p *Pool) listAwakeLocked(visited []*model) {
 func (b *backend) waitingNames(names []regions.ModelName) []regions.ModelName {
 	first := len(names)
 	before := 0
-	for other := range b.pod.eachAwake {
+	for other := range b.pod.groups.eachAwake {
 		if other == b {
 			before = len(names) - first
-		} else if !other.wanted.IsZero() {
+		} else if !other.rest.wanted.IsZero() {
 			names = append(names, other.model.name)
 		}
 	}

@@ -33,56 +33,39 @@ const (
 	servesNobody = 5 * time.Second
 )
 
-// health is the state from which a model is judged to be failing in this region.
+// health is the state from which a model is found to be failing in this region.
 type health struct {
-	evidence    sender.Log[Evidence]
-	breaker     breaker
-	canaryValid bool             // a canary has succeeded before, so canaries are valid requests for this model
-	diverted    regions.Permille // the fraction of a request that is still due to go to another region; see Diverts
+	evidence sender.Log[Evidence]
+	breaker  breaker
+	diverted regions.Permille // the fraction of a request that is still due to go to another region; see Pool.Diverts
 
-	failedCanaries int       // the number of consecutive canaries that failed
-	suspected      bool      // the model is under suspicion, so a canary should test it
-	checking       bool      // a canary for the model is running
-	nextCanary     time.Time // the earliest time for the next canary
-	canaries       int       // a counter that rotates the canaries over the pods
-
-	stalledPods int // pods in rotation that are stalled, as of the last tick
-	takingPods  int
-	silent      bool // the model as a whole seemed stalled at the last tick; see health.stalled
-	// newStalls counts the pods that were found stalled since lastStart, which is when any pod last began a response.
-	newStalls int
-	lastStart time.Time
-
-	stallSeen   time.Time // when this agent last found a pod stalled
-	silenceSeen time.Time // when any agent of the region last found the model silent
-
-	deaths []Death // oldest first
+	canaries modelCanaries // canary.go
+	stalls   modelStalls   // stall.go
+	deaths   deaths        // deaths.go
 }
 
-// failures records the times of the first and the last of a pod's recent failures, and the run of the pod's process and
-// model in which they happened (see incarnation).
+// failures records when a pod has failed requests.
 type failures struct {
-	first, last time.Time
-	of          *incarnation
+	first, last time.Time    // of the recent failures
+	of          *incarnation // in which the recent failures happened
+	blamed      time.Time    // when the pod last failed a request that another pod then served
 }
 
-// repeats records that the pod failed a request that began at the time began. It reports whether the pod had already failed
-// another request before this one began. That tells a pattern of failures from a crash, which fails many requests at once.
-func (b *backend) repeats(now, began time.Time) bool {
-	if !b.responsive() {
-		return false
+// repeats records that the pod, in the incarnation of, failed a request that began at the time began. It reports whether the
+// pod had already failed another request before this one began. That tells a pattern of failures from a crash, which fails
+// many requests at once.
+func (f *failures) repeats(now, began time.Time, of *incarnation) bool {
+	if f.of != of || now.Sub(f.last) > patternWithin {
+		f.first, f.of = now, of
 	}
-	if b.failures.of != b.incarnation || now.Sub(b.failures.last) > patternWithin {
-		b.failures = failures{first: now, of: b.incarnation}
-	}
-	b.failures.last = now
-	return began.After(b.failures.first)
+	f.last = now
+	return began.After(f.first)
 }
 
 // Report records the final result of a request that ran on this lease's pod, as evidence of whether the model is failing in
 // this region. It may be called after [Lease.Done].
 func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
-	if l.slotless {
+	if l.slot.none {
 		return
 	}
 	by := sender.Of(req)
@@ -91,8 +74,8 @@ func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if result == FailedOnPod {
-		l.backend.blamed = now
-		if !m.mostPodsBlamed(now) {
+		l.backend.failures.blamed = now
+		if !m.mostPodsFailed(now) {
 			return // outlier detection deals with a few bad pods
 		}
 	}
@@ -101,23 +84,24 @@ func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
 		return
 	}
 	// A canary generates one token, so it can confirm an error but says nothing about responses that break off later.
-	wasCut := result == Interrupted || result == Unfinished
-	m.health.suspected = m.health.suspected || !wasCut
-	if l.backend.repeats(now, l.claimedAt) {
+	if wasCut := result == Interrupted || result == Unfinished; !wasCut {
+		m.health.canaries.suspect()
+	}
+	if b := l.backend; b.responsive() && b.failures.repeats(now, l.arrival.at, b.facts.incarnation) {
 		m.health.evidence.Add(now, by, result)
-		p.judgeLocked(now, m)
+		p.evaluateHealthLocked(now, m)
 	}
 }
 
-// mostPodsBlamed reports whether over half of the pods have recently failed a request that another pod served. Such failures
+// mostPodsFailed reports whether over half of the pods have recently failed a request that another pod served. Such failures
 // then count against the whole model, and not only against single pods.
-func (m *model) mostPodsBlamed(now time.Time) bool {
+func (m *model) mostPodsFailed(now time.Time) bool {
 	blamed := 0
 	taking := 0
 	for _, b := range m.backends {
-		if b.listed && b.responsive() {
+		if b.discovery.listed && b.responsive() {
 			taking++
-			if now.Sub(b.blamed) < evidenceFor {
+			if now.Sub(b.failures.blamed) < evidenceFor {
 				blamed++
 			}
 		}
@@ -125,12 +109,12 @@ func (m *model) mostPodsBlamed(now time.Time) bool {
 	return 2*blamed > taking
 }
 
-// judgeLocked opens the model's breaker if the results of recent requests and canaries show that its pods fail valid
+// evaluateHealthLocked opens the model's breaker if the results of recent requests and canaries show that its pods fail valid
 // requests.
-func (p *Pool) judgeLocked(now time.Time, m *model) {
+func (p *Pool) evaluateHealthLocked(now time.Time, m *model) {
 	h := &m.health
-	trustCanary := h.canaryValid || now.Sub(h.lastStart) >= servesNobody
-	if !h.breaker.open && showsFailing(h.evidence.BySender(now.Add(-evidenceFor)), trustCanary, h.suspected) {
+	trustCanary := h.canaries.valid || now.Sub(h.stalls.lastStart) >= servesNobody
+	if !h.breaker.open && showsFailing(h.evidence.BySender(now.Add(-evidenceFor)), trustCanary, h.canaries.suspected) {
 		p.tripLocked(now, m, "errors")
 	}
 }
@@ -145,33 +129,16 @@ func (p *Pool) tripLocked(now time.Time, m *model, reason string) {
 // since the previous tick.
 func (p *Pool) tickHealthLocked(now time.Time, m *model, passed time.Duration) {
 	h := &m.health
-	h.stalledPods = 0
-	h.takingPods = 0
-	failing := false
-	for _, b := range m.backends {
-		wasFailing := b.stall.failing
-		b.watchProgress(now, passed)
-		if b.stall.failing != wasFailing {
-			p.notify()
-		}
-		if b.state().Takes() {
-			h.takingPods++
-			failing = failing || b.stall.failing
-			if b.stall.stalled {
-				h.stalledPods++
-			}
-		}
-	}
+	failing := p.countStallsLocked(now, m, passed)
 	m.noteReady()
-	if h.silent != h.stalled() {
-		h.silent = !h.silent
+	if h.stalls.updateSilent() {
 		m.speed.forget() // waits for a stalled pod say nothing about its speed
 		p.notify()
 	}
 	switch {
-	case h.silent && failing && !h.breaker.open:
+	case h.stalls.silent && failing && !h.breaker.open:
 		p.tripLocked(now, m, "stalled")
-	case !h.silent && h.breaker.open && h.breaker.mayClose(now):
+	case !h.stalls.silent && h.breaker.open && h.breaker.mayClose(now):
 		// Results and timings from before the recovery say nothing about the repaired pods.
 		h.breaker.close(now)
 		h.evidence = h.evidence[:0]
@@ -180,17 +147,10 @@ func (p *Pool) tickHealthLocked(now time.Time, m *model, passed time.Duration) {
 	}
 }
 
-// stalled reports whether the model as a whole seems stalled. That is so if all its pods in rotation are stalled, or if two
-// pods have stalled with no pod beginning a response since. The second rule spares a region with little traffic from losing
-// one request to each pod before the stall is noticed.
-func (h *health) stalled() bool {
-	return h.stalledPods > 0 && h.stalledPods >= h.takingPods || min(h.stalledPods, h.newStalls) >= 2
-}
-
 // withheld returns the share of new requests that should go to other regions because the model is failing, silent or
 // recovering here. It is the value of [regions.ModelStatus.Failing].
 func (h *health) withheld(now time.Time) regions.Permille {
-	if h.silent && !h.breaker.open {
+	if h.stalls.silent && !h.breaker.open {
 		return evict.SilentShare
 	}
 	return h.breaker.withheld(now)
@@ -202,7 +162,7 @@ func (p *Pool) Suspect(name regions.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m := p.models[name]; m != nil {
-		m.health.suspected = true
+		m.health.canaries.suspect()
 	}
 }
 
@@ -212,7 +172,7 @@ func (p *Pool) SuspectStall(now time.Time, name regions.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m := p.models[name]; m != nil {
-		m.health.silenceSeen = now
+		m.health.stalls.recordSilence(now)
 	}
 }
 
@@ -226,7 +186,7 @@ func (p *Pool) Diverts(now time.Time, name regions.ModelName) bool {
 		return false
 	}
 	h := &m.health
-	if h.silent {
+	if h.stalls.silent {
 		return true
 	}
 	h.diverted += h.breaker.withheld(now)
@@ -357,6 +317,15 @@ func (b *breaker) trip(now time.Time) {
 		b.trips = 0
 	}
 	*b = breaker{open: true, since: now, trips: b.trips + 1}
+}
+
+// recordCanary counts the consecutive canaries that have passed.
+func (b *breaker) recordCanary(passed bool) {
+	if passed {
+		b.passes++
+	} else {
+		b.passes = 0
+	}
 }
 
 // mayClose reports whether an open breaker may close: enough canaries have passed and the breaker has been open for its

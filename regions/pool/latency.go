@@ -12,119 +12,145 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
-// begin records a stream's time to first byte. The model's mean TTFT excludes requests that queued inside the pod.
+// A stream is overdue if it has no first token after overdueFactor times the usual delay plus overdueSlack. The margin allows
+// for a prefix cache miss, and for the pod reading a few other prompts first.
+const (
+	overdueFactor = 3
+	overdueSlack  = 500 * time.Millisecond
+)
+
+// latency holds the mean latencies of a model's requests, over all its pods.
+type latency struct {
+	service     balance.Mean[regions.Micros] // how long a request holds a slot
+	steady      steadyService
+	ttft        balance.Mean[regions.Micros] // streamed responses only
+	firstByte   balance.Mean[regions.Micros] // time to first byte of all responses
+	promptTTFT  balance.Mean[regions.Micros] // time to first token without queueing in the pod
+	promptBytes balance.Mean[int64]          // uncached prompt bytes of the streams in promptTTFT
+	generating  balance.Mean[regions.Micros] // time from the first token of a stream to its end
+	answerBytes balance.Mean[int64]          // size of the responses that are not streamed
+	largest     requestSize                  // the largest prompt and output limit of any completed request
+	baseline    baseline
+}
+
+// serviceTime returns the recent mean service time, or 0 if it is unknown.
+func (t *latency) serviceTime() time.Duration { return t.service.Value().Duration() }
+
+// addPrompt records that a pod took that long to read the uncached bytes of a stream's prompt.
+func (t *latency) addPrompt(now time.Time, took regions.Micros, uncached int, halfLife time.Duration) {
+	t.promptTTFT.Add(now, took, halfLife)
+	t.promptBytes.Add(now, int64(uncached), halfLife)
+}
+
+// addResponse records a completed request with the given service time. running is the part of that time which the request
+// did not spend waiting behind other requests.
+func (t *latency) addResponse(now time.Time, out *regions.Outcome, service, running regions.Micros, halfLife time.Duration) {
+	if out.Parts {
+		t.generating.Add(now, regions.MicrosOf(out.Took-out.TTFT), halfLife)
+	} else {
+		t.answerBytes.Add(now, int64(out.Answer), halfLife)
+		t.baseline.running[promptBucket(out.Prompt)].Add(now, running, halfLife)
+	}
+	t.service.Add(now, service, halfLife)
+	t.steady.add(now, service, t.service.Value(), t.service.Samples(now, halfLife))
+}
+
+// recordStreamLatency records a stream's time to first byte. The model's mean TTFT excludes requests that queued inside the pod.
 //
-// To compare pods, begin uses only the part of that time that was spent on the request's own uncached prompt bytes,
+// To compare pods, it uses only the part of that time that was spent on the request's own uncached prompt bytes,
 // relative to the usual time for prompts of that size. Otherwise a pod would look slow because of a cache miss, or because
 // it read other prompts first.
-func (l *Lease) begin(now time.Time, ttft regions.Micros, prompt int) {
+func (l *Lease) recordStreamLatency(now time.Time, ttft regions.Micros, prompt int) {
 	m := l.backend.model
 	o := &l.pool.options
-	if l.ahead == 0 && l.typical() {
-		m.ttft.Add(now, ttft, o.HalfLife)
+	if l.arrival.ahead == 0 && l.isTypical() {
+		m.latency.ttft.Add(now, ttft, o.HalfLife)
 	}
 	if l.mayMiss() {
 		l.recordFirstByte(now, ttft, regions.Whole)
 		return
 	}
 	l.sampleSpeed(now, ttft)
-	pace := o.pace(now, m.baseline.ttftFor(cmp.Or(l.uncached, prompt)), l.ownShare(ttft))
+	pace := o.pace(now, m.latency.baseline.ttftFor(cmp.Or(l.stream.uncached, prompt)), l.stream.ownShare(ttft))
 	l.recordFirstByte(now, ttft, l.paceDespiteMiss(pace))
 }
 
 // recordFirstByte records the latency of a response's first byte, for balancing and for outlier detection. took is that
 // latency, and pace is the latency relative to that of similar requests.
 func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions.Permille) {
-	l.began = true
+	l.state.began = true
 	p := l.pool
 	b := l.backend
 	b.recordStart(now)
-	if l.done {
-		b.recordOvertaking(l.inFlight, l.ended+1) // the lease's own end does not count
+	if l.state.done {
+		b.recordOvertaking(l.arrival.inFlight, l.arrival.ended+1) // the lease's own end does not count
 	} else {
-		b.recordOvertaking(l.inFlight, l.ended)
+		b.recordOvertaking(l.arrival.inFlight, l.arrival.ended)
 	}
-	b.model.first.Add(now, took, p.options.HalfLife)
-	b.record.Answered(now, pace, l.inFlight)
-	if l.showsSpeed() {
-		b.plausiblePace = l.plausiblePace(pace)
-	} else if b.plausiblePace == slowestPace {
-		b.plausiblePace = 0 // an earlier stream's confirmation does not extend to requests that have waited
-	}
-	b.step(now, verdict.EventAnswered, &p.options)
-	if b.outlier.Trial() {
+	b.model.latency.firstByte.Add(now, took, p.options.HalfLife)
+	b.ejection.record.Answered(now, pace, l.arrival.inFlight)
+	b.ejection.confirmPace(pace, l.showsSpeed(), l.stream.producing)
+	b.stepOutlier(now, verdict.EventAnswered, &p.options)
+	if b.ejection.state.Trial() {
 		p.maybeEjectLocked(now, b)
 	}
 }
 
-// measure adds a completed request to the latency means. An outcome without a
-// TTFT was not a generation and is ignored.
-//
-// The service time r excludes queueing inside the pod. With n requests ahead and c slots, a request
-// waits about r·n/c, so took = r + r·n/c and r = took·c/(c+n).
+// measure adds a completed request to the latency means. An outcome without a TTFT was not a generation and is ignored.
 func (l *Lease) measure(now time.Time, out regions.Outcome) {
 	if out.TTFT <= 0 {
 		return
 	}
-	m := l.backend.model
-	o := &l.pool.options
-	if !l.began && out.Parts {
-		l.begin(now, regions.MicrosOf(out.TTFT), out.Prompt)
+	b, m, o := l.backend, l.backend.model, &l.pool.options
+	if !l.state.began && out.Parts {
+		l.recordStreamLatency(now, regions.MicrosOf(out.TTFT), out.Prompt)
 	}
-	took := int64(regions.MicrosOf(out.Took))
-	residence := regions.Micros(took * int64(l.slots) / int64(l.slots+l.ahead))
-	pace := o.pace(now, m.baseline.serviceTimeFor(out), residence)
-	if !l.began {
+	service := l.arrival.serviceTime(out.Took)
+	pace := o.pace(now, m.latency.baseline.serviceTimeFor(out), service)
+	if !l.state.began {
 		l.recordFirstByte(now, regions.MicrosOf(out.TTFT), pace)
 	}
-	running := residence
-	if b := l.backend; !l.timed {
-		sample := l.ticket.Sample(b.ended-1, out.Took)
-		sample.Streamed = l.streaming
+	running := service
+	if !l.state.timed {
+		sample := l.arrival.ticket.Sample(b.requests.ended-1, out.Took)
+		sample.Streamed = l.stream.producing
 		running = min(running, regions.MicrosOf(b.recordServed(now, sample, o)))
 	}
-	if out.Parts {
-		m.generating.Add(now, regions.MicrosOf(out.Took-out.TTFT), o.HalfLife)
-	} else {
-		m.answerBytes.Add(now, int64(out.Answer), o.HalfLife)
-		m.baseline.running[promptBucket(out.Prompt)].Add(now, running, o.HalfLife)
-	}
-	l.measureLoad(now, out, running)
-	m.residence.Add(now, residence, o.HalfLife)
-	m.service.add(now, residence, m.residence.Value(), m.residence.Samples(now, o.HalfLife))
-	l.backend.record.Residence.Add(now, pace, o.HalfLife)
+	m.latency.addResponse(now, &out, service, running, o.HalfLife)
+	m.loading.measure(now, &out, running, &l.arrival)
+	b.ejection.record.Residence.Add(now, pace, o.HalfLife)
 }
 
 // firstTokenDue returns the longest normal time to first token for a prompt of which uncached bytes must be read. It
 // returns 0 if the model's usual time is not known yet.
-func (m *model) firstTokenDue(uncached int) time.Duration {
-	usual := m.promptTTFT.Value().Duration()
+func (t *latency) firstTokenDue(uncached int) time.Duration {
+	usual := t.promptTTFT.Value().Duration()
 	if usual == 0 {
 		return 0
 	}
-	if mean := m.promptBytes.Value(); mean > 0 && int64(uncached) > mean {
+	if mean := t.promptBytes.Value(); mean > 0 && int64(uncached) > mean {
 		usual = time.Duration(float64(usual) * float64(uncached) / float64(mean))
 	}
 	return overdueFactor*usual + overdueSlack
 }
 
 // prefillRate returns the prompt bytes that one of the model's pods reads per second, or 0 if unknown.
-func (m *model) prefillRate() float64 {
-	took := m.promptTTFT.Value().Duration()
+func (t *latency) prefillRate() float64 {
+	took := t.promptTTFT.Value().Duration()
 	if took == 0 {
 		return 0
 	}
-	return float64(m.promptBytes.Value()) / took.Seconds()
+	return float64(t.promptBytes.Value()) / took.Seconds()
 }
 
 // readingRate returns the prompt bytes that one of the model's pods reads per second, or 0 if that is unknown. Unlike
 // prefillRate, it estimates the rate from the service time if no response was streamed.
-func (m *model) readingRate() float64 {
-	service := m.residence.Value().Duration()
-	if rate := m.prefillRate(); rate > 0 || service == 0 {
+func (t *latency) readingRate() float64 {
+	service := t.serviceTime()
+	if rate := t.prefillRate(); rate > 0 || service == 0 {
 		return rate
 	}
-	return float64(m.serviceBytes()) / service.Seconds()
+	return float64(t.serviceBytes()) / service.Seconds()
 }
 
 const (
@@ -139,9 +165,9 @@ const (
 // for which one request holds its slot. Only streams show how fast a pod reads, so for other responses the result is
 // estimated from their size. Time spent in queues is left out, or an overload would make it seem cheap to move a request
 // away from its cache.
-func (m *model) serviceBytes() int {
-	measured := float64(m.promptBytes.Value()) + m.generating.Value().Duration().Seconds()*m.prefillRate()
-	bySize := readPerGenerated * float64(m.answerBytes.Value())
+func (t *latency) serviceBytes() int {
+	measured := float64(t.promptBytes.Value()) + t.generating.Value().Duration().Seconds()*t.prefillRate()
+	bySize := readPerGenerated * float64(t.answerBytes.Value())
 	return cmp.Or(int(min(max(measured, bySize), maxPrefill)), readPerGenerated*assumedAnswerBytes)
 }
 
@@ -236,12 +262,12 @@ func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration 
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
 	usual := l.measuredWait(now, prompt, firstToken)
-	largest := l.backend.model.largest
-	showsTokens := firstToken || l.backend.countsTokens(now)
-	readsMore := l.size.prompt/2 > max(smallPrompt, largest.prompt)
-	writesMore := !showsTokens && l.size.output/2 > largest.output
+	largest := l.backend.model.latency.largest
+	showsTokens := firstToken || l.backend.facts.countsTokens(now)
+	readsMore := l.prompt.size.prompt/2 > max(smallPrompt, largest.prompt)
+	writesMore := !showsTokens && l.prompt.size.output/2 > largest.output
 	// A pod that loads models on demand gets no canary, so nothing distinguishes a hang from a model that reasons at length.
-	mayReason := !showsTokens && l.size.output == math.MaxInt64 && l.backend.pod.memory.onDemand
+	mayReason := !showsTokens && l.prompt.size.output == math.MaxInt64 && l.backend.pod.memory.onDemand
 	if isUnprecedented := readsMore || writesMore || mayReason; isUnprecedented && usual > 0 {
 		return max(usual, usualIfUnprecedented)
 	}
@@ -253,13 +279,12 @@ func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration 
 func (l *Lease) measuredWait(now time.Time, prompt int, firstToken bool) time.Duration {
 	b := l.backend
 	m := l.backend.model
-	missedCanary := b.stall.timedOut.After(b.stall.lastOutput)
-	reading := m.baseline.usualTTFT(prompt)
-	whole := cmp.Or(m.baseline.usualWhole(prompt), m.residence.Value().Duration()+slowReading(prompt))
+	reading := m.latency.baseline.usualTTFT(prompt)
+	whole := cmp.Or(m.latency.baseline.usualWhole(prompt), m.latency.serviceTime()+slowReading(prompt))
 	switch {
-	case b.countsTokens(now): // the counter shows output, and stops only while a prompt is read
+	case b.facts.countsTokens(now): // the counter shows output, and stops only while a prompt is read
 		return cmp.Or(reading, min(whole, slowReading(prompt)))
-	case m.completions == 0, m.completions < fewRequests && !missedCanary:
+	case m.traffic.completions == 0, m.traffic.completions < fewRequests && !b.stall.missedCanary():
 		return 0
 	case firstToken:
 		return cmp.Or(reading, whole)
@@ -274,8 +299,8 @@ func slowReading(prompt int) time.Duration {
 
 // longestReading returns the longest time that a healthy pod may take to read a prompt of prompt bytes. After that time,
 // the prompt no longer explains the pod's silence.
-func (m *model) longestReading(prompt int) time.Duration {
-	measured := cmp.Or(m.baseline.usualTTFT(prompt), m.baseline.usualWhole(prompt))
+func (t *latency) longestReading(prompt int) time.Duration {
+	measured := cmp.Or(t.baseline.usualTTFT(prompt), t.baseline.usualWhole(prompt))
 	return evict.OverdueFactor * max(measured, slowReading(prompt))
 }
 

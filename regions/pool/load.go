@@ -6,47 +6,115 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
-// claim counts a request that takes a slot.
-func (b *backend) claim() {
-	b.inFlight++
-	b.claimed++
-	b.record.Claimed()
+// requests counts this agent's requests on a backend.
+type requests struct {
+	inFlight int // the slots that are taken
+	slotless int // requests in flight that take no slot
+
+	claimed, ended uint64 // the slots that were ever taken and freed
+	served, failed uint64
+
+	claimedWhenAsked uint64 // the value of claimed when wereUsed last returned true
+}
+
+// claim takes one slot.
+func (r *requests) claim() {
+	r.inFlight++
+	r.claimed++
 }
 
 // release frees one slot.
-func (b *backend) release() {
-	b.inFlight--
-	b.ended++
+func (r *requests) release() {
+	r.inFlight--
+	r.ended++
 }
 
-// idle reports whether the backend has no requests.
-func (b *backend) idle() bool { return b.inFlight == 0 && b.slotless == 0 }
+// idle reports whether there are no requests.
+func (r *requests) idle() bool { return r.inFlight == 0 && r.slotless == 0 }
+
+// wereUsed reports whether any slot has been in use since the previous call.
+func (r *requests) wereUsed() bool {
+	used := r.inFlight > 0 || r.claimed != r.claimedWhenAsked
+	r.claimedWhenAsked = r.claimed
+	return used
+}
+
+// traffic describes the requests for a model as a whole.
+type traffic struct {
+	senders               sender.Recent
+	arrivals, completions uint64
+	held                  time.Time // when a request last found no pod with room
+	lastBusy              time.Time // when a tick last found a pod at work; see Pool.LastBusy
+}
+
+// recentSenders returns the number of senders in the last evidenceFor, up to one more than [sender.Few].
+func (t *traffic) recentSenders(now time.Time) int { return t.senders.Since(now.Add(-evidenceFor)) }
+
+// hold records that a request has found no pod with room, and reports true, at most once in [capacity.HoldEvery]. A queue
+// retries whenever a request ends, which can be far more often.
+func (t *traffic) hold(now time.Time) bool {
+	if now.Sub(t.held) < capacity.HoldEvery {
+		return false
+	}
+	t.held = now
+	return true
+}
+
+// isHeld reports whether requests are waiting in the gateway.
+func (t *traffic) isHeld(now time.Time) bool { return now.Sub(t.held) < 2*TickEvery }
+
+// arrival describes a pod at the time when a request took one of its slots.
+type arrival struct {
+	at            time.Time
+	order         uint64 // the request's position among the backend's claims
+	slots         int    // the backend's slots
+	inFlight      int    // the backend's load without this request
+	ahead         int    // the pod's reported queue length
+	served, ended uint64 // the backend's counts of served and of ended requests
+	ticket        capacity.Ticket
+	onlyOwn       bool // the pod held no request of another agent or model
+	loads         bool // the pod had to load the model for this request
+}
+
+// arrive takes a slot for a new request, and describes the pod as that request finds it.
+func (b *backend) arrive(now time.Time) arrival {
+	r := &b.requests
+	a := arrival{at: now, slots: b.size.Slots, inFlight: b.load(now), ahead: b.facts.load.queued(now), served: r.served, ended: r.ended}
+	a.ticket = b.size.arrivals.Add(now, r.inFlight, a.inFlight-r.inFlight, r.ended)
+	r.claim()
+	b.ejection.record.Claimed()
+	a.order = r.claimed
+	a.onlyOwn = b.pod.groups.load(now) == r.inFlight
+	a.loads = b.expectLoad(now)
+	return a
+}
+
+// serviceTime returns took, the request's duration, without its queueing inside the pod. With n requests ahead, c slots
+// and a service time r, a request waits about r·n/c, so took = r + r·n/c and r = took·c/(c+n).
+func (a *arrival) serviceTime(took time.Duration) regions.Micros {
+	return regions.Micros(int64(regions.MicrosOf(took)) * int64(a.slots) / int64(a.slots+a.ahead))
+}
 
 // load estimates the model's requests on the pod from all agents. It is the sum of the local and
 // peer counts, or the pod's self-reported load if that is higher. The self-reported load is
 // adjusted for local requests that started or finished after the report, so that a burst between
 // two reports does not all go to one pod.
 func (b *backend) load(now time.Time) int {
-	peers := b.reportedByPeers(now)
-	known := b.inFlight + peers + b.sharedLoad(now)
-	if b.reported.at.IsZero() || now.Sub(b.reported.at) > freshFor {
+	peers := b.peers.inFlight(now)
+	known := b.requests.inFlight + peers + b.sharedLoad(now)
+	if !b.facts.load.isFresh(now) {
 		return known
 	}
-	reported := b.reported.load + b.ownLoad() - b.reported.own
-	if reported >= b.open() { // slots that peers have freed must not lie idle until the next report
-		reported -= max(0, b.reported.peers-peers)
-	}
-	return max(known, reported)
+	return max(known, b.facts.load.adjusted(b.ownLoad(), peers, b.open()))
 }
 
-// load returns the number of requests that all agents have on the pod, for all its models.
-func (p *pod) load(now time.Time) (sum int) {
-	for _, g := range p.awake {
-		sum += g.leader().load(now)
-	}
-	return sum
+// expectedLoad is like load, but includes the requests that peers have probably added since their reports.
+func (b *backend) expectedLoad(now time.Time) int {
+	return b.load(now) + b.peers.unreported(now, b.requests.inFlight)
 }
 
 // Alone reports whether the lease's request is the only one that its pod is known to hold. If such a pod refuses the request
@@ -67,7 +135,7 @@ func (p *Pool) Activity(now time.Time, id regions.PodID) (requests int, silence 
 		return 0, math.MaxInt64
 	}
 	for _, b := range current.backends {
-		requests += b.inFlight + b.slotless + b.reportedByPeers(now)
+		requests += b.requests.inFlight + b.requests.slotless + b.peers.inFlight(now)
 		silence = max(silence, now.Sub(b.stall.delivered))
 	}
 	return requests, silence
@@ -83,9 +151,8 @@ func (p *Pool) InUse(id regions.PodID) (names []regions.ModelName) {
 		return nil
 	}
 	for _, b := range current.backends {
-		if b.inFlight > 0 || b.claimed != b.claimedWhenAsked {
+		if b.requests.wereUsed() {
 			names = append(names, b.model.name)
-			b.claimedWhenAsked = b.claimed
 		}
 	}
 	return names
@@ -110,12 +177,12 @@ func (p *Pool) LastBusy(now time.Time, req regions.Request) time.Time {
 	if m.isBusy(now) {
 		return time.Time{}
 	}
-	return m.lastBusy
+	return m.traffic.lastBusy
 }
 
 func (m *model) noteBusy(now time.Time) {
 	if m.isBusy(now) {
-		m.lastBusy = now
+		m.traffic.lastBusy = now
 	}
 }
 
@@ -132,12 +199,12 @@ func (b *backend) isBusy(now time.Time) bool {
 	if b.open() == 0 || b.stall.stalled || b.model.health.breaker.open {
 		return false
 	}
-	if now.Sub(b.pod.restingDelivered) < suspectSilence {
+	if now.Sub(b.pod.groups.restingDelivered) < suspectSilence {
 		return true
 	}
-	for other := range b.pod.eachAwake {
-		justDelivered := other.stall.progress.marked.Load() || now.Sub(other.stall.delivered) < suspectSilence
-		holdsWork := other.load(now) > 0 && !other.overdue()
+	for other := range b.pod.groups.eachAwake {
+		justDelivered := other.stall.progress.isMarked() || now.Sub(other.stall.delivered) < suspectSilence
+		holdsWork := other.load(now) > 0 && !other.isOverdue()
 		if justDelivered || holdsWork {
 			return true
 		}
@@ -149,14 +216,14 @@ func (b *backend) isBusy(now time.Time) bool {
 // the pod to be stalled, and the gateway holds requests back only by its own choice: the pod is at an estimated limit, or
 // must load the model first. Those requests should go on waiting, as they would inside the pod if clients used it directly.
 func (b *backend) mayRunLongCall(now time.Time) bool {
-	isAtEstimate := b.source == regions.SlotsLearned && b.load(now) >= b.size.Admits
+	isAtEstimate := b.size.isEstimated() && b.load(now) >= b.size.Admits
 	isHeldBack := isAtEstimate || b.mustLoad()
 	isUsable := b.open() > 0 || b.mayBeBusy()
-	if !isHeldBack || !isUsable || !b.probed.Pass() {
+	if !isHeldBack || !isUsable || !b.checks.latest.Pass() {
 		return false
 	}
-	for other := range b.pod.eachAwake {
-		if st := &other.stall; other.inFlight > 0 && st.isSilent() && !st.failing && !st.timedOut.After(st.lastOutput) {
+	for other := range b.pod.groups.eachAwake {
+		if st := &other.stall; other.requests.inFlight > 0 && st.isSilent() && !st.failing && !st.missedCanary() {
 			return true
 		}
 	}
@@ -176,7 +243,7 @@ func (p *Pool) SlotInterval(name regions.ModelName) time.Duration {
 	for _, b := range m.backends {
 		slots += b.open()
 	}
-	return m.residence.Value().Duration() / time.Duration(max(1, slots))
+	return m.latency.serviceTime() / time.Duration(max(1, slots))
 }
 
 // Occupancy returns the number of requests that all agents have on the named model's pods in rotation, the number of those
@@ -195,5 +262,5 @@ func (p *Pool) Occupancy(now time.Time, name regions.ModelName) (requests, pods 
 			pods += b.workers.scale(1)
 		}
 	}
-	return requests, pods, m.service.value.Duration()
+	return requests, pods, m.latency.steady.value.Duration()
 }

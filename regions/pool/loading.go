@@ -12,8 +12,7 @@ import (
 )
 
 // Some servers load a model into memory when it is requested, and may unload another model to make room. Requests go to the
-// pods that already have their model, until waiting for those pods costs more than loading the model on another pod. This
-// file tracks which models each pod has loaded; loadcost.go makes the decision.
+// pods that already have their model, until waiting for those pods costs more than loading the model on another pod.
 
 const (
 	// assumedLoad is the time that loading a model is assumed to take until it has been measured. It allows for reading a
@@ -144,25 +143,24 @@ func (b *backend) expectPeerLoad(now time.Time) {
 	}
 }
 
-// measureLoad updates the mean service time and load time of a model that is loaded on demand, from a completed request.
-// running is the part of the request's duration that it did not spend waiting behind other requests.
-func (l *Lease) measureLoad(now time.Time, out regions.Outcome, running regions.Micros) {
-	m := &l.backend.model.loading
+// measure updates the mean service time and load time of a model that is loaded on demand, from a completed request with
+// the arrival a. running is the part of the request's duration that it did not spend waiting behind other requests.
+func (l *loading) measure(now time.Time, out *regions.Outcome, running regions.Micros, a *arrival) {
+	if !l.onDemand {
+		return
+	}
 	first := regions.MicrosOf(out.TTFT)
 	if out.Parts {
 		running = regions.MicrosOf(out.Took - out.TTFT)
 	}
-	if !m.onDemand {
-		return
-	}
-	if out.Parts || !l.loads {
-		m.service.Add(now, running, inUseFor)
+	if out.Parts || !a.loads {
+		l.service.Add(now, running, inUseFor)
 	}
 	if !out.Parts {
-		first = max(first-m.service.Value(), first/4)
+		first = max(first-l.service.Value(), first/4)
 	}
-	if l.loads && l.onlyOwn && l.inFlight == 0 {
-		m.load.Add(now, first, time.Hour)
+	if a.loads && a.onlyOwn && a.inFlight == 0 {
+		l.load.Add(now, first, time.Hour)
 	}
 }
 
@@ -190,7 +188,7 @@ func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, r
 		return refusal
 	}
 	wait += p.rereadDelayLocked(now, warm, req)
-	if !m.isHeld(now) {
+	if !m.traffic.isHeld(now) {
 		l.waitingSince = time.Time{}
 	}
 	waited := now.Sub(cmp.Or(l.waitingSince, now))
@@ -229,8 +227,8 @@ func (p *Pool) rereadDelayLocked(now time.Time, warm []*backend, req *regions.Re
 		return 0
 	}
 	m := warm[0].model
-	services := float64(sent-kept) / float64(m.serviceBytes())
-	return min(time.Duration(services*float64(m.residence.Value().Duration())), m.loading.loadTime())
+	services := float64(sent-kept) / float64(m.latency.serviceBytes())
+	return min(time.Duration(services*float64(m.latency.serviceTime())), m.loading.loadTime())
 }
 
 // cheapestLoadLocked returns the backend in among on which loading the model costs least, and that cost. warm is the number
@@ -247,8 +245,6 @@ func (p *Pool) cheapestLoadLocked(now time.Time, among []*backend, warm int) (be
 	return best, least
 }
 
-func (m *model) isHeld(now time.Time) bool { return now.Sub(m.held) < 2*TickEvery }
-
 // isUsable reports whether the pod can serve req, has not failed it already, and is neither suspect nor stalled.
 func (b *backend) isUsable(req *regions.Request) bool {
 	return b.open() > 0 && b.fits(req) && b.trusted() && !b.stall.stalled && !slices.Contains(req.Tried, b.pod.id)
@@ -257,7 +253,7 @@ func (b *backend) isUsable(req *regions.Request) bool {
 // expectedDelay estimates how much longer a new request would take on this pod than on an idle pod, because of the requests
 // that the pod holds for any of its models.
 func (b *backend) expectedDelay(now time.Time, o *Options) (delay time.Duration) {
-	for other := range b.pod.eachAwake {
+	for other := range b.pod.groups.eachAwake {
 		if load := other.load(now); load > 0 {
 			service := max(cmp.Or(other.model.loading.service.Value().Duration(), assumedLoad), other.stall.silent)
 			delay += service * time.Duration(load) / time.Duration(max(1, other.proof(now, o).Running))
@@ -301,10 +297,10 @@ func (p *Pool) loadCostLocked(now time.Time, b *backend, warm int) time.Duration
 func (b *backend) awaitsTurn(now time.Time, other *backend) bool {
 	m := other.model
 	if other.loaded {
-		return m.isHeld(now) && now.Sub(b.pod.memory.changed) < displaceLoads*m.loading.loadTime()
+		return m.traffic.isHeld(now) && now.Sub(b.pod.memory.changed) < displaceLoads*m.loading.loadTime()
 	}
 	since := m.loading.waitingSince
-	hasWaitedLonger := m.isHeld(now) && !since.IsZero() && since.Before(cmp.Or(b.model.loading.waitingSince, now))
+	hasWaitedLonger := m.traffic.isHeld(now) && !since.IsZero() && since.Before(cmp.Or(b.model.loading.waitingSince, now))
 	isNext := hasWaitedLonger && m.loadedCopies() == 0
 	return isNext || other.load(now) > 0
 }
@@ -312,7 +308,7 @@ func (b *backend) awaitsTurn(now time.Time, other *backend) bool {
 // canSpareCopy reports whether m is loaded on enough pods to give up one of them to another model. others is the number of
 // pods that have that other model loaded.
 func (m *model) canSpareCopy(now time.Time, others int) bool {
-	if m.isHeld(now) {
+	if m.traffic.isHeld(now) {
 		return m.loadedCopies() > others+1
 	}
 	return m.loadedCopies() > 1

@@ -9,6 +9,12 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
+// ShareEvery is the interval at which an agent sends changing [Pool.Loads] to the other agents of its region.
+// With ten busy agents, each sends each peer 20 packets of 1 KB per second (1.8 MB/s in total) and verifies
+// 180 signatures per second (1% of a core). A longer interval costs accuracy: until the next report, an
+// agent does not see its peers' new requests and may overfill a pod.
+const ShareEvery = 50 * time.Millisecond
+
 // peer is another agent of the region that uses the same pods.
 type peer struct {
 	agent string
@@ -26,6 +32,77 @@ type peerLoad struct {
 	earlier  int // inFlight in the peer's previous report
 }
 
+// peerLoads holds the requests that the peers have on a backend.
+type peerLoads struct {
+	loads    []peerLoad
+	takeover slotTakeover
+}
+
+// entry returns a peer's entry, and creates it if needed. own is this agent's count of requests on the backend.
+func (ps *peerLoads) entry(from *peer, own int) *peerLoad {
+	for i := range ps.loads {
+		if ps.loads[i].peer == from {
+			return &ps.loads[i]
+		}
+	}
+	ps.loads = append(ps.loads, peerLoad{peer: from, own: own})
+	return &ps.loads[len(ps.loads)-1]
+}
+
+func (ps *peerLoads) forget(gone *peer) {
+	ps.loads = slices.DeleteFunc(ps.loads, func(f peerLoad) bool { return f.peer == gone })
+}
+
+func (ps *peerLoads) forgetAll() { ps.loads = nil }
+
+// inFlight returns the peers' in-flight requests, weighted by report age and rounded up.
+func (ps *peerLoads) inFlight(now time.Time) (sum int) {
+	for i := range ps.loads {
+		f := &ps.loads[i]
+		sum += f.weigh(now, f.inFlight)
+	}
+	return sum
+}
+
+// starting returns the number of the peers' streams that await their first token.
+func (ps *peerLoads) starting() (sum int) {
+	for i := range ps.loads {
+		sum += ps.loads[i].starting
+	}
+	return sum
+}
+
+// running estimates how many of the peers' requests the pod has started. It assumes that they fare like this agent's
+// requests, of which the pod has started the number started out of own.
+func (ps *peerLoads) running(now time.Time, started, own int) (sum int) {
+	for i := range ps.loads {
+		f := &ps.loads[i]
+		sum += f.weigh(now, min(f.inFlight-f.starting, f.inFlight*started/max(1, own)))
+	}
+	return sum
+}
+
+// backlog returns the prompt bytes that the pod has yet to read for the peers' streams.
+func (ps *peerLoads) backlog(now time.Time) (sum int) {
+	for i := range ps.loads {
+		f := &ps.loads[i]
+		sum += f.weigh(now, f.prefill)
+	}
+	return sum
+}
+
+// unreported estimates the requests that peers have added since their reports, assuming that each peer's count has grown
+// as much as this agent's, which is now own. Traffic is usually spread evenly over agents, and the next report corrects any
+// error. Without the estimate, every agent would hand out the same last free slots.
+func (ps *peerLoads) unreported(now time.Time, own int) (sum int) {
+	for i := range ps.loads {
+		if f := &ps.loads[i]; now.Sub(f.peer.at) <= extrapolateFor {
+			sum += max(0, own-f.own)
+		}
+	}
+	return sum
+}
+
 // SetPeers replaces a peer agent's in-flight counts with a report received at
 // now. Unknown pods and models are ignored. The report has full weight for 2 s
 // and expires after 3 s.
@@ -34,14 +111,15 @@ func (p *Pool) SetPeers(now time.Time, agent string, loads []regions.PodLoad) {
 	from := p.peerLocked(agent)
 	from.at = now
 	for _, current := range p.pods {
-		for b := range current.eachAwake {
-			*b.peerEntry(from) = peerLoad{peer: from, own: b.inFlight, earlier: b.peerEntry(from).inFlight}
+		for b := range current.groups.eachAwake {
+			entry := b.peers.entry(from, b.requests.inFlight)
+			*entry = peerLoad{peer: from, own: b.requests.inFlight, earlier: entry.inFlight}
 		}
 	}
 	for _, l := range loads {
 		if b := p.backendLocked(l.Pod, l.Model); b != nil {
 			p.wakeLocked(b)
-			entry := b.peerEntry(from)
+			entry := b.peers.entry(from, b.requests.inFlight)
 			entry.inFlight = int(min(l.InFlight, maxPeerLoad))
 			entry.starting = min(int(min(l.Starting, maxPeerLoad)), entry.inFlight)
 			entry.prefill = int(min(l.Prefill, maxPrefill))
@@ -90,22 +168,11 @@ func (p *Pool) forgetLocked(gone func(*peer) bool) {
 		}
 		for _, current := range p.pods {
 			for _, b := range current.backends {
-				b.peerLoads = slices.DeleteFunc(b.peerLoads, func(f peerLoad) bool { return f.peer == x })
+				b.peers.forget(x)
 			}
 		}
 		return true
 	})
-}
-
-// peerEntry returns a peer's entry for the backend, creating it if needed.
-func (b *backend) peerEntry(from *peer) *peerLoad {
-	for i := range b.peerLoads {
-		if b.peerLoads[i].peer == from {
-			return &b.peerLoads[i]
-		}
-	}
-	b.peerLoads = append(b.peerLoads, peerLoad{peer: from, own: b.inFlight})
-	return &b.peerLoads[len(b.peerLoads)-1]
 }
 
 // extrapolateFor is how long after its last report a peer is assumed to add load at this agent's
@@ -115,68 +182,37 @@ func (b *backend) peerEntry(from *peer) *peerLoad {
 // wait that triggers spillover.
 const extrapolateFor = 250 * time.Millisecond
 
-// reportedByPeers returns the peers' in-flight requests, weighted by report age
-// and rounded up.
-func (b *backend) reportedByPeers(now time.Time) int {
-	sum := 0
-	for i := range b.peerLoads {
-		f := &b.peerLoads[i]
-		sum += f.weigh(now, f.inFlight)
-	}
-	return sum
-}
-
-// mayPassPlace reports whether a full pod, which holds inFlight requests, may exceed its limit by one request, so that the
+// mayTakeOverSlot reports whether a full pod, which holds inFlight requests, may exceed its limit by one request, so that the
 // next slot that a peer frees passes to this agent; see [regions.Request.Owed]. The pod must be healthy and have requests
 // from peers, and no earlier such request may still be waiting inside it.
-func (b *backend) mayPassPlace(now time.Time, inFlight, open int) bool {
-	isSound := b.trusted() && open == b.slots && !now.Before(b.fullUntil)
-	isPending := b.passing.isPending(b.load(now))
+func (b *backend) mayTakeOverSlot(now time.Time, inFlight, open int) bool {
+	isSound := b.trusted() && open == b.size.Slots && !b.refusals.isPaused(now)
+	isPending := b.peers.takeover.isPending(b.load(now))
 	limit := math.MaxInt
-	if b.configured > 0 {
+	if b.discovery.slots > 0 {
 		limit = b.admits(open) + 1
 	}
-	return isSound && b.reportedByPeers(now) > 0 && !isPending && inFlight < b.estimator.Refusals.Slots(limit)
+	return isSound && b.peers.inFlight(now) > 0 && !isPending && inFlight < b.size.estimator.Refusals.Slots(limit)
 }
 
-// passingPlace records the latest request that exceeded a full pod's limit in order to take over a slot from a peer.
-type passingPlace struct {
+// slotTakeover records the latest request that exceeded a full pod's limit in order to take over a slot from a peer.
+type slotTakeover struct {
 	to   *Lease
 	load int // the pod's load including that request
 }
 
-// isPending reports whether the recorded request may still be waiting inside its pod, whose load is now load.
-func (p passingPlace) isPending(load int) bool {
-	return p.to != nil && !p.to.began && !p.to.done && load >= p.load
-}
+// recordTakeover records that the lease to has exceeded the pod's limit, and raised the pod's load to load.
+func (ps *peerLoads) recordTakeover(to *Lease, load int) { ps.takeover = slotTakeover{to, load} }
 
-// backlogOfPeers returns the prompt bytes that the pod has yet to read for the streams of the other agents.
-func (b *backend) backlogOfPeers(now time.Time) (sum int) {
-	for i := range b.peerLoads {
-		f := &b.peerLoads[i]
-		sum += f.weigh(now, f.prefill)
-	}
-	return sum
+// isPending reports whether the recorded request may still be waiting inside its pod, whose load is now load.
+func (p slotTakeover) isPending(load int) bool {
+	return p.to != nil && !p.to.state.began && !p.to.state.done && load >= p.load
 }
 
 // weigh returns n, a count from the peer's report, weighted by the report's age and rounded up.
 func (f *peerLoad) weigh(now time.Time, n int) int {
 	const whole = int64(regions.Whole)
 	return int((int64(n)*int64(reportWeight(now.Sub(f.peer.at))) + whole - 1) / whole)
-}
-
-// unreportedByPeers estimates the requests that peers have added since their reports, assuming that
-// each peer's count has grown as much as this agent's. Traffic is usually spread evenly over
-// agents, and the next report corrects any error. Without the estimate, every agent would hand out
-// the same last free slots.
-func (b *backend) unreportedByPeers(now time.Time) int {
-	sum := 0
-	for i := range b.peerLoads {
-		if f := &b.peerLoads[i]; now.Sub(f.peer.at) <= extrapolateFor {
-			sum += max(0, b.inFlight-f.own)
-		}
-	}
-	return sum
 }
 
 // Loaded returns a channel that signals changes in this agent's in-flight counts or conversations, which the caller should
@@ -193,11 +229,11 @@ func (p *Pool) Loads() []regions.PodLoad {
 	defer p.mu.Unlock()
 	var out []regions.PodLoad
 	for id, current := range p.pods {
-		for b := range current.eachAwake {
-			if b.inFlight > 0 {
+		for b := range current.groups.eachAwake {
+			if b.requests.inFlight > 0 {
 				out = append(out, regions.PodLoad{
-					Pod: id, Model: b.model.name, InFlight: uint32(b.inFlight),
-					Starting: uint32(len(b.starting)), Prefill: uint32(min(b.prefill, maxPrefill)),
+					Pod: id, Model: b.model.name, InFlight: uint32(b.requests.inFlight),
+					Starting: uint32(len(b.streams.starting)), Prefill: uint32(min(b.streams.prefill, maxPrefill)),
 				})
 			}
 		}

@@ -6,163 +6,92 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/cachesize"
-	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
-	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
-	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
-	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
-// pod is a discovered server, or a removed one that still has requests in
-// flight.
+// pod is a discovered server, or a removed one that still has requests in flight.
 type pod struct {
 	id           regions.PodID // copy of spec.ID
-	lastClaim    uint64
-	backends     []*backend
-	byModel      map[regions.ModelName]*backend
-	draw         uint32
 	holder       prefix.Holder // the hash of id, by which the prefix index and ledgers know the pod
-	lastSlotless uint64
-	spec         *regions.Pod // replaced, never modified
-	engine       string       // the kind of server; empty until it is known
-	small        bool         // the engine runs few requests at once; see engine.Engine.Small
-	memory       podMemory
-	ranks        *ranks // nil unless the pod is a data-parallel server
+	spec         *regions.Pod  // replaced, never modified
+	draw         uint32        // a random number that breaks ties between pods
+	lastClaim    uint64        // the value of Pool.claims when the pod last got a request that takes a slot
+	lastSlotless uint64        // the same, for requests that take no slot
+	engine       string        // the kind of server; empty until it is known
+	small        bool          // the engine runs few requests at once; see engine.Engine.Small
 
-	engines          map[regions.ModelName]*engineGroup
-	awake            []*engineGroup     // the engine groups that are not resting; see rest.go
-	restingRoom      regions.MilliSlots // the total capacity of the resting engine groups
-	restingDelivered time.Time          // when a resting backend last had output
+	backends []*backend
+	byModel  map[regions.ModelName]*backend
+	groups   engineGroups // groups.go
+	memory   podMemory    // loading.go
+	ranks    *ranks       // ranks.go; nil unless the pod is a data-parallel server
 }
 
-// backend is the state of one model on one pod. Claim scans every backend of a
-// model, so the fields it reads come first for cache locality.
+// backend is the state of one model on one pod. Each part is declared, with its rules, in the file that its comment names.
+// Claim scans every backend of a model, so the parts that it reads most come first for cache locality.
 type backend struct {
-	pod *pod
-	// listed is true while discovery lists this model on this pod. An unlisted
-	// backend is kept until its last request ends.
-	listed      bool
-	terminating bool           // as reported by discovery
-	unready     bool           // as reported by discovery; see standby.go
-	suspect     bool           // the pod may have failed, so others are preferred; set by SetSuspect
-	resting     bool           // the backend is idle, and most ticks skip it; see rest.go
-	delivering  bool           // as of the last tick, the pod has output although its checks fail
-	probed      verdict.Checks // the latest health checks, set by SetChecks
-	slots       int            // the number of slots, whether stated or estimated, ignoring slow start
-	size        capacity.Size
-	group       *engineGroup
-	ports       [regions.OpenAI + 1]bool // by frontend, whether the pod has a port for it
-	workers     *workers                 // nil unless the pod is a router
-	refused     []refused                // by sender, the latest requests that the pod refused as full
-	pace        regions.Permille         // how much slower than the other pods it serves, for balancing; zero until known
-	inFlight    int
-	prefill     int // uncached prompt bytes of the starting streams
-	peerLoads   []peerLoad
-	passing     passingPlace
-	reported    report
-	outlier     verdict.OutlierState // the state of ejection and slow start, derived from request results
+	pod   *pod
+	model *model
 
-	model          *model
-	pendingRetries int              // failed requests being retried on another pod
-	why            string           // reason for the last ejection
-	plausiblePace  regions.Permille // the highest pace that may eject the pod as slow; see Lease.plausiblePace
-	loaded         bool             // a request sent now would find the model in memory; see loaded.go
-	slow           bool             // the last ejection was for latency
-	configured     int              // slots from discovery; 0 if unset
-	source         regions.SlotsSource
-	facts          regions.Facts
-	incarnation    *incarnation
-	versions       []int64 // the loaded versions of a Triton model; nil if unknown
-	context        int64   // the most tokens that a request may have; 0 if the pod does not say
-
-	wanted time.Time // when a request last found the backend full
-
-	rampsByWeight  bool // slow start lowers only the backend's weight, not its limit
-	estimator      capacity.Estimator
-	provenFor      regions.Fingerprint // the version of the model to which the proof applies
-	arrivals       capacity.Arrivals
-	refusesIdle    bool      // the pod last refused a request while it held none, and has served none since
-	fullUntil      time.Time // the pod gets no requests until then, because it refused one as full
-	doubt          gaugeDoubt
-	fewestStreams  fewestStreams
-	senderBacklog  senderBacklog
-	overduePassed  time.Time // when a stream last started ahead of overdue ones, which speaks against a queue
-	gauged         time.Time // when the engine last reported its queue
-	starting       []*Lease  // streams that await their first token
-	lastStarted    uint64    // Lease.order of the newest stream that has had its first token
-	endedUnstarted int       // requests that were claimed after the newest started stream, and have ended since
-	streaming      int       // running streams that have had their first token
-
-	wentDown time.Time // when the checks last found the server down
-	outages  uint32    // how often health checks have taken the pod out of rotation
-	cache    cache
-	stall    stall
-	failures failures
-	blamed   time.Time // when the pod last failed a request that another pod then served
-
-	slotless int // requests in flight that take no slot
-	claimed  uint64
-	ended    uint64
-	served   uint64
-	failed   uint64
-	record   balance.Record
-
-	claimedWhenAsked uint64 // the value of claimed when Pool.InUse last returned this model
+	discovery discovery    // pod.go: what discovery says about the backend
+	offer     offer        // eligible.go: which requests it can serve
+	checks    checks       // checks.go: its health checks
+	requests  requests     // load.go: this agent's requests
+	streams   streams      // streams.go: those of the requests that are streams
+	peers     peerLoads    // peers.go: the other agents' requests
+	group     *engineGroup // groups.go: the backends that share its engine's slots
+	rest      rest         // groups.go: whether ticks skip it
+	workers   *workers     // workers.go: nil unless the pod is a router
+	loaded    bool         // loading.go: a request that is sent now would find the model in memory
+	refusals  refusals     // refusal.go: the requests that the pod has refused as full
+	facts     facts        // facts.go: what the pod reports about itself
+	ejection  ejection     // ejection.go: outlier detection and slow start
+	size      sizing       // sizing.go: how many requests it gets
+	stall     stall        // stall.go: whether it makes progress
+	failures  failures     // health.go: its failures, as evidence about the model
+	cache     cache        // cache.go: its prefix cache
 }
 
-// model is the pool's state for one model: its backends, and the statistics that they share.
+// model is the pool's state for one model: its backends, and the parts that they share.
 type model struct {
-	name        regions.ModelName
-	selector    balance.Selector
-	backends    []*backend     // sorted by pod ID
-	versions    map[int64]bool // the versions that any backend has
-	awake       bool           // the next tick visits the model, which is in Pool.awake
-	hasRouters  bool           // one of the backends is or was a router with workers
-	hasReady    bool           // a pod that is not marked unready is in rotation, and has not stalled
-	connected   connected
-	senders     sender.Recent
-	parallel    int       // the most requests that a pod has been seen to run at once
-	lastBusy    time.Time // when a tick last found a pod at work; see Pool.LastBusy
-	arrivals    uint64
-	completions uint64
-	largest     requestSize // the largest prompt and output limit of any completed request
-	residence   balance.Mean[regions.Micros]
-	service     steadyService
-	ttft        balance.Mean[regions.Micros] // streamed responses only
-	first       balance.Mean[regions.Micros] // time to first byte of all responses
-	promptTTFT  balance.Mean[regions.Micros] // time to first token without queueing in the pod
-	promptBytes balance.Mean[int64]          // mean uncached prompt bytes of the streams in promptTTFT
-	generating  balance.Mean[regions.Micros] // time from the first token of a stream to its end
-	answerBytes balance.Mean[int64]          // mean size of the responses that are not streamed
-	baseline    baseline
-	retention   prefix.Retention // how long the pods' caches keep prompts, over all pods
-	speed       speed
-	seen        seenBlocks // where prompts were sent; zero until a prompt is recorded
-	health      health
-	guess       int // guessed maximum slots for pods or workers with no configured or reported value
-	found       int // the slots of the pod or worker that was last found full; 0 if none recently
-	foundAt     time.Time
-	plateau     int              // the running requests at which a pod last stayed despite a queue; 0 if none
-	median      regions.Permille // the median of the pods' paces when they were last compared
-	compared    int              // the number of pods whose paces were last compared
-	held        time.Time        // when a request last found no pod with room
-	loading     loading
-	fullSince   time.Time // when the pool became full; zero while a slot is free
+	name       regions.ModelName
+	selector   balance.Selector
+	backends   []*backend // sorted by pod ID
+	awake      bool       // groups.go: the next tick visits the model, which is in Pool.awake
+	hasReady   bool       // checks.go: a pod that is not marked unready is in rotation, and has not stalled
+	hasRouters bool       // workers.go: one of the backends is or was a router with workers
 
-	hash           conversations.Name // the hash of name, by which peers know the model
-	ledger         conversations.Ledger
-	ledgerPods     []conversations.Pod // the pods that were last passed to the ledger
-	ledgerUpdated  time.Time
-	countsContexts bool // conversations are tracked: the operator's setting allows it, and a pod may cache prompts
-	cacheSizes     []*cachesize.Estimate
+	offers     offers      // eligible.go: how the pods differ in what they can serve
+	traffic    traffic     // load.go: the requests and their senders
+	connected  connected   // choice.go: the pods with an idle connection
+	sizing     modelSizing // sizing.go: what one pod's size suggests for the others
+	podSize    podSize     // podsize.go: the size of a pod for autoscalers
+	latency    latency     // latency.go: mean latencies
+	speed      speed       // speed.go: the curve by which directors compare regions
+	comparison comparison  // ejection.go: the latest comparison of the pods
+	health     health      // health.go: whether the model is failing in this region
+	caches     modelCaches // cache.go: what the pods' caches have in common
+	ledger     ledger      // conversations.go: the cache memory that conversations need
+	loading    loading     // loading.go: loading the model on demand
+}
 
-	contextsDiffer bool // the backends do not all have the same context size
+// discovery is what discovery says about a backend.
+type discovery struct {
+	// listed is true while discovery lists the model on the pod. An unlisted backend is kept until its last request ends.
+	listed      bool
+	terminating bool
+	unready     bool // see backend.standsBy
+	slots       int  // the slots that the operator has configured; 0 if unset
+}
 
-	podSlots, podConfigured regions.MilliSlots // last result of Pool.PodSize
-	shownSize               regions.MilliSlots // the mean size of the pods that were last seen to be full
+// isStaying reports whether discovery lists the backend, and does not say that its pod is terminating.
+func (d *discovery) isStaying() bool { return d.listed && !d.terminating }
+
+// mark records how discovery has marked the pod in spec.
+func (d *discovery) mark(spec *regions.Pod) {
+	d.terminating, d.unready = spec.Terminating, spec.Unready
 }
 
 // update syncs the pod's backends with spec and reports whether anything changed. Backends that are missing from spec get no
@@ -178,9 +107,9 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 		kept[m.Name] = true
 	}
 	for _, b := range p.backends {
-		b.terminating, b.unready = spec.Terminating, spec.Unready
-		if b.listed && !kept[b.model.name] {
-			b.listed = false
+		b.discovery.mark(&spec)
+		if b.discovery.listed && !kept[b.model.name] {
+			b.discovery.listed = false
 			changed = true
 		}
 	}
@@ -188,45 +117,44 @@ func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regi
 		b := p.backend(m.Name)
 		of := find(m.Name)
 		if b == nil {
-			b = &backend{pod: p, group: new(engineGroup), model: of, terminating: spec.Terminating, unready: spec.Unready}
+			b = &backend{pod: p, group: new(engineGroup), model: of}
+			b.discovery.mark(&spec)
 			p.backends = append(p.backends, b)
 			p.byModel[m.Name] = b
 			b.model.addBackend(b)
 		}
-		if !b.listed {
-			// Discard state from before the backend was unlisted.
-			b.listed = true
-			b.probed = verdict.Checks{}
-			b.suspect = false
-			b.outlier = verdict.OutlierState{}
-			b.pace = 0
+		if !b.discovery.listed {
+			b.list(now)
 			changed = true
-			b.facts = regions.Facts{}
-			b.incarnation = new(incarnation)
-			b.reported = report{}
-			b.peerLoads = nil
-			b.workers = nil
-			b.emptyCache(now)
-			b.forgetLimits()
-			b.record.Forget()
 		}
-		before := b.slots
-		b.configured = m.Slots
+		before := b.size.Slots
+		b.discovery.slots = m.Slots
 		b.updateSlots(now, o)
-		changed = changed || b.slots != before
+		changed = changed || b.size.Slots != before
 	}
 	for _, b := range p.backends {
-		// A pod without an OpenAI port is assumed to have the KServe HTTP port.
-		b.ports = [...]bool{regions.HTTP: spec.HTTP.IsValid() || !spec.OpenAI.IsValid(), regions.GRPC: spec.GRPC.IsValid(), regions.OpenAI: spec.OpenAI.IsValid()}
+		b.offer.setPorts(&spec)
 	}
 	p.linkEngines()
 	return changed
 }
 
+// list marks the backend as listed by discovery, and discards its state from before it was unlisted.
+func (b *backend) list(now time.Time) {
+	b.discovery.listed = true
+	b.checks.forget()
+	b.ejection.reset()
+	b.facts = facts{incarnation: new(incarnation)}
+	b.peers.forgetAll()
+	b.workers = nil
+	b.cache.empty(now)
+	b.forgetLimits()
+}
+
 // unlist marks all of the pod's backends as removed by discovery.
 func (p *pod) unlist() {
 	for _, b := range p.backends {
-		b.listed = false
+		b.discovery.listed = false
 	}
 	p.wakeAll()
 }
@@ -238,7 +166,7 @@ func (p *pod) backend(name regions.ModelName) *backend { return p.byModel[name] 
 func (p *pod) sweep() bool {
 	before := len(p.backends)
 	p.backends = slices.DeleteFunc(p.backends, func(b *backend) bool {
-		ended := !b.listed && b.idle()
+		ended := !b.discovery.listed && b.requests.idle()
 		if ended {
 			delete(p.byModel, b.model.name)
 			b.group = &engineGroup{members: []*backend{b}, awake: []*backend{b}} // leases may outlive their backend
@@ -266,7 +194,7 @@ func (p *Pool) SetEngines(engines map[regions.PodID]string) {
 	p.mu.Lock()
 	for _, pod := range p.pods {
 		if name := engines[pod.id]; name != "" && name != pod.engine {
-			pod.setEngine(p.ticked, name, &p.options)
+			pod.setEngine(p.ticks.last, name, &p.options)
 		}
 		for _, b := range pod.backends {
 			b.model.loading.onDemand = b.model.loading.onDemand || pod.memory.onDemand

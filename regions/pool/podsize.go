@@ -11,6 +11,17 @@ import (
 // documented target for autoscalers, 0.7, so that an autoscaler neither adds nor removes pods.
 const steadyUse regions.Permille = 690
 
+// podSize is the size of one of a model's pods for autoscalers.
+type podSize struct {
+	fitting, configured regions.MilliSlots // the last result of Pool.PodSize
+	shown               regions.MilliSlots // the mean size of the pods that were last seen to be full
+}
+
+// restore sets the size at which an earlier process last saw the pods to be full.
+func (s *podSize) restore(shown regions.MilliSlots) { s.shown, s.fitting = shown, shown }
+
+func (s *podSize) forgetShown() { s.shown = 0 }
+
 // PodSize returns the size of one of the named model's pods for autoscalers, as two means over the pods in rotation.
 // fitting is how many requests an autoscaler should count for one pod, ignoring slow start. configured is the configured
 // maximum, or 0 unless every pod has one. If no pod is in rotation, PodSize returns its previous result, so that an
@@ -33,17 +44,17 @@ func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.Mill
 		if !b.state().Takes() {
 			continue
 		}
-		load.add(b, b.inFlight+b.reportedByPeers(p.ticked))
+		load.add(b, b.requests.inFlight+b.peers.inFlight(p.ticks.last))
 		// A pod that has had time to prove its load, and still holds more than twice its proof, is filling. Its slots,
 		// which are about twice the proof, therefore cap the result.
-		if hasHadTime := b.served > uint64(b.inFlight); hasHadTime || b.size.Basis != capacity.Guessed || b.pod.small {
-			limits.add(b, b.slots)
+		if hasHadTime := b.requests.served > uint64(b.requests.inFlight); hasHadTime || b.size.Basis != capacity.Guessed || b.pod.small {
+			limits.add(b, b.size.Slots)
 		}
-		if b.configured > 0 {
-			settings.add(b, b.configured)
+		if b.discovery.slots > 0 {
+			settings.add(b, b.discovery.slots)
 		}
-		stated = stated || b.configured > 0 || b.facts.Slots > 0
-		proof := b.proof(p.ticked, &p.options)
+		stated = stated || b.discovery.slots > 0 || b.facts.Slots > 0
+		proof := b.proof(p.ticks.last, &p.options)
 		if proof.Running > 0 {
 			proven.add(b, proof.Running)
 			mostProven = max(mostProven, proof.Running)
@@ -51,35 +62,35 @@ func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.Mill
 		if proof.Full {
 			full.add(b, proof.Running)
 		}
-		if b.estimator.Shown().Full {
+		if b.size.estimator.Shown().Full {
 			shown.add(b, proof.Running)
 		}
 	}
 	if load.pods == 0 {
-		return m.podSlots, m.podConfigured
+		return m.podSize.fitting, m.podSize.configured
 	}
-	m.podConfigured = 0
+	m.podSize.configured = 0
 	if settings.pods == load.pods {
-		m.podConfigured = settings.mean()
+		m.podSize.configured = settings.mean()
 	}
-	if isOutdated := shown.pods > 0 || proven.mean() > m.shownSize; isOutdated {
-		m.shownSize = shown.mean()
+	if isOutdated := shown.pods > 0 || proven.mean() > m.podSize.shown; isOutdated {
+		m.podSize.shown = shown.mean()
 	}
 	steady := load.mean() * regions.MilliSlots(regions.Whole) / regions.MilliSlots(steadyUse)
-	switch known := cmp.Or(full.mean(), m.shownSize); {
+	switch known := cmp.Or(full.mean(), m.podSize.shown); {
 	case known > 0:
-		m.podSlots = max(known, proven.mean())
+		m.podSize.fitting = max(known, proven.mean())
 	case limits.pods > 0:
-		m.podSlots = min(max(steady, proven.mean(), regions.Slots(1)), limits.mean())
+		m.podSize.fitting = min(max(steady, proven.mean(), regions.Slots(1)), limits.mean())
 	default:
-		m.podSlots = max(steady, proven.mean(), regions.Slots(1))
+		m.podSize.fitting = max(steady, proven.mean(), regions.Slots(1))
 	}
-	if hasMaximum := stated || m.plateau >= mostProven; !hasMaximum {
+	if hasMaximum := stated || m.sizing.plateau >= mostProven; !hasMaximum {
 		// A pod that reads a few long prompts seems full for some seconds, which would make the demand for pods jump. So
 		// count at least as many requests per pod as there are conversations that fit in its cache.
-		m.podSlots = max(m.podSlots, regions.Slots(m.ledger.TurnsPerPod(int(load.sum/regions.Slots(1)))))
+		m.podSize.fitting = max(m.podSize.fitting, regions.Slots(m.ledger.TurnsPerPod(int(load.sum/regions.Slots(1)))))
 	}
-	return m.podSlots, m.podConfigured
+	return m.podSize.fitting, m.podSize.configured
 }
 
 // meanPerPod averages a count over pods. A router counts as its share of its workers.

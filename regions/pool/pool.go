@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
@@ -24,35 +23,36 @@ type Pool struct {
 	changed chan struct{} // capacity 1
 	loaded  chan struct{} // capacity 1
 
-	lowShare atomic.Int64 // in permille; see SetLowShare
+	reserves reserves
 
-	mu             sync.Mutex // guards the fields below, including all pods and models
-	pods           map[regions.PodID]*pod
-	holders        map[prefix.Holder]*pod // the pods by the hash of their ID, which the prefix index and ledgers use
-	crowded        []*pod                 // the pods with so many models that the idle ones rest
-	leaving        []*pod                 // removed pods with requests in flight
-	models         map[regions.ModelName]*model
-	sorted         []*model                     // the models in order of name; set to nil on a change, never modified
-	awake          []*model                     // the models that the next tick visits
-	removed        map[regions.ModelName]*model // unregistered models that may still have requests in flight
-	reserves       map[regions.ModelName]*reserve
-	saved          savedProofs // restored proofs for pods and models that are not discovered yet
-	peers          []*peer
-	claims         uint64
-	turns          uint64  // the number of turns that this agent has added to the ledgers
-	leases         []Lease // preallocated leases that have not been handed out yet
-	ticked         time.Time
-	compared       time.Time
-	tickedAll      time.Time // when a tick last visited the resting models
-	rng            *rand.Rand
-	sharedTexts    prefix.SharedTexts
-	seen           seenTables
-	shortlist      []*backend          // scratch space: the backends to examine for a request
-	hints          prefix.Hints        // scratch space: the pods that may have a request's prompt cached
-	choice         podChoice           // scratch space for Claim
-	rankCandidates []balance.Candidate // scratch space for Claim
-	paces          []regions.Permille  // scratch space for compareLocked
-	residences     []regions.Permille  // scratch space for compareLocked
+	mu          sync.Mutex // guards the fields below, including all pods and models
+	pods        map[regions.PodID]*pod
+	holders     map[prefix.Holder]*pod // the pods by the hash of their ID, which the prefix index and ledgers use
+	crowded     []*pod                 // the pods with so many models that the idle ones rest
+	leaving     []*pod                 // removed pods with requests in flight
+	models      map[regions.ModelName]*model
+	sorted      []*model                     // the models in order of name; set to nil on a change, never modified
+	awake       []*model                     // the models that the next tick visits
+	removed     map[regions.ModelName]*model // unregistered models that may still have requests in flight
+	saved       savedProofs                  // restored proofs for pods and models that are not discovered yet
+	peers       []*peer
+	claims      uint64
+	turns       uint64  // the number of turns that this agent has added to the ledgers
+	leases      []Lease // preallocated leases that have not been handed out yet
+	ticks       ticks
+	rng         *rand.Rand
+	sharedTexts prefix.SharedTexts
+	seen        seenTables
+	scratch     scratch
+}
+
+// scratch holds buffers that a pool reuses to avoid allocations. Their contents mean nothing once the lock is released.
+type scratch struct {
+	shortlist           []*backend   // the backends to examine for a request
+	hints               prefix.Hints // the pods that may have a request's prompt cached
+	choice              podChoice
+	rankCandidates      []balance.Candidate
+	paces, serviceTimes []regions.Permille // of the pods that compareLocked compares
 }
 
 // New returns a pool without pods.
@@ -68,7 +68,7 @@ func New(o Options) *Pool {
 		pods:     map[regions.PodID]*pod{},
 		models:   map[regions.ModelName]*model{},
 		removed:  map[regions.ModelName]*model{},
-		reserves: map[regions.ModelName]*reserve{},
+		reserves: reserves{byModel: map[regions.ModelName]*reserve{}},
 		rng:      rand.New(rand.NewPCG(o.Seed, 0)),
 	}
 	for _, name := range o.Models {
@@ -159,7 +159,7 @@ func (p *Pool) backendLocked(id regions.PodID, name regions.ModelName) *backend 
 	if current == nil {
 		return nil
 	}
-	if b := current.backend(name); b != nil && b.listed {
+	if b := current.backend(name); b != nil && b.discovery.listed {
 		return b
 	}
 	return nil
@@ -171,8 +171,8 @@ func (p *Pool) modelLocked(name regions.ModelName) *model {
 	if m == nil {
 		m = p.removed[name]
 		if m == nil {
-			m = &model{name: name, hash: conversations.NameOf(name), selector: p.options.Selector(name)}
-			p.reserves[name] = &reserve{}
+			m = &model{name: name, selector: p.options.Selector(name), ledger: ledger{model: conversations.NameOf(name)}}
+			p.reserves.byModel[name] = &reserve{}
 		}
 		delete(p.removed, name)
 		p.models[name] = m
@@ -194,7 +194,7 @@ func (p *Pool) AddModel(name regions.ModelName, selector balance.Selector) {
 // normally.
 func (p *Pool) RemoveModel(name regions.ModelName) {
 	p.mu.Lock()
-	if m := p.models[name]; m != nil && !slices.ContainsFunc(m.backends, func(b *backend) bool { return b.listed }) {
+	if m := p.models[name]; m != nil && !slices.ContainsFunc(m.backends, func(b *backend) bool { return b.discovery.listed }) {
 		delete(p.models, name)
 		p.removed[name] = m
 		p.sorted = nil
@@ -205,7 +205,7 @@ func (p *Pool) RemoveModel(name regions.ModelName) {
 	for gone, m := range p.removed {
 		if len(m.backends) == 0 {
 			delete(p.removed, gone)
-			delete(p.reserves, gone)
+			delete(p.reserves.byModel, gone)
 		}
 	}
 	p.mu.Unlock()
@@ -227,13 +227,28 @@ const (
 	// maxTick is the most time that one tick adds to a pod's silence. A longer gap between ticks means that this process
 	// was paused, and so could not have read the pod's output.
 	maxTick = 500 * time.Millisecond
-
-	// ShareEvery is the interval at which an agent sends changing [Pool.Loads] to the other agents of its region.
-	// With ten busy agents, each sends each peer 20 packets of 1 KB per second (1.8 MB/s in total) and verifies
-	// 180 signatures per second (1% of a core). A longer interval costs accuracy: until the next report, an
-	// agent does not see its peers' new requests and may overfill a pod.
-	ShareEvery = 50 * time.Millisecond
 )
+
+// ticks records when the periodic parts of a tick last ran.
+type ticks struct {
+	last       time.Time
+	compared   time.Time // when a tick last compared the pods' latencies
+	visitedAll time.Time // when a tick last visited the resting models
+}
+
+// begin records a tick at now. It returns the time that the tick accounts for, whether the tick compares the pods'
+// latencies, and whether it also visits the resting models.
+func (t *ticks) begin(now time.Time) (passed time.Duration, compare, all bool) {
+	passed = min(now.Sub(t.last), maxTick)
+	t.last = now
+	if compare = now.Sub(t.compared) >= compareEvery; compare {
+		t.compared = now
+	}
+	if all = compare && now.Sub(t.visitedAll) >= restingEvery; all {
+		t.visitedAll = now
+	}
+	return passed, compare, all
+}
 
 // Tick advances slow start, ends expired ejections, drops peers that have stopped reporting, and wakes queued requests
 // through [Options.OnFree]. Call it about every 100 ms, unless the queues are polled. Claim, Canaries and Models do the same
@@ -248,21 +263,12 @@ func (p *Pool) Tick(now time.Time) {
 // tickLocked runs a tick, unless the last one was less than TickEvery ago. A tick expires peers and ejections, advances slow
 // start, looks for stalls and compares the pods' latencies.
 func (p *Pool) tickLocked(now time.Time) {
-	if now.Sub(p.ticked) < TickEvery {
+	if now.Sub(p.ticks.last) < TickEvery {
 		return
 	}
-	passed := min(now.Sub(p.ticked), maxTick)
-	p.ticked = now
+	passed, compare, all := p.ticks.begin(now)
 	p.forgetLocked(func(x *peer) bool { return now.Sub(x.at) >= goneAfter })
-	compare := now.Sub(p.compared) >= compareEvery
-	if compare {
-		p.compared = now
-	}
 	changed := false
-	all := compare && now.Sub(p.tickedAll) >= restingEvery
-	if all {
-		p.tickedAll = now
-	}
 	p.settleLocked(now, all)
 	for _, m := range p.dueLocked(all) {
 		if compare {
@@ -271,8 +277,8 @@ func (p *Pool) tickLocked(now time.Time) {
 		for _, b := range m.backends {
 			old := b.state()
 			b.sampleOutput(now)
-			if b.outlier.Pod() != regions.PodReady { // time changes nothing for a ready pod
-				b.step(now, verdict.EventTick, &p.options)
+			if b.ejection.state.Pod() != regions.PodReady { // time changes nothing for a ready pod
+				b.stepOutlier(now, verdict.EventTick, &p.options)
 			}
 			changed = changed || b.state() != old
 		}
@@ -314,7 +320,7 @@ func (p *Pool) notifyAllFree() {
 	}
 }
 
-// notifyAwakeFree calls OnFree for the awake models, which are the only ones that may have requests waiting (see rest.go).
+// notifyAwakeFree calls OnFree for the awake models, which are the only ones that may have requests waiting (see groups.go).
 func (p *Pool) notifyAwakeFree() {
 	p.mu.Lock()
 	names := make([]regions.ModelName, len(p.awake))

@@ -123,7 +123,7 @@ func (rs *ranks) areNamed(now time.Time) bool {
 // to have cached. server is b's description as a candidate.
 func (p *Pool) chooseRankLocked(now time.Time, b *backend, req *regions.Request, server *balance.Candidate) (chosen *rank, cached int) {
 	rs := b.pod.ranks
-	candidates := p.rankCandidates[:0]
+	candidates := p.scratch.rankCandidates[:0]
 	longest := 0
 	for _, r := range rs.all {
 		r.match = prefix.Match{}
@@ -143,7 +143,7 @@ func (p *Pool) chooseRankLocked(now time.Time, b *backend, req *regions.Request,
 		c.Continues = r.match.Continues
 		candidates = append(candidates, c)
 	}
-	p.rankCandidates = candidates
+	p.scratch.rankCandidates = candidates
 	var selector balance.Selector = balance.CacheAware{}
 	if byKey, ok := b.model.selector.(balance.Hash); ok {
 		selector = byKey
@@ -172,18 +172,36 @@ func (rs *ranks) candidate(now time.Time, r *rank, server *balance.Candidate) ba
 	}
 }
 
+// leaseRank is the rank of a data-parallel server on which a lease's request runs.
+type leaseRank struct {
+	chosen *rank // nil if the request names no rank
+	of     *ranks
+}
+
+// endPrefill removes a stream's uncached prompt bytes from what the rank has yet to read.
+func (r *leaseRank) endPrefill(uncached int) {
+	if r.chosen != nil {
+		r.chosen.prefill -= uncached
+	}
+}
+
+func (r *leaseRank) release() {
+	if r.chosen != nil {
+		r.chosen.inFlight--
+	}
+}
+
 // occupyRank counts the lease's request on a rank of its pod.
 func (l *Lease) occupyRank(now time.Time, r *rank, req *regions.Request) {
-	l.ranks = l.backend.pod.ranks
-	l.rank = r
+	l.rank = leaseRank{chosen: r, of: l.backend.pod.ranks}
 	r.inFlight++
-	r.prefill += l.uncached
+	r.prefill += l.stream.uncached
 	if req.Streams { // the other agents do not report the ranks of their streams
-		l.work = r.prefill + l.backend.backlogOfPeers(now)/l.ranks.count()
+		l.stream.work = r.prefill + l.backend.peers.backlog(now)/l.rank.of.count()
 	}
 	r.lastClaim = l.pool.claims
-	if l.forecast != nil {
-		l.forecast.Match = r.match
+	if l.prompt.forecast != nil {
+		l.prompt.forecast.Match = r.match
 		l.pool.options.Prefixes.Add(now, r.holder, req)
 		r.recent.Add(now, r.match, prefix.Bytes(len(req.Prefix)))
 	}
@@ -192,10 +210,10 @@ func (l *Lease) occupyRank(now time.Time, r *rank, req *regions.Request) {
 // Rank returns the number of the data-parallel rank that the request should name. isChosen is false if the request should
 // name none, and leave the choice to the pod.
 func (l *Lease) Rank() (number int, isChosen bool) {
-	if l.rank == nil {
+	if l.rank.chosen == nil {
 		return 0, false
 	}
-	return l.rank.number, true
+	return l.rank.chosen.number, true
 }
 
 // RanksWork reports whether the lease has a rank, and its pod is known to accept requests that name a rank. Until that is
@@ -203,18 +221,18 @@ func (l *Lease) Rank() (number int, isChosen bool) {
 func (l *Lease) RanksWork() bool {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
-	return l.rank != nil && l.ranks.accepted
+	return l.rank.chosen != nil && l.rank.of.accepted
 }
 
 // JudgeRank records whether the pod has accepted the lease's rank. After a refusal, the pod chooses its ranks itself for five minutes.
 func (l *Lease) JudgeRank(now time.Time, isAccepted bool) {
-	if l.rank == nil {
+	if l.rank.chosen == nil {
 		return
 	}
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
-	l.ranks.accepted = isAccepted
+	l.rank.of.accepted = isAccepted
 	if !isAccepted {
-		l.ranks.refusedAt = now
+		l.rank.of.refusedAt = now
 	}
 }

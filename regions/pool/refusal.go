@@ -25,48 +25,81 @@ type refused struct {
 	limit capacity.Limit // the pod's load at which this sender gets no slot
 }
 
-// recordRefusal records that the pod refused a request as full. by is the request's sender, and held is the number of other
-// requests that the pod held. The pod's limit falls to held, for that sender alone or, if enough senders were refused, for
-// all. If held is 0, the number of requests cannot be the cause, so no limit falls and only a pause follows.
-func (b *backend) recordRefusal(now time.Time, by sender.ID, held int, o *Options) {
-	others := slices.DeleteFunc(b.refused, func(r refused) bool { return r.by == by || now.Sub(r.at) >= evidenceFor })
+// refusals holds the requests that a pod has recently refused as full.
+type refusals struct {
+	bySender    []refused // each sender's latest, oldest first
+	pausedUntil time.Time // the pod gets no requests until then
+	whileIdle   bool      // the pod last refused a request while it held none, and has served none since
+}
+
+// add records that the pod refused a request of the sender by while it held that many other requests. senders is the number
+// of the model's recent senders. If enough of them were refused, add returns the load to which the pod's limit falls for
+// all. Otherwise it lowers the limit of this sender alone, and returns 0. If held is 0, the number of requests cannot be the
+// cause, so only a pause follows.
+func (rs *refusals) add(now time.Time, by sender.ID, held, senders int) (agreed int) {
+	others := slices.DeleteFunc(rs.bySender, func(r refused) bool { return r.by == by || now.Sub(r.at) >= evidenceFor })
 	others = others[max(0, len(others)-sender.Few):]
 	own := refused{by: by, at: now, held: held, alone: true}
-	if len(others) >= sender.Doubted(b.model.senders.Since(now.Add(-evidenceFor))) {
-		agreed := own.held // the highest load at which any of these senders was refused
+	if len(others) >= sender.Doubted(senders) {
+		agreed = own.held // the highest load at which any of these senders was refused
 		for _, r := range others {
 			agreed = max(agreed, r.held)
 		}
 		own.alone = own.held < agreed
-		if agreed > 0 {
-			b.estimator.Refusals = b.estimator.Refusals.Refused(agreed, now)
-			b.updateSlots(now, o)
-		}
 	}
 	if !own.alone {
-		b.fullUntil = now.Add(refusalPause)
+		rs.pausedUntil = now.Add(refusalPause)
 	} else if own.held > 0 {
 		own.limit = own.limit.Refused(own.held, now)
 	}
-	b.refusesIdle = own.held == 0
-	b.refused = slices.Concat(others, []refused{own})
+	rs.whileIdle = own.held == 0
+	rs.bySender = slices.Concat(others, []refused{own})
+	return agreed
 }
 
-// limits reports whether r, a request that the pod refused as full, may still leave its sender less room than other senders.
-func (b *backend) limits(r refused) bool {
-	mayBePaused := r.alone && b.refusesIdle
-	return mayBePaused || r.limit.Slots(b.size.Admits) < b.size.Admits
+// isPaused reports whether the pod gets no requests from any sender, because it has just refused one.
+func (rs *refusals) isPaused(now time.Time) bool { return now.Before(rs.pausedUntil) }
+
+// endPause records that the pod has served a request.
+func (rs *refusals) endPause() { rs.pausedUntil, rs.whileIdle = time.Time{}, false }
+
+// forget drops the limits of single senders.
+func (rs *refusals) forget() { rs.bySender, rs.whileIdle = nil, false }
+
+// limits reports whether r may still leave its sender less room than other senders, whose limit is admits.
+func (rs *refusals) limits(r *refused, admits int) bool {
+	mayBePaused := r.alone && rs.whileIdle
+	return mayBePaused || r.limit.Slots(admits) < admits
+}
+
+// raiseLimits gradually raises the limits of single senders. load is the pod's present load.
+func (rs *refusals) raiseLimits(now time.Time, load int) {
+	rs.whileIdle = rs.whileIdle && now.Sub(rs.bySender[len(rs.bySender)-1].at) < refusalPause+evidenceFor
+	for i, r := range rs.bySender {
+		rs.bySender[i].limit, _ = r.limit.Recover(load, now)
+	}
+}
+
+// recordRefusal records that the pod refused a request as full. by is the request's sender, and held is the number of other
+// requests that the pod held. The pod's limit falls to held, for that sender alone or, if enough senders were refused, for all.
+func (b *backend) recordRefusal(now time.Time, by sender.ID, held int, o *Options) {
+	if agreed := b.refusals.add(now, by, held, b.model.traffic.recentSenders(now)); agreed > 0 {
+		b.size.estimator.Refusals = b.size.estimator.Refusals.Refused(agreed, now)
+		b.updateSlots(now, o)
+	}
 }
 
 // limitsSender reports whether any sender may have less room on the pod than the others, because of a refusal.
-func (b *backend) limitsSender() bool { return slices.ContainsFunc(b.refused, b.limits) }
+func (b *backend) limitsSender() bool {
+	return slices.ContainsFunc(b.refusals.bySender, func(r refused) bool { return b.refusals.limits(&r, b.size.Admits) })
+}
 
 // refuses reports whether the pod has no room for one sender, given as by, because of a limit or pause that applies only to
 // that sender.
 func (b *backend) refuses(now time.Time, by sender.ID) bool {
-	for _, r := range b.refused {
-		if r.by == by && b.limits(r) {
-			paused := b.refusesIdle && now.Sub(r.at) < refusalPause
+	for _, r := range b.refusals.bySender {
+		if r.by == by && b.refusals.limits(&r, b.size.Admits) {
+			paused := b.refusals.whileIdle && now.Sub(r.at) < refusalPause
 			return paused || b.load(now) >= r.limit.Slots(b.size.Admits)
 		}
 	}
@@ -75,14 +108,12 @@ func (b *backend) refuses(now time.Time, by sender.ID) bool {
 
 // recoverFromRefusal gradually raises the limits that were lowered because the pod refused requests as full.
 func (b *backend) recoverFromRefusal(now time.Time) {
-	if len(b.refused) == 0 {
+	if len(b.refusals.bySender) == 0 {
 		return
 	}
-	b.refusesIdle = b.refusesIdle && now.Sub(b.refused[len(b.refused)-1].at) < refusalPause+evidenceFor
-	for i, r := range b.refused {
-		b.refused[i].limit, _ = r.limit.Recover(b.load(now), now)
-	}
-	b.estimator.Refusals, _ = b.estimator.Refusals.Recover(b.load(now), now)
+	load := b.load(now)
+	b.refusals.raiseLimits(now, load)
+	b.size.estimator.Refusals, _ = b.size.estimator.Refusals.Recover(load, now)
 }
 
 // Full records that the pod refused the request because it is full. Call it before [Lease.Done], which then lowers the pod's
@@ -92,5 +123,5 @@ func (b *backend) recoverFromRefusal(now time.Time) {
 func (l *Lease) Full() {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
-	l.full = true
+	l.state.full = true
 }

@@ -2,6 +2,7 @@ package pool
 
 import (
 	"cmp"
+	"sync/atomic"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -24,22 +25,31 @@ type reserve struct {
 	lowInFlight      int
 }
 
+// reserves holds the reserve of each model.
+type reserves struct {
+	lowShare atomic.Int64                   // in permille; see Pool.SetLowShare
+	byModel  map[regions.ModelName]*reserve // guarded by the pool's lock
+}
+
 // SetLowShare sets the share of a pod's capacity up to which requests of low priority may start on the pod, while the model
 // also gets requests of a higher priority. Zero selects three quarters. With [regions.Whole], no slots are kept free, and
 // requests of low priority are counted like all others.
 func (p *Pool) SetLowShare(share regions.Permille) {
-	p.lowShare.Store(int64(share))
+	p.reserves.lowShare.Store(int64(share))
 }
 
-func (p *Pool) currentLowShare() regions.Permille {
-	return cmp.Or(regions.Permille(p.lowShare.Load()), defaultLowShare)
+// share returns the share of a pod's capacity up to which requests of low priority may start.
+func (rs *reserves) share() regions.Permille {
+	return cmp.Or(regions.Permille(rs.lowShare.Load()), defaultLowShare)
+}
+
+func (rs *reserves) yields(class regions.Class) bool {
+	return class < regions.ClassNormal && rs.share() < regions.Whole
 }
 
 // Yields reports whether requests of the given class take only spare capacity, and so are left out of the load by which
 // directors plan.
-func (p *Pool) Yields(class regions.Class) bool {
-	return class < regions.ClassNormal && p.currentLowShare() < regions.Whole
-}
+func (p *Pool) Yields(class regions.Class) bool { return p.reserves.yields(class) }
 
 // ShareReserves makes this agent keep slots from requests of low priority for each model for which any agent in region does
 // so. That is needed because a batch job and interactive users may reach different agents. Call it with every status. region
@@ -52,7 +62,7 @@ func (p *Pool) ShareReserves(now time.Time, region *regions.Region) {
 	defer p.mu.Unlock()
 	for i := range region.Models {
 		status := &region.Models[i]
-		if r := p.reserves[status.Name]; r != nil && status.Reserves {
+		if r := p.reserves.byModel[status.Name]; r != nil && status.Reserves {
 			r.peerUntil = now.Add(peerReserveFor)
 		}
 	}
@@ -71,44 +81,37 @@ func (p *Pool) AddLowQueued(models []regions.ModelStatus, low map[regions.ModelN
 	}
 }
 
-// renewReserveLocked makes req's model keep some slots from requests of low priority for another reserveFor, if req needs a
+// renew makes req's model keep some slots from requests of low priority for another reserveFor, if req needs a
 // slot and has more than low priority.
-func (p *Pool) renewReserveLocked(now time.Time, req *regions.Request) {
+func (rs *reserves) renew(now time.Time, req *regions.Request) {
 	if req.Class >= regions.ClassNormal && !req.Aside {
-		p.reserves[req.Model].until = now.Add(reserveFor)
+		rs.byModel[req.Model].until = now.Add(reserveFor)
 	}
 }
 
-// restrainsLocked reports whether req must leave some slots free, because it has low priority and its model has recently had
+// restrains reports whether req must leave some slots free, because it has low priority and its model has recently had
 // requests of a higher priority. A request that resumes a stream, or whose state is on a pod, is exempt, because it belongs
 // to work that has already been admitted.
-func (p *Pool) restrainsLocked(now time.Time, req *regions.Request) bool {
-	if !p.Yields(req.Class) || req.UsesReserve || req.Same != (regions.Fingerprint{}) || Pinned(*req) {
+func (rs *reserves) restrains(now time.Time, req *regions.Request) bool {
+	if !rs.yields(req.Class) || req.UsesReserve || req.Same != (regions.Fingerprint{}) || Pinned(*req) {
 		return false
 	}
-	r := p.reserves[req.Model]
+	r := rs.byModel[req.Model]
 	return now.Before(r.until) || now.Before(r.peerUntil)
 }
 
 // isReservedLocked reports whether b's remaining free slots are reserved for higher priorities, so that req may not take one. If
 // this agent has no request of low priority running for the model, req may take any slot, so that a batch job never starves.
 func (p *Pool) isReservedLocked(now time.Time, b *backend, req *regions.Request) bool {
-	if !p.restrainsLocked(now, req) {
+	if !p.reserves.restrains(now, req) {
 		return false
 	}
-	r := p.reserves[req.Model]
-	return r.lowInFlight > 0 && b.load(now)+b.unreportedByPeers(now) >= p.lowLimitLocked(now, b)
+	r := p.reserves.byModel[req.Model]
+	return r.lowInFlight > 0 && b.expectedLoad(now) >= p.lowLimitLocked(now, b)
 }
 
 // lowLimitLocked returns the load at which b gets no more requests of low priority.
 func (p *Pool) lowLimitLocked(now time.Time, b *backend) int {
 	given, _ := b.given(now, &p.options)
-	return max(1, b.estimator.Share(now, given, b.size, p.currentLowShare())*b.open()/b.slots)
-}
-
-// countLow adds by to the number of slots that the model's requests of low priority hold, if the lease is for such a request.
-func (l *Lease) countLow(by int) {
-	if l.low != nil {
-		l.low.lowInFlight += by
-	}
+	return max(1, b.size.estimator.Share(now, given, b.size.Size, p.reserves.share())*b.open()/b.size.Slots)
 }

@@ -58,7 +58,7 @@ func TestRestingChangesNoSum(t *testing.T) {
 		}
 		pod := p.pods["p"]
 		s := pod.backend(nthModel(rng.IntN(models)))
-		if len(slices.Collect(pod.eachAwake)) < models/2 {
+		if len(slices.Collect(pod.groups.eachAwake)) < models/2 {
 			rested++
 		}
 		got, _ := s.candidate(now, s.open())
@@ -94,7 +94,7 @@ func TestRequestVisitsOnlyModelsInUse(t *testing.T) {
 	p.Tick(now.Add(time.Second))
 	freed = nil
 	first.Done(now.Add(time.Second), regions.Outcome{End: regions.EndServed})
-	awake := len(slices.Collect(p.pods["p"].eachAwake))
+	awake := len(slices.Collect(p.pods["p"].groups.eachAwake))
 	if !slices.Equal(freed, []regions.ModelName{"m2", "m1"}) || len(p.awake) != 2 || awake != 2 {
 		t.Errorf("freed %v, with %d models and %d backends awake", freed, len(p.awake), awake)
 	}

@@ -57,12 +57,12 @@ func (p *Pool) listProofs() (all []savedProof) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.sortedModelsLocked() {
-		if m.shownSize > 0 {
-			all = append(all, savedProof{Model: m.name, Running: int(m.shownSize / regions.Slots(1)), Full: true})
+		if m.podSize.shown > 0 {
+			all = append(all, savedProof{Model: m.name, Running: int(m.podSize.shown / regions.Slots(1)), Full: true})
 		}
 		for _, b := range m.backends {
-			if proof := b.estimator.Shown(); proof.Running > 1 || proof.Full {
-				all = append(all, savedProof{m.name, b.pod.id, b.provenFor.Version, b.provenFor.ConfigHash, proof.Running, proof.Full})
+			if proof := b.size.estimator.Shown(); proof.Running > 1 || proof.Full {
+				all = append(all, savedProof{m.name, b.pod.id, b.size.provenFor.Version, b.size.provenFor.ConfigHash, proof.Running, proof.Full})
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func (p *Pool) listCaches() (all []savedCache) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.sortedModelsLocked() {
-		for _, size := range m.cacheSizes {
+		for _, size := range m.caches.sizes {
 			if size.Proven > 0 || size.Limit > 0 {
 				all = append(all, savedCache{m.name, size.Shown})
 			}
@@ -113,27 +113,26 @@ func (p *Pool) applySavedLocked(now time.Time) {
 	p.saved.Caches = slices.DeleteFunc(p.saved.Caches, func(saved savedCache) (applied bool) {
 		m := p.models[saved.Model]
 		if m != nil {
-			m.cacheSizeFor(saved.Reported).Shown = saved.Shown
+			m.caches.sizeFor(saved.Reported).Shown = saved.Shown
 		}
 		return m != nil
 	})
 	p.saved.Proofs = slices.DeleteFunc(p.saved.Proofs, func(saved savedProof) (applied bool) {
 		if m := p.models[saved.Model]; m != nil && saved.Pod == "" {
-			m.shownSize = regions.Slots(saved.Running)
-			m.podSlots = m.shownSize
+			m.podSize.restore(regions.Slots(saved.Running))
 			return true
 		}
 		b := p.backendLocked(saved.Pod, saved.Model)
 		if b != nil {
-			b.provenFor = regions.Fingerprint{Version: saved.Version, ConfigHash: saved.Config}
-			b.estimator.Restore(now, capacity.Proof{Running: saved.Running, Full: saved.Full})
+			of := regions.Fingerprint{Version: saved.Version, ConfigHash: saved.Config}
+			b.size.restore(now, capacity.Proof{Running: saved.Running, Full: saved.Full}, of)
 			b.updateSlots(now, &p.options)
 		}
 		return b != nil
 	})
 }
 
-// This file lets "rhumb restart" copy what a pool knows of the pods' caches to the process that replaces it.
+// The rest of this file lets "rhumb restart" copy what a pool knows of the pods' caches to the process that replaces it.
 
 // PodCache describes the prefix cache of one model on one pod.
 type PodCache struct {
@@ -181,7 +180,7 @@ func (p *Pool) AllContexts(now time.Time) (report []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.sortedModelsLocked() {
-		report = m.ledger.AppendSnapshot(report, now, m.hash)
+		report = m.ledger.AppendSnapshot(report, now, m.ledger.model)
 	}
 	return report
 }
@@ -198,5 +197,5 @@ func (b *backend) hasLostCache(filledBy regions.Fingerprint) bool {
 	var unknown regions.Fingerprint
 	current := b.facts.Fingerprint
 	hasOtherModel := current != unknown && filledBy != unknown && current != filledBy
-	return b.outages > 0 || hasOtherModel
+	return b.checks.outages > 0 || hasOtherModel
 }

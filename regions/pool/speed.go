@@ -67,27 +67,27 @@ type speed struct {
 	slowSince time.Time         // when the current slowdown began, or zero
 
 	delays   sender.Log[float64] // the TTFT of recent streams, as multiples of the usual curve
-	atypical []sender.ID         // unusually slow or fast senders, whose streams are not sampled; see atypical.go
+	atypical []sender.ID         // unusually slow or fast senders, whose streams are not sampled; see atypicalSenders
 }
 
 // sampleSpeed adds the time that the lease's stream has waited for its first token to the model's speed samples, at most
 // once for each stream. It skips streams that may be queued inside their pod.
 func (l *Lease) sampleSpeed(now time.Time, waited regions.Micros) {
 	s := &l.backend.model.speed
-	if l.sampled || l.unseen == 0 || l.mayBeQueued() {
+	if l.stream.sampled || l.prompt.unseen == 0 || l.mayBeQueued() {
 		return
 	}
-	sample := regions.TTFTPoint{Bytes: uint32(min(l.unseen, math.MaxInt32)), TTFT: waited}
+	sample := regions.TTFTPoint{Bytes: uint32(min(l.prompt.unseen, math.MaxInt32)), TTFT: waited}
 	// The time that the pod spent on other streams' prompts says nothing about its speed, and is left out. Any delay beyond
 	// what those prompts can explain does count.
-	sample.TTFT = max(l.ownShare(waited), waited-l.mostForOthers(sample))
+	sample.TTFT = max(l.stream.ownShare(waited), waited-l.mostForOthers(sample))
 	s.delays.Add(now, l.by, relativeDelay(sample, &s.usual))
 	// A short prompt's time is mostly overhead, which streams do not share. Leaving time out can therefore feign a faster pod.
 	seemsTooFast := sample.TTFT < waited && deviation(sample, &s.usual) < 0
-	if seemsTooFast || !l.typical() || now.Sub(s.sampled) < speedSampleEvery {
+	if seemsTooFast || !l.isTypical() || now.Sub(s.sampled) < speedSampleEvery {
 		return
 	}
-	l.sampled = true
+	l.stream.sampled = true
 	s.sampled = now
 	s.fresh = true
 	s.samples = append(s.samples, sample)
@@ -101,17 +101,17 @@ func (l *Lease) sampleSpeed(now time.Time, waited regions.Micros) {
 func (l *Lease) mostForOthers(sample regions.TTFTPoint) regions.Micros {
 	alone := regions.TTFTCurve{sample}
 	_, usual := alone.Versus(&l.backend.model.speed.usual)
-	if usual == 0 || l.uncached == 0 {
+	if usual == 0 || l.stream.uncached == 0 {
 		return sample.TTFT
 	}
-	return regions.Micros(othersMargin * float64(usual) * float64(l.work-l.uncached) / float64(l.uncached))
+	return regions.Micros(othersMargin * float64(usual) * float64(l.stream.work-l.stream.uncached) / float64(l.stream.uncached))
 }
 
 // sampleLateStreams takes a speed sample from each stream that is still waiting for a late first token; see lateToken.
 func (m *model) sampleLateStreams(now time.Time) {
 	for _, b := range m.backends {
-		for _, l := range b.starting {
-			if waited := now.Sub(l.claimedAt); !b.stall.stalled && waited >= max(lateToken, m.firstTokenDue(l.mostWork)) {
+		for _, l := range b.streams.starting {
+			if waited := now.Sub(l.arrival.at); !b.stall.stalled && waited >= max(lateToken, m.latency.firstTokenDue(l.stream.mostWork)) {
 				l.sampleSpeed(now, regions.MicrosOf(waited))
 			}
 		}
@@ -342,6 +342,6 @@ func mean(values []float64) float64 {
 	return sum / float64(len(values))
 }
 
-// typical reports whether the lease's time to first token counts in the model's statistics. It does not if the sender's
+// isTypical reports whether the lease's time to first token counts in the model's statistics. It does not if the sender's
 // requests are clearly slower or faster than those of other senders.
-func (l *Lease) typical() bool { return !slices.Contains(l.backend.model.speed.atypical, l.by) }
+func (l *Lease) isTypical() bool { return !slices.Contains(l.backend.model.speed.atypical, l.by) }

@@ -8,7 +8,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
-	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 const (
@@ -54,9 +53,7 @@ type stall struct {
 	hung bool
 	// largestPrompt is the most prompt bytes that the pod was given to read at once, since it last had no prompt to read.
 	largestPrompt int
-	checking      bool      // a canary for this pod is running
-	nextCanary    time.Time // the earliest time for the next canary
-	timedOut      time.Time // when a canary last got no response
+	canary        podCanary
 	// readingUntil is when the pod should have read the prompts that it got before it fell under suspicion.
 	readingUntil time.Time
 	// readUpTo is the time at which the newest stream that has had output was sent. The pod has read all earlier prompts.
@@ -67,6 +64,83 @@ type stall struct {
 	slots   int            // the backend's slots when the silence began
 	limit   capacity.Limit // the limit from the pod's queue when the silence began; restored after a stall
 	proof   capacity.Proof
+}
+
+// hasNewOutput reports whether the pod has sent output that no tick has processed yet.
+func (st *stall) hasNewOutput() bool { return st.fresh || st.progress.isMarked() }
+
+// missedCanary reports whether a canary has timed out since the pod's last output.
+func (st *stall) missedCanary() bool { return st.canary.timedOut.After(st.lastOutput) }
+
+// recordRead records that the pod has read all the prompts that were sent up to the time sent.
+func (st *stall) recordRead(sent time.Time) { st.readUpTo = sent }
+
+// saveEstimate saves the parts of e that a stall would distort, for endSilence to restore.
+func (st *stall) saveEstimate(e *capacity.Estimator) { st.limit, st.proof = e.Queue, e.Shown() }
+
+// endSilence clears the suspicion of a stall. If the pod was stalled, it restores e, the estimate of the pod's size, because
+// the queue that a stall causes says nothing about that size.
+func (st *stall) endSilence(e *capacity.Estimator) {
+	if st.stalled {
+		e.Queue = st.limit
+		e.Restore(st.stalledAt, st.proof)
+	}
+	st.silent = 0
+	st.stalled = false
+}
+
+// modelStalls tracks the stalls among a model's pods.
+type modelStalls struct {
+	takingPods  int  // pods in rotation, as of the last tick
+	stalledPods int  // those of them that are stalled
+	silent      bool // the model as a whole seemed stalled at the last tick
+	// newStalls counts the pods that were found stalled since lastStart, which is when any pod last began a response.
+	newStalls   int
+	lastStart   time.Time
+	stallSeen   time.Time // when this agent last found a pod stalled
+	silenceSeen time.Time // when any agent of the region last found the model silent
+}
+
+func (s *modelStalls) recordStart(now time.Time) { s.newStalls, s.lastStart = 0, now }
+
+func (s *modelStalls) recordSilence(now time.Time) { s.silenceSeen = now }
+
+func (s *modelStalls) recordStall(now time.Time) {
+	s.stalledPods++
+	s.newStalls++
+	s.stallSeen = now
+}
+
+// updateSilent decides whether the model as a whole seems stalled, and reports whether that has changed. It does if all its
+// pods in rotation are stalled, or if two pods have stalled with no pod beginning a response since. The second rule spares a
+// region with little traffic from losing one request to each pod before the stall is noticed.
+func (s *modelStalls) updateSilent() (changed bool) {
+	was := s.silent
+	s.silent = s.stalledPods > 0 && s.stalledPods >= s.takingPods || min(s.stalledPods, s.newStalls) >= 2
+	return s.silent != was
+}
+
+// countStallsLocked updates the silence of each of m's pods, and counts those in rotation that are stalled. It reports whether
+// any of those is failing. passed is the time since the previous tick.
+func (p *Pool) countStallsLocked(now time.Time, m *model, passed time.Duration) (failing bool) {
+	s := &m.health.stalls
+	s.stalledPods = 0
+	s.takingPods = 0
+	for _, b := range m.backends {
+		wasFailing := b.stall.failing
+		b.watchProgress(now, passed)
+		if b.stall.failing != wasFailing {
+			p.notify()
+		}
+		if b.state().Takes() {
+			s.takingPods++
+			failing = failing || b.stall.failing
+			if b.stall.stalled {
+				s.stalledPods++
+			}
+		}
+	}
+	return failing
 }
 
 // Progress is a flag that says whether a pod has sent output since the pool last checked.
@@ -88,27 +162,28 @@ func (p *Progress) Mark() {
 	}
 }
 
+func (p *Progress) isMarked() bool { return p.marked.Load() }
+
 // recordStart records that the pod began a response, which shows that neither the pod nor the whole model has stalled.
 func (b *backend) recordStart(now time.Time) {
 	b.stall.progress.Mark()
-	b.model.health.newStalls = 0
-	b.model.health.lastStart = now
+	b.model.health.stalls.recordStart(now)
 }
 
 // expectPrompt records that the pod was given this many bytes of prompts to read, so that it may be silent for as long as
-// reading them takes. It does nothing once the pod has been silent for suspectSilence, so that new requests cannot go on
-// excusing a stall.
-func (b *backend) expectPrompt(now time.Time, bytes int) {
-	if b.stall.silent >= suspectSilence {
+// reading them usually takes. It does nothing once the pod has been silent for suspectSilence, so that new requests cannot go
+// on excusing a stall.
+func (st *stall) expectPrompt(now time.Time, bytes int, usual *latency) {
+	if st.silent >= suspectSilence {
 		return
 	}
-	b.stall.largestPrompt = max(b.stall.largestPrompt, bytes)
-	needs := b.model.firstTokenDue(bytes)
+	st.largestPrompt = max(st.largestPrompt, bytes)
+	needs := usual.firstTokenDue(bytes)
 	if needs == 0 {
 		needs = time.Duration(bytes) * (time.Second / assumedPrefill)
 	}
-	if until := now.Add(needs); until.After(b.stall.readingUntil) {
-		b.stall.readingUntil = until
+	if until := now.Add(needs); until.After(st.readingUntil) {
+		st.readingUntil = until
 	}
 }
 
@@ -116,11 +191,11 @@ func (b *backend) expectPrompt(now time.Time, bytes int) {
 // working although its health checks fail.
 func (b *backend) sampleOutput(now time.Time) {
 	st := &b.stall
-	if st.progress.marked.Load() && st.progress.marked.Swap(false) {
+	if st.progress.isMarked() && st.progress.marked.Swap(false) {
 		st.delivered = now
 		st.fresh = true
 	}
-	b.delivering = !b.probed.Pass() && b.probed.Delivering(st.delivered, now)
+	b.checks.noteOutput(now, st.delivered)
 }
 
 // watchProgress updates how long the pod has been silent, and what that implies about a stall. passed is the time since the
@@ -128,49 +203,38 @@ func (b *backend) sampleOutput(now time.Time) {
 func (b *backend) watchProgress(now time.Time, passed time.Duration) {
 	b.sampleOutput(now)
 	st := &b.stall
-	if st.fresh && b.inFlight == b.streaming {
+	if st.fresh && b.requests.inFlight == b.streams.producing {
 		st.largestPrompt = 0
 	}
 	switch {
 	case st.fresh, !b.responsive():
-		b.endSilence()
+		st.endSilence(&b.size.estimator)
 		st.lastOutput = now
 		st.fresh = false
-	case b.inFlight > 0:
+	case b.requests.inFlight > 0:
 		st.silent += passed
 	}
 	if st.silent <= passed { // save the size as the silence begins, because a stall lowers the estimate
-		st.slots = b.slots
+		st.slots = b.size.Slots
 		if !st.stalled {
-			st.limit = b.estimator.Queue
-			st.proof = b.estimator.Shown()
+			st.saveEstimate(&b.size.estimator)
 		}
-		st.halted = b.streaming > 0
+		st.halted = b.streams.producing > 0
 	}
 	st.hung = st.hung && st.stalled
 	st.frozen = st.stalled && b.counterStandsStill(now)
 	st.failing = st.stalled && (st.failing || st.frozen || now.Sub(st.stalledAt) >= hopelessAfter)
 	if st.silent < suspectSilence {
-		st.wasFull = b.inFlight >= st.slots || b.inFlight > 0 && b.mayBeFull()
+		st.wasFull = b.requests.inFlight >= st.slots || b.requests.inFlight > 0 && b.mayBeFull()
 	}
-}
-
-// endSilence clears the suspicion of a stall. If the pod was stalled, it restores the earlier estimate of the pod's size,
-// because the queue that a stall causes says nothing about that size.
-func (b *backend) endSilence() {
-	if b.stall.stalled {
-		b.estimator.Queue = b.stall.limit
-		b.estimator.Restore(b.stall.stalledAt, b.stall.proof)
-	}
-	b.stall.silent = 0
-	b.stall.stalled = false
 }
 
 // counterStandsStill reports whether the engine's counter of generated tokens has not moved for a long time, although the
 // engine has no prompt to read: all the requests that it is known to hold are streams that have had output. That proves a
 // stall.
 func (b *backend) counterStandsStill(now time.Time) bool {
-	return b.countsTokens(now) && b.stall.silent >= evict.LongSilence && b.streaming > 0 && b.streaming >= max(b.load(now), b.facts.Open)
+	producing := b.streams.producing
+	return b.facts.countsTokens(now) && b.stall.silent >= evict.LongSilence && producing > 0 && producing >= max(b.load(now), b.facts.Open)
 }
 
 // seemsHung reports whether the pod, on which the canary c has just timed out, has been stalled for a long time and has no
@@ -180,10 +244,18 @@ func (b *backend) seemsHung(now time.Time, c Canary) bool {
 	switch {
 	case !b.stall.stalled, stalledFor < hungAfter:
 		return false
-	case b.countsTokens(now):
-		return c.held == 0 || stalledFor >= b.model.longestReading(b.stall.largestPrompt)
+	case b.facts.countsTokens(now):
+		return c.held == 0 || stalledFor >= b.model.latency.longestReading(b.stall.largestPrompt)
 	default:
 		return c.held == 0 && b.load(now) == 0
+	}
+}
+
+// checkHungLocked marks b as hung if it seems so, now that the canary c has timed out.
+func (p *Pool) checkHungLocked(now time.Time, b *backend, c Canary) {
+	if !b.stall.hung && b.seemsHung(now, c) {
+		b.stall.hung = true
+		p.notify()
 	}
 }
 
@@ -202,7 +274,7 @@ func (p *Pool) SilentPods(name regions.ModelName) []regions.PodID {
 	var silent []regions.PodID
 	for _, b := range m.backends {
 		// A response that has just freed a slot counts as output, even if no tick has processed it yet.
-		if st := &b.stall; st.isSilent() && !st.fresh && !st.progress.marked.Load() {
+		if st := &b.stall; st.isSilent() && !st.hasNewOutput() {
 			silent = append(silent, b.pod.id)
 		}
 	}
@@ -212,8 +284,8 @@ func (p *Pool) SilentPods(name regions.ModelName) []regions.PodID {
 // mayBeBusy reports whether the pod is avoided only because it sends no output or does not answer its health checks, so
 // that it may just be busy.
 func (b *backend) mayBeBusy() bool {
-	isSilent := b.stall.stalled && !b.stall.failing || b.probed.Finding == verdict.Unanswered
-	return isSilent && b.listed && !b.terminating && b.outlier.Pod().Takes()
+	isSilent := b.stall.stalled && !b.stall.failing || b.checks.timeOut()
+	return isSilent && b.discovery.isStaying() && b.ejection.state.Pod().Takes()
 }
 
 // Condition describes the health of the lease's pod, from which package evict decides whether the running request stays on
@@ -222,15 +294,15 @@ func (l *Lease) Condition(now time.Time) evict.Destination {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
 	b := l.backend
-	passes := b.probed.Pass() && !b.suspect
-	at := evict.Destination{Reading: l.mayBeRead(now), MissedCheck: !passes && now.Sub(b.stall.delivered) >= time.Second}
-	at.Quiet = min(now.Sub(l.claimedAt), now.Sub(b.stall.delivered)) >= suspectSilence
+	at := evict.Destination{Reading: b.stall.mayBeReading(now, l.arrival.at)}
+	at.MissedCheck = !b.checks.pass() && now.Sub(b.stall.delivered) >= time.Second
+	at.Quiet = min(now.Sub(l.arrival.at), now.Sub(b.stall.delivered)) >= suspectSilence
 	at.Silence = b.stall.silent
 	at.Hung = b.stall.hung
 	switch isSilent := b.stall.isSilent(); {
 	case b.stall.frozen:
 		at.Health = evict.Frozen
-	case b.probed.Fail() && !b.delivering:
+	case b.checks.latest.Fail() && !b.checks.delivering:
 		at.Health = evict.Unanswering
 		at.Widespread = slices.ContainsFunc(b.model.backends, b.pausedWith)
 		at.Redundant = b.model.hasTwoInRotation()
@@ -242,19 +314,19 @@ func (l *Lease) Condition(now time.Time) evict.Destination {
 	return at
 }
 
-// mayBeRead reports whether the pod may be silent because it is reading this lease's prompt. Engines start requests in
-// order, so the request must have been sent after all those that have had output, and not long after the silence began.
-func (l *Lease) mayBeRead(now time.Time) bool {
-	st := &l.backend.stall
-	mayBeCause := !l.claimedAt.Before(st.readUpTo) && l.claimedAt.Before(st.lastOutput.Add(suspectSilence/3))
+// mayBeReading reports whether the pod may be silent because it is reading a prompt that it was sent at the time sent.
+// Engines start requests in order, so that must be after all the requests that have had output, and not long after the
+// silence began.
+func (st *stall) mayBeReading(now, sent time.Time) bool {
+	mayBeCause := !sent.Before(st.readUpTo) && sent.Before(st.lastOutput.Add(suspectSilence/3))
 	return mayBeCause && (st.silent < evict.LongSilence || now.Before(st.readingUntil))
 }
 
 // pausedWith reports whether other, a different pod, stopped answering its health checks at about the same time as b, and
 // has no prompt to read that would explain it. The two pauses then probably have a common cause.
 func (b *backend) pausedWith(other *backend) bool {
-	together := other.probed.Finding == verdict.Unanswered && other.probed.Since.Sub(b.probed.Since).Abs() < suspectSilence
-	return other != b && together && other.inFlight == other.streaming
+	together := other.checks.timeOut() && other.checks.latest.Since.Sub(b.checks.latest.Since).Abs() < suspectSilence
+	return other != b && together && other.requests.inFlight == other.streams.producing
 }
 
 func (m *model) hasTwoInRotation() bool {
@@ -263,37 +335,37 @@ func (m *model) hasTwoInRotation() bool {
 	return slices.ContainsFunc(m.backends[first+1:], inRotation)
 }
 
-// overdue reports whether the pod has been silent for longer than even a response that is not streamed should take.
-func (b *backend) overdue() bool {
-	usual := b.model.residence.Value().Duration()
-	if usual == 0 || b.inFlight < fewRequests && !b.awaitsTokens() {
+// isOverdue reports whether the pod has been silent for longer than even a response that is not streamed should take.
+func (b *backend) isOverdue() bool {
+	usual := b.model.latency.serviceTime()
+	if usual == 0 || b.requests.inFlight < fewRequests && !b.awaitsTokens() {
 		return b.stall.silent >= max(longSilence, longFactor*usual)
 	}
 	// The more requests are running, the sooner one of them should end.
-	return b.stall.silent >= max(suspectSilence+CanaryTimeout, usual+(overdueFactor-1)*usual/time.Duration(max(1, b.inFlight)))
+	return b.stall.silent >= max(suspectSilence+CanaryTimeout, usual+(overdueFactor-1)*usual/time.Duration(max(1, b.requests.inFlight)))
 }
 
 // awaitsTokens reports whether the pod should be sending tokens: some stream has had output, or all its requests are
 // streams that await their first token. A healthy pod does not leave streams silent for long.
-func (b *backend) awaitsTokens() bool { return b.streaming > 0 || len(b.starting) == b.inFlight }
+func (b *backend) awaitsTokens() bool {
+	return b.streams.producing > 0 || len(b.streams.starting) == b.requests.inFlight
+}
 
 // explainsSilence reports whether the pod's work could keep a healthy pod from answering a canary: long
 // prompts, or all slots taken by responses that are not streamed.
 func (b *backend) explainsSilence(now time.Time) bool {
-	fullOfUnstreamed := b.stall.wasFull && !b.stall.halted && !b.awaitsTokens() && !b.overdue()
+	fullOfUnstreamed := b.stall.wasFull && !b.stall.halted && !b.awaitsTokens() && !b.isOverdue()
 	return fullOfUnstreamed || now.Before(b.stall.readingUntil)
 }
 
-// markStalled records that the pod has probably stalled.
-func (p *Pool) markStalled(now time.Time, b *backend) {
+// markStalledLocked records that the pod has probably stalled.
+func (p *Pool) markStalledLocked(now time.Time, b *backend) {
 	if b.stall.stalled {
 		return
 	}
 	b.stall.stalled = true
 	b.stall.stalledAt = now
-	b.model.health.stalledPods++
-	b.model.health.newStalls++
-	b.model.health.stallSeen = now
+	b.model.health.stalls.recordStall(now)
 	p.notify()
 }
 
@@ -314,7 +386,7 @@ func (p *Pool) Stalls() []Stall {
 	var out []Stall
 	for _, m := range p.sortedModelsLocked() {
 		for _, b := range m.backends {
-			if b.stall.stalled && b.inFlight > 0 {
+			if b.stall.stalled && b.requests.inFlight > 0 {
 				others := slices.ContainsFunc(m.backends, func(o *backend) bool { return o.open() > 0 && !o.stall.stalled })
 				out = append(out, Stall{regions.Seat{Pod: b.pod.id, Model: m.name}, others, b.stall.silent})
 			}
@@ -329,5 +401,5 @@ func (p *Pool) Working(now time.Time, name regions.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
-	return m != nil && now.Sub(m.health.lastStart) < suspectSilence
+	return m != nil && now.Sub(m.health.stalls.lastStart) < suspectSilence
 }

@@ -30,7 +30,7 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 		status.Crashed = m.hasCrashed(now, status.Pods)
 		status.Curve = m.speed.published
 		status.UsualTTFT = m.speed.usualTTFT()
-		if r := p.reserves[m.name]; p.Yields(regions.ClassLow) {
+		if r := p.reserves.byModel[m.name]; p.Yields(regions.ClassLow) {
 			status.LowInFlight = uint32(r.lowInFlight)
 			status.Reserves = now.Before(r.until)
 		} else {
@@ -44,10 +44,11 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 func (m *model) status(now time.Time, queued int, o *Options) regions.ModelStatus {
 	out := regions.ModelStatus{
 		Name: m.name, PoolID: m.id(), SlotsSource: regions.SlotsConfigured, Fingerprint: m.fingerprint(),
-		Queued: uint32(queued), TTFT: cmp.Or(m.ttft.Value(), m.first.Value()), Residence: m.service.value, Arrivals: m.arrivals, Completions: m.completions,
+		Queued: uint32(queued), TTFT: cmp.Or(m.latency.ttft.Value(), m.latency.firstByte.Value()), Residence: m.latency.steady.value,
+		Arrivals: m.traffic.arrivals, Completions: m.traffic.completions,
 	}
 	for _, b := range m.backends {
-		switch v := b.judge(false); {
+		switch v := b.healthState(false); {
 		case v.Fenced && v.Kind == verdict.Failing:
 			out.Pods.Ejected++
 		case v.Fenced:
@@ -65,12 +66,12 @@ func (m *model) status(now time.Time, queued int, o *Options) regions.ModelStatu
 				out.Unproven = out.Unproven || !proof.Full
 			}
 		}
-		out.InFlight += uint32(b.inFlight)
+		out.InFlight += uint32(b.requests.inFlight)
 		if b.sharedLoad(now) > 0 {
 			out.SlotsSource = regions.SlotsLearned // the slots vary with the load of the engine's other models
 		}
-		if b.listed {
-			out.SlotsSource = max(out.SlotsSource, b.source)
+		if b.discovery.listed {
+			out.SlotsSource = max(out.SlotsSource, b.size.source)
 		}
 	}
 	out.Proven = min(out.Proven, out.Slots)
@@ -128,12 +129,12 @@ func count(c *regions.PodCounts, st regions.PodState, workers uint16) {
 func (m *model) id() uint64 {
 	h := fnv.New64a()
 	for _, b := range m.backends {
-		if b.listed {
+		if b.discovery.listed {
 			id := b.pod.id
 			_, _ = h.Write(binary.BigEndian.AppendUint32(nil, uint32(len(id)))) // never fails
 			_, _ = h.Write([]byte(id))
 		}
-		if b.listed && b.workers != nil && len(b.workers.IDs) > 0 { // each model of a router may have different workers
+		if b.discovery.listed && b.workers != nil && len(b.workers.IDs) > 0 { // each model of a router may have different workers
 			_, _ = h.Write([]byte(b.workers.IDs[0]))
 		}
 	}
@@ -184,7 +185,7 @@ func (p *Pool) Pods() []PodInfo {
 	out := slices.Grow([]PodInfo(nil), max(len(p.pods), len(p.models)))
 	for _, m := range p.sortedModelsLocked() {
 		for _, b := range m.backends {
-			out = append(out, b.info(p.ticked, &p.options))
+			out = append(out, b.info(p.ticks.last, &p.options))
 		}
 	}
 	if len(p.models) > 1 && len(p.pods)+len(p.leaving) > 1 { // models are in order, and so are the backends of each
@@ -201,14 +202,14 @@ func (p *Pool) Pod(id regions.PodID, name regions.ModelName) (_ PodInfo, known b
 	if b == nil {
 		return PodInfo{}, false
 	}
-	return b.info(p.ticked, &p.options), true
+	return b.info(p.ticks.last, &p.options), true
 }
 
 func (b *backend) info(now time.Time, o *Options) PodInfo {
 	v := b.verdict(now)
 	info := PodInfo{
 		ID: b.pod.id, Model: b.model.name, State: v.State, Verdict: v.Kind, Why: v.Why,
-		InFlight: b.inFlight, Slots: b.slots, Source: b.source, Served: b.served, Failed: b.failed,
+		InFlight: b.requests.inFlight, Slots: b.size.Slots, Source: b.size.source, Served: b.requests.served, Failed: b.requests.failed,
 	}
 	proof := b.proof(now, o)
 	info.Proven = proof.Running
@@ -220,7 +221,7 @@ func (b *backend) info(now time.Time, o *Options) PodInfo {
 		info.Workers = b.workers.Count
 	}
 	if v.State == regions.PodEjected {
-		info.Until = b.outlier.Until()
+		info.Until = b.ejection.state.Until()
 	}
 	if v.Kind == verdict.Failing && v.State.Takes() {
 		info.State = regions.PodEjected // shown as ejected, since a stalled pod is used only if no other can be
@@ -245,5 +246,5 @@ func (p *Pool) Subset(name regions.ModelName, pods []regions.PodID) regions.Mode
 	if len(pods) > 0 {
 		part.backends = p.allowedLocked(&part, pods)
 	}
-	return part.status(p.ticked, 0, &p.options)
+	return part.status(p.ticks.last, 0, &p.options)
 }

@@ -8,15 +8,84 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
+// streams tracks this agent's streams on a backend.
+type streams struct {
+	prefill        int      // uncached prompt bytes of the starting streams
+	starting       []*Lease // streams that await their first token, oldest first
+	producing      int      // running streams that have had their first token
+	lastStarted    uint64   // arrival.order of the newest stream that has had its first token
+	endedUnstarted int      // requests that were claimed after the newest started stream, and have ended since
+}
+
+// stream is the part of a lease that only streams have.
+type stream struct {
+	uncached  int  // prompt bytes that the pod must read
+	work      int  // prompt bytes that the pod must read for this and all earlier starting streams
+	mostWork  int  // the same, if all of those prompts are on this stream's data-parallel rank
+	sampled   bool // the wait for the first token was added to the model's speed
+	producing bool // counted in streams.producing
+}
+
+// ownShare returns the part of ttft, the stream's time to first token, that the pod spent on the stream's own uncached
+// prompt. The pod spent the rest on the prompts of earlier streams.
+func (s *stream) ownShare(ttft regions.Micros) regions.Micros {
+	if s.uncached == 0 {
+		return ttft
+	}
+	return max(1, regions.Micros(float64(ttft)*float64(s.uncached)/float64(s.work)))
+}
+
+// endPrefill records that l's stream is no longer starting, and removes its prompt from what the pod has yet to read. It
+// reports whether the stream was starting until now.
+func (s *streams) endPrefill(l *Lease) bool {
+	i := slices.Index(s.starting, l)
+	if i < 0 {
+		return false
+	}
+	s.starting = slices.Delete(s.starting, i, i+1)
+	s.prefill -= l.stream.uncached
+	l.rank.endPrefill(l.stream.uncached)
+	return true
+}
+
+// start counts l's stream as producing tokens, and reports whether it is the newest stream to have had a token.
+func (s *streams) start(l *Lease) (isNewest bool) {
+	l.stream.producing = true
+	s.producing++
+	if l.arrival.order < s.lastStarted {
+		return false
+	}
+	s.endedUnstarted = 0
+	s.lastStarted = l.arrival.order
+	return true
+}
+
+// started estimates how many of the requests r the pod has started. Engines start requests in order, so every request that
+// was sent up to the newest stream with a token has started.
+func (s *streams) started(r *requests) int {
+	later := int(r.claimed-s.lastStarted) - s.endedUnstarted
+	return max(s.producing, r.inFlight-max(later, len(s.starting)))
+}
+
+// wereOverdueAt reports whether several of the starting streams were already overdue at the time sent.
+func (s *streams) wereOverdueAt(sent time.Time, usual *latency) bool {
+	if len(s.starting) < capacity.MinOverdue {
+		return false
+	}
+	ahead := s.starting[capacity.MinOverdue-1]
+	due := usual.firstTokenDue(ahead.stream.uncached)
+	return due > 0 && sent.Sub(ahead.arrival.at) > due
+}
+
 // awaitFirstToken records that the lease's stream is starting, and adds its uncached prompt bytes to what the pod has yet
 // to read.
 func (l *Lease) awaitFirstToken(now time.Time, uncached int) {
 	b := l.backend
-	l.uncached = uncached
-	l.work = b.backlog(now) + uncached
-	b.prefill += uncached
-	l.mostWork = b.prefill + b.backlogOfPeers(now)
-	b.starting = append(b.starting, l)
+	l.stream.uncached = uncached
+	l.stream.work = b.backlog(now) + uncached
+	b.streams.prefill += uncached
+	l.stream.mostWork = b.streams.prefill + b.peers.backlog(now)
+	b.streams.starting = append(b.streams.starting, l)
 }
 
 // Began records that the first byte of a streamed response arrived, ttft after the claim. Without
@@ -27,10 +96,10 @@ func (l *Lease) Began(now time.Time, ttft time.Duration, prompt int) {
 	p := l.pool
 	b := l.backend
 	p.mu.Lock()
-	first := !l.began && !l.done && !l.slotless && ttft > 0
+	first := !l.state.began && !l.state.done && !l.slot.none && ttft > 0
 	if first {
 		l.recordFirstToken(now, ttft)
-		l.begin(now, regions.MicrosOf(ttft), prompt)
+		l.recordStreamLatency(now, regions.MicrosOf(ttft), prompt)
 	}
 	p.mu.Unlock()
 	if first {
@@ -44,126 +113,83 @@ func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
 	b := l.backend
 	m := l.backend.model
 	o := &l.pool.options
-	if !l.endPrefill() {
+	if !b.streams.endPrefill(l) {
 		return
 	}
 	l.pool.notifyLoaded()
-	l.streaming = true
-	b.streaming++
-	if l.order >= b.lastStarted {
-		b.endedUnstarted = 0
-		b.lastStarted = l.order
-		b.stall.readUpTo = l.claimedAt
+	if b.streams.start(l) {
+		b.stall.recordRead(l.arrival.at)
 	}
-	own := l.ownShare(regions.MicrosOf(ttft))
-	if due := m.firstTokenDue(l.uncached); due > 0 && ttft > due {
+	own := l.stream.ownShare(regions.MicrosOf(ttft))
+	if due := m.latency.firstTokenDue(l.stream.uncached); due > 0 && ttft > due {
 		// The token was overdue, so cap the sample at twice the mean. Time spent queueing then
 		// barely raises the mean, while a lasting slowdown still raises it gradually.
-		own = min(own, 2*m.promptTTFT.Value())
-	} else {
-		l.recordTimelyStart(now)
+		own = min(own, 2*m.latency.promptTTFT.Value())
+	} else if b.streams.wereOverdueAt(l.arrival.at, &m.latency) {
+		b.size.gauges.OverduePassed(now)
 	}
 	if o.Infer {
-		b.estimator.Started(min(l.inFlight+1, b.running(now)))
+		b.size.estimator.Started(min(l.arrival.inFlight+1, b.running(now)))
 		b.updateSlots(now, o)
 	}
-	if l.typical() {
-		m.promptTTFT.Add(now, own, o.HalfLife)
-		m.promptBytes.Add(now, int64(l.uncached), o.HalfLife)
+	if l.isTypical() {
+		m.latency.addPrompt(now, own, l.stream.uncached, o.HalfLife)
 	}
 }
 
-// recordTimelyStart is called for a stream whose first token came in time. It records the time if streams that were already
-// overdue when this one was sent are still waiting. A queue would not have let this stream pass them, so those streams are
-// late for reasons of their own.
-func (l *Lease) recordTimelyStart(now time.Time) {
-	b := l.backend
-	if len(b.starting) < minOverdue {
-		return
+// endStream removes the lease's request, which has ended, from the state of its backend's streams. Call it for every request
+// that took a slot.
+func (l *Lease) endStream() {
+	s := &l.backend.streams
+	if l.arrival.order > s.lastStarted {
+		s.endedUnstarted++
 	}
-	ahead := b.starting[minOverdue-1]
-	if due := b.model.firstTokenDue(ahead.uncached); due > 0 && l.claimedAt.Sub(ahead.claimedAt) > due {
-		b.overduePassed = now
+	s.endPrefill(l)
+	if l.stream.producing {
+		s.producing--
+		l.backend.size.gauges.StreamEnded(s.producing)
 	}
-}
-
-// endPrefill records that the lease's stream is no longer starting, and removes its prompt from what the pod has yet to
-// read. It reports whether the stream was starting until now.
-func (l *Lease) endPrefill() bool {
-	b := l.backend
-	i := slices.Index(b.starting, l)
-	if i < 0 {
-		return false
-	}
-	b.starting = slices.Delete(b.starting, i, i+1)
-	b.prefill -= l.uncached
-	if l.rank != nil {
-		l.rank.prefill -= l.uncached
-	}
-	return true
-}
-
-// ownShare returns the part of ttft, the stream's time to first token, that the pod spent on the stream's own uncached
-// prompt. The pod spent the rest on the prompts of earlier streams.
-func (l *Lease) ownShare(ttft regions.Micros) regions.Micros {
-	if l.uncached == 0 {
-		return ttft
-	}
-	return max(1, regions.Micros(float64(ttft)*float64(l.uncached)/float64(l.work)))
 }
 
 // running estimates how many requests of all agents the pod is running, as opposed to queueing, from the first tokens of
-// streams. Engines start requests in order, so every request that was sent up to the newest stream with a token has
-// started. The peers' requests are assumed to fare like this agent's. If the pod has gauges, no estimate is needed, and
-// running counts only this agent's streams that have had a token.
+// streams. If the pod has gauges, no estimate is needed, and running counts only this agent's streams that have had a token.
 func (b *backend) running(now time.Time) int {
-	if now.Sub(b.gauged) < gaugesFor {
-		return b.streaming
+	if b.size.hasGauges(now) {
+		return b.streams.producing
 	}
-	later := int(b.claimed-b.lastStarted) - b.endedUnstarted
-	own := max(b.streaming, b.inFlight-max(later, len(b.starting)))
-	sum := own
-	for i := range b.peerLoads {
-		f := &b.peerLoads[i]
-		sum += f.weigh(now, min(f.inFlight-f.starting, f.inFlight*own/max(1, b.inFlight)))
-	}
-	return sum
+	own := b.streams.started(&b.requests)
+	return own + b.peers.running(now, own, b.requests.inFlight)
 }
 
 // backlog returns the prompt bytes, of the streams of all agents, that the pod must read before a new prompt. The ranks of a
 // data-parallel server read at the same time, so there it is the mean of the ranks.
 func (b *backend) backlog(now time.Time) int {
-	return (b.prefill + b.backlogOfPeers(now)) / b.pod.ranks.count()
+	return (b.streams.prefill + b.peers.backlog(now)) / b.pod.ranks.count()
 }
 
 // streamLoad estimates the pod's running and waiting requests from the progress of its streams.
 // Streams whose first token is overdue are taken to be waiting inside the pod.
 func (b *backend) streamLoad(now time.Time) capacity.Load {
-	return b.streamLoadOf(now, (*Lease).typical)
+	return b.streamLoadOf(now, (*Lease).isTypical)
 }
 
 // streamLoadOf estimates the pod's running and waiting requests from the progress of its streams. A stream counts as waiting
 // inside the pod if its first token is overdue and counts returns true for its lease.
 func (b *backend) streamLoadOf(now time.Time, counts func(*Lease) bool) capacity.Load {
 	m := b.model
-	load := capacity.Load{Running: b.inFlight + b.reportedByPeers(now) - len(b.starting), Service: m.residence.Value().Duration()}
+	running := b.requests.inFlight + b.peers.inFlight(now) - len(b.streams.starting)
+	load := capacity.Load{Running: running, Service: m.latency.serviceTime()}
 	stalled := 0
-	for _, l := range b.starting {
+	for _, l := range b.streams.starting {
 		// Engines start requests in order, so one that a later request has overtaken is not queued.
-		mayBeQueued := l.order > b.lastStarted && counts(l)
-		if due := m.firstTokenDue(l.uncached); due > 0 && now.Sub(l.claimedAt) > due && mayBeQueued {
+		mayBeQueued := l.arrival.order > b.streams.lastStarted && counts(l)
+		if due := m.latency.firstTokenDue(l.stream.uncached); due > 0 && now.Sub(l.arrival.at) > due && mayBeQueued {
 			load.Waiting++
-			if now.Sub(l.claimedAt) > m.firstTokenDue(l.mostWork) {
+			if now.Sub(l.arrival.at) > m.latency.firstTokenDue(l.stream.mostWork) {
 				stalled++
 			}
 		}
 	}
-	load.Stalled = stalled >= minOverdue
+	load.Stalled = stalled >= capacity.MinOverdue
 	return load
-}
-
-// isBacklog reports whether so many of the streams are overdue that a queue in the pod is a likelier cause than a separate
-// reason for each stream.
-func isBacklog(streams capacity.Load) bool {
-	return streams.Waiting >= max(minOverdue, streams.Running/8)
 }

@@ -78,8 +78,8 @@ func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine
 		default:
 			last.Workers = next
 		}
-		b.model.divideWorkers(p.ticked, &p.options)
-		b.updateSlots(p.ticked, &p.options)
+		b.model.divideWorkers(p.ticks.last, &p.options)
+		b.updateSlots(p.ticks.last, &p.options)
 		changed = true
 	}
 	if changed {

@@ -34,7 +34,7 @@
 //  2. window.go: when a pod of unknown size gets more requests.
 //  3. proof.go: when a pod has proven its size, and how much of it requests of low priority may use.
 //  4. gauges.go and scheduler.go: limits from an engine's gauges, and from Triton's queue. A [Limit] follows the gauges
-//     (limit.go) or the pod's refusals (refusal.go).
+//     (limit.go) or the pod's refusals (refusal.go). gaugecheck.go detects gauges that the pod's streams contradict.
 //  5. throughput.go: the limit of a pod without gauges. It uses the order in which requests arrive (arrivals.go) and end
 //     (order.go), their latency (curve.go), and trials (trial.go).
 //  6. margin.go and weight.go: the extra requests that keep a full pod busy, and the pod's weight for balancing.
