@@ -140,11 +140,11 @@ func (n *Node) changesReported() bool {
 }
 
 // isOfChanges reports whether a digest is that of a set that is not empty.
-func isOfChanges(digest uint64) bool { return digest > new(ChangeSet).Digest() }
+func isOfChanges(digest uint64) bool { return digest > new(changeset.Set).Digest() }
 
 // notePeerChanges ends the wait if a message shows that a peer with all changes holds the same set. An agent is trusted
 // only after the directors have had their chance.
-func (n *Node) notePeerChanges(m *changeMessage, sender *fleet.Cert, set *ChangeSet) {
+func (n *Node) notePeerChanges(m *changeMessage, sender *fleet.Cert, set *changeset.Set) {
 	if n.ChangesMissing() == nil || !n.recoversFrom(sender) {
 		return
 	}

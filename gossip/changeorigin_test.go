@@ -274,7 +274,7 @@ func TestRestoreEndsTheWaitAndKeepsLaterRevocations(t *testing.T) {
 		f.start("ns1", "ns2", "eu/a")
 		f.makeKeys()
 		set, _ := f.procs["ns1"].ChangeSet()
-		backup, _ := set.Page(gossip.KeyChange, 0, 1<<20)
+		backup, _ := set.Page(changeset.Key, 0, 1<<20)
 		f.submitChanges(f.procs["ns1"], f.signKeys(f.issueOperator("bob", time.Second), f.procs["ns1"], true, "team"))
 		advance(time.Second)
 		f.wipe("ns1", "ns2")
@@ -284,7 +284,7 @@ func TestRestoreEndsTheWaitAndKeepsLaterRevocations(t *testing.T) {
 		for i := range backup {
 			backup[i].At = time.Now()
 		}
-		batch, err := gossip.SignChanges(f.issueOperator("carol", 0), backup...)
+		batch, err := changeset.Sign(f.issueOperator("carol", 0), backup...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -293,7 +293,7 @@ func TestRestoreEndsTheWaitAndKeepsLaterRevocations(t *testing.T) {
 			t.Fatal(err)
 		}
 		f.expectWaiting("ns1", "us/a")
-		if err := f.procs["ns1"].RestoreChanges(new(gossip.ChangeBatch), true); err != nil {
+		if err := f.procs["ns1"].RestoreChanges(new(changeset.Batch), true); err != nil {
 			t.Fatal(err)
 		}
 		f.awaitKeys()

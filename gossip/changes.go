@@ -11,7 +11,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
@@ -19,24 +18,6 @@ import (
 
 // This file holds the operators' changes to API keys and model routes. Unlike records, they never expire and can be
 // too many for a push/pull, so they have their own store, file and exchange (changesync.go).
-
-type (
-	// Change is an operator's new version of an API key or a model route.
-	Change = changeset.Change
-	// ChangeBatch is a list of signed changes.
-	ChangeBatch = changeset.Batch
-	// ChangeSet is an immutable set of the current changes. Its zero value is empty.
-	ChangeSet = changeset.Set
-)
-
-// The values of a [Change]'s Kind.
-const (
-	KeyChange   = changeset.Key
-	GraceChange = changeset.Grace
-	RouteChange = changeset.Route
-	TeamChange  = budget.TeamKind
-	PriceChange = budget.PriceKind
-)
 
 // saveRetry is the time between attempts to save the changes while the disk fails.
 const saveRetry = 5 * time.Second
@@ -58,14 +39,9 @@ type changeStore struct {
 	unsaved atomic.Bool // the last save failed, or there is no file
 }
 
-// SignChanges signs changes for [Node.SubmitChanges]. Only an operator can, or a job with [fleet.RoleAccessEditor].
-func SignChanges(by *fleet.Identity, changes ...Change) (ChangeBatch, error) {
-	return changeset.Sign(by, changes)
-}
-
 // ChangeSet returns the changes that this member holds, and a channel that is closed when it holds others or
 // [Node.ChangesMissing] changes.
-func (n *Node) ChangeSet() (set *ChangeSet, outdated <-chan struct{}) {
+func (n *Node) ChangeSet() (set *changeset.Set, outdated <-chan struct{}) {
 	n.changeStore.mu.Lock()
 	defer n.changeStore.mu.Unlock()
 	return n.changeStore.set, n.changeStore.replaced
@@ -97,7 +73,7 @@ func (s *changeStore) notifyLocked() {
 
 // SubmitChanges verifies changes that an operator has sent to this member, stores and saves them, and passes them on.
 // It accepts all or none. Each must follow the changes that this member holds for its record.
-func (n *Node) SubmitChanges(b *ChangeBatch) error {
+func (n *Node) SubmitChanges(b *changeset.Batch) error {
 	if len(b.Changes) == 0 {
 		return errors.New("the request has no signed change; use rhumb keys or rhumb routes")
 	}
@@ -113,7 +89,7 @@ func (n *Node) SubmitChanges(b *ChangeBatch) error {
 // RestoreChanges is like [Node.SubmitChanges] for the changes of a backup, which a current operator has signed again
 // with their old versions. Later changes prevail over them, wherever those are held. After the last batch, which may be
 // empty, this member no longer waits for the fleet's changes.
-func (n *Node) RestoreChanges(b *ChangeBatch, last bool) error {
+func (n *Node) RestoreChanges(b *changeset.Batch, last bool) error {
 	if err := n.takeChanges(b, (*changeset.Set).Restore); err != nil || !last {
 		return err
 	}
@@ -123,7 +99,7 @@ func (n *Node) RestoreChanges(b *ChangeBatch, last bool) error {
 }
 
 // takeChanges verifies an operator's batch, adds it to the set, saves it and passes it on.
-func (n *Node) takeChanges(b *ChangeBatch, add func(*changeset.Set, []*changeset.Entry, time.Time) (*changeset.Set, error)) error {
+func (n *Node) takeChanges(b *changeset.Batch, add func(*changeset.Set, []*changeset.Entry, time.Time) (*changeset.Set, error)) error {
 	held, _ := n.ChangeSet()
 	entries, err := changeset.Verifier{Roots: n.opts.Roots, Now: n.now()}.Verify(b, held)
 	if err != nil {

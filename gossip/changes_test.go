@@ -63,30 +63,30 @@ func (w *cluster) issueOperator(name string, lifetime time.Duration) *fleet.Iden
 }
 
 // signKeys returns changes that create or revoke keys, in view of what p holds.
-func (w *cluster) signKeys(by *fleet.Identity, p *proc, revoke bool, ids ...string) *gossip.ChangeBatch {
+func (w *cluster) signKeys(by *fleet.Identity, p *proc, revoke bool, ids ...string) *changeset.Batch {
 	w.t.Helper()
 	set, _ := p.ChangeSet()
-	changes := make([]gossip.Change, len(ids))
+	changes := make([]changeset.Change, len(ids))
 	for i, id := range ids {
 		c := &changes[i]
-		c.Kind, c.Name, c.Remove = gossip.KeyChange, id, revoke
+		c.Kind, c.Name, c.Remove = changeset.Key, id, revoke
 		if !revoke {
 			_ = c.SetRecord(keyring.Key{ID: id, Hash: keyring.Hash(nil, id)})
 		}
-		var current []gossip.Change
+		var current []changeset.Change
 		for _, e := range set.Current(c.Kind, id) {
 			current = append(current, e.Change)
 		}
 		c.Follow(current, p.Name(), time.Now())
 	}
-	b, err := gossip.SignChanges(by, changes...)
+	b, err := changeset.Sign(by, changes...)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	return &b
 }
 
-func (w *cluster) submitChanges(p *proc, b *gossip.ChangeBatch) {
+func (w *cluster) submitChanges(p *proc, b *changeset.Batch) {
 	w.t.Helper()
 	if err := p.SubmitChanges(b); err != nil {
 		w.t.Fatal(err)
@@ -95,7 +95,7 @@ func (w *cluster) submitChanges(p *proc, b *gossip.ChangeBatch) {
 
 func (p *proc) keyState(id string) string {
 	set, _ := p.ChangeSet()
-	switch current := set.Current(gossip.KeyChange, id); {
+	switch current := set.Current(changeset.Key, id); {
 	case len(current) == 0:
 		return "unknown"
 	case current[0].Remove:
@@ -180,13 +180,13 @@ func TestOnlyOperatorsMakeChanges(t *testing.T) {
 		w.until(converge, "all join", w.allAlive)
 		advance(2 * time.Second)
 		alice, revoked, expired := w.issueOperator("alice", 0), w.issueOperator("mallory", 0), w.issueOperator("bob", time.Second)
-		batches := map[string]*gossip.ChangeBatch{
+		batches := map[string]*changeset.Batch{
 			"revoked operator": w.signKeys(revoked, ns1, false, "k"), "expired operator": w.signKeys(expired, ns1, false, "k"),
 		}
-		for name, alter := range map[string]func(*gossip.ChangeBatch, *changeset.Signed){
-			"unsigned":       func(_ *gossip.ChangeBatch, s *changeset.Signed) { s.Sig = nil },
-			"no certificate": func(b *gossip.ChangeBatch, _ *changeset.Signed) { b.Certs = nil },
-			"altered": func(_ *gossip.ChangeBatch, s *changeset.Signed) {
+		for name, alter := range map[string]func(*changeset.Batch, *changeset.Signed){
+			"unsigned":       func(_ *changeset.Batch, s *changeset.Signed) { s.Sig = nil },
+			"no certificate": func(b *changeset.Batch, _ *changeset.Signed) { b.Certs = nil },
+			"altered": func(_ *changeset.Batch, s *changeset.Signed) {
 				s.Body = []byte(strings.Replace(string(s.Body), `"ID":"k"`, `"ID":"j"`, 1))
 			},
 			"region":   resignedBy(w.identity("eu/a")),
@@ -215,8 +215,8 @@ func TestOnlyOperatorsMakeChanges(t *testing.T) {
 }
 
 // resignedBy returns a function that replaces a change's signer.
-func resignedBy(id *fleet.Identity) func(*gossip.ChangeBatch, *changeset.Signed) {
-	return func(b *gossip.ChangeBatch, s *changeset.Signed) {
+func resignedBy(id *fleet.Identity) func(*changeset.Batch, *changeset.Signed) {
+	return func(b *changeset.Batch, s *changeset.Signed) {
 		s.Body = []byte(strings.Replace(string(s.Body), "alice", id.Cert.Name, 1))
 		b.Certs[0], s.Sig = id.Cert.DER, id.Sign("rhumb change v1", s.Body)
 	}

@@ -8,16 +8,16 @@ import (
 
 // SeedChanges gives a member that is not running the changes of a batch as its own state, so that it needs no peer to
 // start. It does nothing if the member has a file of changes.
-func (o *Options) SeedChanges(b *ChangeBatch, now time.Time) error {
+func (o *Options) SeedChanges(b *changeset.Batch, now time.Time) error {
 	return o.storeChanges(b, now, false)
 }
 
 // AddChanges is like [Options.SeedChanges], but adds the changes to any that the member has. Later ones prevail.
-func (o *Options) AddChanges(b *ChangeBatch, now time.Time) error {
+func (o *Options) AddChanges(b *changeset.Batch, now time.Time) error {
 	return o.storeChanges(b, now, true)
 }
 
-func (o *Options) storeChanges(b *ChangeBatch, now time.Time, merges bool) error {
+func (o *Options) storeChanges(b *changeset.Batch, now time.Time, merges bool) error {
 	file := &changeset.File{Path: o.ChangesFile, Fleet: o.Roots.IDs()}
 	set, _, err := file.Load()
 	if err != nil || file.Found && !merges {
@@ -35,7 +35,7 @@ func (o *Options) storeChanges(b *ChangeBatch, now time.Time, merges bool) error
 }
 
 // ReadChanges returns the prevailing change of each record in members' files; see [Options.ChangesFile]. It checks no signature.
-func ReadChanges(files ...string) (changes []Change, err error) {
+func ReadChanges(files ...string) (changes []changeset.Change, err error) {
 	set := new(changeset.Set)
 	for _, file := range files {
 		entries, err := changeset.ReadEntries(file)

@@ -23,6 +23,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -34,7 +35,7 @@ func TestMain(m *testing.M) {
 }
 
 var (
-	gossipKey = bytes.Repeat([]byte{7}, gossip.KeySize)
+	gossipKey = bytes.Repeat([]byte{7}, ring.Size)
 	seedAddr  = netip.MustParseAddrPort("10.0.0.1:7946")
 )
 

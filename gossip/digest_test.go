@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -366,7 +367,7 @@ func TestPlaintextIsRefused(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
 		plain := w.add("d2", func(o *gossip.Options) { o.Keys, o.AllowPlaintext = nil, true })
-		other := w.add("d3", func(o *gossip.Options) { o.Keys = [][]byte{make([]byte, gossip.KeySize)} })
+		other := w.add("d3", func(o *gossip.Options) { o.Keys = [][]byte{make([]byte, ring.Size)} })
 		w.agent("eu-west/a")
 		w.until(10*time.Second, "those with the key meet", func() bool { return d.alive() == 2 })
 		advance(30 * time.Second)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -39,7 +40,7 @@ func Example() {
 		o := gossip.DefaultOptions()
 		o.Name, o.Identity, o.Roots = name, identity, fleet.NewRoots(authority)
 		o.Bind, o.Seeds = netip.MustParseAddrPort("127.0.0.1:0"), gossip.StaticSeeds(seeds...)
-		o.Keys, o.Label = [][]byte{make([]byte, gossip.KeySize)}, "example"
+		o.Keys, o.Label = [][]byte{make([]byte, ring.Size)}, "example"
 		n, err := gossip.New(o)
 		if err != nil {
 			panic(err)

@@ -3,6 +3,8 @@ package gossip
 import (
 	"math/rand/v2"
 	"sync"
+
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 )
 
 // Seed fixes the node's digest jitter and peer selection. Call it before Run. memberlist and
@@ -18,11 +20,11 @@ func (n *Node) Seed(seed uint64) {
 }
 
 // SetChanges replaces the member's changes, so that a large fleet can share one set in memory.
-func (n *Node) SetChanges(set *ChangeSet) {
-	_, _ = n.changeStore.update(func(*ChangeSet) (*ChangeSet, error) { return set, nil })
+func (n *Node) SetChanges(set *changeset.Set) {
+	_, _ = n.changeStore.update(func(*changeset.Set) (*changeset.Set, error) { return set, nil })
 }
 
 // PushUnverified sends a batch to all members, as a compromised member could.
-func (n *Node) PushUnverified(b *ChangeBatch) {
+func (n *Node) PushUnverified(b *changeset.Batch) {
 	n.sendChangeMessage("push", changeMessage{Batch: b}, n.members.audience(n.opts.Name, Audience{}))
 }

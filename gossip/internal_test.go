@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/gossip/lane"
+	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -75,7 +76,7 @@ func testOptions(tb testing.TB) Options {
 	o := DefaultOptions()
 	o.Name, o.Identity, o.Roots = "d1", testIdentity(tb, a, fleet.RoleDirector, "d1"), fleet.NewRoots(a)
 	o.Transport = gossiptest.NewNetwork(1).Transport(netip.MustParseAddrPort("10.0.0.1:7946"))
-	o.Keys = [][]byte{make([]byte, KeySize)}
+	o.Keys = [][]byte{make([]byte, ring.Size)}
 	o.Now = func() time.Time { return start }
 	return o
 }

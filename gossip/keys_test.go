@@ -200,7 +200,7 @@ func TestKeyringStatusIsRepublished(t *testing.T) {
 func TestRejoinAfterKeyFix(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d := w.add("d1", nil)
-		a := w.add("eu-west/a", func(o *gossip.Options) { o.Keys = [][]byte{make([]byte, gossip.KeySize)} })
+		a := w.add("eu-west/a", func(o *gossip.Options) { o.Keys = [][]byte{make([]byte, ring.Size)} })
 		advance(30 * time.Second)
 		if d.alive() != 1 || a.alive() != 1 {
 			t.Fatalf("%d and %d members with different keys", d.alive(), a.alive())

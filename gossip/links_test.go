@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
+	"github.com/rhumb-lb/rhumb/gossip/sockets"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
@@ -26,7 +27,7 @@ func (l *live) linked(member string, rows *atomic.Int64, to ...*gossip.Node) gos
 	for _, d := range to {
 		o.Links = append(o.Links, d.Addrs()[0].String())
 	}
-	o.Impair = func(netip.Addr) gossip.Impairment { return gossip.Impairment{Loss: regions.Whole} }
+	o.Impair = func(netip.Addr) sockets.Impairment { return sockets.Impairment{Loss: regions.Whole} }
 	o.OnRecord = func(r gossip.Received) {
 		if r.Body.GetKind() == wire.Kind_SPILL {
 			rows.Add(1)

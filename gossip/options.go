@@ -19,9 +19,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// KeySize is the size of a gossip key in bytes.
-const KeySize = ring.Size
-
 // Role distinguishes agents from directors.
 type Role string
 
@@ -40,9 +37,6 @@ type Received struct {
 	// Heard is the local time of receipt, minus the reported age if the record was relayed.
 	Heard time.Time
 }
-
-// Impairment describes simulated network faults for demos and drills.
-type Impairment = sockets.Impairment
 
 // Options configure a Node. Start from DefaultOptions.
 type Options struct {
@@ -112,7 +106,7 @@ type Options struct {
 	Transport Transport
 	// Impair, if set, returns the faults to simulate for a peer. It is called for each packet and
 	// connection and must not block.
-	Impair func(peer netip.Addr) Impairment
+	Impair func(peer netip.Addr) sockets.Impairment
 
 	// OnRecord is called serially, in arrival order, with verified records that
 	// the node does not consume itself. Agents receive spillover targets and pod
@@ -178,8 +172,8 @@ func (o *Options) Check(now time.Time) error {
 		return errors.New("no gossip key configured; generate one with rhumb keygen gossip and set gossip.key_file on every member")
 	}
 	for i, k := range o.Keys {
-		if len(k) != KeySize {
-			return fmt.Errorf("gossip key %d has %d bytes, want %d", i+1, len(k), KeySize)
+		if len(k) != ring.Size {
+			return fmt.Errorf("gossip key %d has %d bytes, want %d", i+1, len(k), ring.Size)
 		}
 	}
 	if len(o.Keys) > 0 {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/sockets"
 	"github.com/rhumb-lb/rhumb/internal/testutil/loopback"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -217,16 +218,16 @@ func TestImpairedLink(t *testing.T) {
 	l := newLive(t)
 	d := l.start(l.options("d1"))
 	var link atomic.Value
-	link.Store(gossip.Impairment{Delay: 20 * time.Millisecond, Loss: 100})
+	link.Store(sockets.Impairment{Delay: 20 * time.Millisecond, Loss: 100})
 	o := l.options("eu-west/a")
 	o.Bind = netip.MustParseAddrPort("127.0.0.2:0")
-	o.Impair = func(netip.Addr) gossip.Impairment { return link.Load().(gossip.Impairment) }
+	o.Impair = func(netip.Addr) sockets.Impairment { return link.Load().(sockets.Impairment) }
 	a := l.start(o)
 	l.publish(a, "eu-west/a")
 	regionstest.Eventually(t, within, func() bool { return hasFreshStatus(d, "eu-west/a", time.Second) }, "a status over a lossy link")
-	link.Store(gossip.Impairment{Cut: true})
+	link.Store(sockets.Impairment{Cut: true})
 	regionstest.Eventually(t, within, func() bool { return !hasFreshStatus(d, "eu-west/a", 3*time.Second) }, "the status ages over a cut link")
-	link.Store(gossip.Impairment{})
+	link.Store(sockets.Impairment{})
 	regionstest.Eventually(t, within, func() bool { return hasFreshStatus(d, "eu-west/a", time.Second) }, "a fresh status after the cut")
 }
 

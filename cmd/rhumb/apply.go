@@ -14,7 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/accessfile"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 )
@@ -162,7 +162,7 @@ func (a *applier) mismatch(plan *accessfile.Plan) error {
 
 // noteLastUse says when each key that is to be pruned was last used.
 func noteLastUse(ctx context.Context, s store, differences []accessfile.Difference) {
-	isPrunedKey := func(d accessfile.Difference) bool { return d.Action == accessfile.Remove && d.Kind == gossip.KeyChange }
+	isPrunedKey := func(d accessfile.Difference) bool { return d.Action == accessfile.Remove && d.Kind == changeset.Key }
 	if !slices.ContainsFunc(differences, isPrunedKey) {
 		return
 	}

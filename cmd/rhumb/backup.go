@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 )
 
 func newBackup() *cobra.Command {
@@ -63,7 +63,7 @@ func backUpFleet(c *changer, args []string) error {
 		}
 		return cmp.Or(saveBackup(c.cmd, home.InFleet(dir), file), fmt.Errorf("%s may lack other operators' changes, including revocations: %w", file, err))
 	}
-	var current []gossip.Change
+	var current []changeset.Change
 	for _, versions := range all {
 		current = append(current, versions[0])
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 )
 
 func expectFailure(t *testing.T, wantCode int, want, args string) {
@@ -80,7 +80,7 @@ func TestRestoredFilesLackRevokedKeys(t *testing.T) {
 	t.Setenv(home.Variable, "home")
 	mustRun(t, "", strings.Fields("init --deploy copy --zone z.test --region eu,location=aws/eu-west-1,address=192.0.2.10 --director ns1,address=192.0.2.1")...)
 	mustRun(t, "", "keys", "create", "second", "--keys", "fleet/keys/keys.yaml")
-	revocation := []gossip.Change{{Kind: gossip.KeyChange, Name: "default", Remove: true}, {Kind: gossip.KeyChange, Name: "second", Remove: true}}
+	revocation := []changeset.Change{{Kind: changeset.Key, Name: "default", Remove: true}, {Kind: changeset.Key, Name: "second", Remove: true}}
 	files := backup.Files{}
 	out, err := os.Create("saved.zip")
 	if err != nil {

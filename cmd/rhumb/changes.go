@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
 )
 
@@ -114,7 +114,7 @@ func needsSupportedMembers(cmd *cobra.Command) bool {
 // checkReleases returns an error while a member is too old. An agent cannot tell, and takes changes while no director does.
 func (c *changer) checkReleases() error {
 	// A director lists its changes only when it has met the fleet.
-	if _, err := c.Records(c.cmd.Context(), gossip.RouteChange); err != nil {
+	if _, err := c.Records(c.cmd.Context(), changeset.Route); err != nil {
 		return err
 	}
 	warnings, err := access.CheckReleases(c.cmd.Context(), c.Fetch)
@@ -132,7 +132,7 @@ type changer struct {
 	cmd *cobra.Command
 }
 
-func (c *changer) keepOrWarn(changes []gossip.Change) {
+func (c *changer) keepOrWarn(changes []changeset.Change) {
 	if err := fleetstage.Establish(fleetstage.Beside(c.fleet)); err != nil { // members may get copies of this directory
 		c.cmd.PrintErrf("warning: %v\n", err)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -72,10 +72,10 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	expect(strings.TrimSpace(rotated), "llama", http.StatusOK)
 	run("keys limit team --rate 500", exitOK, "rate=500,tokens_per_day=5000000 applied in eu")
 	expect(token, "llama", http.StatusOK)
-	old := gossip.Change{Kind: gossip.KeyChange, Name: "saved", By: "former"}
+	old := changeset.Change{Kind: changeset.Key, Name: "saved", By: "former"}
 	old.Follow(nil, "ns1", time.Now().AddDate(-2, 0, 0))
 	err := old.SetRecord(keyring.Key{Hash: keyring.Hash(nil, "saved"), Unpeppered: true})
-	if err != nil || backup.AppendChanges("fleet/keys/"+backup.ChangesName, []gossip.Change{old}) != nil {
+	if err != nil || backup.AppendChanges("fleet/keys/"+backup.ChangesName, []changeset.Change{old}) != nil {
 		t.Fatal("the copy of the changes was not extended", err)
 	}
 	early := absolute("early.zip")

@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 )
 
 // This file passes the changes to a gateway on to the fleet that it is growing into; see [backup.Growth].
@@ -67,7 +67,7 @@ func carry(cmd *cobra.Command, g *backup.Growth, given string) error {
 		err = fmt.Errorf("this user cannot sign them, such as that to the %s %s", changes[0].Kind, changes[0].Name)
 	}
 	if err == nil {
-		err = g.Carry(dir, func(all []gossip.Change) (*gossip.ChangeBatch, error) { return signSeed(string(dir), all) }, time.Now())
+		err = g.Carry(dir, func(all []changeset.Change) (*changeset.Batch, error) { return signSeed(string(dir), all) }, time.Now())
 	}
 	if err != nil {
 		return fmt.Errorf("the new fleet lacks changes to rhumb %s: %w; run rhumb init again, without flags and as the user who first did, "+
@@ -109,7 +109,7 @@ func sendCarried(cmd *cobra.Command, g *backup.Growth, dir scaffold.Dir, stored 
 		return nil, err
 	}
 	fleet := fleetstore.Store{Client: client, Signer: signer, Wait: 10 * time.Second}
-	return fleet.Merge(cmd.Context(), mapSlice(g.Changes(), func(c gossip.Change) gossip.Change { return backup.Restorable(c, signer.Cert.NotBefore) }))
+	return fleet.Merge(cmd.Context(), mapSlice(g.Changes(), func(c changeset.Change) changeset.Change { return backup.Restorable(c, signer.Cert.NotBefore) }))
 }
 
 // takeOverGateway gives the member in dir the changes and the usage of the gateway that it replaces, if any. The caller must

@@ -21,7 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/invite"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
 	"github.com/rhumb-lb/rhumb/internal/text/shell"
@@ -90,7 +90,7 @@ func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error 
 }
 
 // invite is run with the fleet's changes to keys and routes at hand. allLost means that no member is left.
-func (f *inviteFlags) invite(cmd *cobra.Command, dir string, names []string, changes []gossip.Change, allLost bool) error {
+func (f *inviteFlags) invite(cmd *cobra.Command, dir string, names []string, changes []changeset.Change, allLost bool) error {
 	local, _ := home.MemberDir() // without a state directory, this machine has not joined
 	inviter, err := scaffold.NewInviter(dir, local)
 	if _, missing := scaffold.Load(dir); errors.Is(missing, fs.ErrNotExist) {
@@ -109,7 +109,7 @@ func (f *inviteFlags) invite(cmd *cobra.Command, dir string, names []string, cha
 		return show(cmd, invitations{Joined: all})
 	}
 	inviter.Aliases = aliasLabels(changes)
-	inviter.SignChanges = func() (*gossip.ChangeBatch, error) { return signSeed(dir, changes) }
+	inviter.SignChanges = func() (*changeset.Batch, error) { return signSeed(dir, changes) }
 	noPeerHasChanges := allLost || len(all) == 1 || len(scaffold.Joined(filepath.Join(dir, scaffold.KeysDir))) == 0
 	if noPeerHasChanges && len(changes) > 0 {
 		if inviter.Seed, err = inviter.SignChanges(); err != nil {
@@ -151,10 +151,10 @@ func (f *inviteFlags) invite(cmd *cobra.Command, dir string, names []string, cha
 }
 
 // aliasLabels returns the DNS labels of the routes among some changes.
-func aliasLabels(changes []gossip.Change) (labels []string) {
+func aliasLabels(changes []changeset.Change) (labels []string) {
 	for _, c := range changes {
 		var r names.Route
-		if c.Kind == gossip.RouteChange && c.ReadRecord(&r) == nil {
+		if c.Kind == changeset.Route && c.ReadRecord(&r) == nil {
 			labels = append(labels, cmp.Or(r.Host, r.Name.Label()))
 		}
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/invite"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
 	"github.com/rhumb-lb/rhumb/internal/text/shell"
 )
@@ -80,7 +80,7 @@ func runJoin(cmd *cobra.Command, text string, backends []string, recovers bool) 
 		if isAnyListening(cmd.Context(), before) {
 			return errors.New("--recover: this machine's daemons are running; stop rhumb run first, and use the same invitation again")
 		}
-		join.Recover = func(seed *gossip.ChangeBatch) error { return backup.CheckSeed(dir, seed) }
+		join.Recover = func(seed *changeset.Batch) error { return backup.CheckSeed(dir, seed) }
 	}
 	machine, result, err := join.Run()
 	if err == nil && recovers {
@@ -158,7 +158,7 @@ type joined struct {
 
 // inspect checks the machine's new files, compares them with the earlier configurations, and points the admin commands
 // at the machine's director or, without one, its agent.
-func (j *joined) inspect(machine scaffold.Machine, before map[string]*config.Config, seed *gossip.ChangeBatch) error {
+func (j *joined) inspect(machine scaffold.Machine, before map[string]*config.Config, seed *changeset.Batch) error {
 	var cfg *config.Config
 	for _, daemon := range machine.Daemons() {
 		var err error

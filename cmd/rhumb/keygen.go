@@ -17,8 +17,8 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
-	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
@@ -231,7 +231,7 @@ func parseAddresses(list string) (addrs []netip.Addr, blocks []netip.Prefix, err
 }
 
 func keygenGossip() *cobra.Command {
-	return keygenSecret("gossip.key", gossip.KeySize, func(file string) fmt.Stringer { return gossipKey{file} }, &cobra.Command{
+	return keygenSecret("gossip.key", ring.Size, func(file string) fmt.Stringer { return gossipKey{file} }, &cobra.Command{
 		Use:   "gossip",
 		Short: "Generate the shared gossip encryption key",
 		Long: `Generate the gossip encryption key that all members share (gossip.key_file): 32

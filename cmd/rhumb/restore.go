@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/text/shell"
 )
 
@@ -83,7 +83,7 @@ func restoreGateway(cmd *cobra.Command, r *backup.Restore) error {
 }
 
 // restoreDir restores the directory of rhumb init, and makes the command sign as its operator.
-func (f *restoreFlags) restoreDir(cmd *cobra.Command, r *backup.Restore) (spec scaffold.Spec, changes []gossip.Change, err error) {
+func (f *restoreFlags) restoreDir(cmd *cobra.Command, r *backup.Restore) (spec scaffold.Spec, changes []changeset.Change, err error) {
 	// If the operator still has this fleet's directory, that remains the one in which commands record their changes.
 	known, hasDir := r.KnownDir()
 	if hasDir && !cmd.Flags().Changed("dir") {
@@ -144,7 +144,7 @@ func (f *restoreFlags) restoreFleet(cmd *cobra.Command, r *backup.Restore, invit
 }
 
 // restoreChanges sends the restored changes to the fleet.
-func restoreChanges(c *changer, all []gossip.Change) error {
+func restoreChanges(c *changer, all []changeset.Change) error {
 	d, err := c.restore(all)
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/text/shell"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -245,7 +245,7 @@ func (r *retirement) resolveModel(model regions.ModelName) (string, error) {
 	if r.force && table.Canonical(model) == model {
 		return string(model), nil
 	}
-	all, err := (&fleetstore.Store{Client: r.client}).Records(r.cmd.Context(), gossip.RouteChange)
+	all, err := (&fleetstore.Store{Client: r.client}).Records(r.cmd.Context(), changeset.Route)
 	if err != nil {
 		return "", err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -72,7 +73,7 @@ func (r *retirement) retireRegion(name string) error {
 
 // collectUsage has the director read a region's totals for the last time, and advises on its usage files.
 func (r *retirement) collectUsage(region string) {
-	var report adminapi.Usage
+	var report usage.Report
 	// A director that does not save totals cannot group by month either.
 	err := r.client.Get(r.cmd.Context(), "/api/v1/usage?by=month", &report)
 	concernsRegion := func(warning string) bool {

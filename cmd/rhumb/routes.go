@@ -17,7 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -120,7 +120,7 @@ func parseTarget(text string, needsWeight bool) (t names.Target, err error) {
 
 func setRoute(ctx context.Context, s store, r names.Route) error {
 	var replaced string
-	receipt, err := s.Change(ctx, gossip.RouteChange, string(r.Name), func(current *gossip.Change) (any, error) {
+	receipt, err := s.Change(ctx, changeset.Route, string(r.Name), func(current *changeset.Change) (any, error) {
 		replaced = ""
 		if current != nil && !current.Remove {
 			old := describeRoute(current)
@@ -137,7 +137,7 @@ func setRoute(ctx context.Context, s store, r names.Route) error {
 
 // checkTargets refuses a route that would fail requests because a target is an alias or, unless forced, has no pods.
 func checkTargets(ctx context.Context, s store, r *names.Route, force bool) error {
-	others, err := s.Records(ctx, gossip.RouteChange)
+	others, err := s.Records(ctx, changeset.Route)
 	if err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func usedModels(r *names.Route) (used []regions.ModelName) {
 }
 
 func removeRoute(ctx context.Context, s store, args []string) error {
-	receipt, err := s.Change(ctx, gossip.RouteChange, args[0], func(current *gossip.Change) (record any, err error) {
+	receipt, err := s.Change(ctx, changeset.Route, args[0], func(current *changeset.Change) (record any, err error) {
 		if current == nil {
 			err = fmt.Errorf("no operator has set a route %q; see rhumb routes list, or edit agent.routes", args[0])
 		}
@@ -213,7 +213,7 @@ func removeRoute(ctx context.Context, s store, args []string) error {
 }
 
 func listRoutes(ctx context.Context, s store, _ []string) error {
-	all, err := s.Records(ctx, gossip.RouteChange)
+	all, err := s.Records(ctx, changeset.Route)
 	if err != nil {
 		return err
 	}
@@ -236,7 +236,7 @@ type routeInfo struct {
 	At       time.Time `json:"at"`
 }
 
-func describeRoute(c *gossip.Change) routeInfo {
+func describeRoute(c *changeset.Change) routeInfo {
 	var r names.Route
 	var info routeInfo
 	if c.ReadRecord(&r) == nil && r.Validate() == nil {

@@ -187,7 +187,7 @@ func TestUnknownRegionInRules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := three(t, Host{Label: "llama", Model: "llama"}, Host{Label: "eu", Model: "llama", Only: []regions.ID{"eu-wets"}}, Host{Label: "fo", Model: "llama", Policy: tree})
+	r := three(t, director.Host{Label: "llama", Model: "llama"}, director.Host{Label: "eu", Model: "llama", Only: []regions.ID{"eu-wets"}}, director.Host{Label: "fo", Model: "llama", Policy: tree})
 	var log strings.Builder
 	n := &Node{
 		opts: Options{Now: func() time.Time { return r.now }}, loop: r.planLoop, answerer: r.answers(),

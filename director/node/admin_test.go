@@ -185,7 +185,7 @@ func TestExplainResolver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Hosts = []Host{{Label: "chat", Model: "llama", Policy: &policy.Tree{Kind: policy.Weighted, To: []policy.Branch{
+	o.Hosts = []director.Host{{Label: "chat", Model: "llama", Policy: &policy.Tree{Kind: policy.Weighted, To: []policy.Branch{
 		{Choice: policy.Choice{Region: "eu-west", Weight: 1}}, {Choice: policy.Choice{Region: "us-east", Weight: 1}},
 	}}}}
 	d := m.director(o)

@@ -114,7 +114,7 @@ type demandCounter func(model regions.ModelName, cell regions.CellID, times int6
 func (d demandCounter) count(host string, m regions.ModelName, cell regions.CellID, times int64) {
 	d(m, cell, times)
 	if host != "" {
-		d((&Host{Label: host}).Key(), cell, times)
+		d((&director.Host{Label: host}).Key(), cell, times)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -32,7 +33,7 @@ func first(a *dnsserver.Answer) string {
 }
 
 func TestLookup(t *testing.T) {
-	r := three(t, Host{Label: "chat", Model: "llama"}, Host{Label: "api", Model: regions.Apex})
+	r := three(t, director.Host{Label: "chat", Model: "llama"}, director.Host{Label: "api", Model: regions.Apex})
 	r.publishAll(func(s *regions.Status) { s.Models[0].InFlight = 0 }) // load would shorten the TTL
 	a := r.answers()
 	for _, c := range []struct {
@@ -148,7 +149,7 @@ func TestWhy(t *testing.T) {
 // TestBeforeTheFirstSync checks that an unsynced director first withholds answers, then serves configured names,
 // and never denies unknown ones.
 func TestBeforeTheFirstSync(t *testing.T) {
-	r := newRig(t, Host{Label: "chat", Model: "llama"})
+	r := newRig(t, director.Host{Label: "chat", Model: "llama"})
 	a := r.answers()
 	names := []string{"", "chat.", "route.", "region.", "mistral.", "eu-west.region.", "_why.", "gpt.", "_acme-challenge.gpt."}
 	for _, c := range []struct {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 )
 
@@ -59,7 +60,7 @@ func TestDigExamples(t *testing.T) {
 // documented serves the documentation's zone with three lightly loaded regions.
 func documented(t *testing.T) netip.AddrPort {
 	t.Helper()
-	r := newRig(t, Host{Label: "llama", Model: "llama"}, Host{Label: "chat", Model: "llama", Places: 2}).
+	r := newRig(t, director.Host{Label: "llama", Model: "llama"}, director.Host{Label: "chat", Model: "llama", Places: 2}).
 		region("us-east", virginia, serves("llama", 24, 1)).
 		region("eu-west", dublin, serves("llama", 24, 1)).
 		region("ap-northeast", tokyo, serves("llama", 24, 1))

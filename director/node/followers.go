@@ -17,7 +17,7 @@ import (
 
 // project returns the snapshot to plan with: the statuses, with entries for the followers that need a plan and without
 // the retired models.
-func project(s regions.Snapshot, followers *roster.Index, hosts []Host, active []override.Override, known []director.Known) (regions.Snapshot, *roster.View) {
+func project(s regions.Snapshot, followers *roster.Index, hosts []director.Host, active []override.Override, known []director.Known) (regions.Snapshot, *roster.View) {
 	var apart, planned []regions.ModelName
 	for i := range hosts {
 		if hosts[i].Ruled() {

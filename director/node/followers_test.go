@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
 	"github.com/rhumb-lb/rhumb/director/mind"
@@ -43,7 +44,7 @@ func (r *rig) wantAnswer(name, want string) {
 }
 
 func TestThousandsOfNames(t *testing.T) {
-	r := three(t, Host{Label: "private", Model: "all-7", Only: []regions.ID{"ap-northeast"}}, Host{Label: "law", Model: "us-7"})
+	r := three(t, director.Host{Label: "private", Model: "all-7", Only: []regions.ID{"ap-northeast"}}, director.Host{Label: "law", Model: "us-7"})
 	r.loadAdapters("eu-west", 1500, "all", "eu")
 	r.loadAdapters("us-east", 1500, "all", "us")
 	r.loadAdapters("ap-northeast", 1500, "all", "ap")
@@ -96,7 +97,7 @@ func TestUnloadedAdaptersKeepOnlyTheirNames(t *testing.T) {
 }
 
 func TestHostOfAnAdapterIsNoMistake(t *testing.T) {
-	hosts := []Host{{Label: "law", Model: "us-7"}, {Label: "typo", Model: "us-77"}}
+	hosts := []director.Host{{Label: "law", Model: "us-7"}, {Label: "typo", Model: "us-77"}}
 	r := three(t, hosts...)
 	r.loadAdapters("us-east", 8, "us")
 	r.after(0)
@@ -107,14 +108,14 @@ func TestHostOfAnAdapterIsNoMistake(t *testing.T) {
 }
 
 func TestReloadKeepsTheNamesOfAdapters(t *testing.T) {
-	own, other := Host{Label: "us-7", Model: "us-7"}, Host{Label: "law", Model: "us-7"}
+	own, other := director.Host{Label: "us-7", Model: "us-7"}, director.Host{Label: "law", Model: "us-7"}
 	for name, c := range map[string]struct {
-		before, after []Host
+		before, after []director.Host
 		want          string
 	}{
-		"another name":      {nil, []Host{other}, "[us-7 would be removed]"},
-		"both names":        {nil, []Host{own, other}, "[]"},
-		"its entry removed": {[]Host{own}, nil, "[]"},
+		"another name":      {nil, []director.Host{other}, "[us-7 would be removed]"},
+		"both names":        {nil, []director.Host{own, other}, "[]"},
+		"its entry removed": {[]director.Host{own}, nil, "[]"},
 	} {
 		r := three(t, c.before...)
 		r.loadAdapters("us-east", 8, "us")

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -122,7 +122,7 @@ func routeWarnings(live []*regions.Status) []string {
 }
 
 // uncoveredWarnings names the agents that cannot apply the operators' changes, if there are any changes.
-func uncoveredWarnings(live []*regions.Status, set *gossip.ChangeSet) []string {
+func uncoveredWarnings(live []*regions.Status, set *changeset.Set) []string {
 	if set.Len() == 0 {
 		return nil
 	}
@@ -134,8 +134,8 @@ func uncoveredWarnings(live []*regions.Status, set *gossip.ChangeSet) []string {
 const maxConflictWarnings = 20
 
 // conflictWarnings names the changes that have no effect because another was made at the same time.
-func conflictWarnings(set *gossip.ChangeSet) (out []string) {
-	describe := func(c *gossip.Change) string {
+func conflictWarnings(set *changeset.Set) (out []string) {
+	describe := func(c *changeset.Change) string {
 		what := "change"
 		if c.Remove {
 			what = "removal"

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -54,11 +54,11 @@ func TestAccessProblems(t *testing.T) {
 	}
 
 	alice := must(m.fleet.Issue(fleet.Request{Role: fleet.RoleOperator, Name: "alice"}, time.Now()))
-	revocation := gossip.Change{Kind: gossip.KeyChange, Name: "k", Remove: true}
-	limit := gossip.Change{Kind: gossip.KeyChange, Name: "k", Record: []byte(`{}`)}
+	revocation := changeset.Change{Kind: changeset.Key, Name: "k", Remove: true}
+	limit := changeset.Change{Kind: changeset.Key, Name: "k", Record: []byte(`{}`)}
 	revocation.Follow(nil, "ns1", time.Now())
 	limit.Follow(nil, "ns2", time.Now())
-	if err := d.gossip.SubmitChanges(new(must(gossip.SignChanges(alice, revocation, limit)))); err != nil {
+	if err := d.gossip.SubmitChanges(new(must(changeset.Sign(alice, revocation, limit)))); err != nil {
 		t.Fatal(err)
 	}
 	expect(changesConflict, "the key k was changed concurrently: the removal by alice", same)

@@ -25,12 +25,6 @@ const (
 // reservedLabels lists the built-in labels that static records may not use.
 var reservedLabels = []string{regionLabel, routeLabel, whyLabel}
 
-// Host is a configured name under the zone: "@", which is the zone itself, or one or more labels.
-type Host = director.Host
-
-// MostPlaces is the maximum of Host.Places.
-const MostPlaces = answers.MostPlaces
-
 // labels maps DNS labels to models. A model keeps its label, so a new model never changes the meaning of a name.
 type labels struct {
 	byLabel map[string]regions.ModelName
@@ -55,7 +49,7 @@ type labelCopy struct {
 }
 
 // newLabels combines the configured hosts with the previously learned labels that do not conflict.
-func newLabels(hosts []Host, before []statefile.Name) *labels {
+func newLabels(hosts []director.Host, before []statefile.Name) *labels {
 	l := &labels{byLabel: map[string]regions.ModelName{}, byModel: map[regions.ModelName]string{}}
 	for _, n := range before {
 		l.byLabel[n.Label], l.byModel[n.Model] = n.Model, n.Label
@@ -66,7 +60,7 @@ func newLabels(hosts []Host, before []statefile.Name) *labels {
 
 // configure replaces the configured labels. It returns the models whose learned label is now configured for something
 // else.
-func (l *labels) configure(hosts []Host) (lost []regions.ModelName) {
+func (l *labels) configure(hosts []director.Host) (lost []regions.ModelName) {
 	for label := range l.fixed {
 		delete(l.byModel, l.byLabel[label])
 		delete(l.byLabel, label)
@@ -218,7 +212,7 @@ func (l *labels) targetFor(label string, m regions.ModelName) target {
 
 // markPrimaryHosts returns hosts with Speaks set on each model's primary host: the host named after the model, or
 // the model's only host.
-func markPrimaryHosts(hosts []Host) []Host {
+func markPrimaryHosts(hosts []director.Host) []director.Host {
 	out, count := slices.Clone(hosts), map[regions.ModelName]int{}
 	for i := range out {
 		if out[i].Label != apexLabel {

@@ -28,7 +28,7 @@ func TestLabels(t *testing.T) {
 	}
 	for _, c := range []struct {
 		what  string
-		hosts []Host
+		hosts []director.Host
 		steps []step
 		want  map[string]regions.ModelName
 		why   map[regions.ModelName]string // a part of the reason
@@ -47,19 +47,19 @@ func TestLabels(t *testing.T) {
 		},
 		{
 			what:  "the director's host comes before the agent's",
-			hosts: []Host{{Label: "talk", Model: "llama"}, {Label: "api", Model: regions.Apex}},
+			hosts: []director.Host{{Label: "talk", Model: "llama"}, {Label: "api", Model: regions.Apex}},
 			steps: []step{{heard: []regions.Report{report("eu/a", "llama@chat")}}},
 			want:  map[string]regions.ModelName{"talk": "llama", "api": regions.Apex},
 		},
 		{
 			what:  "two hosts for one model",
-			hosts: []Host{{Label: "talk", Model: "llama"}, {Label: "chat", Model: "llama"}},
+			hosts: []director.Host{{Label: "talk", Model: "llama"}, {Label: "chat", Model: "llama"}},
 			steps: []step{{heard: []regions.Report{report("eu/a", "llama")}}},
 			want:  map[string]regions.ModelName{"talk": "llama", "chat": "llama"},
 		},
 		{
 			what:  "the zone itself takes no label away",
-			hosts: []Host{{Label: "@", Model: "llama"}},
+			hosts: []director.Host{{Label: "@", Model: "llama"}},
 			steps: []step{{heard: []regions.Report{report("eu/a", "llama")}}},
 			want:  map[string]regions.ModelName{"llama": "llama"},
 		},
@@ -102,7 +102,7 @@ func TestLabels(t *testing.T) {
 		},
 		{
 			what:  "the zone's own labels and hosts",
-			hosts: []Host{{Label: "api", Model: regions.Apex}},
+			hosts: []director.Host{{Label: "api", Model: regions.Apex}},
 			steps: []step{{
 				heard:   []regions.Report{report("eu/a", "route", "Region", "ns1", "日本", "API", "x@_why", "y@Chat", "z@a.b", "v@ns12", "nsx")},
 				refused: "route Region ns1 日本 API x y z v",
@@ -151,7 +151,7 @@ func TestLabels(t *testing.T) {
 
 func TestApexCanServeOneModel(t *testing.T) {
 	// Tokyo is nearest but has no mistral.
-	r := three(t, Host{Label: "@", Model: "mistral"})
+	r := three(t, director.Host{Label: "@", Model: "mistral"})
 	a := r.answers()
 	if answer, _, _ := a.Lookup("inference.test.", dnsserver.Client{Prefix: japanese}); first(answer) != atUS {
 		t.Errorf("the zone is at %s for Japan, want %s as its model", first(answer), atUS)
@@ -186,7 +186,7 @@ func TestAllServedNames(t *testing.T) {
 // TestLabelsEndWithTheirModels keeps configured labels for ever and learnt ones
 // for as long as the table has the model.
 func TestLabelsEndWithTheirModels(t *testing.T) {
-	l := newLabels([]Host{{Label: "chat", Model: "gpt"}}, nil)
+	l := newLabels([]director.Host{{Label: "chat", Model: "gpt"}}, nil)
 	l.learn(regions.NewSnapshot([]regions.Report{{Heard: epoch, Status: &regions.Status{
 		Agent: "eu/1", Region: "eu", Models: []regions.ModelStatus{{Name: "llama"}, {Name: "Llama"}},
 	}}}))

@@ -23,6 +23,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/rrl"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -52,7 +53,7 @@ func (m *members) gossip(name string, r fleet.Request) gossip.Options {
 	}
 	o := gossip.DefaultOptions()
 	o.Name, o.Identity, o.Roots = name, id, fleet.NewRoots(m.fleet)
-	o.Bind, o.Keys, o.Label = netip.MustParseAddrPort("127.0.0.1:0"), [][]byte{bytes.Repeat([]byte{7}, gossip.KeySize)}, "test"
+	o.Bind, o.Keys, o.Label = netip.MustParseAddrPort("127.0.0.1:0"), [][]byte{bytes.Repeat([]byte{7}, ring.Size)}, "test"
 	o.Seeds = gossip.StaticSeeds(slices.Clone(m.seeds)...)
 	return o
 }

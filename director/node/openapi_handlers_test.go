@@ -18,7 +18,7 @@ import (
 	validator "github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
@@ -183,10 +183,10 @@ func TestOpenAPIMatchesHandlers(t *testing.T) {
 	c.call("POST /api/v1/backends/probe", "", backends.Probe{Path: backends.ChatPath}, ok)
 	c.call("POST /api/v1/demo", "", adminapi.DemoAction{Action: "heal", Region: "eu-west"}, ok)
 	c.call("POST /api/v1/challenges", "", adminapi.ChallengeChange{Name: "_acme-challenge", Value: strings.Repeat("a", 43)}, ok)
-	change := gossip.Change{Kind: gossip.RouteChange, Name: "chat", Record: []byte(`{}`)}
+	change := changeset.Change{Kind: changeset.Route, Name: "chat", Record: []byte(`{}`)}
 	change.Follow(nil, "ns1", time.Now())
-	c.call("POST /api/v1/changes", "", must(gossip.SignChanges(alice, change)), ok)
-	c.call("POST /api/v1/changes/restore?last=true", "", must(gossip.SignChanges(alice, change)), ok)
+	c.call("POST /api/v1/changes", "", must(changeset.Sign(alice, change)), ok)
+	c.call("POST /api/v1/changes/restore?last=true", "", must(changeset.Sign(alice, change)), ok)
 	c.call("GET /debug/pprof/{id}", "heap", nil, ok)
 	c.call("GET /api/v1/changes?kind=route", "", nil, ok)
 	c.call("GET /api/v1/usage/preview", "", nil, http.StatusBadRequest)

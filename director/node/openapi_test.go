@@ -17,7 +17,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/today"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
@@ -91,7 +91,7 @@ var operations = []operation{
 		params: []string{"host: The host's label in the zone; by default the zone apex"}},
 	{pattern: "GET /api/v1/shadow", id: "getShadow", summary: "Get the latest comparison with an existing DNS service", response: today.Answers{}},
 	{pattern: "GET /api/v1/clients", id: "getClients", summary: "Get request counts and measured RTTs of clients", response: adminapi.Clients{}},
-	{pattern: "GET /api/v1/usage", id: "getUsage", summary: "Get requests and tokens per API key in all regions", response: adminapi.Usage{}, params: []string{
+	{pattern: "GET /api/v1/usage", id: "getUsage", summary: "Get requests and tokens per API key in all regions", response: usage.Report{}, params: []string{
 		"since: The first day, in UTC, such as 2026-01-02; by default today", "until: The last day; by default today",
 		"by: The columns to group by, any of month,day,team,key,user,model,region; by default key,model", "key: Count only this key", "model: Count only this model",
 	}},
@@ -118,8 +118,8 @@ var operations = []operation{
 	{pattern: "POST /api/v1/overrides", id: "submitOverride", summary: "Submit an override signed by an operator", request: adminapi.SignedOverride{}, response: override.Override{}},
 	{pattern: "GET /api/v1/changes", id: "listChanges", summary: "List operators' current changes to API keys or model routes", response: operator.Changes{},
 		params: []string{"kind!: key or route", "name: List only this key or route", "page: The value of next in the previous response"}},
-	{pattern: "POST /api/v1/changes", id: "submitChanges", summary: "Submit changes signed by an operator", request: gossip.ChangeBatch{}, response: operator.Coverage{}},
-	{pattern: "POST /api/v1/changes/restore", id: "restoreChanges", summary: "Merge a backup's changes, signed again by an operator", request: gossip.ChangeBatch{}, response: operator.Coverage{},
+	{pattern: "POST /api/v1/changes", id: "submitChanges", summary: "Submit changes signed by an operator", request: changeset.Batch{}, response: operator.Coverage{}},
+	{pattern: "POST /api/v1/changes/restore", id: "restoreChanges", summary: "Merge a backup's changes, signed again by an operator", request: changeset.Batch{}, response: operator.Coverage{},
 		params: []string{"last: true in the last request, after which the member no longer waits for the fleet's changes"}},
 	{pattern: "GET /api/v1/coverage", id: "getCoverage", summary: "List the changes that each agent has applied", response: operator.Coverage{}},
 	{pattern: "GET /api/v1/challenges", id: "listChallenges", summary: "List ACME challenge records", response: []adminapi.Challenge{}},

@@ -46,7 +46,7 @@ type Options struct {
 	// Zone is the authoritative zone, and Hosts are its configured names. Models without a host get a name
 	// automatically.
 	Zone  dnsserver.Zone
-	Hosts []Host
+	Hosts []director.Host
 	// TTL is the maximum TTL of answers.
 	TTL time.Duration
 	// Hold is the hold-down time: how long a region takes only overflow traffic after it recovers from its first

@@ -55,7 +55,7 @@ func gatewaysOnOnePort(t *testing.T) (port string, doors map[netip.Addr]*httptes
 func TestClientsTryTheNextRegion(t *testing.T) {
 	t.Parallel()
 	port, doors := gatewaysOnOnePort(t)
-	r := newRig(t, Host{Label: "one", Model: "llama"}, Host{Label: "two", Model: "llama", Places: 2}).
+	r := newRig(t, director.Host{Label: "one", Model: "llama"}, director.Host{Label: "two", Model: "llama", Places: 2}).
 		region("eu-west", dublin, serves("llama", 24, 0)).region("us-east", virginia, serves("llama", 24, 0))
 	for id, addr := range map[regions.ID]string{"eu-west": "127.31.0.1", "us-east": "127.31.0.2"} {
 		r.publish(id, func(s *regions.Status) { s.Endpoints[0].Addrs = []netip.Addr{netip.MustParseAddr(addr)} })
@@ -98,7 +98,7 @@ func TestClientsTryTheNextRegion(t *testing.T) {
 
 // TestASharedAddressIsNamedOnce covers regions behind one anycast address.
 func TestASharedAddressIsNamedOnce(t *testing.T) {
-	r := newRig(t, Host{Label: "four", Model: "llama", Places: 4}).
+	r := newRig(t, director.Host{Label: "four", Model: "llama", Places: 4}).
 		region("eu-west", dublin, serves("llama", 24, 0)).region("us-east", virginia, serves("llama", 24, 0)).region("ap-northeast", tokyo, serves("llama", 24, 0))
 	for _, shared := range []regions.ID{"us-east", "ap-northeast"} {
 		r.publish(shared, func(s *regions.Status) { s.Endpoints[0].Addrs = r.reports["eu-west"].Status.Endpoints[0].Addrs[:1] })
@@ -111,7 +111,7 @@ func TestASharedAddressIsNamedOnce(t *testing.T) {
 
 // TestExtraRegionsNeedHeadroom checks that extra regions follow headroom even when the table does not change.
 func TestExtraRegionsNeedHeadroom(t *testing.T) {
-	r := newRig(t, Host{Label: "two", Model: "llama", Places: 2}).
+	r := newRig(t, director.Host{Label: "two", Model: "llama", Places: 2}).
 		region("eu-west", dublin, serves("llama", 24, 0)).region("us-east", virginia, serves("llama", 24, 0)).region("ap-northeast", tokyo, serves("llama", 24, 0))
 	r.decided = func(regions.ModelName, regions.CellID, int64) {} // demand would change the plan
 	r.set.ttl = 5 * time.Second                                   // keeps TTL changes from altering the table

@@ -34,7 +34,7 @@ type settings struct {
 	route   []netip.Addr
 	servers []dnsserver.NameServer
 	why     bool
-	hosts   []Host
+	hosts   []director.Host
 	static  map[string]string // see overridingRecords
 }
 
@@ -55,7 +55,7 @@ func (s *settings) withMoves(moves []geo.Move) *settings {
 }
 
 func (s *settings) controllerSettings() mind.Settings {
-	ruled := slices.DeleteFunc(markPrimaryHosts(s.hosts), func(h Host) bool { return !h.Ruled() })
+	ruled := slices.DeleteFunc(markPrimaryHosts(s.hosts), func(h director.Host) bool { return !h.Ruled() })
 	return mind.Settings{Name: s.name, Cells: s.geo.Cells(), TTL: s.ttl, Hold: s.hold, Hosts: ruled}
 }
 

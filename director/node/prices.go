@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 )
@@ -15,7 +16,7 @@ type fleetPrices struct {
 	gossip *gossip.Node
 
 	mu      sync.Mutex
-	applied *gossip.ChangeSet
+	applied *changeset.Set
 	book    *budget.Book // replaced rather than changed
 }
 
@@ -48,7 +49,7 @@ func (p *fleetPrices) current() *budget.Book {
 const countsLag = 5 * time.Second
 
 func (n *Node) newPriceKeeper() *totals.Backfiller {
-	prices := &fleetPrices{gossip: n.gossip, applied: new(gossip.ChangeSet), book: new(budget.Book)}
+	prices := &fleetPrices{gossip: n.gossip, applied: new(changeset.Set), book: new(budget.Book)}
 	return &totals.Backfiller{
 		Totals: func() (*totals.Store, error) { return n.totals, nil },
 		Book:   prices.current, Now: n.opts.Now,

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -27,7 +28,7 @@ func TestDirectorWithoutChangesIsNotReady(t *testing.T) {
 	if res, text := get(t, d.adminURL()+"/readyz"); res.StatusCode != http.StatusServiceUnavailable || !strings.Contains(text, "without state") {
 		t.Errorf("while it waits: %s: %s", res.Status, text)
 	}
-	if err := d.gossip.RestoreChanges(new(gossip.ChangeBatch), true); err != nil {
+	if err := d.gossip.RestoreChanges(new(changeset.Batch), true); err != nil {
 		t.Fatal(err)
 	}
 	regionstest.Eventually(t, waitLimit, func() bool {

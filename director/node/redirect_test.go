@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/dnsserver"
@@ -198,7 +199,7 @@ func TestRedirectRouteAndDNSAgree(t *testing.T) {
 }
 
 func TestRouteBeforeTheFirstSync(t *testing.T) {
-	r := newRig(t, Host{Label: "chat", Model: "llama"})
+	r := newRig(t, director.Host{Label: "chat", Model: "llama"})
 	a := r.answers()
 	for _, path := range []string{"/v1/route?model=llama", "/v1/route?model=gpt", "/v2/models/llama/generate"} {
 		if res := r.request(a, path, "81.2.69.1"); res.StatusCode != http.StatusServiceUnavailable || res.Header.Get("Retry-After") == "" {
@@ -251,14 +252,14 @@ func TestRedirectWithoutClientAddress(t *testing.T) {
 }
 
 func TestRedirectBeforeTheFirstSync(t *testing.T) {
-	a := newRig(t, Host{Label: "chat", Model: "llama"}).answers()
+	a := newRig(t, director.Host{Label: "chat", Model: "llama"}).answers()
 	if _, err := a.Decide("", "llama", british.Addr()); !errors.Is(err, redirect.ErrNotReady) {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestLabelsOfTheRedirector(t *testing.T) {
-	a := three(t, Host{Label: "chat", Model: "llama"}, Host{Label: "api", Model: regions.Apex}).answers()
+	a := three(t, director.Host{Label: "chat", Model: "llama"}, director.Host{Label: "api", Model: regions.Apex}).answers()
 	for label, want := range map[string]regions.ModelName{"chat": "llama", "mistral": "mistral", "api": regions.Apex} {
 		if got, ok := a.label(label); !ok || got != want {
 			t.Errorf("%s is %q, %v", label, got, ok)
@@ -304,9 +305,9 @@ func TestRedirectProtocols(t *testing.T) {
 // restricted to Europe; its other host is not.
 func TestRulesOfHosts(t *testing.T) {
 	r := three(t,
-		Host{Label: "llama", Model: "llama", Only: []regions.ID{"eu-west"}}, Host{Label: "chat", Model: "llama"},
-		Host{Label: "asia", Only: []regions.ID{"ap-northeast"}}, Host{Label: "west", Only: []regions.ID{"eu-west", "us-east"}},
-		Host{Label: "@", Only: []regions.ID{"us-east"}})
+		director.Host{Label: "llama", Model: "llama", Only: []regions.ID{"eu-west"}}, director.Host{Label: "chat", Model: "llama"},
+		director.Host{Label: "asia", Only: []regions.ID{"ap-northeast"}}, director.Host{Label: "west", Only: []regions.ID{"eu-west", "us-east"}},
+		director.Host{Label: "@", Only: []regions.ID{"us-east"}})
 	r.publishAll(func(s *regions.Status) { s.Models[0].InFlight, s.Models[0].Queued = 0, 0 })
 	r.after(mind.PlanEvery)
 	a := r.answers()

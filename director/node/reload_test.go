@@ -159,7 +159,7 @@ func reload(t *testing.T) (r *reloadable, before, after Options) {
 	after.Zone.Serial, after.Zone.Static = 8, []string{`status TXT "two"`}
 	after.Zone.NS = append(after.Zone.NS[:1:1], after.Zone.NS[0])
 	after.Zone.NS[1].Name = "ns2"
-	after.Hosts, after.TTL, after.Why = []Host{{Label: "chat", Model: regions.Apex}}, 30*time.Second, false
+	after.Hosts, after.TTL, after.Why = []director.Host{{Label: "chat", Model: regions.Apex}}, 30*time.Second, false
 	after.Geo, after.RedirectTLS = mapWithCountry(t, "US"), regionstest.Certificate(t, 2)
 	after.Location = redirect.ByName
 	after.Admin.Token = "secret"
@@ -254,13 +254,13 @@ func TestReloadMovesNoMoreThanAllowed(t *testing.T) {
 	r, before, _ := reload(t)
 	before.Moves = DefaultMoves
 	named := before
-	named.Hosts = []Host{{Label: "chat", Model: regions.Apex}}
+	named.Hosts = []director.Host{{Label: "chat", Model: regions.Apex}}
 	if err := r.Reload(named); err != nil {
 		t.Fatalf("one name more: %v", err)
 	}
 	regionstest.Eventually(t, waitLimit, func() bool { return r.reply("chat.inference.test", "A").Rcode == "NOERROR" }, "the name is there")
 	turned := named
-	turned.Hosts = []Host{{Label: "chat", Model: regions.Apex, Only: []regions.ID{"us-east"}}}
+	turned.Hosts = []director.Host{{Label: "chat", Model: regions.Apex, Only: []regions.ID{"us-east"}}}
 	for what, c := range map[string]struct {
 		o    Options
 		want string

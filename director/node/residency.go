@@ -22,7 +22,7 @@ const unboundEvery = 30 * time.Second
 const listedBytes = 16 << 10
 
 func (w *routingState) hasBoundNames() bool {
-	return slices.ContainsFunc(w.inputs.Hosts, func(h Host) bool { return h.IsBound() })
+	return slices.ContainsFunc(w.inputs.Hosts, func(h director.Host) bool { return h.IsBound() })
 }
 
 // boundHosts returns the restriction of each routed name and its CNAMEs, or nothing if no name is bound. The names of regions
@@ -85,7 +85,7 @@ func (n *Node) publishBoundHosts(w *routingState, last time.Time) time.Time {
 }
 
 // unknownGeographies returns a warning for each geography of a host that no region in t has.
-func unknownGeographies(hosts []Host, t *director.Table) (out []string) {
+func unknownGeographies(hosts []director.Host, t *director.Table) (out []string) {
 	for _, h := range hosts {
 		for _, label := range h.Geographies {
 			if !slices.ContainsFunc(t.Regions, func(p director.Place) bool { return slices.Contains(p.Geographies, label) }) {

@@ -5,26 +5,27 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestAgentsLearnWhichNamesAreBound(t *testing.T) {
-	unbound := Host{Label: "@", CNAMEs: []string{"llm.other.test"}}
-	bound := Host{Label: "chat-eu", Model: "llama", Only: []regions.ID{"eu-west"}, Geographies: []string{"eu"}, CNAMEs: []string{"eu.other.test"}}
+	unbound := director.Host{Label: "@", CNAMEs: []string{"llm.other.test"}}
+	bound := director.Host{Label: "chat-eu", Model: "llama", Only: []regions.ID{"eu-west"}, Geographies: []string{"eu"}, CNAMEs: []string{"eu.other.test"}}
 	listed := map[string]regions.Residency{
 		"z.test": "", "llm.other.test": "", "mistral.z.test": "", "chat-eu.z.test": "eu;@eu-west", "eu.other.test": "eu;@eu-west",
 	}
 	hidden := maps.Clone(listed)
 	delete(hidden, "mistral.z.test")
 	for name, c := range map[string]struct {
-		hosts  []Host
+		hosts  []director.Host
 		static map[string]string
 		want   map[string]regions.Residency
 	}{
-		"no bound name":           {hosts: []Host{unbound}},
-		"bound name":              {hosts: []Host{unbound, bound}, want: listed},
-		"CNAME at a model's name": {hosts: []Host{unbound, bound}, static: map[string]string{"mistral": "CNAME"}, want: hidden},
+		"no bound name":           {hosts: []director.Host{unbound}},
+		"bound name":              {hosts: []director.Host{unbound, bound}, want: listed},
+		"CNAME at a model's name": {hosts: []director.Host{unbound, bound}, static: map[string]string{"mistral": "CNAME"}, want: hidden},
 	} {
 		r := three(t, c.hosts...)
 		r.set.static = c.static

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
@@ -47,7 +48,7 @@ func TestRetiredModelLeavesThePlanForGood(t *testing.T) {
 }
 
 func TestUsesOfAModel(t *testing.T) {
-	r := three(t, Host{Label: "chat", Model: "hosted"})
+	r := three(t, director.Host{Label: "chat", Model: "hosted"})
 	r.publish("eu-west", func(s *regions.Status) {
 		s.Models = append(s.Models, regions.ModelStatus{Name: "nickname", Residence: 1e6})
 	})

@@ -56,7 +56,7 @@ type rig struct {
 	rosters roster.Library
 }
 
-func newRig(tb testing.TB, hosts ...Host) *rig {
+func newRig(tb testing.TB, hosts ...director.Host) *rig {
 	tb.Helper()
 	earth, err := geo.Default()
 	if err != nil {
@@ -106,7 +106,7 @@ func (r *rig) heardAny() bool {
 }
 
 // three returns three regions, with Asia's overloaded so that some countries are split.
-func three(tb testing.TB, hosts ...Host) *rig {
+func three(tb testing.TB, hosts ...director.Host) *rig {
 	tb.Helper()
 	return newRig(tb, hosts...).
 		region("us-east", virginia, serves("llama", 24, 10), serves("mistral", 24, 0)).

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/director/rollout"
@@ -24,7 +25,7 @@ func TestStagedRollout(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	o1 := m.options()
-	o1.Hosts, o1.Rollout = []Host{{Label: "chat", Model: "llama"}}, time.Second
+	o1.Hosts, o1.Rollout = []director.Host{{Label: "chat", Model: "llama"}}, time.Second
 	one := m.director(o1)
 	o2 := m.options()
 	o2.Hosts, o2.Rollout = o1.Hosts, o1.Rollout
@@ -53,7 +54,7 @@ func TestStagedRollout(t *testing.T) {
 	}
 	pods(0)
 	o1.Rollout, o2.Rollout = time.Minute, time.Minute
-	o1.Hosts = []Host{{Label: "chat", Model: "llama", Only: []regions.ID{"us-east"}}}
+	o1.Hosts = []director.Host{{Label: "chat", Model: "llama", Only: []regions.ID{"us-east"}}}
 	o2.Hosts = o1.Hosts
 	if err := one.Reload(o1); err != nil {
 		t.Fatal(err)
@@ -71,7 +72,7 @@ func TestStagedRollout(t *testing.T) {
 		err := two.Reload(o2)
 		return later(err) && strings.Contains(err.Error(), "ns1 rolled back")
 	}, "the second director knows")
-	o1.Hosts, o2.Hosts = []Host{{Label: "chat", Model: "llama"}}, []Host{{Label: "chat", Model: "llama"}}
+	o1.Hosts, o2.Hosts = []director.Host{{Label: "chat", Model: "llama"}}, []director.Host{{Label: "chat", Model: "llama"}}
 	if err := errors.Join(one.Reload(o1), two.Reload(o2)); err != nil {
 		t.Errorf("reloading the active configuration: %v", err)
 	}
@@ -79,9 +80,9 @@ func TestStagedRollout(t *testing.T) {
 
 // TestStagedOptions checks that exactly the options that affect answers are staged and can be rolled back.
 func TestStagedOptions(t *testing.T) {
-	policed := func(weight int) []Host {
+	policed := func(weight int) []director.Host {
 		below := &policy.Tree{Kind: policy.Weighted, To: []policy.Branch{{Choice: policy.Choice{Region: "eu", Weight: weight}}}}
-		return []Host{{Label: "a", Policy: &policy.Tree{Kind: policy.Failover, To: []policy.Branch{{Below: below}}}}}
+		return []director.Host{{Label: "a", Policy: &policy.Tree{Kind: policy.Failover, To: []policy.Branch{{Below: below}}}}}
 	}
 	was := DefaultOptions()
 	was.Geo, was.Hosts = mapWithCountry(t, "JP"), policed(1)
@@ -126,7 +127,7 @@ func TestNewHostIsNotRolledBack(t *testing.T) {
 	d := m.director(o)
 	m.agent("eu-west", dublin, serves("llama", 24, 2))
 	regionstest.Eventually(t, waitLimit, func() bool { return len(d.Table().Regions) == 1 && d.Ready() == nil }, "the director sees the region")
-	o.Zone.Serial, o.Hosts = o.Zone.Serial+1, []Host{{Label: "new", Model: "llama"}, {Label: "llama", Model: "llama"}}
+	o.Zone.Serial, o.Hosts = o.Zone.Serial+1, []director.Host{{Label: "new", Model: "llama"}, {Label: "llama", Model: "llama"}}
 	if err := d.Reload(o); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -66,7 +67,7 @@ func TestShadow(t *testing.T) {
 	if others := d.loop.state.Load().inputs.Others; len(d.directors()) != 1 || len(others) != 0 {
 		t.Errorf("the director counts %v", others)
 	}
-	o.Hosts = []Host{{Label: "chat", Model: regions.Apex}}
+	o.Hosts = []director.Host{{Label: "chat", Model: regions.Apex}}
 	regionstest.Eventually(t, waitLimit, func() bool { return d.Reload(o) == nil }, "the director takes a change over long before a minute")
 	s.Hosts = o.Hosts
 	if err := shadow.Reload(s); err != nil {

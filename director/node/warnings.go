@@ -19,7 +19,7 @@ import (
 
 // unknownRegions returns a warning for each region that the rules of hosts name but that is not in t. Directors
 // have no list of regions, so a misspelled name cannot be rejected when the configuration is loaded.
-func unknownRegions(hosts []Host, t *director.Table) (out []string) {
+func unknownRegions(hosts []director.Host, t *director.Table) (out []string) {
 	for _, h := range hosts {
 		for _, rule := range []struct {
 			what  string
@@ -58,8 +58,8 @@ func policyRegions(tree *policy.Tree) (out []regions.ID) {
 }
 
 // hostWarnings returns the warnings about the rules that restrict or order the regions for a model at a host.
-func hostWarnings(hosts []Host, t *director.Table, label string, m regions.ModelName) []string {
-	return unknownRegions(slices.DeleteFunc(slices.Clone(hosts), func(h Host) bool {
+func hostWarnings(hosts []director.Host, t *director.Table, label string, m regions.ModelName) []string {
+	return unknownRegions(slices.DeleteFunc(slices.Clone(hosts), func(h director.Host) bool {
 		return h.Label != label && (!h.Speaks || h.Model != m)
 	}), t)
 }

@@ -45,8 +45,8 @@ type Entry struct {
 	cert      unique.Handle[string] // DER; most entries share one of a few
 }
 
-// Sign signs changes in the name of an operator or a job.
-func Sign(by *fleet.Identity, changes []Change) (Batch, error) {
+// Sign signs changes in the name of an operator, or of a job with [fleet.RoleAccessEditor].
+func Sign(by *fleet.Identity, changes ...Change) (Batch, error) {
 	if err := checkSigner(by.Cert); err != nil {
 		return Batch{}, err
 	}

@@ -29,7 +29,7 @@ type Changes struct {
 	// Member is the name of the member that responded.
 	Member string `json:"member"`
 	// Changes has one entry per record, or several after concurrent changes. The prevailing one then comes first.
-	Changes []gossip.Change `json:"changes"`
+	Changes []changeset.Change `json:"changes"`
 	// Next is the value of the parameter page that continues the list. It is absent on the last page.
 	Next int `json:"next,omitempty"`
 }
@@ -75,13 +75,13 @@ func MountChanges(m *admin.Mux, n *gossip.Node) {
 	m.Handle("POST /api/v1/changes", func(r *http.Request) (any, error) { return takeChanges(n, r, n.SubmitChanges) })
 	m.Handle("POST /api/v1/changes/restore", func(r *http.Request) (any, error) {
 		last := r.URL.Query().Get("last") == "true"
-		return takeChanges(n, r, func(b *gossip.ChangeBatch) error { return n.RestoreChanges(b, last) })
+		return takeChanges(n, r, func(b *changeset.Batch) error { return n.RestoreChanges(b, last) })
 	})
 }
 
 // takeChanges passes a request's batch to take, and returns the coverage.
-func takeChanges(n *gossip.Node, r *http.Request, take func(*gossip.ChangeBatch) error) (any, error) {
-	var in gossip.ChangeBatch
+func takeChanges(n *gossip.Node, r *http.Request, take func(*changeset.Batch) error) (any, error) {
+	var in changeset.Batch
 	if err := admin.Read(r, &in); err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func takeChanges(n *gossip.Node, r *http.Request, take func(*gossip.ChangeBatch)
 }
 
 func listChanges(n *gossip.Node, r *http.Request) (Changes, error) {
-	out, query := Changes{Member: n.Name(), Changes: []gossip.Change{}}, r.URL.Query()
+	out, query := Changes{Member: n.Name(), Changes: []changeset.Change{}}, r.URL.Query()
 	select {
 	case <-n.CaughtUp():
 	default:
@@ -108,7 +108,7 @@ func listChanges(n *gossip.Node, r *http.Request) (Changes, error) {
 	}
 	set, _ := n.ChangeSet()
 	kind := query.Get("kind")
-	if !slices.Contains([]string{gossip.KeyChange, gossip.GraceChange, gossip.RouteChange, gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind, changeset.TokenKind}, kind) {
+	if !slices.Contains([]string{changeset.Key, changeset.Grace, changeset.Route, budget.TeamKind, budget.PriceKind, budget.CorrectionKind, changeset.TokenKind}, kind) {
 		return out, admin.Invalid("kind %q: want key, grace, route, team, price, correction or token", kind)
 	}
 	if query.Has("name") {

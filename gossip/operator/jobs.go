@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 )
@@ -34,7 +35,7 @@ func ServeJobs(ctx context.Context, n *gossip.Node, reads map[string]admin.Handl
 	handle("GET /api/v1/changes", func(r *http.Request, _ *fleet.Cert) (any, error) { return listChanges(n, r) })
 	handle("GET /api/v1/coverage", func(*http.Request, *fleet.Cert) (any, error) { return coverageOf(n, time.Now()), nil })
 	handle("POST /api/v1/changes", func(r *http.Request, job *fleet.Cert) (any, error) {
-		return takeChanges(n, r, func(b *gossip.ChangeBatch) error {
+		return takeChanges(n, r, func(b *changeset.Batch) error {
 			if len(b.Certs) != 1 || !bytes.Equal(b.Certs[0], job.DER) {
 				return fmt.Errorf("%w: a job may submit only the changes that it has signed itself", fleet.ErrRefused)
 			}

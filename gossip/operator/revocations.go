@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 )
@@ -28,10 +29,10 @@ func ServeRevocations(ctx context.Context, n *gossip.Node, log *slog.Logger) err
 	})
 	m.Handle("GET /api/v1/coverage", func(*http.Request) (any, error) { return coverageOf(n, time.Now()), nil })
 	m.Handle("POST /api/v1/changes", func(r *http.Request) (any, error) {
-		return takeChanges(n, r, func(b *gossip.ChangeBatch) error {
+		return takeChanges(n, r, func(b *changeset.Batch) error {
 			for _, signed := range b.Changes {
-				var c gossip.Change
-				if json.Unmarshal(signed.Body, &c) != nil || c.Kind != gossip.KeyChange || !c.Remove {
+				var c changeset.Change
+				if json.Unmarshal(signed.Body, &c) != nil || c.Kind != changeset.Key || !c.Remove {
 					return fmt.Errorf("%w: the gossip port takes only revocations of API keys; use an admin API", fleet.ErrRefused)
 				}
 			}

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
@@ -71,10 +71,10 @@ func TestFleetSharesABudgetUntilMarch(t *testing.T) {
 	inFleetAt(t, march.Add(-time.Minute), 0, func(m *members) {
 		t := m.t
 		m.count, m.token = 1, 50*time.Millisecond
-		m.change(gossip.PriceChange, "llama", unitPerToken)
-		m.change(gossip.TeamChange, "research", teamWith(205))
+		m.change(budget.PriceKind, "llama", unitPerToken)
+		m.change(budget.TeamKind, "research", teamWith(205))
 		setKey := func(i int, secret string) {
-			m.change(gossip.KeyChange, fmt.Sprint("k", i), keyring.Key{Hash: keyring.Hash(nil, secret), Unpeppered: true, Team: "research"})
+			m.change(changeset.Key, fmt.Sprint("k", i), keyring.Key{Hash: keyring.Hash(nil, secret), Unpeppered: true, Team: "research"})
 		}
 		for i := range 5 {
 			setKey(i, "secret")
@@ -120,8 +120,8 @@ func TestFleetSharesABudgetUntilMarch(t *testing.T) {
 
 func TestCostOfSpilledAndResumedRequests(t *testing.T) {
 	inVirtualTime(t, func(m *members) {
-		m.change(gossip.PriceChange, "llama", unitPerToken)
-		m.change(gossip.TeamChange, "research", teamWith(50))
+		m.change(budget.PriceKind, "llama", unitPerToken)
+		m.change(budget.TeamKind, "research", teamWith(50))
 		start := func(region regions.ID, model string) *site {
 			o, pods := m.options(region, model)
 			o.resumes(m.t)
@@ -204,8 +204,8 @@ func TestGrantsTeamPaysInAnotherRegion(t *testing.T) {
 	t.Parallel()
 	login, m := issuertest.New(t), newMembers(t)
 	m.count = 1
-	m.change(gossip.PriceChange, "llama", unitPerToken)
-	m.change(gossip.TeamChange, "research", teamWith(50))
+	m.change(budget.PriceKind, "llama", unitPerToken)
+	m.change(budget.TeamKind, "research", teamWith(50))
 	start := func(region regions.ID, model string) *site {
 		o, pods := m.options(region, model)
 		o.resumes(t)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
@@ -22,7 +22,7 @@ import (
 // fleetAccess holds the keys, routes, teams and prices that operators have changed through the fleet. They take precedence
 // over the configured ones.
 type fleetAccess struct {
-	applied *gossip.ChangeSet
+	applied *changeset.Set
 	// keys has nil for a key that is refused even if the keys file lists it: a revoked one, or one with a setting that this
 	// release cannot enforce.
 	keys     map[string]*keyring.Key
@@ -34,13 +34,13 @@ type fleetAccess struct {
 
 func newFleetAccess() *fleetAccess {
 	return &fleetAccess{
-		applied: new(gossip.ChangeSet), keys: map[string]*keyring.Key{}, graces: map[string]keyring.Grace{},
+		applied: new(changeset.Set), keys: map[string]*keyring.Key{}, graces: map[string]keyring.Grace{},
 		routes: map[regions.ModelName]names.Route{}, unusable: map[[2]string]bool{},
 	}
 }
 
 // advance applies a newer set, and returns the keys that it has changed.
-func (f *fleetAccess) advance(set *gossip.ChangeSet, log *slog.Logger) (changed map[string]*keyring.Key) {
+func (f *fleetAccess) advance(set *changeset.Set, log *slog.Logger) (changed map[string]*keyring.Key) {
 	changed = map[string]*keyring.Key{}
 	var firstErr error
 	var graced []string
@@ -49,17 +49,17 @@ func (f *fleetAccess) advance(set *gossip.ChangeSet, log *slog.Logger) (changed 
 		c := new(set.InForce(current[0].Kind, current[0].Name))
 		var err error
 		switch c.Kind {
-		case gossip.KeyChange:
+		case changeset.Key:
 			changed[c.Name], err = keyOf(c)
-		case gossip.GraceChange:
+		case changeset.Grace:
 			var grace keyring.Grace
 			if !c.Remove {
 				err = c.ReadRecord(&grace)
 			}
 			f.graces[c.Name], graced = grace, append(graced, c.Name)
-		case gossip.RouteChange:
+		case changeset.Route:
 			err = f.applyRoute(c)
-		case gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind:
+		case budget.TeamKind, budget.PriceKind, budget.CorrectionKind:
 			err = f.applyToBook(c)
 		}
 		if name := [2]string{c.Kind, c.Name}; err != nil {
@@ -91,7 +91,7 @@ func withGrace(k keyring.Key, grace keyring.Grace) *keyring.Key {
 }
 
 // keyOf returns the key that a change describes, or nil if it must be refused.
-func keyOf(c *gossip.Change) (*keyring.Key, error) {
+func keyOf(c *changeset.Change) (*keyring.Key, error) {
 	if c.Remove {
 		return nil, nil //nolint:nilnil // nil means revoked
 	}
@@ -120,7 +120,7 @@ func withoutLapsed(changed map[string]*keyring.Key, file *keyring.Ring) map[stri
 	return out
 }
 
-func (f *fleetAccess) applyToBook(c *gossip.Change) error {
+func (f *fleetAccess) applyToBook(c *changeset.Change) error {
 	if c.Remove {
 		f.book.Remove(c.Kind, c.Name)
 		return nil
@@ -128,7 +128,7 @@ func (f *fleetAccess) applyToBook(c *gossip.Change) error {
 	return f.book.Set(c.Kind, c.Name, c.ReadRecord)
 }
 
-func (f *fleetAccess) applyRoute(c *gossip.Change) error {
+func (f *fleetAccess) applyRoute(c *changeset.Change) error {
 	name := regions.ModelName(c.Name)
 	if c.Remove {
 		delete(f.routes, name)
@@ -185,7 +185,7 @@ func routesDigest(routes []names.Route) (sum uint64) {
 		if r.Fallback == "" {
 			r.FallbackWait = 0
 		}
-		var c gossip.Change
+		var c changeset.Change
 		_ = c.SetRecord(r) // plain values always marshal
 		sum += xxhash.Sum64(c.Record)
 	}

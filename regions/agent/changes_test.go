@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
@@ -23,17 +23,17 @@ func (m *members) change(kind, name string, record any) {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	c := gossip.Change{Kind: kind, Name: name, Remove: record == nil}
+	c := changeset.Change{Kind: kind, Name: name, Remove: record == nil}
 	if record != nil {
 		_ = c.SetRecord(record)
 	}
 	set, _ := m.director.ChangeSet()
-	var current []gossip.Change
+	var current []changeset.Change
 	for _, e := range set.Current(kind, name) {
 		current = append(current, e.Change)
 	}
 	c.Follow(current, "ns1", time.Now())
-	batch, err := gossip.SignChanges(alice, c)
+	batch, err := changeset.Sign(alice, c)
 	if err == nil {
 		err = m.director.SubmitChanges(&batch)
 	}
@@ -46,7 +46,7 @@ func TestChangesOverrideFiles(t *testing.T) {
 	dir := t.TempDir()
 	inVirtualTime(t, func(m *members) {
 		m.count = 1
-		m.change(gossip.KeyChange, "leaked", nil) // before the agent starts
+		m.change(changeset.Key, "leaked", nil) // before the agent starts
 		o, pods := m.options("eu-west", "v1", "v2")
 		o.Keys, o.Routes = ringOf(m.t, "leaked", "team", "future"), []names.Route{alias("chat", "v1", "")}
 		o.Gossip.ChangesFile = filepath.Join(dir, "changes")
@@ -66,9 +66,9 @@ func TestChangesOverrideFiles(t *testing.T) {
 		expect("the first request after the start", "leaked", 401, "")
 		expect("a key and a route from files", "team", 200, "v1")
 
-		first := change(gossip.KeyChange, "new", keyring.Key{Hash: keyring.Hash(nil, "secret"), Unpeppered: true})
+		first := change(changeset.Key, "new", keyring.Key{Hash: keyring.Hash(nil, "secret"), Unpeppered: true})
 		expect("a key made without the pepper", "new", 200, "v1")
-		if got := change(gossip.RouteChange, "chat", alias("chat", "v2", "")); got.Routes == first.Routes || got.Keys != first.Keys {
+		if got := change(changeset.Route, "chat", alias("chat", "v2", "")); got.Routes == first.Routes || got.Keys != first.Keys {
 			m.t.Errorf("after a change of route the agent reports %+v, and before %+v", got, first)
 		}
 		expect("the operator's route", "team", 200, "v2")
@@ -77,11 +77,11 @@ func TestChangesOverrideFiles(t *testing.T) {
 			Hash             [keyring.HashSize]byte
 			LaterRestriction bool
 		}{o.Keys.Named("future").Hash, true}
-		change(gossip.KeyChange, "future", future)
+		change(changeset.Key, "future", future)
 		expect("a restriction that this release lacks", "future", 401, "")
 		unusable := alias("chat", "v1", "")
 		unusable.Host = "no label"
-		before := change(gossip.RouteChange, "chat", unusable)
+		before := change(changeset.Route, "chat", unusable)
 		expect("an unusable route", "team", 200, "v2")
 
 		if err := s.Reload(o); err != nil {
@@ -92,12 +92,12 @@ func TestChangesOverrideFiles(t *testing.T) {
 		if got := s.Status().Access; got != before || got.Unusable != 2 {
 			m.t.Errorf("after a reload the agent reports %+v, and before %+v", got, before)
 		}
-		if got := change(gossip.RouteChange, "chat", nil); got.Routes != first.Routes {
+		if got := change(changeset.Route, "chat", nil); got.Routes != first.Routes {
 			m.t.Errorf("with the configured route again, the agent reports %+v, and at first %+v", got, first)
 		}
 		expect("the configured route", "team", 200, "v1")
 
-		change(gossip.KeyChange, "team", keyring.Key{Hash: o.Keys.Named("team").Hash, FromFile: true, Models: []regions.ModelName{"other"}})
+		change(changeset.Key, "team", keyring.Key{Hash: o.Keys.Named("team").Hash, FromFile: true, Models: []regions.ModelName{"other"}})
 		expect("an operator's settings for a key of the file", "team", 403, "")
 		o.Keys = ringOf(m.t, "leaked")
 		if err := s.Reload(o); err != nil {
@@ -124,7 +124,7 @@ func testAgentWithoutState(t *testing.T, stage fleetstage.Stage, age time.Durati
 	}
 	inFleetOfAge(t, age, func(m *members) {
 		m.count = 1
-		m.change(gossip.KeyChange, "leaked", nil)
+		m.change(changeset.Key, "leaked", nil)
 		var reachable atomic.Bool
 		o, pods := m.options("eu-west", "v1")
 		seeds := o.Gossip.Seeds()

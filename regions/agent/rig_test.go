@@ -25,6 +25,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
@@ -116,7 +117,7 @@ func (m *members) gossip(name string, r fleet.Request) gossip.Options {
 	}
 	o := gossip.DefaultOptions()
 	o.Name, o.Identity, o.Roots = name, id, fleet.NewRoots(m.fleet)
-	o.Bind, o.Keys, o.Label = netip.MustParseAddrPort("127.0.0.1:0"), [][]byte{bytes.Repeat([]byte{7}, gossip.KeySize)}, "test"
+	o.Bind, o.Keys, o.Label = netip.MustParseAddrPort("127.0.0.1:0"), [][]byte{bytes.Repeat([]byte{7}, ring.Size)}, "test"
 	if m.memory != nil {
 		o.Bind, o.Transport = netip.AddrPort{}, m.memory.packets.Transport(m.memory.streams.NewAddr().AddrPort())
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
@@ -102,7 +103,7 @@ func (c *simRegion) join(i int, id *fleet.Identity, roots *fleet.Roots, st regio
 	c.t.Helper()
 	o := gossip.DefaultOptions()
 	o.Name, o.Identity, o.Roots = fmt.Sprint("eu-west/agent-", i), id, roots
-	o.Keys, o.Label = [][]byte{bytes.Repeat([]byte{7}, gossip.KeySize)}, "test"
+	o.Keys, o.Label = [][]byte{bytes.Repeat([]byte{7}, ring.Size)}, "test"
 	o.Transport = c.net.Transport(netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}), 7946))
 	o.Seeds = gossip.StaticSeeds("10.0.0.0:7946")
 	found := discovery.NewUnion(1, slog.New(slog.DiscardHandler), discovery.NewMetrics(nil))

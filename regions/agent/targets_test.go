@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
@@ -315,14 +314,14 @@ func TestTargetInAnotherRegion(t *testing.T) {
 
 func TestBudgetHoldsWhenTheTargetChanges(t *testing.T) {
 	inVirtualTime(t, func(m *members) {
-		m.change(gossip.PriceChange, "new", budget.Price{Output: 1})
-		m.change(gossip.TeamChange, "research", teamWith(3))
+		m.change(budget.PriceKind, "new", budget.Price{Output: 1})
+		m.change(budget.TeamKind, "research", teamWith(3))
 		r := m.startRollout("eu-west", weights(1, 1<<30), nil, "old", "new")
 		r.kill("new")
 		if got := r.chat("paying", 0, "Rhumb-Max-Wait", "2"); got != "503" {
 			m.t.Errorf("while the other target had no price, a request got %s", got)
 		}
-		m.change(gossip.PriceChange, "old", unitPerToken)
+		m.change(budget.PriceKind, "old", unitPerToken)
 		r.setRoutes(weights(0, 1))
 		<-time.After(noticed)
 		var clients sync.WaitGroup

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 )
@@ -77,18 +77,18 @@ func Invalid(err error) error {
 }
 
 // Records holds changes of one kind by name.
-type Records map[string]gossip.Change
+type Records map[string]changeset.Change
 
 // Decision gets the prevailing change of a record, or nil if there is none, and returns the new record, or nil to remove
 // it. It is called again if another operator was faster.
-type Decision func(current *gossip.Change) (record any, err error)
+type Decision func(current *changeset.Change) (record any, err error)
 
-func remove(*gossip.Change) (any, error) { return nil, nil } //nolint:nilnil // see Decision
+func remove(*changeset.Change) (any, error) { return nil, nil } //nolint:nilnil // see Decision
 
 // Next returns the change that follows current, without its author and version.
-func (decide Decision) Next(kind, name string, current *gossip.Change) (gossip.Change, error) {
+func (decide Decision) Next(kind, name string, current *changeset.Change) (changeset.Change, error) {
 	record, err := decide(current)
-	next := gossip.Change{Kind: kind, Name: name, Remove: record == nil}
+	next := changeset.Change{Kind: kind, Name: name, Remove: record == nil}
 	if err == nil && record != nil {
 		err = next.SetRecord(record)
 	}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
@@ -66,7 +66,7 @@ func PlanCorrection(ctx context.Context, s Store, item budget.Item, price budget
 
 // setSince reports whether an item's price may have been set after the given time.
 func setSince(ctx context.Context, s Store, item budget.Item, t time.Time) bool {
-	prices, err := s.Records(ctx, gossip.PriceChange)
+	prices, err := s.Records(ctx, budget.PriceKind)
 	return err != nil || prices[item.String()].At.After(t)
 }
 
@@ -152,10 +152,10 @@ func (p *CorrectionPlan) Apply(ctx context.Context) (Receipt, error) {
 	if p.IsRepeat { // saving it again finds out where it is in effect
 		c = p.known.Latest(c.Item)
 	}
-	if _, err := p.store.Change(ctx, gossip.PriceChange, c.Item.String(), func(*gossip.Change) (any, error) { return c.Price, nil }); err != nil {
+	if _, err := p.store.Change(ctx, budget.PriceKind, c.Item.String(), func(*changeset.Change) (any, error) { return c.Price, nil }); err != nil {
 		return Receipt{}, err
 	}
-	r, err := p.store.Change(ctx, budget.CorrectionKind, c.Name(), func(*gossip.Change) (any, error) { return c, nil })
+	r, err := p.store.Change(ctx, budget.CorrectionKind, c.Name(), func(*changeset.Change) (any, error) { return c, nil })
 	if err != nil {
 		return Receipt{}, fmt.Errorf("the price applies from now on, but the past is not corrected; repeat the command: %w", err)
 	}

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
@@ -73,7 +73,7 @@ func (p *Preview) Check(ctx context.Context) (warnings []string, err error) {
 		warnings = append(warnings, more...)
 	}
 	for _, e := range p.edits {
-		if e.Kind == gossip.RouteChange {
+		if e.Kind == changeset.Route {
 			warnings = append(warnings, CheckRoutePrices(ctx, p, regions.ModelName(e.Name))...)
 		}
 	}
@@ -130,7 +130,7 @@ func (p *Preview) checkBook(ctx context.Context) ([]string, error) {
 			mayLackPrices = mayLackPrices || record.Limits.Budget != 0
 		case nil:
 			v.book.Remove(e.Kind, e.Name)
-			mayLackPrices = mayLackPrices || e.Kind == gossip.PriceChange
+			mayLackPrices = mayLackPrices || e.Kind == budget.PriceKind
 		}
 	}
 	if mayLackPrices {
@@ -145,7 +145,7 @@ func (p *Preview) checkGrants(ctx context.Context) ([]string, error) {
 	edited := map[Ref]bool{}
 	for _, e := range p.edits {
 		edited[e.Ref] = true
-		if e.Kind == gossip.TeamChange && e.Record == nil {
+		if e.Kind == budget.TeamKind && e.Record == nil {
 			removed = append(removed, e.Name)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -32,7 +32,7 @@ func SetPrice(ctx context.Context, s Store, item budget.Item, price budget.Price
 	if err != nil {
 		return Receipt{}, err
 	}
-	r, err := s.Change(ctx, gossip.PriceChange, item.String(), func(*gossip.Change) (any, error) { return price, nil })
+	r, err := s.Change(ctx, budget.PriceKind, item.String(), func(*changeset.Change) (any, error) { return price, nil })
 	if err != nil {
 		return Receipt{}, err
 	}
@@ -45,21 +45,21 @@ func SetPrice(ctx context.Context, s Store, item budget.Item, price budget.Price
 
 // RemovePrice removes the price of a model.
 func RemovePrice(ctx context.Context, s Store, item budget.Item) (Receipt, error) {
-	prices, err := s.Records(ctx, gossip.PriceChange)
+	prices, err := s.Records(ctx, budget.PriceKind)
 	if err != nil {
 		return Receipt{}, err
 	}
 	if _, exists := prices[item.String()]; !exists {
 		return Receipt{}, Invalid(fmt.Errorf("%q has no price; see rhumb prices list", item))
 	}
-	r, err := s.Change(ctx, gossip.PriceChange, item.String(), remove)
+	r, err := s.Change(ctx, budget.PriceKind, item.String(), remove)
 	r.Warnings = append(r.Warnings, "unless it inherits another price, its requests now cost nothing, and get 403 under a budget")
 	return r, err
 }
 
 // ListPrices describes all prices, sorted by model.
 func ListPrices(ctx context.Context, s Store) (all []Price, err error) {
-	prices, err := s.Records(ctx, gossip.PriceChange)
+	prices, err := s.Records(ctx, budget.PriceKind)
 	var book budget.Book
 	for _, name := range slices.Sorted(maps.Keys(prices)) {
 		origin, item := readInto(&book, prices[name]), budget.ParseItem(name)

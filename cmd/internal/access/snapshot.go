@@ -8,21 +8,21 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Ref names a key, team, price or route, as a [gossip.Change] does.
+// Ref names a key, team, price or route, as a [changeset.Change] does.
 type Ref struct {
 	Kind string `json:"kind"`
 	Name string `json:"name"`
 }
 
 // KeyRef returns the name of a key's record.
-func KeyRef(id string) Ref { return Ref{gossip.KeyChange, id} }
+func KeyRef(id string) Ref { return Ref{changeset.Key, id} }
 
 func (r Ref) String() string { return r.Kind + " " + r.Name }
 
@@ -43,8 +43,8 @@ type Edit struct {
 }
 
 // Change returns the edit without an author and version.
-func (e Edit) Change() (gossip.Change, error) {
-	return Decision(func(*gossip.Change) (any, error) { return e.Record, nil }).Next(e.Kind, e.Name, nil)
+func (e Edit) Change() (changeset.Change, error) {
+	return Decision(func(*changeset.Change) (any, error) { return e.Record, nil }).Next(e.Kind, e.Name, nil)
 }
 
 // Snapshot is all that a store held at one time.
@@ -77,11 +77,11 @@ func NewSnapshot(file *keysfile.Version) *Snapshot {
 }
 
 // Add puts a record's prevailing change into the snapshot. It ignores the kinds that a [State] lacks.
-func (s *Snapshot) Add(c *gossip.Change) {
+func (s *Snapshot) Add(c *changeset.Change) {
 	ref := Ref{c.Kind, c.Name}
 	delete(s.State, ref)
 	if c.Remove {
-		if c.Kind == gossip.KeyChange {
+		if c.Kind == changeset.Key {
 			s.Used[keysfile.MarkOfID(c.Name)] = true
 		}
 		return
@@ -94,25 +94,25 @@ func (s *Snapshot) Add(c *gossip.Change) {
 }
 
 // readRecord decodes a change. As in agents, its name counts, whatever the record says.
-func readRecord(c *gossip.Change) (record any, err error) {
+func readRecord(c *changeset.Change) (record any, err error) {
 	switch c.Kind {
-	case gossip.KeyChange:
+	case changeset.Key:
 		k, err := readAs[keyring.Key](c)
 		k.ID = c.Name
 		return k, err
-	case gossip.RouteChange:
+	case changeset.Route:
 		r, err := readAs[names.Route](c)
 		r.Name = regions.ModelName(c.Name)
 		return r, err
-	case gossip.TeamChange:
+	case budget.TeamKind:
 		record, err = readAs[budget.Team](c)
-	case gossip.PriceChange:
+	case budget.PriceKind:
 		record, err = readAs[budget.Price](c)
 	}
 	return record, err
 }
 
-func readAs[Record any](c *gossip.Change) (record Record, err error) {
+func readAs[Record any](c *changeset.Change) (record Record, err error) {
 	err = c.ReadRecord(&record)
 	return record, err
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
@@ -48,14 +48,14 @@ func takeSurvey(ctx context.Context, s Store) (*survey, error) {
 // readNames reads the models and the operators' routes. After an error it leaves them out, and sets namesErr.
 func (v *survey) readNames(ctx context.Context, s Store) {
 	table, tableErr := ReadNames(ctx, s.Fetch)
-	routes, routesErr := s.Records(ctx, gossip.RouteChange)
+	routes, routesErr := s.Records(ctx, changeset.Route)
 	v.names = *table.WithRoutes(routes.Routes())
 	v.namesErr = cmp.Or(tableErr, routesErr)
 }
 
 // readBook returns the teams and prices as a gateway has them.
 func readBook(ctx context.Context, s Store) (book budget.Book, err error) {
-	for _, kind := range []string{gossip.TeamChange, gossip.PriceChange} {
+	for _, kind := range []string{budget.TeamKind, budget.PriceKind} {
 		all, err := s.Records(ctx, kind)
 		if err != nil {
 			return book, err

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
@@ -14,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-var oneTeam = Records{"lab": {Kind: gossip.TeamChange, Name: "lab", Record: []byte("{}")}}
+var oneTeam = Records{"lab": {Kind: budget.TeamKind, Name: "lab", Record: []byte("{}")}}
 
 // A write to the canned store would panic.
 func TestBudgetsNeedTheOverview(t *testing.T) {

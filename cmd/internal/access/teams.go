@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
@@ -42,7 +42,7 @@ func SetTeam(ctx context.Context, s Store, name string, set func(*quota.Limits))
 		return quota.Limits{}, Receipt{}, err
 	}
 	var before, after budget.Team
-	r, err := s.Change(ctx, gossip.TeamChange, name, func(current *gossip.Change) (any, error) {
+	r, err := s.Change(ctx, budget.TeamKind, name, func(current *changeset.Change) (any, error) {
 		before = budget.Team{}
 		if current != nil && !current.Remove {
 			if err := current.ReadRecord(&before); err != nil {
@@ -69,7 +69,7 @@ func SetTeam(ctx context.Context, s Store, name string, set func(*quota.Limits))
 
 // RemoveTeam removes a team that no key or grant names.
 func RemoveTeam(ctx context.Context, s Store, name string) (Receipt, error) {
-	teams, err := s.Records(ctx, gossip.TeamChange)
+	teams, err := s.Records(ctx, budget.TeamKind)
 	if err != nil {
 		return Receipt{}, err
 	}
@@ -86,7 +86,7 @@ func RemoveTeam(ctx context.Context, s Store, name string) (Receipt, error) {
 	if err := checkUnused(name, keysByTeam(slices.Concat(keys, inEffect.Keys))[name], inEffect.GrantTeams); err != nil {
 		return Receipt{}, err
 	}
-	r, err := s.Change(ctx, gossip.TeamChange, name, remove)
+	r, err := s.Change(ctx, budget.TeamKind, name, remove)
 	if unasked != nil {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("the callers of any grant that names the team are now refused; grants were not checked, because %v", unasked))
 	}
@@ -106,7 +106,7 @@ func checkUnused(name string, keys, grantTeams []string) error {
 
 // ListTeams describes all teams, sorted by name.
 func ListTeams(ctx context.Context, s Store) (all []Team, err error) {
-	teams, err := s.Records(ctx, gossip.TeamChange)
+	teams, err := s.Records(ctx, budget.TeamKind)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func ListTeams(ctx context.Context, s Store) (all []Team, err error) {
 }
 
 // readInto adds a team or a price to a book, unless it is unreadable.
-func readInto(book *budget.Book, c gossip.Change) Origin {
+func readInto(book *budget.Book, c changeset.Change) Origin {
 	return Origin{By: c.By, At: c.At, Unreadable: book.Set(c.Kind, c.Name, c.ReadRecord) != nil}
 }
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
@@ -28,7 +28,7 @@ func unmatchedNames(ctx context.Context, s Store, k *keyring.Key) []string {
 	if s.Fetch(ctx, regionsPath, &all) != nil {
 		return nil
 	}
-	routes, err := s.Records(ctx, gossip.RouteChange)
+	routes, err := s.Records(ctx, changeset.Route)
 	if err != nil {
 		return nil
 	}

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
@@ -23,7 +23,7 @@ type cannedStore struct {
 }
 
 func (s cannedStore) Records(_ context.Context, kind string) (Records, error) {
-	if kind == gossip.TeamChange {
+	if kind == budget.TeamKind {
 		return s.teams, nil
 	}
 	return Records{}, nil

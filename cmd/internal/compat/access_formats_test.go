@@ -10,7 +10,6 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/filestore"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
@@ -85,8 +84,8 @@ func readGatewayImports(t *testing.T, f *facts, bin string) {
 
 func writeFleetImports(t *testing.T) {
 	key := keyring.Key{ID: "imported", Hash: sha256.Sum256([]byte(importedToken)), Imported: true}
-	changes := []gossip.Change{
-		{Kind: gossip.KeyChange, Name: key.ID},
+	changes := []changeset.Change{
+		{Kind: changeset.Key, Name: key.ID},
 		{Kind: changeset.TokenKind, Name: keysfile.MarkOfToken(key.Hash), Record: []byte("{}")},
 	}
 	check(changes[0].SetRecord(key))
@@ -95,7 +94,7 @@ func writeFleetImports(t *testing.T) {
 
 func readFleetImports(t *testing.T, f *facts) {
 	var key keyring.Key
-	loadChanges(t, f, "imports.json", "imports.changes", map[string]any{gossip.KeyChange: &key, changeset.TokenKind: new(struct{})})
+	loadChanges(t, f, "imports.json", "imports.changes", map[string]any{changeset.Key: &key, changeset.TokenKind: new(struct{})})
 	f.add("mark", keysfile.MarkOfToken(key.Hash))
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -29,7 +29,7 @@ func TestBackupFormats(t *testing.T) {
 }
 
 func writeBackupFormats(t *testing.T, bin string) {
-	rotation := []gossip.Change{{Kind: gossip.GraceChange, Name: "team"}, {Kind: gossip.KeyChange, Name: "revoked", Remove: true}}
+	rotation := []changeset.Change{{Kind: changeset.Grace, Name: "team"}, {Kind: changeset.Key, Name: "revoked", Remove: true}}
 	check(rotation[0].SetRecord(*sample[keyring.Grace]()))
 	storeChanges(t, "rotation.json", "rotation.changes", rotation)
 	writeFleetBackup(t, rotation)
@@ -37,11 +37,11 @@ func writeBackupFormats(t *testing.T, bin string) {
 }
 
 func readRotation(t *testing.T, f *facts) {
-	loadChanges(t, f, "rotation.json", "rotation.changes", map[string]any{gossip.GraceChange: new(keyring.Grace)})
+	loadChanges(t, f, "rotation.json", "rotation.changes", map[string]any{changeset.Grace: new(keyring.Grace)})
 }
 
 // writeFleetBackup stores the directory of rhumb init, with the operator's copy of some changes.
-func writeFleetBackup(t *testing.T, changes []gossip.Change) {
+func writeFleetBackup(t *testing.T, changes []changeset.Change) {
 	dir := t.TempDir()
 	must(scaffold.Run(dir, scaffold.Change{
 		Zone:      "example.test",

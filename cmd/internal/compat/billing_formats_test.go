@@ -11,7 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
@@ -126,11 +126,11 @@ func readTotals(t *testing.T, f *facts) {
 }
 
 func writeFleetBook(t *testing.T) {
-	changes := []gossip.Change{
-		{Kind: gossip.TeamChange, Name: "research"},
-		{Kind: gossip.PriceChange, Name: budget.Item{Model: "llama", Provider: "hosted"}.String()},
-		{Kind: gossip.TeamChange, Name: "removed", Remove: true},
-		{Kind: gossip.PriceChange, Name: "removed", Remove: true},
+	changes := []changeset.Change{
+		{Kind: budget.TeamKind, Name: "research"},
+		{Kind: budget.PriceKind, Name: budget.Item{Model: "llama", Provider: "hosted"}.String()},
+		{Kind: budget.TeamKind, Name: "removed", Remove: true},
+		{Kind: budget.PriceKind, Name: "removed", Remove: true},
 	}
 	check(changes[0].SetRecord(*sample[budget.Team]()))
 	check(changes[1].SetRecord(*sample[budget.Price]()))
@@ -138,7 +138,7 @@ func writeFleetBook(t *testing.T) {
 }
 
 func readFleetBook(t *testing.T, f *facts) {
-	loadChanges(t, f, "book.json", "book.changes", map[string]any{gossip.TeamChange: new(budget.Team), gossip.PriceChange: new(budget.Price)})
+	loadChanges(t, f, "book.json", "book.changes", map[string]any{budget.TeamKind: new(budget.Team), budget.PriceKind: new(budget.Price)})
 }
 
 // writeGatewayBook stores a state directory with prices, a team, and a key of that team.

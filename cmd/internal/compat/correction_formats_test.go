@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/routesfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -43,9 +43,9 @@ func sampleCorrection() budget.Correction {
 func writeFleetCorrections(t *testing.T) {
 	correction := sampleCorrection()
 	correction.Item.Provider = "hosted"
-	change := gossip.Change{Kind: budget.CorrectionKind, Name: correction.Name()}
+	change := changeset.Change{Kind: budget.CorrectionKind, Name: correction.Name()}
 	check(change.SetRecord(correction))
-	storeChanges(t, "corrections.json", "corrections.changes", []gossip.Change{change})
+	storeChanges(t, "corrections.json", "corrections.changes", []changeset.Change{change})
 }
 
 func readFleetCorrections(t *testing.T, f *facts) {

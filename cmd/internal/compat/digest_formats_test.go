@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
@@ -34,7 +34,7 @@ func sampleRecords() map[string]any {
 }
 
 func encodeRecord(pointer any) []byte {
-	var c gossip.Change
+	var c changeset.Change
 	check(c.SetRecord(reflect.ValueOf(pointer).Elem().Interface()))
 	return c.Record
 }
@@ -42,7 +42,7 @@ func encodeRecord(pointer any) []byte {
 // loadRecord replaces the value at pointer with a stored record.
 func loadRecord(kind string, pointer any) {
 	reflect.ValueOf(pointer).Elem().SetZero()
-	check((&gossip.Change{Kind: kind, Record: readFile(kind + ".record")}).ReadRecord(pointer))
+	check((&changeset.Change{Kind: kind, Record: readFile(kind + ".record")}).ReadRecord(pointer))
 }
 
 func writeDigestFormats() {

@@ -26,6 +26,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/invite"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
@@ -84,11 +85,11 @@ func newChangeHolder(file string, now func() time.Time) *gossip.Node {
 }
 
 func writeChanges(t *testing.T) {
-	changes := []gossip.Change{
-		{Kind: gossip.KeyChange, Name: "team"},
-		{Kind: gossip.RouteChange, Name: "chat"},
-		{Kind: gossip.KeyChange, Name: "revoked", Remove: true},
-		{Kind: gossip.RouteChange, Name: "removed", Remove: true},
+	changes := []changeset.Change{
+		{Kind: changeset.Key, Name: "team"},
+		{Kind: changeset.Route, Name: "chat"},
+		{Kind: changeset.Key, Name: "revoked", Remove: true},
+		{Kind: changeset.Route, Name: "removed", Remove: true},
 	}
 	check(changes[0].SetRecord(*sample[keyring.Key]()))
 	check(changes[1].SetRecord(*sample[names.Route]()))
@@ -96,12 +97,12 @@ func writeChanges(t *testing.T) {
 }
 
 // storeChanges stores a signed batch, and the file of a member that has accepted it.
-func storeChanges(t *testing.T, batchFile, memberFile string, changes []gossip.Change) {
+func storeChanges(t *testing.T, batchFile, memberFile string, changes []changeset.Change) {
 	for i := range changes {
 		changes[i].Follow(nil, "ns1", written)
 	}
 	storeBatches(t, memberFile, func(n *gossip.Node) error {
-		batch := must(gossip.SignChanges(loadIdentity("ops"), changes...))
+		batch := must(changeset.Sign(loadIdentity("ops"), changes...))
 		writeFile(batchFile, must(json.Marshal(batch)))
 		return n.SubmitChanges(&batch)
 	})
@@ -122,7 +123,7 @@ func storeBatches(t *testing.T, memberFile string, submit func(*gossip.Node) err
 }
 
 func readChanges(t *testing.T, f *facts) {
-	loadChanges(t, f, "changes.json", "director.state.changes", map[string]any{gossip.KeyChange: new(keyring.Key), gossip.RouteChange: new(names.Route)})
+	loadChanges(t, f, "changes.json", "director.state.changes", map[string]any{changeset.Key: new(keyring.Key), changeset.Route: new(names.Route)})
 }
 
 // loadChanges reads the files of storeChanges. records has a value to decode into for each kind of change.
@@ -130,7 +131,7 @@ func loadChanges(t *testing.T, f *facts, batchFile, memberFile string, records m
 	restored, fresh := newChangeHolder(memberFile, clock), newChangeHolder("", clock)
 	t.Cleanup(restored.Kill)
 	t.Cleanup(fresh.Kill)
-	var batch gossip.ChangeBatch
+	var batch changeset.Batch
 	check(json.Unmarshal(readFile(batchFile), &batch))
 	check(fresh.SubmitChanges(&batch)) // verifies the signatures, which loading the file does not
 	for source, n := range map[string]*gossip.Node{"file": restored, "batch": fresh} {

@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -54,9 +55,9 @@ func readCredentials(_ *testing.T, f *facts) {
 		f.add(name+".hints", c.Hints)
 		f.add(name+".cert", c.Identity.Cert)
 		f.add(name+".fleet", c.Roots.IDs())
-		removal := gossip.Change{Kind: gossip.KeyChange, Name: "alice", Remove: true}
+		removal := changeset.Change{Kind: changeset.Key, Name: "alice", Remove: true}
 		removal.Follow(nil, "ns1", written)
-		_, err := gossip.SignChanges(c.Identity, removal)
+		_, err := changeset.Sign(c.Identity, removal)
 		f.add(name+".maySign", err == nil)
 	}
 }
@@ -75,33 +76,33 @@ func raiseRate(k *keyring.Key) { k.Rate++ }
 
 // writeFleetWithdrawals stores the signed batches of withdrawals, and the file of a member that has received them.
 func writeFleetWithdrawals(t *testing.T) {
-	var byJob, byOperator []gossip.Change
+	var byJob, byOperator []changeset.Change
 	for id, edits := range withdrawals {
 		key := keyring.Key{ID: id, Hash: [keyring.HashSize]byte{1}, Rate: 1}
-		created := gossip.Change{Kind: gossip.KeyChange, Name: id}
+		created := changeset.Change{Kind: changeset.Key, Name: id}
 		created.Follow(nil, "ns1", written.Add(-time.Minute))
-		replace := func(edit func(*keyring.Key), member string, now time.Time) gossip.Change {
-			c, edited := gossip.Change{Kind: gossip.KeyChange, Name: id, Remove: edit == nil}, key
+		replace := func(edit func(*keyring.Key), member string, now time.Time) changeset.Change {
+			c, edited := changeset.Change{Kind: changeset.Key, Name: id, Remove: edit == nil}, key
 			if edit != nil {
 				edit(&edited)
 				check(c.SetRecord(edited))
 			}
-			c.Replace([]gossip.Change{created}, member, now, keyring.Weight(&key, &edited))
+			c.Replace([]changeset.Change{created}, member, now, keyring.Weight(&key, &edited))
 			return c
 		}
 		byJob = append(byJob, replace(edits.byJob, "ns1", written.Add(-time.Second)))
 		byOperator = append(byOperator, replace(edits.byOperator, "ns2", written))
 	}
-	writeFile("withdrawals.json", must(json.Marshal([]gossip.ChangeBatch{
-		must(gossip.SignChanges(loadCredential("ci").Identity, byJob...)),
-		must(gossip.SignChanges(loadIdentity("ops"), byOperator...)),
+	writeFile("withdrawals.json", must(json.Marshal([]changeset.Batch{
+		must(changeset.Sign(loadCredential("ci").Identity, byJob...)),
+		must(changeset.Sign(loadIdentity("ops"), byOperator...)),
 	})))
 	storeBatches(t, "withdrawals.changes", restoreWithdrawals)
 }
 
 // restoreWithdrawals verifies the stored batches and adds them to n. A submission would refuse concurrent changes.
 func restoreWithdrawals(n *gossip.Node) (err error) {
-	var batches []gossip.ChangeBatch
+	var batches []changeset.Batch
 	check(json.Unmarshal(readFile("withdrawals.json"), &batches))
 	for _, batch := range batches {
 		err = errors.Join(err, n.RestoreChanges(&batch, false))
@@ -118,7 +119,7 @@ func readFleetWithdrawals(t *testing.T, f *facts) {
 		set, _ := n.ChangeSet()
 		f.add(source+".digest", set.Digest())
 		for id := range withdrawals {
-			c := set.InForce(gossip.KeyChange, id)
+			c := set.InForce(changeset.Key, id)
 			if !c.Remove {
 				var key keyring.Key
 				check(c.ReadRecord(&key))

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
-	"github.com/rhumb-lb/rhumb/director/node"
+	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -26,7 +26,7 @@ func (c *checker) rules(at string, z *Zone, n *ServiceName) {
 		c.failWith(at+".geographies", err, "")
 	}
 	if n.Answers != 0 || c.doc.Has(at+".answers") {
-		between(c, at+".answers", n.Answers, 1, node.MostPlaces)
+		between(c, at+".answers", n.Answers, 1, answers.MostPlaces)
 	}
 	if n.Policy == "" {
 		return

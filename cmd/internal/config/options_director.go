@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/director/redirect"
@@ -103,7 +104,7 @@ func (ns NameServer) host() string {
 func (z Zone) apply(o *node.Options) {
 	o.Zone, o.TTL = z.options(), z.TTL
 	for _, n := range z.Names {
-		h := node.Host{Label: n.Name, Model: regions.ModelName(n.Model), Places: n.Answers, Geographies: n.Geographies, CNAMEs: n.CNAMEs}
+		h := director.Host{Label: n.Name, Model: regions.ModelName(n.Model), Places: n.Answers, Geographies: n.Geographies, CNAMEs: n.CNAMEs}
 		h.Only = strict.Names[regions.ID](n.Only)
 		if n.Policy != "" {
 			h.Policy, _ = policy.Build(z.policies(), n.Policy) // already validated

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/sockets"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -63,15 +63,15 @@ func (w *World) Weather(delay time.Duration, loss regions.Permille) error {
 	if delay < 0 || delay > time.Second || loss < 0 || loss > regions.Whole {
 		return errors.New("delay must be 0s to 1s and loss must be 0 to 1000 permille")
 	}
-	w.impairment.Store(&gossip.Impairment{Delay: delay, Loss: loss})
+	w.impairment.Store(&sockets.Impairment{Delay: delay, Loss: loss})
 	return nil
 }
 
 // impair returns the impairment function for a member's gossip links. It applies the
 // global delay and loss, and cuts a link if the gate at either end blocks gossip.
 // Directors pass a nil gate.
-func (w *World) impair(own *gate) func(netip.Addr) gossip.Impairment {
-	return func(peer netip.Addr) gossip.Impairment {
+func (w *World) impair(own *gate) func(netip.Addr) sockets.Impairment {
+	return func(peer netip.Addr) sockets.Impairment {
 		i := *w.impairment.Load()
 		i.Cut = own != nil && !own.allowsGossip()
 		for _, s := range w.sites {

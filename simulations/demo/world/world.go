@@ -28,6 +28,8 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/rrl"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/ring"
+	"github.com/rhumb-lb/rhumb/gossip/sockets"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
@@ -76,8 +78,8 @@ type World struct {
 	opts        Options
 	sites       []*site
 	directors   []*node.Node
-	failed      chan error                        // buffers one unexpected agent exit
-	impairment  atomic.Pointer[gossip.Impairment] // applies to all gossip links
+	failed      chan error                         // buffers one unexpected agent exit
+	impairment  atomic.Pointer[sockets.Impairment] // applies to all gossip links
 	authority   *fleet.Authority
 	operator    *fleet.Identity // signs the demo's drains and the user's overrides
 	operatorDir string          // holds the operator's certificate; empty if it has not been saved
@@ -95,7 +97,7 @@ func New(ctx context.Context, o Options) (*World, error) {
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	w := &World{opts: o, failed: make(chan error, 1)}
-	w.impairment.Store(&gossip.Impairment{})
+	w.impairment.Store(&sockets.Impairment{})
 	now := time.Now()
 	authority, err := fleet.NewAuthority("demo", now, certLifetime)
 	if err != nil {
@@ -130,7 +132,7 @@ func NewAnywhere(ctx context.Context, o Options) (*World, error) {
 
 // gossipOptions returns the gossip options shared by all members.
 func (w *World) gossipOptions(authority *fleet.Authority) gossip.Options {
-	key := make([]byte, gossip.KeySize)
+	key := make([]byte, ring.Size)
 	_, _ = rand.Read(key) // never fails
 	var seeds []string
 	for d := range layout.Directors {

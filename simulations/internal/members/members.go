@@ -19,6 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
@@ -179,7 +180,7 @@ func (w *Fleet) start(m *Member, i int, r fleet.Request) {
 	}
 	o := gossip.DefaultOptions()
 	o.Name, o.Identity, o.Roots, o.Label = m.Name, id, fleet.NewRoots(w.ca), "test"
-	o.Keys = [][]byte{bytes.Repeat([]byte{7}, gossip.KeySize)}
+	o.Keys = [][]byte{bytes.Repeat([]byte{7}, ring.Size)}
 	m.Place = w.Net.Transport(addr(i))
 	o.Transport, o.Seeds = m.Place, gossip.StaticSeeds(addr(0).String())
 	var err error

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 )
 
@@ -69,7 +69,7 @@ func (d Difference) String() string {
 func describe(e access.Edit, old any) Difference {
 	d := Difference{Action: Change, Ref: e.Ref}
 	switch {
-	case e.Record == nil && e.Kind == gossip.KeyChange:
+	case e.Record == nil && e.Kind == changeset.Key:
 		return Difference{Action: Remove, Ref: e.Ref, Note: "revoked for good, because it is only in the agents' keys file"}
 	case !isPresent(e.Record):
 		return Difference{Action: Remove, Ref: e.Ref}

@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
@@ -29,7 +29,7 @@ import (
 const MaxSize = 64 << 20
 
 // kinds lists the kinds of record. Each may depend on the earlier ones.
-var kinds = []string{gossip.TeamChange, gossip.PriceChange, gossip.RouteChange, gossip.KeyChange}
+var kinds = []string{budget.TeamKind, budget.PriceKind, changeset.Route, changeset.Key}
 
 // sectionOf returns the name of the file's list for a kind.
 func sectionOf(kind string) string { return kind + "s" }
@@ -70,10 +70,10 @@ type File struct {
 func Parse(name string, data []byte) (*File, error) {
 	var in schema
 	f := &File{state: access.State{}, doc: strict.Read(name, data, &in), paths: map[access.Ref]string{}}
-	readSection(f, gossip.TeamChange, in.Teams, place.team)
-	readSection(f, gossip.PriceChange, in.Prices, place.price)
-	readSection(f, gossip.RouteChange, in.Routes, place.route)
-	readSection(f, gossip.KeyChange, in.Keys, place.key)
+	readSection(f, budget.TeamKind, in.Teams, place.team)
+	readSection(f, budget.PriceKind, in.Prices, place.price)
+	readSection(f, changeset.Route, in.Routes, place.route)
+	readSection(f, changeset.Key, in.Keys, place.key)
 	if err := f.doc.Err(); err != nil {
 		return nil, err
 	}

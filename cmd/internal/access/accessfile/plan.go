@@ -9,7 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
@@ -92,7 +92,7 @@ func removal(ref access.Ref, record any) access.Edit {
 
 // checkPruned notes the records that pruning has missed, because they are unknown or unreadable.
 func (p *planner) checkPruned() {
-	if p.file.manages(gossip.KeyChange) {
+	if p.file.manages(changeset.Key) {
 		p.Unpruned = p.store.Partial
 	}
 	for _, ref := range access.SortedRefs(p.store.Unreadable) {
@@ -120,7 +120,7 @@ func stageOf(e access.Edit) int {
 	switch {
 	case isPresent(e.Record):
 		return stage + 1
-	case e.Kind == gossip.TeamChange, e.Kind == gossip.PriceChange:
+	case e.Kind == budget.TeamKind, e.Kind == budget.PriceKind:
 		return 2 * len(kinds)
 	default:
 		return stage
@@ -201,7 +201,7 @@ func (p *planner) keepExpiry(ref access.Ref, k *keyring.Key) {
 func (p *planner) checkModels(ref access.Ref, record any) {
 	k, _ := record.(keyring.Key)
 	setting, models := "models", k.Models
-	if ref.Kind == gossip.PriceChange {
+	if ref.Kind == budget.PriceKind {
 		setting, models = "model", []regions.ModelName{budget.ParseItem(ref.Name).Model}
 	}
 	for _, model := range models {
@@ -247,13 +247,13 @@ func (p *planner) checkTeams() {
 	var teams []string
 	refs := access.SortedRefs(p.after)
 	for _, ref := range refs {
-		if ref.Kind == gossip.TeamChange {
+		if ref.Kind == budget.TeamKind {
 			teams = append(teams, ref.Name)
 		}
 	}
 	for _, ref := range refs {
 		k, _ := p.after[ref].(keyring.Key)
-		team := access.Ref{Kind: gossip.TeamChange, Name: k.Team}
+		team := access.Ref{Kind: budget.TeamKind, Name: k.Team}
 		switch {
 		case k.Team == "", p.after[team] != nil:
 		case p.store.State[team] != nil:

@@ -18,7 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
@@ -117,14 +117,14 @@ func (s *Store) Records(_ context.Context, kind string) (access.Records, error) 
 
 // Change implements [access.Store].
 func (s *Store) Change(_ context.Context, kind, name string, decide access.Decision) (access.Receipt, error) {
-	return s.saved(s.RecordsFile, routesfile.Update(s.RecordsFile, kind, name, func(current *gossip.Change) (gossip.Change, error) {
+	return s.saved(s.RecordsFile, routesfile.Update(s.RecordsFile, kind, name, func(current *changeset.Change) (changeset.Change, error) {
 		next, err := decide.Next(kind, name, current)
 		return authored(next), err
 	}))
 }
 
 // authored returns c as made now by this user.
-func authored(c gossip.Change) gossip.Change {
+func authored(c changeset.Change) changeset.Change {
 	c.By, c.At = "-", time.Now().UTC().Truncate(time.Second)
 	if u, err := user.Current(); err == nil {
 		c.By = u.Username

@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/routesfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 )
 
@@ -32,10 +32,10 @@ func (s *Store) Snapshot(context.Context) (*access.Snapshot, error) {
 
 // prepare divides edits into three writes: the records that keys depend on, the keys, and the remaining records.
 func (s *Store) prepare(file *keysfile.Version, edits []access.Edit) (access.Commit, error) {
-	var before, after []gossip.Change
+	var before, after []changeset.Change
 	keys := map[string]*keyring.Key{}
 	for _, e := range edits {
-		if e.Kind == gossip.KeyChange {
+		if e.Kind == changeset.Key {
 			keys[e.Name] = nil
 			if k, stays := e.Record.(keyring.Key); stays {
 				keys[e.Name] = &k

@@ -13,7 +13,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
-	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
@@ -42,7 +41,7 @@ type Store struct {
 	// KeysFile is where this machine may have a copy of the agents' keys file. Agents do not publish the hashes in theirs.
 	KeysFile string
 	// Keep, if set, gets the changes that the fleet has accepted, except restored ones.
-	Keep func([]gossip.Change)
+	Keep func([]changeset.Change)
 	// Warn, if set, is told why a list of keys may be incomplete.
 	Warn func(string)
 }
@@ -77,8 +76,8 @@ func (s *Store) Records(ctx context.Context, kind string) (access.Records, error
 
 // list returns the current changes of each record of a kind, the one in force first, and
 // the name of the member that holds them.
-func (s *Store) list(ctx context.Context, kind string) (all map[string][]gossip.Change, member string, err error) {
-	all = map[string][]gossip.Change{}
+func (s *Store) list(ctx context.Context, kind string) (all map[string][]changeset.Change, member string, err error) {
+	all = map[string][]changeset.Change{}
 	for page := 0; ; {
 		list, err := s.get(ctx, url.Values{"kind": {kind}, "page": {strconv.Itoa(page)}})
 		if err != nil {
@@ -98,11 +97,11 @@ func (s *Store) list(ctx context.Context, kind string) (all map[string][]gossip.
 }
 
 // merge puts the change in force in the place of the prevailing one.
-func merge(current []gossip.Change) { current[0] = current[0].Merged(current[1:]) }
+func merge(current []changeset.Change) { current[0] = current[0].Merged(current[1:]) }
 
 // All returns the current changes of each record of any kind, and the name of the member that holds them.
-func (s *Store) All(ctx context.Context) (all [][]gossip.Change, member string, err error) {
-	for _, kind := range []string{gossip.KeyChange, gossip.RouteChange, gossip.GraceChange, gossip.TeamChange, gossip.PriceChange, budget.CorrectionKind, changeset.TokenKind} {
+func (s *Store) All(ctx context.Context) (all [][]changeset.Change, member string, err error) {
+	for _, kind := range []string{changeset.Key, changeset.Route, changeset.Grace, budget.TeamKind, budget.PriceKind, budget.CorrectionKind, changeset.TokenKind} {
 		ofKind, from, err := s.list(ctx, kind)
 		if err != nil {
 			return nil, "", err
@@ -125,7 +124,7 @@ func (s *Store) changeWithWeight(ctx context.Context, kind, name string, decide 
 		if err != nil {
 			return err
 		}
-		var current *gossip.Change
+		var current *changeset.Change
 		if len(list.Changes) > 0 {
 			merge(list.Changes)
 			current = &list.Changes[0]
@@ -150,7 +149,7 @@ func (s *Store) Resign(ctx context.Context) (int, *access.Delivery, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	changes := make([]gossip.Change, len(all))
+	changes := make([]changeset.Change, len(all))
 	for i, current := range all {
 		changes[i] = current[0]
 		changes[i].Replace(current, member, time.Now(), 0)
@@ -161,7 +160,7 @@ func (s *Store) Resign(ctx context.Context) (int, *access.Delivery, error) {
 
 // Restore merges changes that keep their old versions into the fleet's, and waits for the agents. It also ends the
 // member's wait for the fleet's changes.
-func (s *Store) Restore(ctx context.Context, changes []gossip.Change) (*access.Delivery, error) {
+func (s *Store) Restore(ctx context.Context, changes []changeset.Change) (*access.Delivery, error) {
 	if _, err := s.submitInParts(ctx, restorePath, changes); err != nil {
 		return nil, err
 	}
@@ -173,7 +172,7 @@ func (s *Store) Restore(ctx context.Context, changes []gossip.Change) (*access.D
 }
 
 // Merge is like [Store.Restore] for changes that need not be all, so the member goes on waiting for any others.
-func (s *Store) Merge(ctx context.Context, changes []gossip.Change) (*access.Delivery, error) {
+func (s *Store) Merge(ctx context.Context, changes []changeset.Change) (*access.Delivery, error) {
 	accepted, err := s.submitInParts(ctx, restorePath, changes)
 	if err != nil {
 		return nil, err
@@ -181,8 +180,8 @@ func (s *Store) Merge(ctx context.Context, changes []gossip.Change) (*access.Del
 	return s.await(ctx, accepted), nil
 }
 
-func (s *Store) submit(ctx context.Context, path string, changes ...gossip.Change) (accepted operator.Coverage, err error) {
-	batch, err := gossip.SignChanges(s.Signer, changes...)
+func (s *Store) submit(ctx context.Context, path string, changes ...changeset.Change) (accepted operator.Coverage, err error) {
+	batch, err := changeset.Sign(s.Signer, changes...)
 	if err != nil {
 		return accepted, access.Invalid(err)
 	}
@@ -191,8 +190,8 @@ func (s *Store) submit(ctx context.Context, path string, changes ...gossip.Chang
 
 // part is the changes of one request, which a member accepts all or none of.
 type part struct {
-	changes []gossip.Change
-	signed  gossip.ChangeBatch
+	changes []changeset.Change
+	signed  changeset.Batch
 }
 
 func (s *Store) post(ctx context.Context, path string, p part) (accepted operator.Coverage, err error) {
@@ -204,7 +203,7 @@ func (s *Store) post(ctx context.Context, path string, p part) (accepted operato
 }
 
 // submitAll submits any number of changes, and waits for the agents.
-func (s *Store) submitAll(ctx context.Context, changes []gossip.Change) (*access.Delivery, error) {
+func (s *Store) submitAll(ctx context.Context, changes []changeset.Change) (*access.Delivery, error) {
 	accepted, err := s.submitInParts(ctx, changesPath, changes)
 	if err != nil {
 		return nil, err
@@ -212,7 +211,7 @@ func (s *Store) submitAll(ctx context.Context, changes []gossip.Change) (*access
 	return s.await(ctx, accepted), nil
 }
 
-func (s *Store) submitInParts(ctx context.Context, path string, changes []gossip.Change) (operator.Coverage, error) {
+func (s *Store) submitInParts(ctx context.Context, path string, changes []changeset.Change) (operator.Coverage, error) {
 	parts, err := signInParts(s.Signer, changes)
 	if err != nil {
 		return operator.Coverage{}, err
@@ -221,10 +220,10 @@ func (s *Store) submitInParts(ctx context.Context, path string, changes []gossip
 }
 
 // signInParts finds any invalid change before the first is sent.
-func signInParts(signer *fleet.Identity, changes []gossip.Change) (parts []part, err error) {
+func signInParts(signer *fleet.Identity, changes []changeset.Change) (parts []part, err error) {
 	for len(changes) > 0 {
 		p := part{changes: changes[:fitting(changes)]}
-		if p.signed, err = gossip.SignChanges(signer, p.changes...); err != nil {
+		if p.signed, err = changeset.Sign(signer, p.changes...); err != nil {
 			return nil, access.Invalid(err)
 		}
 		parts = append(parts, p)
@@ -252,11 +251,11 @@ func (s *Store) submitParts(ctx context.Context, path string, parts []part) (ope
 }
 
 // fitting returns how many of the first changes go into one request, which is at least one. A token's mark stays with its key.
-func fitting(changes []gossip.Change) int {
+func fitting(changes []changeset.Change) int {
 	const signature = 160 // with the operator's name
 	size := 0
 	for i := range changes {
-		marksPrevious := i > 0 && changes[i].Kind == changeset.TokenKind && changes[i-1].Kind == gossip.KeyChange
+		marksPrevious := i > 0 && changes[i].Kind == changeset.TokenKind && changes[i-1].Kind == changeset.Key
 		text, _ := json.Marshal(&changes[i]) // signing reports an error
 		if size += len(text) + signature; size > maxSubmission && i > 0 && !marksPrevious {
 			return i

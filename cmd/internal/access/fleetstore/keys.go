@@ -12,7 +12,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
@@ -33,7 +32,7 @@ func (s *Store) deployedKeys() (map[string]keyring.Key, error) {
 
 // Keys describes the keys that operators have changed or revoked, and those of KeysFile or else of the agents' own file.
 func (s *Store) Keys(ctx context.Context, now time.Time) ([]keylist.Key, error) {
-	all, _, err := s.list(ctx, gossip.KeyChange)
+	all, _, err := s.list(ctx, changeset.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +104,7 @@ func (*Store) Mint(k keyring.Key) (string, keyring.Key, error) {
 
 // AddKey implements [access.Store].
 func (s *Store) AddKey(ctx context.Context, k keyring.Key) (access.Receipt, error) {
-	return s.Change(ctx, gossip.KeyChange, k.ID, func(current *gossip.Change) (any, error) {
+	return s.Change(ctx, changeset.Key, k.ID, func(current *changeset.Change) (any, error) {
 		deployed, err := s.deployedKeys()
 		_, exists := deployed[k.ID]
 		if current != nil {
@@ -124,7 +123,7 @@ var errNeedsGrace = errors.New("the previous secret must be sent first")
 // gets a new token.
 func (s *Store) UpdateKey(ctx context.Context, id string, update func(*keyring.Key) error) (access.Receipt, error) {
 	var old, next keyring.Key
-	decide := func(current *gossip.Change) (record any, err error) {
+	decide := func(current *changeset.Change) (record any, err error) {
 		old, err = s.currentKey(id, current)
 		if err != nil {
 			return nil, err
@@ -138,7 +137,7 @@ func (s *Store) UpdateKey(ctx context.Context, id string, update func(*keyring.K
 		}
 		return next, nil
 	}
-	receipt, err := s.changeWithWeight(ctx, gossip.KeyChange, id, decide, func() int64 { return keyring.Weight(&old, &next) })
+	receipt, err := s.changeWithWeight(ctx, changeset.Key, id, decide, func() int64 { return keyring.Weight(&old, &next) })
 	if errors.Is(err, errNeedsGrace) {
 		return s.replaceWithGrace(ctx, id, &old, next)
 	}
@@ -149,21 +148,21 @@ func (s *Store) UpdateKey(ctx context.Context, id string, update func(*keyring.K
 // without it.
 func (s *Store) replaceWithGrace(ctx context.Context, id string, old *keyring.Key, next keyring.Key) (access.Receipt, error) {
 	grace := keyring.Grace{Successor: next.Hash, Secret: next.Previous}
-	if _, err := s.Change(ctx, gossip.GraceChange, id, func(*gossip.Change) (any, error) { return grace, nil }); err != nil {
+	if _, err := s.Change(ctx, changeset.Grace, id, func(*changeset.Change) (any, error) { return grace, nil }); err != nil {
 		return access.Receipt{}, fmt.Errorf("the key is unchanged: %w", err)
 	}
 	weight := keyring.Weight(old, &next)
 	next.Previous = keyring.Secret{}
-	decide := func(latest *gossip.Change) (any, error) {
+	decide := func(latest *changeset.Change) (any, error) {
 		if k, err := s.currentKey(id, latest); err != nil || k.Digest() != old.Digest() {
 			return nil, errors.Join(err, errors.New("another operator has just changed the key; try again"))
 		}
 		return next, nil
 	}
-	return s.changeWithWeight(ctx, gossip.KeyChange, id, decide, func() int64 { return weight })
+	return s.changeWithWeight(ctx, changeset.Key, id, decide, func() int64 { return weight })
 }
 
-func (s *Store) currentKey(id string, current *gossip.Change) (keyring.Key, error) {
+func (s *Store) currentKey(id string, current *changeset.Change) (keyring.Key, error) {
 	deployed, err := s.deployedKeys()
 	if err != nil {
 		return keyring.Key{}, err
@@ -172,7 +171,7 @@ func (s *Store) currentKey(id string, current *gossip.Change) (keyring.Key, erro
 }
 
 // prevailingKey returns a key as agents have it, in the form from which to make its next change.
-func prevailingKey(id string, current *gossip.Change, deployed map[string]keyring.Key) (k keyring.Key, err error) {
+func prevailingKey(id string, current *changeset.Change, deployed map[string]keyring.Key) (k keyring.Key, err error) {
 	if current != nil && current.Remove {
 		return k, fmt.Errorf("%s revoked the key %q at %s; create a new one", current.By, id, current.At.Format(time.RFC3339))
 	}
@@ -202,7 +201,7 @@ func (s *Store) RemoveKey(ctx context.Context, id string) (access.Receipt, error
 		return access.Receipt{}, err
 	}
 	isNew := false
-	receipt, err := s.Change(ctx, gossip.KeyChange, id, func(current *gossip.Change) (any, error) {
+	receipt, err := s.Change(ctx, changeset.Key, id, func(current *changeset.Change) (any, error) {
 		isNew = current == nil
 		_, err := (&keyring.Key{ID: id, Hash: [keyring.HashSize]byte{1}}).Validate()
 		return nil, err
@@ -222,7 +221,7 @@ func (s *Store) RemoveKey(ctx context.Context, id string) (access.Receipt, error
 
 // Import adds the keys of a file whose IDs the fleet neither has nor has revoked, and returns their number.
 func (s *Store) Import(ctx context.Context, keys []keyring.Key) (int, *access.Delivery, error) {
-	known, member, err := s.list(ctx, gossip.KeyChange)
+	known, member, err := s.list(ctx, changeset.Key)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -232,7 +231,7 @@ func (s *Store) Import(ctx context.Context, keys []keyring.Key) (int, *access.De
 			return 0, nil, err
 		}
 	}
-	var changes []gossip.Change
+	var changes []changeset.Change
 	count := 0
 	for _, k := range keys {
 		current := known[k.ID]
@@ -250,7 +249,7 @@ func (s *Store) Import(ctx context.Context, keys []keyring.Key) (int, *access.De
 				k = amended
 			}
 		}
-		change := gossip.Change{Kind: gossip.KeyChange, Name: k.ID}
+		change := changeset.Change{Kind: changeset.Key, Name: k.ID}
 		if err := change.SetRecord(k); err != nil {
 			return 0, nil, err
 		}

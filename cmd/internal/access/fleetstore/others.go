@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/fleet/operatorport"
@@ -57,7 +57,7 @@ func (s *Store) RevokeThrough(ctx context.Context, members []scaffold.Contact, r
 func (s *Store) probe(ctx context.Context, members []scaffold.Contact, roots *fleet.Roots, id string) (others []*other) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	path := changesPath + "?" + url.Values{"kind": {gossip.KeyChange}, "name": {id}}.Encode()
+	path := changesPath + "?" + url.Values{"kind": {changeset.Key}, "name": {id}}.Encode()
 	var probes sync.WaitGroup
 	for _, m := range members {
 		o := &other{Contact: m, store: *s}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
@@ -17,7 +16,7 @@ import (
 
 // versions holds the changes that later ones must follow.
 type versions struct {
-	current map[access.Ref][]gossip.Change
+	current map[access.Ref][]changeset.Change
 	member  string
 	// read is when the reading began. Versions count time, so a member
 	// refuses a change of this date if a later command has overtaken it.
@@ -46,7 +45,7 @@ func (s *Store) Snapshot(ctx context.Context) (*access.Snapshot, error) {
 		return nil, err
 	}
 	snapshot := access.NewSnapshot(file)
-	held := versions{map[access.Ref][]gossip.Change{}, member, began, coverage.Added}
+	held := versions{map[access.Ref][]changeset.Change{}, member, began, coverage.Added}
 	for _, current := range all {
 		ref := access.Ref{Kind: current[0].Kind, Name: current[0].Name}
 		held.current[ref] = current
@@ -70,7 +69,7 @@ func (s *Store) Snapshot(ctx context.Context) (*access.Snapshot, error) {
 	return snapshot, nil
 }
 
-func (v *versions) prevailing(ref access.Ref) *gossip.Change {
+func (v *versions) prevailing(ref access.Ref) *changeset.Change {
 	if current := v.current[ref]; len(current) > 0 {
 		return &current[0]
 	}
@@ -88,7 +87,7 @@ func (s *Store) addAgentsKeys(ctx context.Context, snapshot *access.Snapshot, he
 	}
 	known := 0
 	for ref := range snapshot.State {
-		if ref.Kind == gossip.KeyChange {
+		if ref.Kind == changeset.Key {
 			known++
 		}
 	}
@@ -129,7 +128,7 @@ func (s *Store) signerOrStandIn() (*fleet.Identity, error) {
 }
 
 func (s *Store) prepare(held *versions, state access.State, edits []access.Edit) (access.Commit, error) {
-	var changes []gossip.Change
+	var changes []changeset.Change
 	for _, e := range edits {
 		change, err := e.Change()
 		if err != nil {
@@ -164,16 +163,16 @@ func (s *Store) prepare(held *versions, state access.State, edits []access.Edit)
 }
 
 // markToken returns the change that must directly follow the first one of an imported key.
-func markToken(k *keyring.Key, member string, now time.Time) gossip.Change {
-	mark := gossip.Change{Kind: changeset.TokenKind, Name: keysfile.MarkOfToken(k.Hash), Record: []byte("{}")}
+func markToken(k *keyring.Key, member string, now time.Time) changeset.Change {
+	mark := changeset.Change{Kind: changeset.TokenKind, Name: keysfile.MarkOfToken(k.Hash), Record: []byte("{}")}
 	mark.Follow(nil, member, now)
 	return mark
 }
 
 // checkRoom returns an error if members would refuse the last of the changes for their number.
-func (v *versions) checkRoom(changes []gossip.Change) error {
-	countRoute := func(c *gossip.Change) int {
-		if c == nil || c.Kind != gossip.RouteChange || c.Remove {
+func (v *versions) checkRoom(changes []changeset.Change) error {
+	countRoute := func(c *changeset.Change) int {
+		if c == nil || c.Kind != changeset.Route || c.Remove {
 			return 0
 		}
 		return 1

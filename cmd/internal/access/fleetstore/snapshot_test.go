@@ -5,23 +5,22 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 )
 
 // A mark without its key would make the next run take the token for a revoked one, and a key without it could be revived.
 func TestAKeyAndItsMarkShareARequest(t *testing.T) {
-	key := gossip.Change{Kind: gossip.KeyChange, Name: strings.Repeat("k", maxSubmission)}
-	mark := gossip.Change{Kind: changeset.TokenKind}
-	if got := fitting([]gossip.Change{key, mark, mark}); got != 2 {
+	key := changeset.Change{Kind: changeset.Key, Name: strings.Repeat("k", maxSubmission)}
+	mark := changeset.Change{Kind: changeset.TokenKind}
+	if got := fitting([]changeset.Change{key, mark, mark}); got != 2 {
 		t.Errorf("the request has %d changes, want 2", got)
 	}
 }
 
 func TestTooManyRoutesAreRefusedBeforeTheFirst(t *testing.T) {
-	var routes []gossip.Change
+	var routes []changeset.Change
 	for i := range changeset.MaxRoutes + 1 {
-		routes = append(routes, gossip.Change{Kind: gossip.RouteChange, Name: strconv.Itoa(i)})
+		routes = append(routes, changeset.Change{Kind: changeset.Route, Name: strconv.Itoa(i)})
 	}
 	if at, over := new(versions).checkRoom(routes[1:]), new(versions).checkRoom(routes); at != nil || over == nil {
 		t.Errorf("at the limit: %v; over it: %v", at, over)

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
@@ -22,7 +22,7 @@ import (
 const maxSize = 4 << 20
 
 // Load returns the file's changes. A file that does not exist has none.
-func Load(path string) (all []gossip.Change, err error) {
+func Load(path string) (all []changeset.Change, err error) {
 	text, err := userfile.Read(path, maxSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -48,7 +48,7 @@ func Apply(path string, o *agent.Options) error {
 	return err
 }
 
-func apply(c *gossip.Change, o *agent.Options) error {
+func apply(c *changeset.Change, o *agent.Options) error {
 	if budget.Holds(c.Kind) {
 		return o.Book.Set(c.Kind, c.Name, c.ReadRecord)
 	}
@@ -62,31 +62,31 @@ func apply(c *gossip.Change, o *agent.Options) error {
 
 // Update atomically replaces the change of the given kind and name, or nil, by the one that next returns. Concurrent calls are
 // serialized.
-func Update(path, kind, name string, next func(current *gossip.Change) (gossip.Change, error)) error {
-	return edit(path, func(all []gossip.Change) ([]gossip.Change, error) {
-		var current *gossip.Change
+func Update(path, kind, name string, next func(current *changeset.Change) (changeset.Change, error)) error {
+	return edit(path, func(all []changeset.Change) ([]changeset.Change, error) {
+		var current *changeset.Change
 		if i := slices.IndexFunc(all, isNamed(kind, name)); i >= 0 {
 			current = &all[i]
 		}
 		change, err := next(current)
 		change.Kind, change.Name = kind, name
-		return []gossip.Change{change}, err
+		return []changeset.Change{change}, err
 	})
 }
 
 // Put atomically makes any number of changes.
-func Put(path string, changes []gossip.Change) error {
+func Put(path string, changes []changeset.Change) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	return edit(path, func([]gossip.Change) ([]gossip.Change, error) { return changes, nil })
+	return edit(path, func([]changeset.Change) ([]changeset.Change, error) { return changes, nil })
 }
 
-func isNamed(kind, name string) func(gossip.Change) bool {
-	return func(c gossip.Change) bool { return c.Kind == kind && c.Name == name }
+func isNamed(kind, name string) func(changeset.Change) bool {
+	return func(c changeset.Change) bool { return c.Kind == kind && c.Name == name }
 }
 
-func edit(path string, decide func(all []gossip.Change) ([]gossip.Change, error)) error {
+func edit(path string, decide func(all []changeset.Change) ([]changeset.Change, error)) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}

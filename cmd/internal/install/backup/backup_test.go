@@ -10,7 +10,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 )
 
 func TestExtractStaysInItsDirectory(t *testing.T) {
@@ -38,8 +38,8 @@ func TestExtractStaysInItsDirectory(t *testing.T) {
 }
 
 func TestAnOlderChangeDoesNotReplaceARevocation(t *testing.T) {
-	created, revoked := gossip.Change{Kind: "key", Name: "a"}, gossip.Change{Kind: "key", Name: "a", Remove: true, Generation: 1}
-	if got := Latest([]gossip.Change{created, revoked, created}); len(got) != 1 || !got[0].Remove {
+	created, revoked := changeset.Change{Kind: "key", Name: "a"}, changeset.Change{Kind: "key", Name: "a", Remove: true, Generation: 1}
+	if got := Latest([]changeset.Change{created, revoked, created}); len(got) != 1 || !got[0].Remove {
 		t.Errorf("got %+v", got)
 	}
 }

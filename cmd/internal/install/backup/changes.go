@@ -9,7 +9,7 @@ import (
 	"os"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
@@ -19,7 +19,7 @@ import (
 const ChangesName = scaffold.ChangesFile
 
 // EncodeChanges returns the lines for some changes.
-func EncodeChanges(changes []gossip.Change) ([]byte, error) {
+func EncodeChanges(changes []changeset.Change) ([]byte, error) {
 	var lines bytes.Buffer
 	for i := range changes {
 		if err := json.NewEncoder(&lines).Encode(&changes[i]); err != nil {
@@ -30,7 +30,7 @@ func EncodeChanges(changes []gossip.Change) ([]byte, error) {
 }
 
 // AppendChanges adds changes to a copy, which it creates if needed.
-func AppendChanges(path string, changes []gossip.Change) error {
+func AppendChanges(path string, changes []changeset.Change) error {
 	lines, err := EncodeChanges(changes)
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func AppendChanges(path string, changes []gossip.Change) error {
 }
 
 // ReadChanges returns the latest change of each record in a copy. One that does not exist has none.
-func ReadChanges(from fs.FS, name string) ([]gossip.Change, error) {
+func ReadChanges(from fs.FS, name string) ([]changeset.Change, error) {
 	text, err := fs.ReadFile(from, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -55,12 +55,12 @@ func ReadChanges(from fs.FS, name string) ([]gossip.Change, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	var all []gossip.Change
+	var all []changeset.Change
 	for i, line := range bytes.Split(text, []byte("\n")) {
 		if len(bytes.TrimSpace(line)) == 0 {
 			continue
 		}
-		var c gossip.Change
+		var c changeset.Change
 		if err := json.Unmarshal(line, &c); err != nil {
 			return nil, fmt.Errorf("%s:%d: %w; delete the line, and run rhumb backup to fetch the fleet's changes", name, i+1, err)
 		}
@@ -70,12 +70,12 @@ func ReadChanges(from fs.FS, name string) ([]gossip.Change, error) {
 }
 
 // ReadCopy returns the changes in a directory of rhumb init.
-func ReadCopy(dir scaffold.Dir) ([]gossip.Change, error) {
+func ReadCopy(dir scaffold.Dir) ([]changeset.Change, error) {
 	return ReadChanges(os.DirFS(string(dir.Keys())), ChangesName)
 }
 
 // RefreshCopy adds what other operators have changed to the copy in a directory of rhumb init.
-func RefreshCopy(dir scaffold.Dir, current []gossip.Change) error {
+func RefreshCopy(dir scaffold.Dir, current []changeset.Change) error {
 	saved, err := ReadCopy(dir)
 	if err != nil {
 		return err
@@ -88,7 +88,7 @@ func RefreshCopy(dir scaffold.Dir, current []gossip.Change) error {
 }
 
 // Latest returns one change for each record: the last of those with the highest generation, which each withdrawal raises.
-func Latest(all []gossip.Change) (latest []gossip.Change) {
+func Latest(all []changeset.Change) (latest []changeset.Change) {
 	index := map[[2]string]int{}
 	for _, c := range all {
 		record := [2]string{c.Kind, c.Name}

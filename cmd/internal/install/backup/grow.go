@@ -17,7 +17,6 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
-	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
@@ -33,9 +32,9 @@ type Growth struct {
 	// CA identifies the fleet.
 	CA string `json:"ca"`
 	// Carried holds each record as the fleet last got it. One without a version came in the keys file.
-	Carried []gossip.Change `json:"carried"`
+	Carried []changeset.Change `json:"carried"`
 	// Signed holds those with a version, once any has changed.
-	Signed *gossip.ChangeBatch `json:"signed,omitempty"`
+	Signed *changeset.Batch `json:"signed,omitempty"`
 	// Started is set if the member has started beside the gateway.
 	Started bool `json:"started,omitempty"`
 }
@@ -69,13 +68,13 @@ func ReadGrown(from *home.Installation, now time.Time) (files map[string][]byte,
 }
 
 func isInKeysFile(ref access.Ref) bool {
-	return ref.Kind == gossip.KeyChange || ref.Kind == changeset.TokenKind
+	return ref.Kind == changeset.Key || ref.Kind == changeset.TokenKind
 }
 
-func refOf(c *gossip.Change) access.Ref { return access.Ref{Kind: c.Kind, Name: c.Name} }
+func refOf(c *changeset.Change) access.Ref { return access.Ref{Kind: c.Kind, Name: c.Name} }
 
 // read returns the gateway's keys file, and all its records without versions.
-func (g *Growth) read() (*keysfile.Version, map[access.Ref]gossip.Change, error) {
+func (g *Growth) read() (*keysfile.Version, map[access.Ref]changeset.Change, error) {
 	keys, err := keysfile.Open(g.Gateway.Keys)
 	if err != nil {
 		return nil, nil, err
@@ -92,9 +91,9 @@ func (g *Growth) read() (*keysfile.Version, map[access.Ref]gossip.Change, error)
 		all = append(all, c)
 	}
 	for mark := range keys.Used() {
-		all = append(all, gossip.Change{Kind: changeset.TokenKind, Name: mark, Record: []byte("{}")})
+		all = append(all, changeset.Change{Kind: changeset.TokenKind, Name: mark, Record: []byte("{}")})
 	}
-	records := map[access.Ref]gossip.Change{}
+	records := map[access.Ref]changeset.Change{}
 	for _, c := range all {
 		records[refOf(&c)] = c
 	}
@@ -173,16 +172,16 @@ func (g *Growth) MemberStarted() error {
 }
 
 // Changes returns the records that the fleet is to have as signed changes.
-func (g *Growth) Changes() []gossip.Change {
-	return slices.DeleteFunc(slices.Clone(g.Carried), func(c gossip.Change) bool { return len(c.Version) == 0 })
+func (g *Growth) Changes() []changeset.Change {
+	return slices.DeleteFunc(slices.Clone(g.Carried), func(c changeset.Change) bool { return len(c.Version) == 0 })
 }
 
 // Uncarried returns what has changed on the gateway since the fleet last got its records.
-func (g *Growth) Uncarried(now time.Time) (changes []gossip.Change, err error) {
+func (g *Growth) Uncarried(now time.Time) (changes []changeset.Change, err error) {
 	if g.IsOver() {
 		return nil, nil
 	}
-	var records map[access.Ref]gossip.Change
+	var records map[access.Ref]changeset.Change
 	err = g.installation().AsOwner(func() (err error) {
 		_, records, err = g.read()
 		return err
@@ -191,20 +190,20 @@ func (g *Growth) Uncarried(now time.Time) (changes []gossip.Change, err error) {
 		return nil, err
 	}
 	hasKeys, hasRoutes := home.IsFile(g.Gateway.Keys), home.IsFile(g.Gateway.Routes)
-	carried := map[access.Ref]gossip.Change{}
+	carried := map[access.Ref]changeset.Change{}
 	for _, c := range g.Carried {
 		ref := refOf(&c)
 		carried[ref] = c
 		// A file that was moved away removes nothing, and marks are never removed.
-		isRemovable := ref.Kind == gossip.KeyChange && hasKeys || !isInKeysFile(ref) && hasRoutes
+		isRemovable := ref.Kind == changeset.Key && hasKeys || !isInKeysFile(ref) && hasRoutes
 		if _, exists := records[ref]; !exists && isRemovable {
-			records[ref] = gossip.Change{Kind: c.Kind, Name: c.Name, Remove: true}
+			records[ref] = changeset.Change{Kind: c.Kind, Name: c.Name, Remove: true}
 		}
 	}
 	for _, ref := range access.SortedRefs(records) {
 		before, after := carried[ref], records[ref]
 		if !bytes.Equal(compact(before.Record), compact(after.Record)) {
-			after.Replace([]gossip.Change{before}, home.Serve, now, weightOf(&before, &after))
+			after.Replace([]changeset.Change{before}, home.Serve, now, weightOf(&before, &after))
 			changes = append(changes, after)
 		}
 	}
@@ -217,16 +216,16 @@ func compact(record json.RawMessage) []byte {
 }
 
 // weightOf ranks a change against those that operators make in the fleet at the same time.
-func weightOf(before, after *gossip.Change) int64 {
+func weightOf(before, after *changeset.Change) int64 {
 	var old, next keyring.Key
-	if after.Kind != gossip.KeyChange || before.ReadRecord(&old) != nil || after.ReadRecord(&next) != nil {
+	if after.Kind != changeset.Key || before.ReadRecord(&old) != nil || after.ReadRecord(&next) != nil {
 		return 0
 	}
 	return keyring.Weight(&old, &next)
 }
 
 // Carry gives the gateway's latest changes to the directory of rhumb init, and signs them for the member.
-func (g *Growth) Carry(dir scaffold.Dir, sign func([]gossip.Change) (*gossip.ChangeBatch, error), now time.Time) error {
+func (g *Growth) Carry(dir scaffold.Dir, sign func([]changeset.Change) (*changeset.Batch, error), now time.Time) error {
 	unlock, err := atomicfile.LockDir(string(dir))
 	if err != nil {
 		return err
@@ -258,11 +257,11 @@ func (g *Growth) Carry(dir scaffold.Dir, sign func([]gossip.Change) (*gossip.Cha
 }
 
 // editKeysFile makes the changes in the file that machines get, so that none accepts a revoked key while it lacks the changes.
-func editKeysFile(path string, changes []gossip.Change) error {
+func editKeysFile(path string, changes []changeset.Change) error {
 	keys := map[string]*keyring.Key{}
 	for _, c := range changes {
 		switch {
-		case c.Kind != gossip.KeyChange:
+		case c.Kind != changeset.Key:
 		case c.Remove:
 			keys[c.Name] = nil
 		default:

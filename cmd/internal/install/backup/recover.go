@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 )
 
@@ -38,20 +39,20 @@ func Recover(change *scaffold.Change) (dir string, err error) {
 
 // CheckSeed returns an error if the joined machine in dir holds changes that the seed of a recovered fleet lacks. It then writes
 // those to a file for the operator, who alone can sign them.
-func CheckSeed(dir string, seed *gossip.ChangeBatch) error {
+func CheckSeed(dir string, seed *changeset.Batch) error {
 	own, err := gossip.ReadChanges(home.ChangesOfMember(dir)...)
 	if err != nil {
 		return fmt.Errorf("%w; to do without that file, move it away", err)
 	}
-	offered := map[[2]string]gossip.Change{}
+	offered := map[[2]string]changeset.Change{}
 	for _, signed := range seed.Changes {
-		var c gossip.Change
+		var c changeset.Change
 		if err := json.Unmarshal(signed.Body, &c); err != nil {
 			return fmt.Errorf("read the inviter's keys and routes: %w", err)
 		}
 		offered[[2]string{c.Kind, c.Name}] = c
 	}
-	missing := slices.DeleteFunc(own, func(c gossip.Change) bool { return replaces(offered[[2]string{c.Kind, c.Name}], c) })
+	missing := slices.DeleteFunc(own, func(c changeset.Change) bool { return replaces(offered[[2]string{c.Kind, c.Name}], c) })
 	if len(missing) == 0 {
 		return nil
 	}
@@ -65,7 +66,7 @@ func CheckSeed(dir string, seed *gossip.ChangeBatch) error {
 }
 
 // replaces reports whether offered is own, was made in view of it, or follows a later removal.
-func replaces(offered, own gossip.Change) bool {
+func replaces(offered, own changeset.Change) bool {
 	if offered.Generation > own.Generation {
 		return true
 	}

@@ -4,13 +4,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 )
 
 func TestRecoveryLosesNoLaterChange(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	follow := func(member string, remove bool, earlier ...gossip.Change) gossip.Change {
-		c := gossip.Change{Remove: remove}
+	follow := func(member string, remove bool, earlier ...changeset.Change) changeset.Change {
+		c := changeset.Change{Remove: remove}
 		c.Follow(earlier, member, now)
 		return c
 	}
@@ -18,13 +18,13 @@ func TestRecoveryLosesNoLaterChange(t *testing.T) {
 	limited := follow("ns1", false, created)
 	revoked := follow("ns2", true, created)
 	for name, c := range map[string]struct {
-		offered, own gossip.Change
+		offered, own changeset.Change
 		want         bool
 	}{
 		"the same":                      {created, created, true},
 		"a later one":                   {limited, created, true},
 		"a concurrent revocation":       {revoked, limited, true},
-		"none":                          {gossip.Change{}, created, false},
+		"none":                          {changeset.Change{}, created, false},
 		"an earlier one":                {created, limited, false},
 		"one unaware of the revocation": {limited, revoked, false},
 	} {

@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
@@ -28,7 +28,7 @@ func (r *Restore) KnownDir() (dir scaffold.Dir, found bool) {
 
 // FleetDir restores the files that the directory of rhumb init lacks, and loads them. It returns the latest changes that
 // the backup or the directory knows.
-func (r *Restore) FleetDir(dir scaffold.Dir) ([]gossip.Change, error) {
+func (r *Restore) FleetDir(dir scaffold.Dir) ([]changeset.Change, error) {
 	if cert := dir.Keys().FleetCert(); r.differs(savedKeys.FleetCert(), cert) {
 		return nil, errDiffers(cert, "choose another directory with --dir")
 	}
@@ -100,7 +100,7 @@ func (r *Restore) lastRegion() (region string) {
 
 // PrepareDeployment updates the files of a fleet that is deployed by Helm or by copying. Its members may start without
 // the changes, so the keys that those revoke, replace or suspend leave the keys file, or are suspended there.
-func PrepareDeployment(dir scaffold.Dir, changes []gossip.Change, now time.Time) error {
+func PrepareDeployment(dir scaffold.Dir, changes []changeset.Change, now time.Time) error {
 	file := dir.Keys().APIKeys()
 	listed, err := keysfile.Load(file)
 	if err != nil {
@@ -109,7 +109,7 @@ func PrepareDeployment(dir scaffold.Dir, changes []gossip.Change, now time.Time)
 	var outdated []string
 	for _, c := range changes {
 		var current keyring.Key
-		isListed := c.Kind == gossip.KeyChange && slices.ContainsFunc(listed, func(k keyring.Key) bool { return k.ID == c.Name })
+		isListed := c.Kind == changeset.Key && slices.ContainsFunc(listed, func(k keyring.Key) bool { return k.ID == c.Name })
 		keepsSecret := !c.Remove && c.ReadRecord(&current) == nil && current.FromFile
 		if isListed && !keepsSecret {
 			outdated = append(outdated, c.Name)

@@ -7,11 +7,12 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 )
 
 // Restorable returns a saved change as a certificate that is valid from the given time can sign it. The change keeps its
 // version. A later revocation has at least its own date as its generation, so it prevails.
-func Restorable(c gossip.Change, validFrom time.Time) gossip.Change {
+func Restorable(c changeset.Change, validFrom time.Time) changeset.Change {
 	if !c.Remove {
 		c.Generation = min(c.Generation, c.At.UnixMicro())
 	}
@@ -22,12 +23,12 @@ func Restorable(c gossip.Change, validFrom time.Time) gossip.Change {
 }
 
 // SeedMember gives a daemon of a machine that has just joined the changes that came with its invitation.
-func SeedMember(cfg *config.Config, seed *gossip.ChangeBatch) error {
+func SeedMember(cfg *config.Config, seed *changeset.Batch) error {
 	return withGossip(cfg, func(o *gossip.Options, now time.Time) error { return o.SeedChanges(seed, now) })
 }
 
 // AddToMember adds changes, which may be nil, to those of the daemons in dir. They must not be running.
-func AddToMember(dir string, changes *gossip.ChangeBatch) error {
+func AddToMember(dir string, changes *changeset.Batch) error {
 	for _, daemon := range []string{"agent", "director"} {
 		file := filepath.Join(dir, daemon+".yaml")
 		if changes == nil || home.IsAbsent(file) {

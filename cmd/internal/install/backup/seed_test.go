@@ -5,15 +5,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 )
 
 func TestLaterRevocationOutranksARestoredKey(t *testing.T) {
 	signed := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	validFrom := signed.AddDate(2, 0, 0)
-	revocation := gossip.Change{Remove: true}
+	revocation := changeset.Change{Remove: true}
 	revocation.Follow(nil, "ns1", signed.Add(time.Second))
-	got := Restorable(gossip.Change{At: signed, Generation: math.MaxInt64}, validFrom)
+	got := Restorable(changeset.Change{At: signed, Generation: math.MaxInt64}, validFrom)
 	if got.Generation >= revocation.Generation || got.At.Before(validFrom) {
 		t.Errorf("restored as %+v, against %+v", got, revocation)
 	}

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
 )
@@ -53,9 +53,9 @@ type welcome struct {
 	APIKeys      string `json:"api_keys,omitempty"`
 	ReadToken    string `json:"read_token,omitempty"`
 	// AdminToken is given only to the inviter's own machine, so that the operator can call its daemons from any account.
-	AdminToken string              `json:"admin_token,omitempty"`
-	Seed       *gossip.ChangeBatch `json:"seed,omitempty"`
-	Stage      fleetstage.Stage    `json:"stage,omitempty"`
+	AdminToken string           `json:"admin_token,omitempty"`
+	Seed       *changeset.Batch `json:"seed,omitempty"`
+	Stage      fleetstage.Stage `json:"stage,omitempty"`
 }
 
 // Inviter admits machines to the fleet in a directory of rhumb init.
@@ -64,9 +64,9 @@ type Inviter struct {
 	// Aliases are the DNS labels of the fleet's routes, for which gateways need a certificate.
 	Aliases []string
 	// Seed, if set, holds the changes to keys and routes with which a machine without any starts.
-	Seed *gossip.ChangeBatch
+	Seed *changeset.Batch
 	// SignChanges returns the seed for a machine that is being recovered.
-	SignChanges func() (*gossip.ChangeBatch, error)
+	SignChanges func() (*changeset.Batch, error)
 
 	dir       string
 	stage     fleetstage.Stage

@@ -19,7 +19,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
 )
@@ -70,7 +70,7 @@ type Join struct {
 	// DNSAddresses are the local addresses for the name server. Empty means all.
 	DNSAddresses []netip.Addr
 	// Recover, if set, allows the invitation of another CA. It checks the new fleet's changes before any file is written.
-	Recover func(seed *gossip.ChangeBatch) error
+	Recover func(seed *changeset.Batch) error
 }
 
 // Run makes new keys, has them certified and writes the machine's files. On a machine that has joined before, it

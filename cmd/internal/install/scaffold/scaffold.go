@@ -25,7 +25,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
@@ -116,7 +116,7 @@ type Result struct {
 	Unused   []string `json:"unused,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 	// Seed holds the changes to keys and routes that came with an invitation, if any.
-	Seed *gossip.ChangeBatch `json:"-"`
+	Seed *changeset.Batch `json:"-"`
 }
 
 func newSpec() Spec { return Spec{Namespace: "inference", Usage: true} }
