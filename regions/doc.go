@@ -6,27 +6,31 @@
 // ([Micros], [MilliSlots], [Permille]), so that every machine computes exactly
 // the same result.
 //
-// # Reading order
+// # Layout
 //
 // The subpackages implement the agent, the daemon in front of a region's
 // inference servers (pods).
+//
+//   - agent assembles and runs the rest. Its subpackages find pods (discovery),
+//     check them (probe), read their metrics (signals) and compute demand (scale).
+//   - gateway accepts, authenticates and validates requests.
+//   - placement decides where a request goes (place): into a queue (admit), to
+//     another region (spill), or to a further attempt (retry).
+//   - pool assigns requests to pods (balance), and decides whether a pod gets
+//     any (verdict) and how many (capacity).
+//   - caches follows what the pods' prefix caches hold.
+//   - proxy forwards requests and relays responses, and resumes those that break.
+//   - engines knows how inference servers differ, and detects them (inventory).
+//   - tenants meters, limits and records usage.
+//   - transport holds the HTTP and gRPC plumbing, and formats the scanners and
+//     editors of bodies.
+//
+// # Reading order
 //
 //  1. pod.go, request.go and status.go define the main types. residency.go
 //     defines the geographies in which a request can be kept.
 //  2. agent/wiring.go creates the components and connects their callbacks.
 //     agent/lifecycle.go runs them, and agent/reload.go applies a new config.
-//  3. discovery finds pods, and internal/engines/inventory detects their
-//     engines and models.
-//  4. probe schedules one round of health checks per pod, and internal/pods/verdict
-//     decides whether a pod gets requests. signals scrapes the pods' metrics,
-//     and slots estimates their concurrency limits.
-//  5. pool assigns requests to pods with an algorithm from balance.
-//     pool/ejection.go ejects failing and slow pods by the rules in outlier.
-//  6. gateway accepts requests, admit queues them, proxy forwards and retries
-//     them, and spill chooses another region when this one has no capacity.
-//  7. agent/status.go publishes the region's status. clients collects client
-//     statistics for directors, and scale computes demand for autoscalers.
-//
-// Packages admin, livetls, override, spelling and ticket are shared with the
-// director or the CLI.
+//  3. A request passes through gateway, proxy, placement/place and pool.
+//  4. agent/status.go publishes the region's status.
 package regions

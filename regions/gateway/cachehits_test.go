@@ -20,7 +20,7 @@ func hideCacheHits(t *testing.T, response string, size int) string {
 	return out.String()
 }
 
-func TestHitAndMissLookAlike(t *testing.T) {
+func TestCacheHitAndMissLookAlike(t *testing.T) {
 	for name, tt := range map[string]struct{ hit, miss, want string }{
 		"chat": {
 			`{"usage": {"prompt_tokens":9,"prompt_tokens_details":{"cached_tokens":8},"prompt_cache_miss_tokens":1},"id":"x"}`,
@@ -56,14 +56,14 @@ func TestHitAndMissLookAlike(t *testing.T) {
 	}
 }
 
-func TestGeneratedTextStays(t *testing.T) {
+func TestHidingCacheHitsKeepsGeneratedText(t *testing.T) {
 	const response = `{"choices":[{"message":{"content":"\"usage\":{\"cache\":1}","usage":{"cache":1}}}],"content":[{"input":{"timings":{"cache_n":1}}}]}`
 	if got := hideCacheHits(t, response, 5); got != response {
 		t.Errorf("got %s", got)
 	}
 }
 
-func FuzzEditsKeepJSONValid(f *testing.F) {
+func FuzzCacheHitEditsKeepJSONValid(f *testing.F) {
 	f.Add(`{"usage":{"input_tokens":1,"a":[{}]},"timings":-1e3 ,"prompt_progress":"}","prompt_eval_cached_count":[1]}`, uint8(3))
 	f.Fuzz(func(t *testing.T, response string, size uint8) {
 		got := hideCacheHits(t, response, int(size)+1)

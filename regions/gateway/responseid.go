@@ -40,7 +40,7 @@ type idSealer struct {
 	nonceKey []byte
 }
 
-// newIDSealer returns a Sealer whose keys are derived from secret.
+// newIDSealer returns an idSealer whose keys are derived from secret.
 func newIDSealer(secret [32]byte) *idSealer {
 	block, _ := aes.NewCipher(hmacOf(secret[:], "encrypt")) // fails only for a wrong key size
 	aead, _ := cipher.NewGCM(block)                         // fails only for a wrong block size

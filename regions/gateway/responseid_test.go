@@ -22,7 +22,7 @@ func TestOnlyTheOwnerOpensAnID(t *testing.T) {
 	}
 }
 
-func FuzzOpen(f *testing.F) {
+func FuzzOpenResponseID(f *testing.F) {
 	s := newIDSealer([32]byte{1})
 	for _, seed := range []string{s.Seal("a", "resp_1", 7), "resp_1", sealedIDPrefix, sealedIDPrefix + "AAAAAAAAAAAAAAAA"} {
 		f.Add(seed)

@@ -100,10 +100,6 @@ type State struct {
 // Pod returns the pod's health state.
 func (s State) Pod() regions.PodState { return s.pod }
 
-// Since returns when the pod entered its state, or zero before the first
-// observation.
-func (s State) Since() time.Time { return s.since }
-
 // Why returns a human-readable reason for the state, or "" before the first
 // observation.
 func (s State) Why() string { return s.why }

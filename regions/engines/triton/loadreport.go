@@ -11,14 +11,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// These headers carry per-response load reports (Open Request Cost Aggregation;
-// see Triton's http_server.cc). A request sets LoadFormatField to "text" or
-// "json", and the response carries the report in LoadField.
-const (
-	LoadFormatField = "Endpoint-Load-Metrics-Format"
-	LoadField       = "Endpoint-Load-Metrics"
-)
-
 // maxLoad limits a load report's size in bytes. Triton's report takes 90 bytes. The limit fits 64
 // metrics of 60 bytes, and is well below Envoy's 60 KiB header limit.
 const maxLoad = 4 << 10
@@ -30,7 +22,8 @@ type Load struct {
 	Capacity int64            // KV cache size in tokens; 0 if not reported
 }
 
-// ParseLoad parses a [LoadField] header: "TEXT k=v, k=v" or "JSON {...}", with
+// ParseLoad parses the load report of a response (Open Request Cost Aggregation; see Triton's http_server.cc), which is
+// in the header Endpoint-Load-Metrics: "TEXT k=v, k=v" or "JSON {...}", with
 // metrics at the top level or under named_metrics. It skips unknown metrics,
 // and returns an error if a known one is out of range or none is present.
 func ParseLoad(header string) (Load, error) {

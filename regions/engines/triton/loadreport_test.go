@@ -60,7 +60,7 @@ func TestLoadOfASimulatedPod(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		req.Header.Set(triton.LoadFormatField, format)
+		req.Header.Set("Endpoint-Load-Metrics-Format", format)
 		transport := &http.Transport{DisableKeepAlives: true}
 		res, err := transport.RoundTrip(req)
 		if err != nil {
@@ -68,7 +68,7 @@ func TestLoadOfASimulatedPod(t *testing.T) {
 		}
 		_, _ = io.Copy(io.Discard, res.Body)
 		_ = res.Body.Close()
-		got, err := triton.ParseLoad(res.Header.Get(triton.LoadField))
+		got, err := triton.ParseLoad(res.Header.Get("Endpoint-Load-Metrics"))
 		if err != nil || got.KV < 0 || got.Capacity != int64(model.KVBlocks)*64 {
 			t.Errorf("%s: %+v, %v", format, got, err)
 		}

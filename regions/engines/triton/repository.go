@@ -13,12 +13,9 @@ import (
 // ModelState is Triton's state of one model version in a repository.
 type ModelState string
 
-// Two of the states of a model version, from Triton's model repository extension of
-// the KServe v2 protocol. A model that was never loaded has none.
-const (
-	StateReady       ModelState = "READY"
-	StateUnavailable ModelState = "UNAVAILABLE"
-)
+// StateReady is the state of a model version that serves requests, in Triton's model repository extension of the KServe v2
+// protocol. A model that was never loaded has no state.
+const StateReady ModelState = "READY"
 
 // IndexEntry is one version of a model in a server's repository.
 type IndexEntry struct {

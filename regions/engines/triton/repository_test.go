@@ -27,7 +27,7 @@ func TestIndex(t *testing.T) {
 			`[{"name":"llama","version":"1","state":"READY"},{"name":"old","version":"1","state":"UNAVAILABLE","reason":"unloaded"},{"name":"never"}]`,
 			[]triton.IndexEntry{
 				{Name: "llama", Version: "1", State: triton.StateReady},
-				{Name: "old", Version: "1", State: triton.StateUnavailable, Reason: "unloaded"},
+				{Name: "old", Version: "1", State: "UNAVAILABLE", Reason: "unloaded"},
 				{Name: "never"},
 			}, "",
 		},

@@ -236,15 +236,6 @@ func (r Reason) Explain() string {
 	return ""
 }
 
-// Reasons returns all reasons.
-func Reasons() []Reason {
-	var list []Reason
-	for _, r := range reasons {
-		list = append(list, r.reason)
-	}
-	return list
-}
-
 var reasons = []struct {
 	reason Reason
 	why    string

@@ -1,7 +1,6 @@
 package resume
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/formats/jsontext"
 )
 
-// Parameter describes how a request parameter affects resumption.
+// Parameter describes how a request parameter affects resumption. An unknown one prevents it with ReasonUnknown.
 type Parameter struct {
 	Name string
 	// Profiles lists the profiles that have the parameter.
@@ -25,9 +24,6 @@ type Parameter struct {
 	// list means that the value may be a list.
 	list bool
 }
-
-// Parameters returns the known parameters. Any other prevents resumption with ReasonUnknown.
-func Parameters() []Parameter { return slices.Clone(parameters) }
 
 var (
 	all       = []string{vllm, trtllm, openai}
@@ -177,35 +173,4 @@ func (p Parameter) isNeutral(raw []byte) bool {
 // not neutral: it demands JSON.
 func isEmptyCollection(raw []byte) bool {
 	return (raw[0] == '[' || raw[0] == '{') && jsontext.SkipSpace(raw, 1) == len(raw)-1
-}
-
-// Table returns two Markdown tables: the parameters that allow resumption, grouped by the
-// profiles that have them, and the reasons with the parameters that cause them.
-func Table() string {
-	var groups []string
-	allowed, causes := map[string][]string{}, map[Reason][]string{}
-	for _, p := range parameters {
-		causes[p.Reason] = append(causes[p.Reason], "`"+p.Name+"`")
-		if p.Reason != "" && len(p.Unless) == 0 {
-			continue
-		}
-		group, entry := strings.Join(p.Profiles, ", "), p.Name
-		if len(p.Unless) > 0 {
-			entry += "=" + strings.Join(p.Unless, " or ")
-		}
-		if allowed[group] == nil {
-			groups = append(groups, group)
-		}
-		allowed[group] = append(allowed[group], "`"+entry+"`")
-	}
-	var b strings.Builder
-	b.WriteString("| Profiles | Parameters that allow resumption |\n|---|---|\n")
-	for _, group := range groups {
-		fmt.Fprintf(&b, "| %s | %s |\n", group, strings.Join(allowed[group], ", "))
-	}
-	b.WriteString("\n| Reason | Explanation and parameters |\n|---|---|\n")
-	for _, r := range Reasons() {
-		fmt.Fprintf(&b, "| `%s` | %s |\n", r, strings.TrimSpace(r.Explain()+" "+strings.Join(causes[r], ", ")))
-	}
-	return b.String()
 }
