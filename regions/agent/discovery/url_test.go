@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-func TestNewURLRejects(t *testing.T) {
+func TestParseURLRejects(t *testing.T) {
 	for _, raw := range []string{
 		"", "host:80", "ftp://host", "http://", "http://u:1/secret@host", "http://u:1#secret@host", "http://u:secret@host:0", "http://host?key=secret", "http://host/a/../v1", "http://host//v1", "http://host/a%20b", "http://host/v1/chat/completions",
 		"http://host:0", "http://host:65536",

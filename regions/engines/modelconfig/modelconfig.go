@@ -1,7 +1,7 @@
 // Package modelconfig derives from Triton's model configurations how a server schedules a model's requests, and
 // what format they have.
 //
-// Package profiles then chooses a model's profile by that format.
+// resume.ChooseProfile then chooses a model's profile by that format.
 package modelconfig
 
 import (
