@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/url"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -16,25 +17,27 @@ func served(daysAgo int, key string, output int64) *Record {
 	return &Record{Time: noon.AddDate(0, 0, -daysAgo), Key: key, Model: "m", Region: "eu", Pod: "p", Outcome: Served, Tokens: Tokens{Input: 10, Cached: 4, Output: output}}
 }
 
-func report(t *testing.T, l *Ledger, query string) Report {
+func report(t *testing.T, rows []Row, query string) Report {
 	t.Helper()
 	v, _ := url.ParseQuery(query)
 	q, err := ParseQuery(v, noon)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return q.Report(noon, l)
+	return q.Sum(slices.Values(rows))
 }
 
 func TestReport(t *testing.T) {
-	l := NewLedger("")
+	var rows []Row
 	for _, r := range []*Record{
 		served(70, "a", 100), served(1, "a", 1), served(0, "b", 2), served(0, "a", 3),
 		{Time: noon, Key: "a", Model: "m", Region: "eu", Outcome: Open, Tokens: Tokens{Input: 1, Output: 1, Estimated: true}},
 		{Time: noon, Key: "a", Model: "made-up", Outcome: Refused},
 		{Time: noon, Key: "a", Model: "m", Pod: "p", Outcome: Served, SpilledFrom: "us"},
 	} {
-		l.Add(r)
+		if row, counts := r.Row(); counts {
+			rows = append(rows, row)
+		}
 	}
 	for query, want := range map[string][]Row{
 		"": {
@@ -43,13 +46,14 @@ func TestReport(t *testing.T) {
 		},
 		"until=2026-03-09&by=region": {{Region: "eu", Requests: 1, Input: 10, Cached: 4, Output: 1}},
 		"since=2025-01-01&by=key,day&key=a": {
+			{Day: "2025-12-30", Key: "a", Requests: 1, Input: 10, Cached: 4, Output: 100},
 			{Day: "2026-03-09", Key: "a", Requests: 1, Input: 10, Cached: 4, Output: 1},
 			{Day: "2026-03-10", Key: "a", Requests: 1, Input: 11, Cached: 4, Output: 4, Estimated: 2},
 		},
 		"since=2026-03-01&by=model&model=none": {},
 	} {
-		got := report(t, l, query)
-		if !reflect.DeepEqual(got.Rows, want) || (len(got.Warnings) > 0) != strings.Contains(query, "2025") {
+		got := report(t, rows, query)
+		if !reflect.DeepEqual(got.Rows, want) || len(got.Warnings) > 0 {
 			t.Errorf("%q: got %+v, want rows %+v", query, got, want)
 		}
 	}
@@ -58,43 +62,6 @@ func TestReport(t *testing.T) {
 		if _, err := ParseQuery(v, noon); err == nil {
 			t.Errorf("%q was accepted", query)
 		}
-	}
-}
-
-func TestPagesCopyALedger(t *testing.T) {
-	l, copied := NewLedger(""), NewLedger("")
-	for i := range maxPage + 5 {
-		l.Add(served(0, strconv.Itoa(i), 1))
-	}
-	var p Page
-	for i, want := range []int{maxPage, 6, 1} {
-		if p = l.Since(p.Run, p.Version); len(p.Rows) != want || p.More != (i == 0) {
-			t.Fatalf("page %d has %d rows and More = %t, want %d rows", i, len(p.Rows), p.More, want)
-		}
-		copied.Merge(p)
-		if i < 2 {
-			l.Add(served(0, "0", 1))
-		}
-	}
-	if got, want := report(t, copied, "by=model"), report(t, l, "by=model"); !reflect.DeepEqual(got, want) {
-		t.Errorf("the copy has %+v, want %+v", got, want)
-	}
-	if p := l.Since("an earlier run", p.Version); !p.More {
-		t.Error("the version of another run was trusted")
-	}
-}
-
-func TestFullLedger(t *testing.T) {
-	l := NewLedger("")
-	l.Add(served(1, "a", 1))
-	l.size = maxRows // as if it had many more rows for today
-	for _, key := range []string{"b", "c", "d"} {
-		l.Add(served(0, key, 1))
-	}
-	got := report(t, l, "since=2026-03-09&by=key")
-	want := []Row{{Key: otherKey, Requests: 2, Input: 20, Cached: 8, Output: 2}, {Key: "b", Requests: 1, Input: 10, Cached: 4, Output: 1}}
-	if !reflect.DeepEqual(got.Rows, want) || len(got.Warnings) != 1 {
-		t.Errorf("got %+v, want rows %+v and a warning", got, want)
 	}
 }
 

@@ -44,7 +44,7 @@ func (c trial) run(t *testing.T, algorithm string, seed uint64) *run {
 			t.Fatal(err)
 		}
 		o.Selector = func(regions.ModelName) balance.Selector { return selector }
-		o.Prefixes = nil // the pods cache nothing, and lookups would take a third of the time
+		o.Prefixes = nil // the pods cache nothing
 	})
 	rng := rand.New(rand.NewPCG(seed, 3))
 	s := r.script(rng, r.capacity())
