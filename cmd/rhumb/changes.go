@@ -113,8 +113,7 @@ func needsSupportedMembers(cmd *cobra.Command) bool {
 
 // checkReleases returns an error while a member is too old. An agent cannot tell, and takes changes while no director does.
 func (c *changer) checkReleases() error {
-	// A director lists its changes only when it has met the fleet.
-	if _, err := c.Records(c.cmd.Context(), changeset.Route); err != nil {
+	if err := c.AwaitMember(c.cmd.Context()); err != nil {
 		return err
 	}
 	warnings, err := access.CheckReleases(c.cmd.Context(), c.Fetch)

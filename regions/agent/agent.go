@@ -39,31 +39,29 @@ import (
 
 // Agent is a region's daemon. Create it with [New] and call [Agent.Run] once.
 type Agent struct {
-	opts     Options
-	log      *slog.Logger
-	pool     *pool.Pool
-	prefixes prefix.Index
-	runner   *probe.Runner
-	sleepers *sleepers // nil unless pods may sleep
-	verdicts *verdicts
-	canary   *canary
-	signals  *signals.Signals
-	gossip   *gossip.Node   // nil if standalone
-	spill    *spill.Spiller // nil if standalone
-	// earlierDirector is when a director that cannot read rosters last sent a row.
-	earlierDirector atomic.Pointer[time.Time]
-	proxy           *proxy.Proxy
-	peerLinks       *link.Links // for the agent's own requests to other regions; nil if standalone
-	gateway         *gateway.Gateway
-	guard           *guard.Guard
-	counts          *keeper.Keeper // usage of the keys that have fleet-wide limits
-	server          *http1.Server
-	tls             *admin.LiveTLS
-	admin           *admin.Mux
-	records         records
-	files           stateFiles
-	overlap         overlapping
-	watchdog        admin.Watchdog // watches the status loop
+	opts      Options
+	log       *slog.Logger
+	pool      *pool.Pool
+	prefixes  prefix.Index
+	runner    *probe.Runner
+	sleepers  *sleepers // nil unless pods may sleep
+	verdicts  *verdicts
+	canary    *canary
+	signals   *signals.Signals
+	gossip    *gossip.Node   // nil if standalone
+	spill     *spill.Spiller // nil if standalone
+	proxy     *proxy.Proxy
+	peerLinks *link.Links // for the agent's own requests to other regions; nil if standalone
+	gateway   *gateway.Gateway
+	guard     *guard.Guard
+	counts    *keeper.Keeper // usage of the keys that have fleet-wide limits
+	server    *http1.Server
+	tls       *admin.LiveTLS
+	admin     *admin.Mux
+	records   records
+	files     stateFiles
+	overlap   overlapping
+	watchdog  admin.Watchdog // watches the status loop
 
 	listeners     []net.Listener
 	adminListener net.Listener // nil if the admin API is disabled

@@ -80,9 +80,6 @@ func (a *peerAttempt) check(res *http.Response) error {
 		return a.unfit()
 	case notStarted != "":
 		return errNoRoom
-	case a.x.req.Engine != "" && lacksRoute(res): // the peer runs an earlier release
-		a.status = http.StatusNotImplemented
-		return a.unfit()
 	case rejectedByGateway(res) && a.x.hasLocalPods():
 		// The peer lacks the model, or has other limits. The local pods may still serve the request.
 		return a.unfit()
@@ -135,11 +132,6 @@ func (a *peerAttempt) unfit() error {
 // rejectedByGateway reports whether a peer's gateway, and not its pod, has rejected the request as invalid.
 func rejectedByGateway(res *http.Response) bool {
 	return res.StatusCode >= http.StatusBadRequest && res.StatusCode < http.StatusInternalServerError && res.Header.Get(ReasonHeader) != ""
-}
-
-// lacksRoute reports whether a peer's gateway, and not its pod, has found no route for the request.
-func lacksRoute(res *http.Response) bool {
-	return res.StatusCode == http.StatusNotFound && res.Header.Get(RegionHeader) == ""
 }
 
 // lastPeerLacksPort reports whether the attempt's region does not serve the request's API, and nothing else could.

@@ -54,7 +54,7 @@ func (p *Preview) Records(ctx context.Context, kind string) (Records, error) {
 // Fetch implements [Store].
 func (p *Preview) Fetch(ctx context.Context, path string, out any) error {
 	body, known := p.bodies[path]
-	if !known {
+	if !known || path == overviewPath { // which is polled
 		if err := p.Store.Fetch(ctx, path, &body); err != nil {
 			return err
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
@@ -13,26 +12,55 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 )
 
-// reportWait is how long members may take to report their releases to a director that has just started.
-const reportWait = 7 * time.Second
+const (
+	// startWait is how long a member that has just started may take to report its release.
+	startWait = 1500 * time.Millisecond
+	// reportWait is how long members may take to report their releases to a director that has just started.
+	reportWait = 7 * time.Second
+)
 
 // ErrUnchecked means that [CheckReleases] could not list the members. The error also wraps the cause.
 var ErrUnchecked = errors.New("nothing was changed, because the members' releases could not be checked")
 
+// fetcher reads a path of the admin API.
+type fetcher = func(ctx context.Context, path string, out any) error
+
 // CheckReleases returns an error while a running member is older than the previous release, because it may ignore a change.
-// Members that are down only cause a warning, so that an outage blocks no change. fetch reads a path of the admin API.
-func CheckReleases(ctx context.Context, fetch func(ctx context.Context, path string, out any) error) (warnings []string, err error) {
-	for end := time.Now().Add(reportWait); ; {
-		var o adminapi.Overview
-		if err := fetch(ctx, overviewPath, &o); err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrUnchecked, err)
+// Members that are down or have not reported only cause warnings, so that no outage blocks a change.
+func CheckReleases(ctx context.Context, fetch fetcher) (warnings []string, err error) {
+	_, found, err := awaitReports(ctx, fetch, startWait)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnchecked, err)
+	}
+	if len(found.older) > 0 {
+		return nil, refusal("upgrade and restart " + SomeOf(found.older))
+	}
+	if len(found.silent) > 0 {
+		warnings = append(warnings, fmt.Sprintf("these members have not reported their release, which must be %s or later: %s", diagnostics.PreviousRelease, SomeOf(found.silent)))
+	}
+	if len(found.down) > 0 {
+		warnings = append(warnings, fmt.Sprintf("these members are down, and must return with release %s or later: %s", diagnostics.PreviousRelease, SomeOf(found.down)))
+	}
+	return warnings, nil
+}
+
+func refusal(remedy string) error {
+	return fmt.Errorf("nothing was changed, because every member must run release %s or later: %s. Until then, rhumb keys revoke still works",
+		diagnostics.PreviousRelease, remedy)
+}
+
+// awaitReports returns the overview once all running members have reported their releases, or the wait is over.
+func awaitReports(ctx context.Context, fetch fetcher, wait time.Duration) (*adminapi.Overview, unsupported, error) {
+	for end := time.Now().Add(wait); ; {
+		o := new(adminapi.Overview)
+		if err := fetch(ctx, overviewPath, o); err != nil {
+			return nil, unsupported{}, err
 		}
-		found := classifyMembers(&o)
-		if len(found.older) > 0 || len(found.silent) == 0 || time.Now().After(end) {
-			return found.warnings(), found.refusal()
+		if found := classifyMembers(o); len(found.silent) == 0 || !time.Now().Before(end) {
+			return o, found, nil
 		}
 		if !wakeup.Sleep(ctx, time.Second/2) {
-			return nil, ctx.Err()
+			return nil, unsupported{}, ctx.Err()
 		}
 	}
 }
@@ -68,26 +96,4 @@ func classifyMembers(o *adminapi.Overview) (u unsupported) {
 		}
 	}
 	return u
-}
-
-func (u unsupported) warnings() []string {
-	if len(u.down) == 0 {
-		return nil
-	}
-	return []string{fmt.Sprintf("these members are down, and must return with release %s or later: %s", diagnostics.PreviousRelease, SomeOf(u.down))}
-}
-
-func (u unsupported) refusal() error {
-	var remedies []string
-	if len(u.older) > 0 {
-		remedies = append(remedies, "upgrade and restart "+SomeOf(u.older))
-	}
-	if len(u.silent) > 0 {
-		remedies = append(remedies, "no release was reported by "+SomeOf(u.silent)+", so upgrade, reconnect or stop each")
-	}
-	if remedies == nil {
-		return nil
-	}
-	return fmt.Errorf("nothing was changed, because every member must run release %s or later: %s. Until then, rhumb keys revoke still works",
-		diagnostics.PreviousRelease, strings.Join(remedies, "; "))
 }

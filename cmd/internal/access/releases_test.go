@@ -38,7 +38,7 @@ func TestNothingChangesBesideAnOlderMember(t *testing.T) {
 		"a director without members":    {overview: `{"director":"ns1"}`, refusal: "restart ns1."},
 		"a gateway without members":     {overview: `{"standalone":true}`, refusal: "restart the running gateway."},
 		"an older gateway":              {overview: `{"standalone":true,"director":"a","members":[{"name":"a",` + v070 + `}]}`, refusal: "restart the running gateway."},
-		"no report":                     {overview: fleet(v080, agent("eu/a", `"down":false`)), refusal: "no release was reported by eu/a", took: reportWait + time.Second/2},
+		"no report":                     {overview: fleet(v080, agent("eu/a", `"down":false`)), warning: "must be 0.8.0 or later: eu/a", took: startWait},
 		"an outage":                     {overview: fleet(v080, agent("eu/a", v080+`,"down":true`))},
 		"an outage of doubtful members": {overview: fleet(v080, agent("eu/a", v070+`,"down":true`), agent("us/a", `"down":true`)), warning: "or later: eu/a, us/a"},
 		"a replaced agent":              {overview: fleet(v080, agent("eu/a", v070+`,"down":true`), agent("eu/b", v080))},
@@ -62,8 +62,8 @@ func TestNothingChangesBesideAnOlderMember(t *testing.T) {
 
 func TestAChangeWaitsForALateReport(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		reported := time.Now().Add(reportWait - time.Second)
-		_, err := CheckReleases(t.Context(), func(_ context.Context, _ string, out any) error {
+		reported := time.Now().Add(startWait / 2)
+		warnings, err := CheckReleases(t.Context(), func(_ context.Context, _ string, out any) error {
 			m := diagnostics.Member{Name: "eu/a"}
 			if time.Now().After(reported) {
 				m.Version, m.TrustsJobs = "v1", true
@@ -71,8 +71,8 @@ func TestAChangeWaitsForALateReport(t *testing.T) {
 			body, _ := json.Marshal(adminapi.Overview{Members: []diagnostics.Member{m}})
 			return json.Unmarshal(body, out)
 		})
-		if err != nil {
-			t.Error(err)
+		if err != nil || warnings != nil {
+			t.Error(warnings, err)
 		}
 	})
 }

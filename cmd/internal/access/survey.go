@@ -30,17 +30,23 @@ type survey struct {
 	namesErr error
 }
 
-// takeSurvey reads the teams, prices and models.
+// takeSurvey reads the teams, prices and models. It fails beside a member that reports no release, because one that never
+// does would confirm a team or price and ignore it.
 func takeSurvey(ctx context.Context, s Store) (*survey, error) {
 	book, bookErr := readBook(ctx, s) // this also waits for a director that is starting
 	v := &survey{book: book, onlyKeys: errors.Is(bookErr, ErrOnlyKeys)}
 	if v.onlyKeys {
 		bookErr = nil
 	}
-	if err := s.Fetch(ctx, overviewPath, &v.overview); err != nil && !errors.Is(err, ErrNoGateway) {
+	o, members, err := awaitReports(ctx, s.Fetch, reportWait)
+	switch {
+	case err != nil && !errors.Is(err, ErrNoGateway):
 		// The cause is not wrapped, because an agent's 404 would be taken for that of a daemon without changes.
 		return nil, cmp.Or(bookErr, fmt.Errorf("%w: %s", ErrUnchecked, err.Error()))
+	case len(members.silent) > 0:
+		return nil, refusal("no release was reported by " + SomeOf(members.silent) + ", so upgrade, reconnect or stop each")
 	}
+	v.overview = o
 	v.readNames(ctx, s)
 	return v, bookErr
 }

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"errors"
 	"strings"
 	"testing"
 
@@ -10,23 +9,31 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
+	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 var oneTeam = Records{"lab": {Kind: budget.TeamKind, Name: "lab", Record: []byte("{}")}}
 
 // A write to the canned store would panic.
-func TestBudgetsNeedTheOverview(t *testing.T) {
-	ctx, s := t.Context(), cannedStore{bodies: map[string]string{overviewPath: "unreadable"}}
-	_, _, team := SetTeam(ctx, s, "lab", func(*quota.Limits) {})
-	_, price := SetPrice(ctx, s, budget.Item{Model: "m"}, budget.Price{})
-	_, create := CreateKey(ctx, s, keyring.Key{ID: "k", Limits: quota.Limits{TokensPerMonth: 1}})
-	_, limit := LimitKey(ctx, s, "k", func(k *keyring.Key) { k.Limits.Budget = budget.Unit })
-	_, apply := NewPreview(s, []Edit{{KeyRef("k"), keyring.Key{Team: "lab"}}}).Check(ctx)
-	for i, err := range []error{team, price, create, limit, apply} {
-		if !errors.Is(err, ErrUnchecked) {
-			t.Errorf("operation %d: %v", i, err)
-		}
+func TestBudgetsNeedEveryMembersReport(t *testing.T) {
+	for overview, want := range map[string]string{
+		`{"members":[{"name":"ns1","trusts_jobs":true},{"name":"eu/a"}]}`: "no release was reported by eu/a",
+		`unreadable`: "could not be checked",
+	} {
+		virtualtime.Test(t, func(t *testing.T) {
+			ctx, s := t.Context(), cannedStore{bodies: map[string]string{overviewPath: overview}}
+			_, _, team := SetTeam(ctx, s, "lab", func(*quota.Limits) {})
+			_, price := SetPrice(ctx, s, budget.Item{Model: "m"}, budget.Price{})
+			_, create := CreateKey(ctx, s, keyring.Key{ID: "k", Limits: quota.Limits{TokensPerMonth: 1}})
+			_, limit := LimitKey(ctx, s, "k", func(k *keyring.Key) { k.Limits.Budget = budget.Unit })
+			_, apply := NewPreview(s, []Edit{{KeyRef("k"), keyring.Key{Team: "lab"}}}).Check(ctx)
+			for i, err := range []error{team, price, create, limit, apply} {
+				if err == nil || !strings.Contains(err.Error(), want) {
+					t.Errorf("%s: operation %d: %v, want %q", overview, i, err, want)
+				}
+			}
+		})
 	}
 }
 

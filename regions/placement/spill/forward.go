@@ -36,7 +36,7 @@ func (s *Spiller) Forward(now time.Time, req regions.Request) (*place.QueueLease
 // forwardLocked returns the target for [Spiller.Forward], or the zero value.
 func (s *Spiller) forwardLocked(now time.Time, scope scope) (to regions.SpillTarget, isFull bool) {
 	req, candidates := scope.req, s.candidatesLocked(now, scope)
-	if place.HasState(req) && len(candidates) > 0 { // the choice must depend on neither load nor release
+	if place.HasState(req) && len(candidates) > 0 { // the choice must depend on neither load nor listings
 		return slices.MinFunc(candidates, s.byDistance), false
 	}
 	queues := scope.withQueues(candidates)
@@ -58,7 +58,7 @@ func (s *Spiller) forwardLocked(now time.Time, scope scope) (to regions.SpillTar
 	return slices.MinFunc(queues, func(a, b regions.SpillTarget) int { return cmp.Compare(cost(a), cost(b)) }), true
 }
 
-// chooseWithoutQueueLocked chooses among regions of earlier releases: a target as for overflow, or else a last copy.
+// chooseWithoutQueueLocked chooses among regions without a listing: a target as for overflow, or else a last copy.
 func (s *Spiller) chooseWithoutQueueLocked(now time.Time, scope scope, candidates []regions.SpillTarget) regions.SpillTarget {
 	if to := s.chooseLocked(now, scope, true); to.Region != "" {
 		return to
@@ -135,7 +135,7 @@ func (s *Spiller) hasPods(region regions.ID, req *regions.Request) bool {
 	return roster.HasPods(s.followers(), s.opts.Snapshot().Region(region), nameOf(req))
 }
 
-// withQueues removes the regions of earlier releases, which take requests only into free slots.
+// withQueues removes the regions without a listing, which get requests only for free slots.
 func (c scope) withQueues(candidates []regions.SpillTarget) []regions.SpillTarget {
 	return slices.DeleteFunc(slices.Clone(candidates), func(t regions.SpillTarget) bool { return !c.holders.IsAble(t.Region) })
 }

@@ -62,6 +62,12 @@ func (s *Store) get(ctx context.Context, query url.Values) (list operator.Change
 	return list, err
 }
 
+// AwaitMember waits while the member is starting, and has not met the fleet yet.
+func (s *Store) AwaitMember(ctx context.Context) error {
+	_, err := s.get(ctx, url.Values{"kind": {changeset.Route}, "name": {"-"}})
+	return err
+}
+
 // Records implements [access.Store].
 func (s *Store) Records(ctx context.Context, kind string) (access.Records, error) {
 	all, _, err := s.list(ctx, kind)
