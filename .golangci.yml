@@ -266,7 +266,7 @@ linters:
         text: time\.Sleep
         linters: [forbidigo]
       # Decision packages must not read the clock, except in tests.
-      - path-except: ^(director/([^/]+|latency/[^/]+|mind/[^/]+)|regions/(scale|spill|proxy/place|proxy/budget)/[^/]+)\.go$
+      - path-except: ^(director/([^/]+|latency/[^/]+|mind/[^/]+)|regions/(agent/scale|placement/(place|retry|spill))/[^/]+)\.go$
         text: decision code takes the time
         linters: [forbidigo]
       - path: _test\.go$

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
 // ranHeader is where an unlikePod names the model that it has run.
@@ -158,6 +160,10 @@ const unlikePodSlots = 2
 
 // unlikePods is the discovery source of one gateway.
 type unlikePods []*unlikePod
+
+func (unlikePods) Report(*slog.Logger, *discovery.Metrics) {}
+func (unlikePods) LetSleep()                               {}
+func (unlikePods) LeftOut() map[regions.PodID]string       { return nil }
 
 func (all unlikePods) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	emitted := -1

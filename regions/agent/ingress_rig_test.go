@@ -92,6 +92,10 @@ func startIngress(t *testing.T, o Options, connectTime time.Duration, handler ht
 // podChannel is a source that emits what it receives.
 type podChannel chan []regions.Pod
 
+func (podChannel) Report(*slog.Logger, *discovery.Metrics) {}
+func (podChannel) LetSleep()                               {}
+func (podChannel) LeftOut() map[regions.PodID]string       { return nil }
+
 func (c podChannel) Run(ctx context.Context, emit func([]regions.Pod)) error {
 	for {
 		select {

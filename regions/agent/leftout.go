@@ -48,9 +48,7 @@ func (a *Agent) undiscovered() map[regions.PodID]string {
 	defer a.podsMu.Unlock()
 	reasons := a.pods.LeftOut()
 	for _, s := range a.sources {
-		if r, ok := unwrapSource(s).(namedSource); ok {
-			maps.Copy(reasons, r.LeftOut())
-		}
+		maps.Copy(reasons, s.LeftOut())
 	}
 	return reasons
 }

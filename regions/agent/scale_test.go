@@ -114,13 +114,7 @@ func TestDemandOfARegion(t *testing.T) {
 }
 
 // silentSource is a source that never emits.
-type silentSource struct{}
-
-// Run implements discovery.Source.
-func (silentSource) Run(ctx context.Context, _ func([]regions.Pod)) error {
-	<-ctx.Done()
-	return nil
-}
+type silentSource struct{ podChannel }
 
 // TestDemandIsAbsentWhileUnknown checks that the series is absent before the
 // first count, until all sources have reported, and when counts are stale.

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"log/slog"
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -47,15 +46,12 @@ func (a *Agent) discover(ctx context.Context) error {
 	}
 }
 
-// instrument passes a logger, metrics and settings to the discovery sources that accept
-// them.
+// instrument passes a logger, metrics and settings to the discovery sources.
 func (a *Agent) instrument(sources []discovery.Source) {
 	for _, s := range sources {
-		if r, ok := unwrapSource(s).(reporter); ok {
-			r.Report(a.opts.Logger.With("region", a.opts.Region), a.sourceMetrics)
-		}
-		if r, ok := unwrapSource(s).(namedSource); ok && a.opts.Probe.LetSleep {
-			r.LetSleep()
+		s.Report(a.opts.Logger.With("region", a.opts.Region), a.sourceMetrics)
+		if a.opts.Probe.LetSleep {
+			s.LetSleep()
 		}
 	}
 }
@@ -69,24 +65,4 @@ func (a *Agent) found(source int, pods []regions.Pod) {
 	a.podsBySource[source] = pods
 	a.inventory.SetPods(a.pods.Pods())
 	a.applyLocked(a.catalog.Load().configured)
-}
-
-// unwrapSource returns the source whose pods s only edits, or else s.
-func unwrapSource(s discovery.Source) discovery.Source {
-	if wrapper, ok := s.(interface{ Unwrap() discovery.Source }); ok {
-		return wrapper.Unwrap()
-	}
-	return s
-}
-
-// namedSource is a discovery source whose pods may have host names.
-type namedSource interface {
-	LetSleep()
-	LeftOut() map[regions.PodID]string
-}
-
-// reporter is a discovery source that accepts a logger and metrics. Report is
-// called before the source runs.
-type reporter interface {
-	Report(log *slog.Logger, m *discovery.Metrics)
 }

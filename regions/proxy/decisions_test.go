@@ -141,6 +141,8 @@ func (c *trial) refuses(host string) bool {
 func (c *trial) Regions() []regions.ID { return []regions.ID{"x", "y", "z"} }
 func (c *trial) Route() proxy.Route    { return proxy.Route{} }
 
+func (*trial) HostedTransport() http.RoundTripper { return nil }
+
 func (c *trial) Lost(_ context.Context, id regions.ID) bool {
 	return c.isDead(regionHost + string(id) + ":1")
 }

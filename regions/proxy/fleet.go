@@ -12,8 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
-// Fleet supplies the regions for one request of a proxy that runs beside a client; see [Proxy.Relay]. One that is also an
-// [http.RoundTripper] is a hosted provider: it sends requests itself, and is asked for token counts as OpenAI is.
+// Fleet supplies the regions for one request of a proxy that runs beside a client; see [Proxy.Relay].
 type Fleet interface {
 	// Route returns how the request's model recovers from a loss.
 	Route() Route
@@ -24,12 +23,17 @@ type Fleet interface {
 	Lease(ctx context.Context, req regions.Request, wait bool) (place.SpillLease, error)
 	// Lost checks a region, and reports whether it is down.
 	Lost(ctx context.Context, region regions.ID) bool
+	// HostedTransport returns nil unless the fleet is a hosted provider. That sends requests itself, and is asked for token
+	// counts as OpenAI is.
+	HostedTransport() http.RoundTripper
 }
 
 // provider returns the transport of the hosted provider that serves the request, or nil.
 func (x *exchange) provider() http.RoundTripper {
-	transport, _ := x.fleet.(http.RoundTripper)
-	return transport
+	if x.fleet == nil {
+		return nil
+	}
+	return x.fleet.HostedTransport()
 }
 
 // regionError marks the interruption of a response from a Fleet's region, as opposed to one from a pod.

@@ -52,7 +52,7 @@ func (s *stream) startOver() bool {
 func (s *stream) restartObject() bool {
 	x := s.x
 	x.req.Same = regions.Fingerprint{} // a fresh start may use any model version
-	object := answer.NewObjectFrom(x.route.Profile, resume.DefaultLimits(), x.body.Content())
+	object := answer.NewObject(x.route.Profile, resume.DefaultLimits(), x.body.Content())
 	if object == nil {
 		return false
 	}

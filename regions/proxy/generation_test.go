@@ -37,7 +37,7 @@ func relayScripted(s scripted, request string, hold bool, cuts ...int) (stream s
 
 func (s scripted) newEvents(request string) *answer.Events {
 	profile := map[string]resume.Profile{chatURL: resume.Chat(), messagesURL: resume.Messages(), responsesURL: resume.Responses()}[s.path]
-	return answer.NewEventsFrom(profile, resume.DefaultLimits(), memoryPayload(request), io.NewSectionReader(strings.NewReader(request), 0, int64(len(request))))
+	return answer.NewEvents(profile, resume.DefaultLimits(), memoryPayload(request), io.NewSectionReader(strings.NewReader(request), 0, int64(len(request))))
 }
 
 // destination returns the events of a response, and what is known about their source.

@@ -81,7 +81,7 @@ func (x *exchange) newStream() *stream {
 			s.Answer = answer.NewRelay(x.in.URL.Path, x.body)
 			break
 		}
-		s.openai = answer.NewEventsFrom(generation.profile, limits, x.body, x.body.Content())
+		s.openai = answer.NewEvents(generation.profile, limits, x.body, x.body.Content())
 		s.use(s.openai)
 		if x.toolCalls() == wholeCalls {
 			s.openai.HoldCalls()
@@ -91,9 +91,9 @@ func (x *exchange) newStream() *stream {
 		if profile.Name == resume.OpenAI().Name {
 			profile = resume.Profile{}
 		}
-		s.Answer = answer.NewEventsFrom(profile, limits, x.body, x.body.Content())
+		s.Answer = answer.NewEvents(profile, limits, x.body, x.body.Content())
 	default:
-		s.object = answer.NewObjectFrom(profile, limits, x.body.Content())
+		s.object = answer.NewObject(profile, limits, x.body.Content())
 		if s.object == nil {
 			return nil
 		}

@@ -58,15 +58,12 @@ func (d Discovery) withStated(s discovery.Source) (discovery.Source, error) {
 }
 
 type statedSource struct {
-	source discovery.Source
+	discovery.Source
 	stated regions.Pod
 }
 
-// Unwrap lets the agent reach the source's other methods.
-func (s *statedSource) Unwrap() discovery.Source { return s.source }
-
 func (s *statedSource) Run(ctx context.Context, emit func([]regions.Pod)) error {
-	return s.source.Run(ctx, func(pods []regions.Pod) {
+	return s.Source.Run(ctx, func(pods []regions.Pod) {
 		for i := range pods {
 			p := &pods[i]
 			p.Engine, p.Path = cmp.Or(p.Engine, s.stated.Engine), cmp.Or(p.Path, s.stated.Path)

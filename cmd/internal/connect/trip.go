@@ -154,3 +154,6 @@ func (t *trip) explain(candidates, only []regions.ID) error {
 
 // Lost implements proxy.Fleet.
 func (t *trip) Lost(ctx context.Context, id regions.ID) bool { return t.proxy.known.get(id).lost(ctx) }
+
+// HostedTransport implements proxy.Fleet.
+func (*trip) HostedTransport() http.RoundTripper { return nil }

@@ -53,8 +53,8 @@ func (k *daemonEnv) useACME(listener *tls.Config, a config.ACME, trust *tls.Conf
 }
 
 // runACME keeps the daemon's automatic certificate valid, if it has one, until ctx is canceled.
-func (k *daemonEnv) runACME(ctx context.Context, daemon any) error {
-	if via, ok := daemon.(autotls.Presenter); ok && k.acme != nil {
+func (k *daemonEnv) runACME(ctx context.Context, via autotls.Presenter) error {
+	if k.acme != nil {
 		k.acme.Run(ctx, via)
 	}
 	return nil

@@ -35,7 +35,11 @@ import (
 type daemon[O any] interface {
 	Run(ctx context.Context) error
 	Reload(o O) error
+	// Review and ReloadFailed are the Review and Failed of a [reload.Watcher].
+	Review() error
+	ReloadFailed(error)
 	Admin() *admin.Mux
+	autotls.Presenter
 }
 
 // daemonEnv holds a daemon's logger, metrics registry and build information.
@@ -212,12 +216,7 @@ func (r role[O]) watch(ctx context.Context, w *reload.Watcher, d daemon[O], k *d
 		k.level.Set(level)
 		return nil
 	}
-	if d, ok := d.(interface{ Review() error }); ok {
-		w.Review = d.Review
-	}
-	if d, ok := d.(interface{ ReloadFailed(error) }); ok {
-		w.Failed = d.ReloadFailed
-	}
+	w.Review, w.Failed = d.Review, d.ReloadFailed
 	return w.Run(ctx)
 }
 

@@ -28,7 +28,7 @@ type ReloadResult struct {
 
 // standalone is an agent outside any fleet. Its admin API also serves the dashboard and rhumb status.
 type standalone struct {
-	*agent.Agent
+	agentDaemon
 	dashboard *node.Standalone
 	env       *daemonEnv
 	keysFile  string
@@ -36,11 +36,20 @@ type standalone struct {
 	release   func() // frees the state directory after Run, unless it is nil
 }
 
+// agentDaemon is an agent as a [daemon].
+type agentDaemon struct{ *agent.Agent }
+
+// Review does nothing, because only a director rolls a reload back.
+func (agentDaemon) Review() error { return nil }
+
+// ReloadFailed does nothing, because the agent has no dashboard of its own.
+func (agentDaemon) ReloadFailed(error) {}
+
 // newAgentDaemon creates an agent, with a dashboard if there is no director to serve one.
 func newAgentDaemon(o agent.Options, k *daemonEnv) (daemon[agent.Options], error) {
 	a, err := agent.New(o)
 	if err != nil || !o.Standalone {
-		return a, err
+		return agentDaemon{a}, err
 	}
 	release, err := k.gateway.Claim()
 	if err != nil {
@@ -63,7 +72,7 @@ func newStandalone(a *agent.Agent, hasTLS bool, k *daemonEnv, reloadNow func(con
 			return ReloadResult{}, nil
 		}
 	})
-	s := standalone{Agent: a, dashboard: node.NewStandalone(a.Admin(), a.Status), env: k, keysFile: k.gateway.Keys, announce: announce}
+	s := standalone{agentDaemon: agentDaemon{a}, dashboard: node.NewStandalone(a.Admin(), a.Status), env: k, keysFile: k.gateway.Keys, announce: announce}
 	s.dashboard.Backends = a.Backends
 	s.dashboard.StatusUpTo = a.StatusUpTo
 	s.dashboard.Logger = k.log

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/netip"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -22,6 +23,12 @@ type Source interface {
 	// previous one. Run returns nil when ctx is canceled, or an error on
 	// permanent failure.
 	Run(ctx context.Context, emit func([]regions.Pod)) error
+	// Report gives the source a logger and metrics. Call it before Run.
+	Report(log *slog.Logger, m *Metrics)
+	// LetSleep keeps the source from connecting to a pod, which could wake it. Call it before Run.
+	LetSleep()
+	// LeftOut returns the reason for each pod whose host name has not led to an address.
+	LeftOut() map[regions.PodID]string
 }
 
 // Validate returns the problems in a pod set, each with the pod's position. An

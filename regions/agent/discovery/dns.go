@@ -333,3 +333,9 @@ func (d *DNS) logChange(answers [families]answer, all []netip.AddrPort, pods int
 		d.log.Warn("DNS name has both IPv4 and IPv6 addresses; set family, or dual-stack pods are counted twice")
 	}
 }
+
+// LetSleep implements [Source]. This source never connects to a pod.
+func (*DNS) LetSleep() {}
+
+// LeftOut implements [Source]. Its pods have no host names to resolve.
+func (*DNS) LeftOut() map[regions.PodID]string { return nil }

@@ -3,6 +3,7 @@ package provider
 import (
 	"context"
 	"errors"
+	"net/http"
 	"sync/atomic"
 	"time"
 
@@ -47,6 +48,9 @@ func (c *Claim) Route() proxy.Route { return proxy.Route{NoReplay: true, NoResum
 
 // Regions implements [proxy.Fleet].
 func (c *Claim) Regions() []regions.ID { return []regions.ID{c.Region()} }
+
+// HostedTransport implements [proxy.Fleet].
+func (c *Claim) HostedTransport() http.RoundTripper { return c }
 
 // Lost implements [proxy.Fleet]. Without probes, nothing proves that a provider is down.
 func (c *Claim) Lost(context.Context, regions.ID) bool { return false }

@@ -41,27 +41,21 @@ type Events struct {
 	started    bool   // the client has output
 }
 
-// NewEvents returns the Answer for a streaming request. If client.Whole() is false, the client's
-// body is forwarded unchanged and the response is not resumed.
-func NewEvents(p resume.Profile, l resume.Limits, client Payload, body []byte) *Events {
-	e := &Events{session: resume.Open(p, l, body), split: sse.NewSplitter(maxPart)}
-	if e.blocks = p == resume.Messages() || p == resume.Responses(); !client.Whole() {
-		e.opaque = client
-		return e
-	}
-	e.body = e.session.Body()
-	return e
-}
-
-// NewEventsFrom is like NewEvents, but reads a body of any size from content, which must stay
-// readable. content is nil if the body has not been fully received.
-func NewEventsFrom(p resume.Profile, l resume.Limits, client Payload, content *io.SectionReader) *Events {
+// NewEvents returns the Answer for a streaming request. It reads a body of any size from content, which must stay readable,
+// and is nil if the body has not been fully received. Unless the body is whole and can be parsed, the client's payload
+// is sent unchanged.
+func NewEvents(p resume.Profile, l resume.Limits, client Payload, content *io.SectionReader) *Events {
 	var request outline
 	if content != nil {
 		request = newOutline(content)
 	}
-	e := NewEvents(p, l, client, request.text)
-	if e.request = request; request.text == nil {
+	e := &Events{session: resume.Open(p, l, request.text), split: sse.NewSplitter(maxPart), request: request}
+	e.blocks = p == resume.Messages() || p == resume.Responses()
+	isWhole := client.Whole()
+	if isWhole {
+		e.body = e.session.Body()
+	}
+	if !isWhole || request.text == nil {
 		e.opaque = client
 	}
 	return e

@@ -2,6 +2,7 @@ package answer_test
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
@@ -15,7 +16,7 @@ func TestBurstKeepsTheShortcut(t *testing.T) {
 		return fmt.Sprintf(`data: {"id":"a","choices":[{"index":0,"delta":{"content":"word %d"},"finish_reason":null}]}`+"\n\n", n)
 	}
 	body := `{"model":"m","stream":true,"messages":[{"role":"user","content":"Hello"}]}`
-	e := answer.NewEvents(resume.Chat(), resume.DefaultLimits(), wholeBody{}, []byte(body))
+	e := answer.NewEvents(resume.Chat(), resume.DefaultLimits(), wholeBody{}, io.NewSectionReader(strings.NewReader(body), 0, int64(len(body))))
 	var burst strings.Builder
 	for n := range 20 {
 		burst.WriteString(chunk(n))

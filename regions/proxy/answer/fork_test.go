@@ -45,7 +45,7 @@ func TestForkIsIndependent(t *testing.T) {
 			body, _ := io.ReadAll(a.Open(func() {}))
 			return string(body)
 		}
-		original := NewEvents(c.profile, resume.DefaultLimits(), wholePayload{}, []byte(c.body))
+		original := NewEvents(c.profile, resume.DefaultLimits(), wholePayload{}, section(c.body))
 		original.ServedBy(resume.Support{Continues: true, PromptTokens: 3})
 		original.Hear([]byte(c.head))
 		hear(original, "one", " two")

@@ -22,23 +22,14 @@ type Object struct {
 }
 
 // NewObject returns the Answer for a non-streaming request, or nil if its response cannot be
-// assembled from events.
-func NewObject(p resume.Profile, l resume.Limits, body []byte) *Object {
-	gather, _ := resume.Gather(p, l, body)
+// assembled from events. content must stay readable.
+func NewObject(p resume.Profile, l resume.Limits, content *io.SectionReader) *Object {
+	request := newOutline(content)
+	gather, _ := resume.Gather(p, l, request.text)
 	if gather == nil {
 		return nil
 	}
-	return &Object{gather: gather, body: gather.Body(), split: sse.NewSplitter(maxPart)}
-}
-
-// NewObjectFrom is like NewObject for a body of any size, which must stay readable.
-func NewObjectFrom(p resume.Profile, l resume.Limits, content *io.SectionReader) *Object {
-	request := newOutline(content)
-	o := NewObject(p, l, request.text)
-	if o != nil {
-		o.request = request
-	}
-	return o
+	return &Object{gather: gather, body: gather.Body(), split: sse.NewSplitter(maxPart), request: request}
 }
 
 // Open implements Payload.

@@ -44,7 +44,7 @@ func FuzzOutline(f *testing.F) {
 func TestGatherDoesNotHoldPrompt(t *testing.T) {
 	profile, _ := resume.NewProfile("vllm")
 	prompt := strings.Repeat(`é\n`, 1<<19)
-	o := NewObjectFrom(profile, resume.DefaultLimits(), section(`{"text_input":"`+prompt+`","max_tokens":2}`))
+	o := NewObject(profile, resume.DefaultLimits(), section(`{"text_input":"`+prompt+`","max_tokens":2}`))
 	o.Hear([]byte(`data: {"text_output":"a","num_output_tokens":1}` + "\n\n"))
 	if _, err := o.Continue(time.Time{}); err != nil || len(o.body) > 1<<10 {
 		t.Fatalf("Continue: %v, %d bytes held", err, len(o.body))

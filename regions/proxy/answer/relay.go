@@ -48,7 +48,7 @@ func NewRelay(path string, request Payload) Answer {
 	case path != "/v1/messages":
 		return &relay{Payload: request, audio: strings.HasPrefix(path, "/v1/audio/"), split: sse.NewSplitter(maxPart)}
 	}
-	return NewEventsFrom(profile, resume.Limits{}, request, nil)
+	return NewEvents(profile, resume.Limits{}, request, nil)
 }
 
 // Open implements Payload.

@@ -323,3 +323,9 @@ func (r *run) emitIfChanged(pods []regions.Pod) {
 	}
 	r.emit(out)
 }
+
+// LetSleep implements [discovery.Source]. This source never connects to a pod.
+func (*Source) LetSleep() {}
+
+// LeftOut implements [discovery.Source]. Its pods have no host names to resolve.
+func (*Source) LeftOut() map[regions.PodID]string { return nil }
