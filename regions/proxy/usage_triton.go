@@ -54,11 +54,13 @@ func (x *exchange) prepareCounting() {
 	}
 	body := x.meteredBody()
 	var values tensors.Values
-	call := new(inferencepb.ModelInferRequest)
+	var call *inferencepb.ModelInferRequest
 	switch {
 	case body == nil:
-	case x.unaryCall() && decodeMessage(body, call):
-		values = tensors.FromCall(call)
+	case x.unaryCall():
+		if call = new(inferencepb.ModelInferRequest); decodeMessage(body, call) {
+			values = tensors.FromCall(call)
+		}
 	case x.infersText():
 		values = tensors.FromInfer(body, jsonSize(x.in.Header), "inputs")
 	case x.generates():

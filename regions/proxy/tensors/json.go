@@ -32,11 +32,18 @@ func (o object) text(key string) string { return string(unquote(o.get(key))) }
 
 // parseObject returns nil unless text is a valid JSON object.
 func parseObject(text []byte) object {
-	at := jsontext.Skip(text, 0, '{')
-	if at < 0 {
-		return nil
+	if o, end := nextObject(text, 0); jsontext.SkipSpace(text, end) == len(text) {
+		return o
 	}
-	members := make(object, 0, 4) // as many as a tensor usually has
+	return nil
+}
+
+// nextObject returns the object at an offset and the offset after it, or nil and -1.
+func nextObject(text []byte, at int) (members object, end int) {
+	if at = jsontext.Skip(text, at, '{'); at < 0 {
+		return nil, -1
+	}
+	members = make(object, 0, 4) // as many as a tensor usually has
 	for jsontext.Skip(text, at, '}') < 0 {
 		if len(members) > 0 {
 			at = jsontext.Skip(text, at, ',')
@@ -44,15 +51,12 @@ func parseObject(text []byte) object {
 		key, keyEnd := nextValue(text, at)
 		value, end := nextValue(text, jsontext.Skip(text, keyEnd, ':'))
 		if end < 0 || key[0] != '"' {
-			return nil
+			return nil, -1
 		}
 		members = append(members, objectMember{unquote(key), value})
 		at = end
 	}
-	if jsontext.SkipSpace(text, jsontext.Skip(text, at, '}')) != len(text) {
-		return nil
-	}
-	return members
+	return members, jsontext.Skip(text, at, '}')
 }
 
 // nextValue returns the value at an offset and the offset after it, or nil and -1.
@@ -78,12 +82,15 @@ func splitList(value []byte) (elements [][]byte) {
 
 // parseObjects returns the elements of a list of objects and nulls, or nil for any other value.
 func parseObjects(value []byte) (objects []object) {
-	for _, element := range splitList(value) {
-		o := parseObject(element)
-		if o == nil && string(element) != "null" {
-			return nil
+	for at := jsontext.Skip(value, 0, '['); at >= 0; {
+		o, end := nextObject(value, at)
+		if o == nil {
+			var element []byte
+			if element, end = nextValue(value, at); string(element) != "null" {
+				return nil
+			}
 		}
-		objects = append(objects, o)
+		objects, at = append(objects, o), jsontext.Skip(value, end, ',')
 	}
 	return objects
 }
