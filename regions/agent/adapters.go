@@ -89,7 +89,7 @@ func (a *Agent) describeAdapters(groups []adapterGroup, models []regions.ModelSt
 		if base == nil {
 			continue
 		}
-		part := a.pool.Subset(g.Leader, g.pods)
+		part := a.pool.SubsetStatus(g.Leader, g.pods)
 		out.groups = append(out.groups, adapterStatus{
 			Group: g.Group,
 			status: regions.ModelStatus{

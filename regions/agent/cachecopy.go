@@ -58,7 +58,7 @@ func newCacheCopier(index *prefix.Index, pods *pool.Pool, now func() time.Time) 
 func (c *cacheCopier) Snapshot() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		now := c.now()
-		m := cacheMessage{Pods: c.pool.PodCaches(), Contexts: c.pool.AllContexts(now), ContextsAt: now}
+		m := cacheMessage{Pods: c.pool.PodCaches(), Contexts: c.pool.AllConversations(now), ContextsAt: now}
 		if !yield(m.encode()) {
 			return
 		}
@@ -80,7 +80,7 @@ func (c *cacheCopier) Changes() []byte {
 	m := cacheMessage{
 		Keys:       c.index.Unshared(),
 		KeysSince:  c.reported,
-		Contexts:   c.pool.ReportContexts(now),
+		Contexts:   c.pool.ReportConversations(now),
 		ContextsAt: now,
 	}
 	c.reported = now
@@ -107,7 +107,7 @@ func (c *cacheCopier) Merge(data []byte) error {
 	c.pool.AdoptPodCaches(m.Pods)
 	c.index.AddEntries(now, entries)
 	c.index.Merge(localTime(now, m.KeysSince), m.Keys)
-	return c.pool.MergeContexts(localTime(now, m.ContextsAt), m.Contexts)
+	return c.pool.MergeConversations(localTime(now, m.ContextsAt), m.Contexts)
 }
 
 // localTime returns a message's time on this process's monotonic clock, and never later than now.

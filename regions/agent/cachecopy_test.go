@@ -53,7 +53,7 @@ func (s *cacheSite) start() *cacheProcess {
 	p.SetPods(s.now, s.pods)
 	for _, pod := range s.pods {
 		p.SetState(s.now, pod.ID, "llama", regions.PodReady)
-		p.Learn(s.now, pod.ID, "llama", regions.Facts{At: s.now, CacheTokens: 1e6, Fingerprint: regions.Fingerprint{Version: s.version}})
+		p.SetFacts(s.now, pod.ID, "llama", regions.Facts{At: s.now, CacheTokens: 1e6, Fingerprint: regions.Fingerprint{Version: s.version}})
 	}
 	copier := newCacheCopier(options.Prefixes, p, func() time.Time { return s.now })
 	return &cacheProcess{cacheSite: s, copier: copier, pool: p}
@@ -152,7 +152,7 @@ func TestDelayedCacheCopyMakesNothingYounger(t *testing.T) {
 		messages := send(old)
 		s.pass(55 * time.Second)
 		next.receive(messages...)
-		if age := next.pool.Caches(s.now, nthTurn(1, 3)).Longest.Whole.Age; age != time.Minute {
+		if age := next.pool.CachedPrefix(s.now, nthTurn(1, 3)).Longest.Whole.Age; age != time.Minute {
 			t.Errorf("%s: the prompt is %v old, want a minute", name, age)
 		}
 		if tokens := next.contextTokens(); tokens != 0 {
@@ -181,7 +181,7 @@ func TestLostCacheGetsNoCredit(t *testing.T) {
 		next := s.start()
 		c.inNew(next)
 		next.receive(old.messages()...)
-		if got := next.pool.Caches(s.now, nthTurn(1, 2)).Cached; got > 0 != c.isCached {
+		if got := next.pool.CachedPrefix(s.now, nthTurn(1, 2)).Cached; got > 0 != c.isCached {
 			t.Errorf("%s: %d bytes count as cached", name, got)
 		}
 	}
@@ -208,7 +208,7 @@ func FuzzCacheCopy(f *testing.F) {
 		p := newCacheSite(t, 2).start()
 		_ = p.copier.Merge(data)
 		p.serve(nthTurn(2, 1))
-		if p.pool.Caches(p.now, nthTurn(2, 2)).Cached == 0 {
+		if p.pool.CachedPrefix(p.now, nthTurn(2, 2)).Cached == 0 {
 			t.Error("the message keeps new prompts from counting as cached")
 		}
 	})

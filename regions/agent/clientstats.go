@@ -19,7 +19,7 @@ import (
 // recordArrival adds a request to the client statistics, with its RTT if the
 // client is connected directly. Requests that take only spare capacity are left out, or they would move other clients.
 func (a *Agent) recordArrival(r *http.Request, req regions.Request, direct bool) {
-	if a.pool.Yields(req.Class) {
+	if a.pool.UsesSpareCapacity(req.Class) {
 		return
 	}
 	var rtt regions.Micros

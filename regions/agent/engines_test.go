@@ -175,7 +175,9 @@ func TestReloadModels(t *testing.T) {
 		if err := s.Reload(o); err != nil {
 			t.Fatal(err)
 		}
-		regionstest.Eventually(t, testTimeout, func() bool { return s.pool.Takes(name) && slices.Equal(s.models(), []regions.ModelName{name}) }, "only the new model is served")
+		regionstest.Eventually(t, testTimeout, func() bool {
+			return s.pool.HasPodInRotation(name) && slices.Equal(s.models(), []regions.ModelName{name})
+		}, "only the new model is served")
 		s.wantCompletion("/v1/completions", string(name), "new()")
 		s.wantCompletion("/v1/completions", last, "model_not_found")
 		last = string(name)

@@ -12,11 +12,11 @@ func TestLowShareIsLive(t *testing.T) {
 	o, pods := m.options("eu-west", "llama")
 	o.LowShare = regions.Whole
 	eu := m.start(o, pods)
-	if eu.pool.Yields(regions.ClassLow) {
+	if eu.pool.UsesSpareCapacity(regions.ClassLow) {
 		t.Error("low requests yield with a share of 1")
 	}
 	o.LowShare = 500
-	if err := eu.Reload(o); err != nil || !eu.pool.Yields(regions.ClassLow) {
+	if err := eu.Reload(o); err != nil || !eu.pool.UsesSpareCapacity(regions.ClassLow) {
 		t.Errorf("low requests do not yield after the reload: %v", err)
 	}
 }

@@ -34,7 +34,7 @@ func TestThousandTritonModelsAreServed(t *testing.T) {
 		o := standaloneOptions()
 		o.ListenStream, o.Dial, o.Admin.Listen = m.memory.listen, m.memory.dial, ""
 		s := startOnServers(t, &o, &httptest.Server{URL: "http://" + pod.Addr()})
-		isOut := func(name regions.ModelName) bool { return !s.pool.Takes(name) }
+		isOut := func(name regions.ModelName) bool { return !s.pool.HasPodInRotation(name) }
 		regionstest.Eventually(t, testTimeout, func() bool { return len(s.models()) == 1000 && !slices.ContainsFunc(s.models(), isOut) }, "all models are ready")
 		for i := 0; i < 1000; i += 111 {
 			res, body, err := s.do(http.MethodPost, s.url(fmt.Sprintf("/v2/models/m%03d/generate", i)), `{"text_input":"hi","max_tokens":1}`)

@@ -18,7 +18,7 @@ func (a *Agent) share(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		loaded := a.pool.Loaded()
+		loaded := a.pool.LoadChanged()
 		if due.Changed {
 			loaded = nil // a report is already due, so do not wake up for every request
 		}
@@ -32,7 +32,7 @@ func (a *Agent) share(ctx context.Context) error {
 		now := a.opts.Now()
 		if due.Wait(now) == 0 {
 			select {
-			case <-a.pool.Loaded(): // the report covers this change
+			case <-a.pool.LoadChanged(): // the report covers this change
 				due.Changed = true
 			default:
 			}
@@ -50,7 +50,7 @@ func (a *Agent) share(ctx context.Context) error {
 func (a *Agent) sharePods() (busy bool, size int) {
 	to := gossip.Audience{Role: gossip.RoleAgent, Region: a.opts.Region}
 	loads, prefixes := a.pool.Loads(), a.prefixes.Unshared()
-	contexts := a.pool.ReportContexts(a.opts.Now())
+	contexts := a.pool.ReportConversations(a.opts.Now())
 	if !a.gossip.Heeds(to) {
 		return len(loads) > 0, 0
 	}
@@ -79,7 +79,7 @@ func (a *Agent) handlePeerReport(r gossip.Received) {
 	}
 	a.prefixes.Merge(r.Heard, hints.Prefixes)
 	a.proxy.SetPeer(r.Heard, r.Body.Origin, hints.Holdings)
-	if err := a.pool.MergeContexts(r.Heard, hints.Contexts); err != nil {
+	if err := a.pool.MergeConversations(r.Heard, hints.Contexts); err != nil {
 		a.log.Warn("failed to decode conversations from peer agent", "from", r.Body.Origin, "error", err)
 	}
 	a.podsMu.Lock()

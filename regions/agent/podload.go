@@ -36,6 +36,6 @@ func (a *Agent) scrapeOnRequest(ctx context.Context) error {
 func (a *Agent) surveyLoaded(ctx context.Context, pod regions.PodID) {
 	asked := a.opts.Now()
 	if models, known := a.inventory.Loaded(ctx, pod); known {
-		a.pool.SetLoaded(asked, pod, models)
+		a.pool.SetLoadedModels(asked, pod, models)
 	}
 }

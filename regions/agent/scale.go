@@ -25,7 +25,7 @@ func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.F
 		}
 	}
 	lowOut := map[regions.ModelName]regions.MilliSlots{}
-	if a.spill != nil && a.pool.Yields(regions.ClassLow) {
+	if a.spill != nil && a.pool.UsesSpareCapacity(regions.ClassLow) {
 		for name, n := range a.spill.LowOut() {
 			lowOut[cmp.Or(adapters[name].Base, name)] += n
 		}
@@ -38,7 +38,7 @@ func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.F
 	return scale.NewFacts(now, a.foundAll(), a.withAwaited(models, refused), scale.Traffic{
 		Refused: refused, SpilledIn: a.proxy.SpilledIn(), SpilledOut: out, Diverted: diverted, Failover: failover,
 		FailoverContexts: failoverContexts,
-		LowSpilledOut:    lowOut, PodSize: a.pool.PodSize, ContextPods: a.pool.ContextPods, Previous: a.facts.Load(),
+		LowSpilledOut:    lowOut, PodSize: a.pool.PodSize, ContextPods: a.pool.ConversationPods, Previous: a.facts.Load(),
 		Unwanted: a.catalog.Load().unwanted,
 	})
 }

@@ -81,7 +81,7 @@ func TestServeAsKeepsNamesakesApart(t *testing.T) {
 	o := standaloneOptions()
 	s := startOnServers(t, &o, start("tiny"), start("large-v3"))
 	for _, name := range []string{"tiny", "large-v3"} {
-		regionstest.Eventually(t, testTimeout, func() bool { return s.pool.Takes(regions.ModelName(name)) }, name+" is served")
+		regionstest.Eventually(t, testTimeout, func() bool { return s.pool.HasPodInRotation(regions.ModelName(name)) }, name+" is served")
 		const part = "--b\r\nContent-Disposition: form-data; name=%q\r\n\r\n%s\r\n"
 		form := fmt.Sprintf(part+part+"--b--\r\n", "model", name, "file", strings.Repeat("x", 3_000_000))
 		_, got, err := s.do("POST", s.url("/v1/audio/transcriptions"), form, "Content-Type", "multipart/form-data; boundary=b")

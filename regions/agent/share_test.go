@@ -212,7 +212,7 @@ func (c *simRegion) begin(lease *pool.Lease) {
 	if c.mean > 0 {
 		lasts = ttft + time.Duration(c.rng.ExpFloat64()*float64(c.mean))
 	}
-	time.AfterFunc(ttft, func() { lease.Began(time.Now(), ttft, 10) })
+	time.AfterFunc(ttft, func() { lease.RecordFirstToken(time.Now(), ttft, 10) })
 	time.AfterFunc(lasts, func() { c.end(lease) })
 }
 

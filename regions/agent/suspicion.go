@@ -41,7 +41,7 @@ func (a *Agent) suspectWithPeers() {
 		for i := range r.Models {
 			switch m := &r.Models[i]; serviceOf(m) {
 			case failing:
-				a.pool.Suspect(m.Name)
+				a.pool.SuspectModel(m.Name)
 			case silent:
 				a.pool.SuspectStall(a.opts.Now(), m.Name)
 			}

@@ -24,7 +24,7 @@ func (p *forwarder) ShowDemand(req regions.Request) {
 	a := p.agent
 	model := cmp.Or(a.catalog.Load().Adapters[req.Model].Base, req.Model)
 	switch entry := a.names.table.Load().Model(req.Model); {
-	case a.pool.Lists(model):
+	case a.pool.HasModel(model):
 		p.CountUnmet(model)
 	case a.spill == nil:
 	case entry != nil && len(entry.Holders) > 0:

@@ -121,8 +121,8 @@ func (a *Agent) assembleProbes() {
 	scrapes := signals.DefaultOptions()
 	scrapes.Slots = pool.DefaultOptions().DefaultSlots
 	scrapes.InFlight = a.inFlight
-	scrapes.InUse = a.pool.InUse
-	scrapes.Capacity = a.pool.Estimate
+	scrapes.InUse = a.pool.ModelsInUse
+	scrapes.Capacity = a.pool.EstimatedSlots
 	scrapes.OnFacts = a.applyFacts
 	scrapes.Now = o.Now
 	scrapes.Logger = a.log
@@ -270,7 +270,7 @@ func (a *Agent) handleRecord(r gossip.Received) {
 // ready backs /v2/health/ready. It reports whether the region is not draining
 // and has at least one pod in rotation, and whether the gateway can judge keys.
 func (a *Agent) ready() bool {
-	return !a.drains() && !a.access.Load().policy.KeysPending && slices.ContainsFunc(a.models(), a.pool.Takes)
+	return !a.drains() && !a.access.Load().policy.KeysPending && slices.ContainsFunc(a.models(), a.pool.HasPodInRotation)
 }
 
 // inFlight returns this agent's request count on each pod.
@@ -290,7 +290,7 @@ func (a *Agent) requestsOn(pod regions.PodID) int {
 
 // applyFacts passes a pod's reported capacity and load to the pool.
 func (a *Agent) applyFacts(pod regions.PodID, model regions.ModelName, facts regions.Facts) {
-	a.pool.Learn(a.opts.Now(), pod, model, facts)
+	a.pool.SetFacts(a.opts.Now(), pod, model, facts)
 }
 
 // handleLoadReport records the load report from a pod's response header.

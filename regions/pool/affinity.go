@@ -136,10 +136,10 @@ func (choice *podChoice) exclusiveBytes(chosen int) int {
 	return cached - common
 }
 
-// Caches returns how much of req's prompt the model's pods in rotation are expected to have cached, for comparing this
+// CachedPrefix returns how much of req's prompt the model's pods in rotation are expected to have cached, for comparing this
 // region with others. The result is zero if the caches of all the pods are off. Other regions probably run the same engine,
 // so their caches then attract no requests either.
-func (p *Pool) Caches(now time.Time, req regions.Request) prefix.Local {
+func (p *Pool) CachedPrefix(now time.Time, req regions.Request) prefix.Local {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var out prefix.Local

@@ -95,17 +95,17 @@ func BenchmarkPoolSize(b *testing.B) {
 				for n := uint64(0); b.Loop(); n++ {
 					now = now.Add(time.Millisecond)
 					c.fill(&req, n, ids)
-					p.Arrive(req.Model)
+					p.CountArrival(req.Model)
 					p.Check(req)
-					p.Diverts(now, req.Model)
+					p.ShouldDivert(now, req.Model)
 					if req.Prefix != nil {
-						p.Caches(now, req)
+						p.CachedPrefix(now, req)
 					}
 					l, refusal := p.Claim(now, req)
 					if refusal != pool.Claimed {
 						b.Fatal(refusal)
 					}
-					l.Report(now, &req, pool.Served)
+					l.RecordResult(now, &req, pool.Served)
 					l.Done(now, out)
 				}
 			})

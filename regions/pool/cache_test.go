@@ -37,7 +37,7 @@ func complete(t *testing.T, p *pool.Pool, now time.Time, req regions.Request, ca
 	if refusal != pool.Claimed {
 		t.Fatalf("claim: %v", refusal)
 	}
-	l.Began(now, time.Second, req.PromptBytes)
+	l.RecordFirstToken(now, time.Second, req.PromptBytes)
 	l.Done(now, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: 4 * time.Second, Parts: true, PromptTokens: 1000, CachedTokens: cached})
 	return l.Pod().ID
 }
@@ -68,7 +68,7 @@ func TestOvertakingRequestsMissIsNoEviction(t *testing.T) {
 		req := conversation(1, 72)
 		p.Claim(epoch, req)
 		complete(t, p, at(later), req, 0)
-		if got := p.Caches(at(2*later), req).Cached; (got < req.PromptBytes) != evicted {
+		if got := p.CachedPrefix(at(2*later), req).Cached; (got < req.PromptBytes) != evicted {
 			t.Errorf("after a miss %v behind the first request, %d of %d bytes count as cached", later, got, req.PromptBytes)
 		}
 	}
@@ -100,7 +100,7 @@ func TestConversationWaitsForItsFullPod(t *testing.T) {
 	} {
 		p := caching(c.pods)
 		complete(t, p, epoch, conversation(1, 72), 0, "a")
-		p.Learn(epoch, "a", "llama", regions.Facts{Active: 8, KV: 900, At: epoch})
+		p.SetFacts(epoch, "a", "llama", regions.Facts{Active: 8, KV: 900, At: epoch})
 		p.SetPeers(epoch, "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: c.running}})
 		p.SetPeers(epoch, "three", []regions.PodLoad{{Pod: "b", Model: "llama", InFlight: 4}})
 		if got := complete(t, p, epoch, conversation(2, 72), 0); got != "b" {
@@ -150,12 +150,12 @@ func TestOnlyAMuchSmallerBatchLowersAPodsWeight(t *testing.T) {
 		p := caching("a=llama b=llama")
 		for i := range 5 {
 			c.gauges.At = at(time.Duration(1+i) * time.Second)
-			p.Learn(c.gauges.At, "a", "llama", c.gauges)
-			p.Learn(c.gauges.At, "b", "llama", regions.Facts{Active: 32, KV: 100, At: c.gauges.At})
+			p.SetFacts(c.gauges.At, "a", "llama", c.gauges)
+			p.SetFacts(c.gauges.At, "b", "llama", regions.Facts{Active: 32, KV: 100, At: c.gauges.At})
 		}
 		now := at(6 * time.Second)
-		p.Learn(now, "a", "llama", regions.Facts{At: now})
-		p.Learn(now, "b", "llama", regions.Facts{At: now})
+		p.SetFacts(now, "a", "llama", regions.Facts{At: now})
+		p.SetFacts(now, "b", "llama", regions.Facts{At: now})
 		for range 10 {
 			p.Claim(now, regions.Request{Model: "llama"})
 		}
@@ -186,9 +186,9 @@ func TestEvictionsDoNotMakeAPodLookSlow(t *testing.T) {
 func TestCachesThatAreOffAreNotComparedWithOtherRegions(t *testing.T) {
 	for _, isOff := range []bool{false, true} {
 		p := caching("a=llama:64")
-		p.Learn(epoch, "a", "llama", regions.Facts{CacheOff: isOff, At: epoch})
+		p.SetFacts(epoch, "a", "llama", regions.Facts{CacheOff: isOff, At: epoch})
 		complete(t, p, epoch, conversation(1, 72), 0)
-		if got := p.Caches(epoch, conversation(1, 73)); (got.BytesPerSecond == 0) != isOff {
+		if got := p.CachedPrefix(epoch, conversation(1, 73)); (got.BytesPerSecond == 0) != isOff {
 			t.Errorf("cache off %t: got %+v", isOff, got)
 		}
 	}
@@ -205,8 +205,8 @@ func TestQueueSeenTwiceByChanceDoesNotStarveAPod(t *testing.T) {
 			onA = regions.Facts{Active: 1, Waiting: 1, KV: 50, At: now}
 			onB = regions.Facts{Active: 12, KV: 300, At: now}
 		}
-		p.Learn(now, "a", "llama", onA)
-		p.Learn(now, "b", "llama", onB)
+		p.SetFacts(now, "a", "llama", onA)
+		p.SetFacts(now, "b", "llama", onB)
 	}
 	for range 8 {
 		p.Claim(now, regions.Request{Model: "llama"})
@@ -228,7 +228,7 @@ func TestCachedTokensFollowTheIndexAndTheCounters(t *testing.T) {
 	// The engine finds nothing, so the one estimate is not repeated.
 	for i, want := range []int64{0, 992, 0, 0} {
 		now := at(time.Duration(i+1) * time.Second)
-		p.Learn(now, "a", "llama", regions.Facts{At: now, CacheBlock: 16, CacheQueries: queries})
+		p.SetFacts(now, "a", "llama", regions.Facts{At: now, CacheBlock: 16, CacheQueries: queries})
 		l, _ := p.Claim(now, req)
 		if got := l.CachedTokens().Tokens(1000); got != want {
 			t.Errorf("request %d: %d cached tokens, want %d", i, got, want)
@@ -273,7 +273,7 @@ func TestConversationsCountWhateverIsKnownOfTheCache(t *testing.T) {
 		o.CacheTokens = func(regions.ModelName) int64 { return c.stated }
 		p := readyWith(o, "a=llama:64")
 		c.facts.At = epoch
-		p.Learn(epoch, "a", "llama", c.facts)
+		p.SetFacts(epoch, "a", "llama", c.facts)
 		got := converse(t, p, 4, "llama")[0]
 		if got.CacheTokens != c.size || got.ProvenCache != c.proven || got.ContextTokens != c.contexts || got.CacheUnproven != c.isUnproven {
 			t.Errorf("%s: got %+v", name, got)
@@ -284,7 +284,7 @@ func TestConversationsCountWhateverIsKnownOfTheCache(t *testing.T) {
 func TestNamesOfOneModelShareItsCache(t *testing.T) {
 	p := caching("a=big,llama")
 	for _, name := range []regions.ModelName{"big", "llama"} {
-		p.Learn(epoch, "a", name, regions.Facts{At: epoch, Engine: "llama", CacheTokens: 500_000})
+		p.SetFacts(epoch, "a", name, regions.Facts{At: epoch, Engine: "llama", CacheTokens: 500_000})
 	}
 	for _, got := range converse(t, p, 8, "big", "llama") {
 		if got.ContextTokens != 400_000 || got.CacheTokens != 250_000 {
@@ -296,7 +296,7 @@ func TestNamesOfOneModelShareItsCache(t *testing.T) {
 func TestMeasuredCacheOutlastsTheAgentAndItsPods(t *testing.T) {
 	const cache = `{"model":"llama","reported":8000000,"proven":900000,"limit":1000000}`
 	p, err := restored([]byte(`{"version":1,"proofs":[],"caches":[`+cache+`]}`), "a")
-	p.Learn(epoch, "a", "llama", regions.Facts{At: epoch, CacheTokens: 8_010_000})
+	p.SetFacts(epoch, "a", "llama", regions.Facts{At: epoch, CacheTokens: 8_010_000})
 	if got := p.Models(at(time.Second), nil)[0]; err != nil || got.CacheTokens != 1_000_000 || got.ProvenCache != 900_000 {
 		t.Errorf("got %+v, %v", got, err)
 	}

@@ -142,8 +142,8 @@ func (b *backend) evidence() verdict.Evidence {
 	}
 }
 
-// healthState returns the backend's verdict, which says whether the pod gets requests, and why. noRoom says that the backend has
-// no free slot, which only decides between the verdicts full and serving.
+// healthState returns the backend's verdict, which says whether the pod gets requests, and why. noRoom says that the backend
+// has no free slot, which only decides between the verdicts full and serving.
 func (b *backend) healthState(noRoom bool) verdict.Verdict {
 	e := b.evidence()
 	e.NoRoom = noRoom
@@ -185,22 +185,22 @@ func (l *Lease) Verdict(now time.Time) verdict.Verdict {
 	return l.backend.verdict(now)
 }
 
-// Lost reports whether health checks have found the pod's server or engine down since the lease was claimed. If so, the pod
-// caused the request's failure, whatever error the request got. It may be called after [Lease.Done].
-func (l *Lease) Lost() bool {
+// PodWentDown reports whether health checks have found the pod's server or engine down since the lease was claimed. If so,
+// the pod caused the request's failure, whatever error the request got. It may be called after [Lease.Done].
+func (l *Lease) PodWentDown() bool {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
-	return l.podWentDown()
+	return l.podWentDownLocked()
 }
 
-func (l *Lease) podWentDown() bool {
+func (l *Lease) podWentDownLocked() bool {
 	b := l.backend
 	return b.checks.latest.Down() || !l.slot.none && b.checks.wentDown.After(l.arrival.at)
 }
 
-// LastAnswered reports whether the health checks of the lease's pod time out now. If so, began is the start of the latest
+// LastPassedCheck reports whether the health checks of the lease's pod time out now. If so, began is the start of the latest
 // check that the pod passed, and a request that was sent after that time may have caused the pod to pause.
-func (l *Lease) LastAnswered() (began time.Time, timesOut bool) {
+func (l *Lease) LastPassedCheck() (began time.Time, timesOut bool) {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
 	return l.backend.checks.latest.Passed, l.backend.checks.timeOut()
@@ -226,15 +226,15 @@ func (p *Pool) SetSuspect(id regions.PodID, name regions.ModelName, suspect bool
 	}
 }
 
-// Doubt marks the pod as suspect while a request that ended with
+// MarkSuspect marks the pod as suspect while a request that ended with
 // [regions.EndFailed] is retried elsewhere. Other pods are preferred until
-// [Lease.Blame] or [Lease.Trust]. A pod that fails immediately always has free
+// [Lease.RecordFailure] or [Lease.ClearSuspicion]. A pod that fails immediately always has free
 // slots, and would otherwise attract all new requests.
-func (l *Lease) Doubt() { l.setSuspect(true) }
+func (l *Lease) MarkSuspect() { l.setSuspect(true) }
 
-// Trust undoes [Lease.Doubt], if that was called, so that other pods are no longer preferred because of this request's
-// failure.
-func (l *Lease) Trust() { l.setSuspect(false) }
+// ClearSuspicion undoes [Lease.MarkSuspect], if that was called, so that other pods are no longer preferred because of this
+// request's failure.
+func (l *Lease) ClearSuspicion() { l.setSuspect(false) }
 
 func (l *Lease) setSuspect(suspect bool) {
 	l.pool.mu.Lock()

@@ -48,8 +48,8 @@ func TestBusyPodStaysIn(t *testing.T) {
 	}
 	r.wait(time.Second)
 	r.wantVerdict("once it is silent", verdict.Paused, regions.PodGone)
-	if _, refusal := r.pool.Claim(r.now, regions.Request{Model: "llama"}); refusal != pool.NoPod || stream.Lost() {
-		t.Errorf("paused: claim %v, lost %v", refusal, stream.Lost())
+	if _, refusal := r.pool.Claim(r.now, regions.Request{Model: "llama"}); refusal != pool.NoPod || stream.PodWentDown() {
+		t.Errorf("paused: claim %v, lost %v", refusal, stream.PodWentDown())
 	}
 	stream.Progress().Mark()
 	r.wait(pool.CanariesEvery)
@@ -105,8 +105,8 @@ func TestRequestsOfADeadPodAreLost(t *testing.T) {
 	early, late := r.start(regions.Request{}), r.start(regions.Request{Streams: true})
 	r.wait(time.Second)
 	r.checked(verdict.Checks{Finding: verdict.NotReady})
-	if !early.Lost() || early.Verdict(r.now).Kind != verdict.Dead {
-		t.Errorf("lost %v, verdict %+v", early.Lost(), early.Verdict(r.now))
+	if !early.PodWentDown() || early.Verdict(r.now).Kind != verdict.Dead {
+		t.Errorf("lost %v, verdict %+v", early.PodWentDown(), early.Verdict(r.now))
 	}
 	early.Done(r.now, regions.Outcome{End: regions.EndFailed})
 	if got := r.wantVerdict("dead", verdict.Dead, regions.PodGone); got.Failed != 1 {
@@ -114,8 +114,8 @@ func TestRequestsOfADeadPodAreLost(t *testing.T) {
 	}
 	r.wait(time.Second)
 	r.checked(recovered)
-	if next := r.start(regions.Request{}); !late.Lost() || next.Lost() {
-		t.Errorf("after the restart: an old request is lost %v, a new one %v", late.Lost(), next.Lost())
+	if next := r.start(regions.Request{}); !late.PodWentDown() || next.PodWentDown() {
+		t.Errorf("after the restart: an old request is lost %v, a new one %v", late.PodWentDown(), next.PodWentDown())
 	}
 }
 
@@ -130,7 +130,7 @@ func (r *region) fill(running *[]*pool.Lease, capacity int) (refused int) {
 			*running = append(*running, l)
 		default:
 			refused++
-			l.Full()
+			l.RecordRefusal()
 			l.Done(r.now, regions.Outcome{End: regions.EndPodError})
 		}
 	}
@@ -166,7 +166,7 @@ func TestRefusalsOfOneSenderLimitNoOther(t *testing.T) {
 	refuse := func(key string) (asked bool) {
 		l, refusal := r.pool.Claim(r.now, regions.Request{Model: "llama", Key: key})
 		if refusal == pool.Claimed {
-			l.Full()
+			l.RecordRefusal()
 			l.Done(r.now, regions.Outcome{End: regions.EndPodError})
 		}
 		return refusal == pool.Claimed
@@ -195,7 +195,7 @@ func TestRefusalsOfTwoSendersLimitNoOther(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
 	refuse := func(key string, from regions.ID) {
 		if l, refusal := r.pool.Claim(r.now, regions.Request{Model: "llama", Key: key, From: from}); refusal == pool.Claimed {
-			l.Full()
+			l.RecordRefusal()
 			l.Done(r.now, regions.Outcome{End: regions.EndPodError})
 		}
 	}
@@ -326,7 +326,7 @@ func TestPodThatTurnsUnreadyKeepsItsRequestsAndState(t *testing.T) {
 	running, _ := p.Claim(epoch, pinned)
 	before := running.Condition(epoch)
 	markUnready(p, text, "a")
-	if got := running.Condition(epoch); got != before || running.Lost() {
+	if got := running.Condition(epoch); got != before || running.PodWentDown() {
 		t.Errorf("a running request finds its pod %+v, and before %+v", got, before)
 	}
 	if _, refusal := p.Claim(epoch, pinned); refusal != pool.Claimed || p.Check(pinned) != pool.Claimed {

@@ -145,8 +145,8 @@ func (m *model) maySample(req *regions.Request) bool {
 	}
 }
 
-// hintedLocked returns the backends that may have req's prompt cached according to p.scratch.hints, which readHintsLocked must have
-// filled, and that req is allowed to use. The result is valid only until p.scratch.shortlist is filled again.
+// hintedLocked returns the backends that may have req's prompt cached according to p.scratch.hints, which readHintsLocked
+// must have filled, and that req is allowed to use. The result is valid only until p.scratch.shortlist is filled again.
 func (p *Pool) hintedLocked(m *model, req *regions.Request) []*backend {
 	p.scratch.shortlist = p.scratch.shortlist[:0]
 	for _, holder := range p.scratch.hints.Holders {
@@ -163,8 +163,8 @@ func (b *backend) allowed(req *regions.Request) bool {
 }
 
 // sampleLocked returns a random sample of the backends that req is allowed to use. It adds the backends that may have req's
-// prompt cached, and one that has a connection which req could reuse. The result is valid only until p.scratch.shortlist is filled
-// again.
+// prompt cached, and one that has a connection which req could reuse. The result is valid only until p.scratch.shortlist is
+// filled again.
 func (p *Pool) sampleLocked(now time.Time, m *model, req *regions.Request) []*backend {
 	p.scratch.shortlist = p.hintedLocked(m, req)
 	add := func(b *backend) {
@@ -185,8 +185,8 @@ func (p *Pool) sampleLocked(now time.Time, m *model, req *regions.Request) []*ba
 	return p.scratch.shortlist
 }
 
-// readHintsLocked fills p.scratch.hints with the pods that may have req's prompt cached, so that a large pool need not examine every
-// pod to find them. Only a pool with more than scanLimit pods uses hints.
+// readHintsLocked fills p.scratch.hints with the pods that may have req's prompt cached, so that a large pool need not
+// examine every pod to find them. Only a pool with more than scanLimit pods uses hints.
 func (p *Pool) readHintsLocked(now time.Time, m *model, req *regions.Request) {
 	if len(m.backends) <= scanLimit || len(req.Prefix) == 0 {
 		p.scratch.hints.Holders = p.scratch.hints.Holders[:0]

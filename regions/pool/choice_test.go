@@ -96,7 +96,7 @@ func TestConversationsKeepTheirPodsInALargePool(t *testing.T) {
 		for user := range uint64(conversations) {
 			home := homes[user]
 			setPrompt(&req, 0, 1+user, 73)
-			if local := p.Caches(epoch, req); local.Cached < prefix.Bytes(64) {
+			if local := p.CachedPrefix(epoch, req); local.Cached < prefix.Bytes(64) {
 				t.Errorf("%s expects %d cached bytes of conversation %d", name, local.Cached, user)
 			}
 			if got := complete(t, p, epoch, req, 0); got != home {

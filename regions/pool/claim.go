@@ -35,9 +35,9 @@ func (r Refusal) String() string {
 	return "unknown"
 }
 
-// Arrive counts a new request for the arrival rate in the model's status, and reports whether its model is known. Call it
+// CountArrival counts a new request for the arrival rate in the model's status, and reports whether its model is known. Call it
 // once per request, regardless of retries. Unknown models are not counted.
-func (p *Pool) Arrive(name regions.ModelName) bool {
+func (p *Pool) CountArrival(name regions.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]

@@ -99,7 +99,7 @@ func TestConversationLeavesASlowPod(t *testing.T) {
 				if refusal != pool.Claimed {
 					t.Fatalf("claim of %s: %v", pod, refusal)
 				}
-				l.Began(now, out.TTFT, 0)
+				l.RecordFirstToken(now, out.TTFT, 0)
 				l.Done(now, out)
 			}
 		}
@@ -161,7 +161,7 @@ func TestOnlyReusableTextGetsCredit(t *testing.T) {
 		complete(t, p, epoch, turn(1, 1), 0, "a")
 		next := turn(1, 2)
 		c.change(p, &next)
-		if got := p.Caches(later, next).Cached; got > 0 != c.cached {
+		if got := p.CachedPrefix(later, next).Cached; got > 0 != c.cached {
 			t.Errorf("%s: %d bytes count as cached", name, got)
 		}
 	}
@@ -183,10 +183,10 @@ func TestOnlyADocumentHasSharedUses(t *testing.T) {
 		complete(t, p, epoch, turn(1, n), 0)
 		complete(t, p, epoch, turn(2, 1), 0) // short questions on a document all have the same blocks
 	}
-	if uses := p.Caches(epoch, turn(1, 5)).SharedUses; uses != 0 {
+	if uses := p.CachedPrefix(epoch, turn(1, 5)).SharedUses; uses != 0 {
 		t.Errorf("a conversation's history has %v uses", uses)
 	}
-	if uses := p.Caches(epoch, turn(2, 1)).SharedUses; uses < 2 {
+	if uses := p.CachedPrefix(epoch, turn(2, 1)).SharedUses; uses < 2 {
 		t.Errorf("a document with four questions has %v uses", uses)
 	}
 }

@@ -61,7 +61,7 @@ func (p *Pool) newTurnLocked(now time.Time, m *model, req *regions.Request) *con
 	return m.ledger.Arrive(now, p.options.Seed*spread+p.turns, uint32(sender.Of(req)), req)
 }
 
-// waitingTurnLocked returns the ledger of req's model, and the turn that [Pool.Announce] has made for req. The turn is nil
+// waitingTurnLocked returns the ledger of req's model, and the turn that [Pool.AnnounceTurn] has made for req. The turn is nil
 // once it has started or ended.
 func (p *Pool) waitingTurnLocked(now time.Time, req *regions.Request) (*conversations.Ledger, *conversations.Turn) {
 	m := p.models[req.Model]
@@ -74,13 +74,13 @@ func (p *Pool) waitingTurnLocked(now time.Time, req *regions.Request) (*conversa
 	return &m.ledger.Ledger, p.ledgerLocked(now, m).Waiting(req.Announced)
 }
 
-// Announce adds a request that is still looking for a pod or a region to its model's ledger, and holds the request back if
+// AnnounceTurn adds a request that is still looking for a pod or a region to its model's ledger, and holds the request back if
 // the caches have no room for its conversation. Store the result in [regions.Request.Announced]. Unless the result is 0,
-// call [Pool.Conclude] when the search ends.
+// call [Pool.ConcludeTurn] when the search ends.
 //
 // A request that has From set, because another region has sent it, cannot wait. It is therefore not held back if its
 // conversation has already moved to this region.
-func (p *Pool) Announce(now time.Time, req regions.Request) uint64 {
+func (p *Pool) AnnounceTurn(now time.Time, req regions.Request) uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
@@ -113,9 +113,9 @@ func (p *Pool) usableLocked(name conversations.Name, req *regions.Request) *back
 	return b
 }
 
-// Advise returns in which region req should run, judging by room in the caches. req must have been announced with
-// [Pool.Announce], and targets lists the regions that it may spill over to.
-func (p *Pool) Advise(now time.Time, req *regions.Request, targets []conversations.Target) conversations.Advice {
+// AdviseTurn returns in which region req should run, judging by room in the caches. req must have been announced with
+// [Pool.AnnounceTurn], and targets lists the regions that it may spill over to.
+func (p *Pool) AdviseTurn(now time.Time, req *regions.Request, targets []conversations.Target) conversations.Advice {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	ledger, t := p.waitingTurnLocked(now, req)
@@ -125,9 +125,9 @@ func (p *Pool) Advise(now time.Time, req *regions.Request, targets []conversatio
 	return ledger.Advise(now, t, targets)
 }
 
-// Conclude records in the ledger that req, which was passed to [Pool.Announce], no longer looks for a pod or a region.
+// ConcludeTurn records in the ledger that req, which was passed to [Pool.AnnounceTurn], no longer looks for a pod or a region.
 // movedTo is the region to which the request has been sent, or empty if it was not sent to another region.
-func (p *Pool) Conclude(now time.Time, req *regions.Request, movedTo regions.ID) {
+func (p *Pool) ConcludeTurn(now time.Time, req *regions.Request, movedTo regions.ID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch ledger, t := p.waitingTurnLocked(now, req); {
@@ -169,8 +169,8 @@ func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req 
 	choice.prefer(hasRoom)
 }
 
-// preferRoomyCaches drops the candidates whose caches a long conversation would overfill, unless that leaves none or the request
-// has reserved cache memory.
+// preferRoomyCaches drops the candidates whose caches a long conversation would overfill, unless that leaves none or the
+// request has reserved cache memory.
 func (choice *podChoice) preferRoomyCaches(m *model, req *regions.Request) {
 	t := m.ledger.Waiting(req.Announced)
 	if t == nil || m.ledger.Reserved(t) != 0 {
@@ -197,10 +197,10 @@ func (l *Lease) startTurn(now time.Time, req *regions.Request) {
 	l.backend.cache.sharedMeter().SendShort(int64(req.PromptBytes/bytesPerToken), int64(max(0, fresh)/bytesPerToken))
 }
 
-// ContextPods returns, for autoscalers, the number of pods whose caches the named model's active conversations would fill.
+// ConversationPods returns, for autoscalers, the number of pods whose caches the named model's active conversations would fill.
 // pods is only this agent's part of that number, and low is the part of pods that is due to conversations of low priority.
 // The result is as of the last call of [Pool.Models].
-func (p *Pool) ContextPods(name regions.ModelName) (pods, low float64) {
+func (p *Pool) ConversationPods(name regions.ModelName) (pods, low float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m := p.models[name]; m != nil {
@@ -209,9 +209,9 @@ func (p *Pool) ContextPods(name regions.ModelName) (pods, low float64) {
 	return 0, 0
 }
 
-// ReportContexts encodes the changes in this agent's conversations since the last call. The region's other agents pass the
-// report to [Pool.MergeContexts].
-func (p *Pool) ReportContexts(now time.Time) (report []byte) {
+// ReportConversations encodes the changes in this agent's conversations since the last call. The region's other agents pass the
+// report to [Pool.MergeConversations].
+func (p *Pool) ReportConversations(now time.Time) (report []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.sortedModelsLocked() {
@@ -220,9 +220,9 @@ func (p *Pool) ReportContexts(now time.Time) (report []byte) {
 	return report
 }
 
-// MergeContexts adds the changes in a peer's conversations to this agent's ledgers. report is the peer's result of
-// [Pool.ReportContexts]. MergeContexts returns an error if the report is malformed.
-func (p *Pool) MergeContexts(now time.Time, report []byte) error {
+// MergeConversations adds the changes in a peer's conversations to this agent's ledgers. report is the peer's result of
+// [Pool.ReportConversations]. It returns an error if the report is malformed.
+func (p *Pool) MergeConversations(now time.Time, report []byte) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return conversations.Merge(now, report, func(hash conversations.Name) *conversations.Ledger {

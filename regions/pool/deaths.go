@@ -19,7 +19,7 @@ const (
 type Death struct {
 	Pod regions.PodID
 	At  time.Time
-	// Suspects counts the requests that had already lost a pod when they lost this one; see [Lease.Indict].
+	// Suspects counts the requests that had already lost a pod when they lost this one; see [Lease.RecordCrashSuspect].
 	Suspects int
 }
 
@@ -65,9 +65,9 @@ func (l *Lease) Deaths() []Death {
 	return slices.Clone(l.backend.model.health.deaths)
 }
 
-// Indict counts the lease's request among the suspects of the death that has ended it, which it records if need be. Call it
-// at most once.
-func (l *Lease) Indict(now time.Time) {
+// RecordCrashSuspect counts the lease's request among the suspects of the death that has ended it, which it records if need
+// be. Call it at most once.
+func (l *Lease) RecordCrashSuspect(now time.Time) {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
 	l.backend.model.health.deaths.addSuspect(now, l.backend.pod.id, l.arrival.at)

@@ -282,9 +282,9 @@ func (p *Pool) readmitExcessLocked(now time.Time, m *model) bool {
 	return readmitted
 }
 
-// Blame counts the lease's request, which ended with [regions.EndFailed], as a failure of the pod. Call it once another pod
-// has served the same request, which shows that the request was valid.
-func (l *Lease) Blame(now time.Time) {
+// RecordFailure counts the lease's request, which ended with [regions.EndFailed], as a failure of the pod. Call it once
+// another pod has served the same request, which shows that the request was valid.
+func (l *Lease) RecordFailure(now time.Time) {
 	p := l.pool
 	b := l.backend
 	p.mu.Lock()

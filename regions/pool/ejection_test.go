@@ -46,7 +46,7 @@ func (c *clinic) serve(n int) {
 			end = regions.EndServed
 		}
 		if end == regions.EndServed {
-			l.Began(c.now, ttft, 1000)
+			l.RecordFirstToken(c.now, ttft, 1000)
 		}
 		l.Done(c.now, regions.Outcome{End: end, TTFT: ttft, Took: ttft, Prompt: 1000})
 	}
@@ -123,13 +123,13 @@ func TestSuspectPodIsLastDuringRetry(t *testing.T) {
 		return l
 	}
 	for what, end := range map[string]func(*pool.Lease){
-		"blamed": func(l *pool.Lease) { l.Blame(epoch) }, "trusted": (*pool.Lease).Trust,
+		"blamed": func(l *pool.Lease) { l.RecordFailure(epoch) }, "trusted": (*pool.Lease).ClearSuspicion,
 	} {
 		p := ready("a=llama:3 b=llama:3")
 		failed := claim(p)
 		failed.Done(epoch, regions.Outcome{End: regions.EndFailed})
-		failed.Doubt()
-		failed.Doubt() // idempotent
+		failed.MarkSuspect()
+		failed.MarkSuspect() // idempotent
 		doubted := failed.Pod().ID
 		for range 3 {
 			if got := claim(p).Pod().ID; got == doubted {
@@ -358,7 +358,7 @@ func TestFullPoolReadmitsSlowPods(t *testing.T) {
 		if refusal != pool.Claimed || l.Pod().ID != "d" {
 			t.Fatal(refusal)
 		}
-		l.Began(c.now, 2*time.Second, 1000)
+		l.RecordFirstToken(c.now, 2*time.Second, 1000)
 		if got := c.states(regions.PodEjected); got != "" {
 			t.Fatal("slow pod was ejected from a saturated pool")
 		}

@@ -179,8 +179,8 @@ func (p *Pool) HasAlternative(req regions.Request, to regions.PodID) bool {
 // is only an estimate, which can be wrong several times over in either direction. The estimate is therefore used only to
 // rank the pods that have a free slot. A pod is ruled out only after an engine has refused the request as too long.
 
-// SetContexts replaces the context size, in tokens, that each pod reports for each model. Call it after [Pool.SetPods].
-func (p *Pool) SetContexts(listed map[regions.Seat]int64) {
+// SetContextSizes replaces the context size, in tokens, that each pod reports for each model. Call it after [Pool.SetPods].
+func (p *Pool) SetContextSizes(listed map[regions.Seat]int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.models {
@@ -239,10 +239,11 @@ func (o *offer) contextRank(tokens int64) int64 {
 	}
 }
 
-// NoLarger returns the pods to exclude after the lease's pod has refused req as too long. These are the pods that report
-// the same context size or a smaller one; if the lease's pod reports no size, they are the pods that report none either.
-// NoLarger returns nil unless some other pod could serve req, whether or not that pod has a free slot.
-func (l *Lease) NoLarger(req *regions.Request) []regions.PodID {
+// PodsWithTooSmallContext returns the pods to exclude after the lease's pod has refused req as too long. These are the pods
+// that report the same context size or a smaller one; if the lease's pod reports no size, they are the pods that report none
+// either. PodsWithTooSmallContext returns nil unless some other pod could serve req, whether or not that pod has a free
+// slot.
+func (l *Lease) PodsWithTooSmallContext(req *regions.Request) []regions.PodID {
 	p := l.pool
 	m := l.backend.model
 	p.mu.Lock()

@@ -16,7 +16,7 @@ func TestModelsOnOneEngineShareItsSlots(t *testing.T) {
 	o.Infer, o.OnFree = true, func(m regions.ModelName) { woken = append(woken, m) }
 	p := readyWith(o, "a=bls,llama,other")
 	for model, engine := range map[regions.ModelName]regions.ModelName{"bls": "llm", "llama": "llm", "other": "other"} {
-		p.Learn(epoch, "a", model, regions.Facts{Slots: 64, Source: regions.SlotsReported, Engine: engine, Active: -1, Waiting: -1})
+		p.SetFacts(epoch, "a", model, regions.Facts{Slots: 64, Source: regions.SlotsReported, Engine: engine, Active: -1, Waiting: -1})
 	}
 	var last *pool.Lease
 	for range 40 {
@@ -43,7 +43,7 @@ func TestOnlyARunningSequencePassesTheLimit(t *testing.T) {
 		"a model without sequences": {false, false, pool.Full},
 	} {
 		p := inferring("a=llama:1")
-		p.Learn(epoch, "a", "llama", regions.Facts{Sequences: c.hasBatcher})
+		p.SetFacts(epoch, "a", "llama", regions.Facts{Sequences: c.hasBatcher})
 		claim(t, p, "llama")
 		state := regions.State{Kind: regions.StateSequence, ID: "7", Creates: c.starts}
 		if _, got := p.Claim(epoch, regions.Request{Model: "llama", State: state}); got != c.want {
@@ -56,7 +56,7 @@ func TestOnlyARunningSequencePassesTheLimit(t *testing.T) {
 func TestForeignQueueDoesNotLockTheAgentOut(t *testing.T) {
 	p := inferring("a=llama")
 	for _, now := range []time.Time{at(time.Second), at(2 * time.Second)} {
-		p.Learn(now, "a", "llama", regions.Facts{Batch: 8, Active: -1, Waiting: 500, At: now})
+		p.SetFacts(now, "a", "llama", regions.Facts{Batch: 8, Active: -1, Waiting: 500, At: now})
 	}
 	if got := room(p, at(2*time.Second)); got != 16 {
 		t.Errorf("room for %d requests, want two batches of 8", got)
@@ -66,7 +66,7 @@ func TestForeignQueueDoesNotLockTheAgentOut(t *testing.T) {
 func TestNewPodDoesNotGetTheWholeQueueOfFullOnes(t *testing.T) {
 	p := inferring("a=llama b=llama")
 	for _, now := range []time.Time{at(time.Second), at(2 * time.Second)} {
-		p.Learn(now, "a", "llama", regions.Facts{Active: 16, Waiting: 4, At: now})
+		p.SetFacts(now, "a", "llama", regions.Facts{Active: 16, Waiting: 4, At: now})
 	}
 	if got := room(p, at(2*time.Second)); got != 32 {
 		t.Errorf("room for %d requests, want twice what the full pod runs", got)
@@ -76,7 +76,7 @@ func TestNewPodDoesNotGetTheWholeQueueOfFullOnes(t *testing.T) {
 func TestEngineKeepsItsSlotsWhileOneOfItsModelsIsOut(t *testing.T) {
 	p := inferring("a=bls,ensemble,llama")
 	for model, engine := range map[regions.ModelName]regions.ModelName{"bls": "llm", "ensemble": "llm", "llama": "llama"} {
-		p.Learn(epoch, "a", model, regions.Facts{Slots: 8, Source: regions.SlotsReported, Engine: engine, Active: -1, Waiting: -1})
+		p.SetFacts(epoch, "a", model, regions.Facts{Slots: 8, Source: regions.SlotsReported, Engine: engine, Active: -1, Waiting: -1})
 	}
 	p.SetChecks(epoch, "a", "bls", verdict.Checks{Finding: verdict.Unanswered, Since: epoch})
 	if status := p.Models(epoch, nil)[0]; status.Slots != 0 {

@@ -75,12 +75,12 @@ func (r *report) adjusted(own, peers, open int) int {
 	return load
 }
 
-// Learn replaces what the pool knows about the named model on the pod id by f, the pod's latest configuration and gauges.
+// SetFacts replaces what the pool knows about the named model on the pod id by f, the pod's latest configuration and gauges.
 // Unknown pods and models are ignored.
 //
 // Configured and reported slots are both maximums. The pod's queue and KV cache utilization can lower its slots further;
 // see [capacity.Estimator].
-func (p *Pool) Learn(now time.Time, id regions.PodID, name regions.ModelName, f regions.Facts) {
+func (p *Pool) SetFacts(now time.Time, id regions.PodID, name regions.ModelName, f regions.Facts) {
 	p.mu.Lock()
 	b := p.backendLocked(id, name)
 	if b == nil {

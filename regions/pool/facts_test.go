@@ -51,7 +51,7 @@ func TestSlotSourcePrecedence(t *testing.T) {
 		{-1, silent(0, 0), 8, regions.SlotsLearned},
 	} {
 		p := ready(fmt.Sprintf("a=llama:%d", c.configured))
-		p.Learn(epoch, "a", "llama", c.facts)
+		p.SetFacts(epoch, "a", "llama", c.facts)
 		s := p.Models(epoch, nil)[0]
 		if s.Slots != regions.Slots(c.slots) || s.SlotsSource != c.source || room(p, epoch) != c.slots {
 			t.Errorf("configured %d, learnt %+v: %d milli-slots, %v", c.configured, c.facts, s.Slots, s.SlotsSource)
@@ -63,11 +63,11 @@ func TestSlotSourcePrecedence(t *testing.T) {
 // source.
 func TestLeastCertainSlotSource(t *testing.T) {
 	p := ready("a=llama:4 b=llama:4 c=llama:0")
-	p.Learn(epoch, "a", "llama", silent(8, regions.SlotsReported))
+	p.SetFacts(epoch, "a", "llama", silent(8, regions.SlotsReported))
 	if got := p.Models(epoch, nil)[0].SlotsSource; got != regions.SlotsLearned {
 		t.Errorf("%v", got)
 	}
-	p.Learn(epoch, "c", "llama", silent(8, regions.SlotsReported))
+	p.SetFacts(epoch, "c", "llama", silent(8, regions.SlotsReported))
 	if got := p.Models(epoch, nil)[0].SlotsSource; got != regions.SlotsReported {
 		t.Errorf("%v", got)
 	}
@@ -79,7 +79,7 @@ func TestFewerSlotsThanRequests(t *testing.T) {
 	for range 8 {
 		held = append(held, claim(t, p, "llama"))
 	}
-	p.Learn(epoch, "a", "llama", silent(3, regions.SlotsReported))
+	p.SetFacts(epoch, "a", "llama", silent(3, regions.SlotsReported))
 	for i, l := range held {
 		_, refusal := p.Claim(epoch, regions.Request{Model: "llama"})
 		if refusal != pool.Full {
@@ -111,8 +111,8 @@ func TestFingerprints(t *testing.T) {
 	if got := same(one); got != pool.NoPod {
 		t.Errorf("of unknown fingerprints: %v", got)
 	}
-	p.Learn(epoch, "a", "llama", regions.Facts{Fingerprint: one, Active: -1, Waiting: -1})
-	p.Learn(epoch, "b", "llama", regions.Facts{Fingerprint: two, Active: -1, Waiting: -1})
+	p.SetFacts(epoch, "a", "llama", regions.Facts{Fingerprint: one, Active: -1, Waiting: -1})
+	p.SetFacts(epoch, "b", "llama", regions.Facts{Fingerprint: two, Active: -1, Waiting: -1})
 	if same(one) != pool.Claimed || same(two) != pool.Claimed {
 		t.Error("no pod of a fingerprint that there is")
 	}
@@ -120,7 +120,7 @@ func TestFingerprints(t *testing.T) {
 		t.Errorf("the pool's is %+v in the middle of a rollout", got)
 	}
 	for _, id := range []regions.PodID{"a", "b", "c"} {
-		p.Learn(epoch, id, "llama", regions.Facts{Fingerprint: two, Active: -1, Waiting: -1})
+		p.SetFacts(epoch, id, "llama", regions.Facts{Fingerprint: two, Active: -1, Waiting: -1})
 	}
 	if got := p.Models(epoch, nil)[0].Fingerprint; got != two {
 		t.Errorf("the pool's is %+v, want %+v", got, two)
@@ -215,7 +215,7 @@ func TestReports(t *testing.T) {
 	for range 2 {
 		held = append(held, claim(t, p, "llama"))
 	}
-	p.Learn(at(100*time.Millisecond), "a", "llama", said(1, 5, at(100*time.Millisecond)))
+	p.SetFacts(at(100*time.Millisecond), "a", "llama", said(1, 5, at(100*time.Millisecond)))
 	if got := room(p, at(200*time.Millisecond)); got != 2 {
 		t.Errorf("six are on it: room for %d", got)
 	}
@@ -227,7 +227,7 @@ func TestReports(t *testing.T) {
 	if got := room(p, at(300*time.Millisecond)); got != 2 {
 		t.Errorf("and one ended since: room for %d", got)
 	}
-	p.Learn(at(400*time.Millisecond), "a", "llama", said(0, 20, at(50*time.Millisecond)))
+	p.SetFacts(at(400*time.Millisecond), "a", "llama", said(0, 20, at(50*time.Millisecond)))
 	if got := room(p, at(400*time.Millisecond)); got != 2 {
 		t.Errorf("an older report was accepted: room for %d", got)
 	}
@@ -237,11 +237,11 @@ func TestReports(t *testing.T) {
 	if got := room(p, at(2101*time.Millisecond)); got != 6 {
 		t.Errorf("too old: room for %d", got)
 	}
-	p.Learn(at(3*time.Second), "a", "llama", said(0, 0, at(3*time.Second)))
+	p.SetFacts(at(3*time.Second), "a", "llama", said(0, 0, at(3*time.Second)))
 	if got := room(p, at(3*time.Second)); got != 6 {
 		t.Errorf("pod reports less than the local count: room for %d", got)
 	}
-	p.Learn(at(4*time.Second), "a", "llama", said(-1, -1, at(4*time.Second)))
+	p.SetFacts(at(4*time.Second), "a", "llama", said(-1, -1, at(4*time.Second)))
 	if got := room(p, at(4*time.Second)); got != 6 {
 		t.Errorf("pod reports nothing: room for %d", got)
 	}
@@ -329,7 +329,7 @@ func TestLoaded(t *testing.T) {
 	p := ready("a=llama:8")
 	token := func() bool {
 		select {
-		case <-p.Loaded():
+		case <-p.LoadChanged():
 			return true
 		default:
 			return false
@@ -391,7 +391,7 @@ func TestOnFree(t *testing.T) {
 	for name, do := range map[string]func(){
 		"a set":    func() { p.SetPods(epoch, pods("a=llama:1,mistral:1")) },
 		"a state":  func() { p.SetState(epoch, "a", "llama", regions.PodReady) },
-		"learning": func() { p.Learn(epoch, "a", "llama", silent(2, regions.SlotsReported)) },
+		"learning": func() { p.SetFacts(epoch, "a", "llama", silent(2, regions.SlotsReported)) },
 		"peers":    func() { p.SetPeers(epoch, "two", nil) },
 		"time":     func() { p.Tick(at(time.Second)) },
 	} {
@@ -423,7 +423,7 @@ func TestOnDone(t *testing.T) {
 	p := pool.New(o)
 	p.SetPods(epoch, pods("a=llama:8"))
 	p.SetState(epoch, "a", "llama", regions.PodReady)
-	p.Learn(epoch, "a", "llama", regions.Facts{Waiting: 2, Active: 1, At: epoch})
+	p.SetFacts(epoch, "a", "llama", regions.Facts{Waiting: 2, Active: 1, At: epoch})
 	l, _ := p.Claim(epoch, regions.Request{Model: "llama"})
 	aside, _ := p.Claim(epoch, regions.Request{Model: "llama", Aside: true})
 	aside.Done(at(time.Second), regions.Outcome{End: regions.EndServed})
@@ -483,20 +483,20 @@ func TestMore(t *testing.T) {
 	p := ready("a=llama:3")
 	l := claim(t, p, "llama")
 	for n, want := range []bool{true, true, false} {
-		if got := l.More(epoch); got != want {
+		if got := l.AddSlot(epoch); got != want {
 			t.Errorf("one more beside %d: %v, want %v", n+1, got, want)
 		}
 	}
 	if n := room(p, epoch); n != 0 {
 		t.Errorf("a pod whose slots are all taken has room for %d", n)
 	}
-	l.Less()
-	if n := room(p, epoch); n != 1 || !l.More(epoch) {
+	l.ReleaseSlot()
+	if n := room(p, epoch); n != 1 || !l.AddSlot(epoch) {
 		t.Errorf("room for %d after one was given back, want 1", n)
 	}
 	l.Done(epoch, regions.Outcome{End: regions.EndServed})
-	l.Less()
-	if n := room(p, epoch); n != 3 || l.More(epoch) || len(p.Loads()) > 0 {
+	l.ReleaseSlot()
+	if n := room(p, epoch); n != 3 || l.AddSlot(epoch) || len(p.Loads()) > 0 {
 		t.Errorf("room for %d after the end, and %v is held", n, p.Loads())
 	}
 }
@@ -506,7 +506,7 @@ func TestMore(t *testing.T) {
 func TestFingerprintsLearntLate(t *testing.T) {
 	one, two := regions.Fingerprint{Version: 1}, regions.Fingerprint{Version: 2}
 	learn := func(f regions.Fingerprint) func(*pool.Pool, *pool.Lease) {
-		return func(p *pool.Pool, _ *pool.Lease) { p.Learn(epoch, "a", "llama", regions.Facts{Fingerprint: f}) }
+		return func(p *pool.Pool, _ *pool.Lease) { p.SetFacts(epoch, "a", "llama", regions.Facts{Fingerprint: f}) }
 	}
 	state := func(st regions.PodState) func(*pool.Pool, *pool.Lease) {
 		return func(p *pool.Pool, _ *pool.Lease) { p.SetState(epoch, "a", "llama", st) }

@@ -24,7 +24,7 @@ func TestIdlePodTakesARequestAfterAnyGauges(t *testing.T) {
 			now = now.Add(after)
 			f.At = now
 			f.Batch = batch
-			p.Learn(now, "a", "llama", f)
+			p.SetFacts(now, "a", "llama", f)
 			p.Tick(now)
 		}
 		for range 30 {
@@ -136,7 +136,7 @@ func (e *hidingEngine) step() {
 		s.lease.Progress().Mark()
 		switch s.made {
 		case 1:
-			s.lease.Began(now, e.elapsed-s.sent, 200)
+			s.lease.RecordFirstToken(now, e.elapsed-s.sent, 200)
 		case s.limit:
 			s.lease.Done(now, regions.Outcome{End: regions.EndServed, Took: e.elapsed - s.sent})
 		}
@@ -149,7 +149,7 @@ func (e *hidingEngine) step() {
 		e.gauge = len(e.streams)
 	}
 	if e.elapsed%time.Second == 0 {
-		e.pool.Learn(now, "a", "llama", regions.Facts{Active: e.gauge, KV: 50, At: now})
+		e.pool.SetFacts(now, "a", "llama", regions.Facts{Active: e.gauge, KV: 50, At: now})
 	}
 	if e.elapsed%pool.TickEvery == 0 {
 		e.pool.Tick(now)

@@ -37,7 +37,7 @@ const (
 type health struct {
 	evidence sender.Log[Evidence]
 	breaker  breaker
-	diverted regions.Permille // the fraction of a request that is still due to go to another region; see Pool.Diverts
+	diverted regions.Permille // the fraction of a request that is still due to go to another region; see Pool.ShouldDivert
 
 	canaries modelCanaries // canary.go
 	stalls   modelStalls   // stall.go
@@ -48,7 +48,7 @@ type health struct {
 type failures struct {
 	first, last time.Time    // of the recent failures
 	of          *incarnation // in which the recent failures happened
-	blamed      time.Time    // when the pod last failed a request that another pod then served
+	failedAlone time.Time    // when the pod last failed a request that another pod then served
 }
 
 // repeats records that the pod, in the incarnation of, failed a request that began at the time began. It reports whether the
@@ -62,9 +62,9 @@ func (f *failures) repeats(now, began time.Time, of *incarnation) bool {
 	return began.After(f.first)
 }
 
-// Report records the final result of a request that ran on this lease's pod, as evidence of whether the model is failing in
-// this region. It may be called after [Lease.Done].
-func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
+// RecordResult records the final result of a request that ran on this lease's pod, as evidence of whether the model is
+// failing in this region. It may be called after [Lease.Done].
+func (l *Lease) RecordResult(now time.Time, req *regions.Request, result Evidence) {
 	if l.slot.none {
 		return
 	}
@@ -74,7 +74,7 @@ func (l *Lease) Report(now time.Time, req *regions.Request, result Evidence) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if result == FailedOnPod {
-		l.backend.failures.blamed = now
+		l.backend.failures.failedAlone = now
 		if !m.mostPodsFailed(now) {
 			return // outlier detection deals with a few bad pods
 		}
@@ -101,7 +101,7 @@ func (m *model) mostPodsFailed(now time.Time) bool {
 	for _, b := range m.backends {
 		if b.discovery.listed && b.responsive() {
 			taking++
-			if now.Sub(b.failures.blamed) < evidenceFor {
+			if now.Sub(b.failures.failedAlone) < evidenceFor {
 				blamed++
 			}
 		}
@@ -156,9 +156,9 @@ func (h *health) withheld(now time.Time) regions.Permille {
 	return h.breaker.withheld(now)
 }
 
-// Suspect makes a canary test the named model, because another agent of the region finds the model failing. An agent with
+// SuspectModel makes a canary test the named model, because another agent of the region finds the model failing. An agent with
 // few requests would otherwise have to lose some of them to find that out.
-func (p *Pool) Suspect(name regions.ModelName) {
+func (p *Pool) SuspectModel(name regions.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m := p.models[name]; m != nil {
@@ -176,9 +176,9 @@ func (p *Pool) SuspectStall(now time.Time, name regions.ModelName) {
 	}
 }
 
-// Diverts reports whether a new request should go to another region if one can take it, because the model
+// ShouldDivert reports whether a new request should go to another region if one can take it, because the model
 // is failing or silent here, or has only begun to recover.
-func (p *Pool) Diverts(now time.Time, name regions.ModelName) bool {
+func (p *Pool) ShouldDivert(now time.Time, name regions.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]

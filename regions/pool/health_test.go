@@ -67,7 +67,7 @@ func (r *region) start(req regions.Request) *pool.Lease {
 // serve runs a stream whose first token takes ttft, without advancing the clock.
 func (r *region) serve(bytes int, ttft time.Duration) *pool.Lease {
 	l := r.start(regions.Request{Streams: true, PromptBytes: bytes})
-	l.Began(r.now, ttft, bytes)
+	l.RecordFirstToken(r.now, ttft, bytes)
 	l.Done(r.now, regions.Outcome{End: regions.EndServed, TTFT: ttft, Took: time.Second, Parts: true})
 	return l
 }
@@ -81,7 +81,7 @@ func (r *region) request(client string, result pool.Evidence) {
 		l = r.start(regions.Request{})
 		l.Done(r.now, regions.Outcome{End: regions.EndFailed})
 	}
-	l.Report(r.now, &regions.Request{Key: client}, result)
+	l.RecordResult(r.now, &regions.Request{Key: client}, result)
 }
 
 func (r *region) status() regions.ModelStatus { return r.pool.Models(r.now, nil)[0] }
@@ -152,7 +152,7 @@ func TestFailing(t *testing.T) {
 		{"one pod fails requests that the other serves", regions.SawReady, func(r *region, i int) {
 			l := r.start(regions.Request{Pods: []regions.PodID{"a"}})
 			l.Done(r.now, regions.Outcome{End: regions.EndFailed})
-			l.Report(r.now, &regions.Request{Key: many(i)}, pool.FailedOnPod)
+			l.RecordResult(r.now, &regions.Request{Key: many(i)}, pool.FailedOnPod)
 		}, false},
 		{"one request in ten is served elsewhere", regions.SawReady, func(r *region, i int) {
 			for k := range 9 {
@@ -188,7 +188,7 @@ func TestCrashIsNotFailing(t *testing.T) {
 		r.wait(time.Second)
 		for i, l := range running {
 			l.Done(r.now, regions.Outcome{End: regions.EndPodLost})
-			l.Report(r.now, &regions.Request{Key: fmt.Sprint(i)}, pool.Interrupted)
+			l.RecordResult(r.now, &regions.Request{Key: fmt.Sprint(i)}, pool.Interrupted)
 		}
 		r.pool.SetState(r.now, "a", "llama", regions.PodGone)
 		r.wait(time.Second)
@@ -222,7 +222,7 @@ func TestRecoveryIsGradual(t *testing.T) {
 	r := newRegion(t, "a=llama:8 b=llama:8")
 	r.breakModel(regions.SawNotReady)
 	r.wait(time.Minute)
-	if !r.pool.Diverts(r.now, "llama") {
+	if !r.pool.ShouldDivert(r.now, "llama") {
 		t.Fatal("requests are not diverted while canaries fail")
 	}
 	r.canariesGet(regions.SawReady)
@@ -233,7 +233,7 @@ func TestRecoveryIsGradual(t *testing.T) {
 		r.wait(5 * time.Second)
 		local := 0
 		for range 100 {
-			if !r.pool.Diverts(r.now, "llama") {
+			if !r.pool.ShouldDivert(r.now, "llama") {
 				local++
 			}
 		}

@@ -55,7 +55,8 @@ func (t *latency) addResponse(now time.Time, out *regions.Outcome, service, runn
 	t.steady.add(now, service, t.service.Value(), t.service.Samples(now, halfLife))
 }
 
-// recordStreamLatency records a stream's time to first byte. The model's mean TTFT excludes requests that queued inside the pod.
+// recordStreamLatency records a stream's time to first byte. The model's mean TTFT excludes requests that queued inside the
+// pod.
 //
 // To compare pods, it uses only the part of that time that was spent on the request's own uncached prompt bytes,
 // relative to the usual time for prompts of that size. Otherwise a pod would look slow because of a cache miss, or because
@@ -238,7 +239,7 @@ const (
 	slowPrefill = 1000
 	// smallPrompt is the size in bytes below which a prompt hardly affects a request's duration.
 	smallPrompt = 1024
-	// usualIfUnprecedented is the least result of [Lease.Usual] for a request that is much larger than any that the model
+	// usualIfUnprecedented is the least result of [Lease.UsualWait] for a request that is much larger than any that the model
 	// has served. Smaller requests say little about such a request, so it becomes overdue only after two minutes.
 	usualIfUnprecedented = 2 * time.Minute / evict.OverdueFactor
 )
@@ -255,10 +256,10 @@ func (s *requestSize) include(other requestSize) {
 	s.output = max(s.output, other.output)
 }
 
-// Usual returns how long the model's requests usually wait for output if their prompt has prompt bytes, or 0 if that is
+// UsualWait returns how long the model's requests usually wait for output if their prompt has prompt bytes, or 0 if that is
 // unknown. firstToken means that the first token ends the wait; otherwise only the whole response does. The caller treats a
 // request that waits several times as long as overdue.
-func (l *Lease) Usual(now time.Time, prompt int, firstToken bool) time.Duration {
+func (l *Lease) UsualWait(now time.Time, prompt int, firstToken bool) time.Duration {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
 	usual := l.measuredWait(now, prompt, firstToken)

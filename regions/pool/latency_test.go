@@ -157,7 +157,7 @@ func TestSmallRequestsSayLittleAboutALargeOne(t *testing.T) {
 		for range 5 {
 			r.start(c.served).Done(r.now, regions.Outcome{End: regions.EndServed, Took: 300 * time.Millisecond})
 		}
-		due := evict.OverdueFactor * r.start(c.held).Usual(r.now, c.held.PromptBytes, c.held.Streams)
+		due := evict.OverdueFactor * r.start(c.held).UsualWait(r.now, c.held.PromptBytes, c.held.Streams)
 		isRight := due > 0 && due <= 25*time.Second
 		if c.isPatient {
 			isRight = due == 2*time.Minute

@@ -30,7 +30,7 @@ type Lease struct {
 type leaseState struct {
 	began   bool // the first byte of the response has been recorded
 	done    bool
-	timed   bool // the lease's requests are measured by Lease.Time
+	timed   bool // the lease's requests are measured by Lease.TimeRequest
 	suspect bool // the lease counts in its backend's checks.pendingRetries
 	full    bool // the pod refused the request as full
 }
@@ -39,7 +39,7 @@ type leaseState struct {
 type leaseSlots struct {
 	none   bool     // the request takes no slot
 	reuses bool     // the request leaves a connection for which later requests prefer this pod
-	extra  int      // the slots that Lease.More has added
+	extra  int      // the slots that Lease.AddSlot has added
 	low    *reserve // where the model's slots of low priority are counted; nil for other priorities
 }
 
@@ -91,9 +91,9 @@ func (p *Pool) newLeaseLocked(b *backend) *Lease {
 	return l
 }
 
-// Beside returns another lease on l's pod, even if that pod is full or out of rotation. It is for a request that can
+// ClaimSamePod returns another lease on l's pod, even if that pod is full or out of rotation. It is for a request that can
 // neither wait nor go to another pod. l may already have been released.
-func (l *Lease) Beside(now time.Time, req regions.Request) *Lease {
+func (l *Lease) ClaimSamePod(now time.Time, req regions.Request) *Lease {
 	p := l.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -101,9 +101,9 @@ func (l *Lease) Beside(now time.Time, req regions.Request) *Lease {
 	return p.occupyLocked(now, l.backend, &req, 0)
 }
 
-// More reserves another slot on the lease's pod, for a request that runs several generations at once. It reports whether a
+// AddSlot reserves another slot on the lease's pod, for a request that runs several generations at once. It reports whether a
 // slot was free.
-func (l *Lease) More(now time.Time) bool {
+func (l *Lease) AddSlot(now time.Time) bool {
 	p := l.pool
 	b := l.backend
 	p.mu.Lock()
@@ -125,8 +125,8 @@ func (l *Lease) More(now time.Time) bool {
 	return true
 }
 
-// Less releases a slot reserved by [Lease.More].
-func (l *Lease) Less() {
+// ReleaseSlot releases a slot reserved by [Lease.AddSlot].
+func (l *Lease) ReleaseSlot() {
 	p := l.pool
 	b := l.backend
 	p.mu.Lock()
@@ -204,7 +204,7 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 	case l.state.full:
 		b.recordRefusal(now, l.by, b.load(now), &l.pool.options)
 		out.End = regions.EndNotStarted
-	case out.End == regions.EndFailed && l.podWentDown():
+	case out.End == regions.EndFailed && l.podWentDownLocked():
 		out.End = regions.EndPodLost
 	}
 	switch out.End {

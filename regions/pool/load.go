@@ -117,9 +117,9 @@ func (b *backend) expectedLoad(now time.Time) int {
 	return b.load(now) + b.peers.unreported(now, b.requests.inFlight)
 }
 
-// Alone reports whether the lease's request is the only one that its pod is known to hold. If such a pod refuses the request
-// as full, its load cannot be the cause.
-func (l *Lease) Alone(now time.Time) bool {
+// IsOnlyRequest reports whether the lease's request is the only one that its pod is known to hold. If such a pod refuses the
+// request as full, its load cannot be the cause.
+func (l *Lease) IsOnlyRequest(now time.Time) bool {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
 	return l.backend.load(now) <= 1
@@ -141,9 +141,9 @@ func (p *Pool) Activity(now time.Time, id regions.PodID) (requests int, silence 
 	return requests, silence
 }
 
-// InUse returns the models for which this agent has had requests on the pod id since the previous call for that pod. On a
+// ModelsInUse returns the models for which this agent has had requests on the pod id since the previous call for that pod. On a
 // pod with many models, the caller refreshes the fingerprints of those models more often than the others.
-func (p *Pool) InUse(id regions.PodID) (names []regions.ModelName) {
+func (p *Pool) ModelsInUse(id regions.PodID) (names []regions.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	current := p.pods[id]

@@ -72,8 +72,9 @@ func (b *backend) mayAwaitLoad(sent time.Time) bool {
 	return isLoading || !sent.After(memory.changed)
 }
 
-// SetLoaded records that the pod id, which loads models on demand, had exactly the given models in memory at the given time.
-func (p *Pool) SetLoaded(at time.Time, id regions.PodID, models []regions.ModelName) {
+// SetLoadedModels records that the pod id, which loads models on demand, had exactly the given models in memory at the given
+// time.
+func (p *Pool) SetLoadedModels(at time.Time, id regions.PodID, models []regions.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	current := p.pods[id]

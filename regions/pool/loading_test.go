@@ -12,7 +12,7 @@ func ollamas(text string, loaded map[regions.PodID][]regions.ModelName) *pool.Po
 	p := inferring(text)
 	for pod, models := range loaded {
 		p.SetEngines(map[regions.PodID]string{pod: "ollama"})
-		p.SetLoaded(epoch, pod, models)
+		p.SetLoadedModels(epoch, pod, models)
 	}
 	return p
 }
@@ -40,7 +40,7 @@ func TestModelsThatFitTogetherDoNotWaitForEachOther(t *testing.T) {
 			if l, refusal := p.Claim(now, regions.Request{Model: []regions.ModelName{"llama", "mistral"}[i%2]}); l == nil {
 				t.Errorf("%s: request %d: %v", name, i, refusal)
 			}
-			p.SetLoaded(now, "a", after)
+			p.SetLoadedModels(now, "a", after)
 		}
 	}
 }
@@ -64,8 +64,8 @@ func TestModelIsLoadedForConversationsThatEvictEachOther(t *testing.T) {
 	} {
 		p := caching(c.pods)
 		p.SetEngines(map[regions.PodID]string{"a": "ollama", "b": "ollama"})
-		p.SetLoaded(epoch, "a", nil)
-		p.SetLoaded(epoch, "b", []regions.ModelName{"llama"})
+		p.SetLoadedModels(epoch, "a", nil)
+		p.SetLoadedModels(epoch, "b", []regions.ModelName{"llama"})
 		used := map[regions.PodID]bool{}
 		for i := range 12 {
 			req := turn(uint64(i%c.users), 1+i/c.users)

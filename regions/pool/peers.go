@@ -215,11 +215,11 @@ func (f *peerLoad) weigh(now time.Time, n int) int {
 	return int((int64(n)*int64(reportWeight(now.Sub(f.peer.at))) + whole - 1) / whole)
 }
 
-// Loaded returns a channel that signals changes in this agent's in-flight counts or conversations, which the caller should
+// LoadChanged returns a channel that signals changes in this agent's in-flight counts or conversations, which the caller should
 // then send to the peers. Signals are coalesced and meant for a single receiver.
-func (p *Pool) Loaded() <-chan struct{} { return p.loaded }
+func (p *Pool) LoadChanged() <-chan struct{} { return p.loaded }
 
-// notifyLoaded signals the channel of [Pool.Loaded] without blocking, so that the caller sends the peers a new report.
+// notifyLoaded signals the channel of [Pool.LoadChanged] without blocking, so that the caller sends the peers a new report.
 func (p *Pool) notifyLoaded() { wakeup.Notify(p.loaded) }
 
 // Loads returns this agent's nonzero in-flight counts for its peers, sorted by

@@ -13,9 +13,9 @@ func TestLoadsShowStartingStreams(t *testing.T) {
 	p := ready("a=llama:8")
 	first := openStream(t, p, epoch)
 	openStream(t, p, epoch)
-	<-p.Loaded()
-	first.Began(epoch, time.Second, 1000)
-	if len(p.Loaded()) == 0 {
+	<-p.LoadChanged()
+	first.RecordFirstToken(epoch, time.Second, 1000)
+	if len(p.LoadChanged()) == 0 {
 		t.Error("a first token does not cause a report")
 	}
 	want := []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 2, Starting: 1, Prefill: 1000}}
@@ -39,7 +39,7 @@ func TestPeerPromptsAreAvoided(t *testing.T) {
 // room for them.
 func TestPeerQueueDoesNotRaiseSlots(t *testing.T) {
 	p := inferring("a=llama")
-	p.Learn(epoch, "a", "llama", regions.Facts{Active: 20, At: epoch})
+	p.SetFacts(epoch, "a", "llama", regions.Facts{Active: 20, At: epoch})
 	p.SetPeers(epoch, "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 30, Starting: 9}})
 	runStreams(t, p, 1)
 	wantShow(t, p, "a/llama ready 1/40")
@@ -51,18 +51,18 @@ func TestBatchSizeIsFoundDespiteLatePeerReports(t *testing.T) {
 	report := func(second int, pod regions.PodID, peer uint32, waiting int) {
 		now := at(time.Duration(second) * time.Second)
 		p.SetPeers(now, "two", []regions.PodLoad{{Pod: pod, Model: "llama", InFlight: peer}})
-		p.Learn(now, pod, "llama", regions.Facts{Active: 96, Waiting: waiting, At: now})
+		p.SetFacts(now, pod, "llama", regions.Facts{Active: 96, Waiting: waiting, At: now})
 	}
 	report(1, "a", 98, 0)
 	report(2, "a", 99, 2)
 	report(3, "a", 97, 1)
 	report(4, "a", 96, 0)
 	report(5, "a", 98, 1)
-	if got := p.Estimate("a", "llama"); got != 96 {
+	if got := p.EstimatedSlots("a", "llama"); got != 96 {
 		t.Errorf("pod a has %d slots, want 96", got)
 	}
 	report(6, "b", 97, 1)
-	if got := p.Estimate("b", "llama"); got != 96 {
+	if got := p.EstimatedSlots("b", "llama"); got != 96 {
 		t.Errorf("pod b has %d slots after queueing once at the batch size of pod a, want 96", got)
 	}
 }
@@ -70,7 +70,7 @@ func TestBatchSizeIsFoundDespiteLatePeerReports(t *testing.T) {
 func TestSlotThatAPeerFreesIsUsedBeforeTheNextScrape(t *testing.T) {
 	r := newRegion(t, "a=llama:4")
 	r.pool.SetPeers(r.now, "other", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 2}})
-	r.pool.Learn(r.now, "a", "llama", regions.Facts{At: r.now, Active: 4}) // two requests bypass the agents
+	r.pool.SetFacts(r.now, "a", "llama", regions.Facts{At: r.now, Active: 4}) // two requests bypass the agents
 	r.pool.SetPeers(r.now, "other", nil)
 	r.wait(500 * time.Millisecond)
 	for i, want := range []pool.Refusal{pool.Claimed, pool.Claimed, pool.Full} {

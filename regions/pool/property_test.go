@@ -23,7 +23,7 @@ func TestConcurrentClaims(t *testing.T) {
 		all.Go(func() {
 			model := []regions.ModelName{"llama", "mistral"}[g%2]
 			for i := range 500 {
-				p.Arrive(model)
+				p.CountArrival(model)
 				l, refusal := p.Claim(epoch, regions.Request{Model: model})
 				for ; refusal == pool.Full; l, refusal = p.Claim(epoch, regions.Request{Model: model}) {
 					runtime.Gosched()
@@ -93,10 +93,10 @@ func TestPoolProperties(t *testing.T) {
 				if len(m.leases) == 0 {
 					t.Skip("nothing is claimed")
 				}
-				rapid.SampledFrom(m.leases).Draw(t, "lease").lease.Began(m.now, time.Duration(rapid.IntRange(1, 9000).Draw(t, "ms"))*time.Millisecond, 100)
+				rapid.SampledFrom(m.leases).Draw(t, "lease").lease.RecordFirstToken(m.now, time.Duration(rapid.IntRange(1, 9000).Draw(t, "ms"))*time.Millisecond, 100)
 			},
 			"learn": func(t *rapid.T) {
-				m.pool.Learn(m.now, rapid.SampledFrom(ids).Draw(t, "pod"), rapid.SampledFrom(models).Draw(t, "model"), regions.Facts{
+				m.pool.SetFacts(m.now, rapid.SampledFrom(ids).Draw(t, "pod"), rapid.SampledFrom(models).Draw(t, "model"), regions.Facts{
 					Active: rapid.IntRange(-1, 4).Draw(t, "active"), Waiting: rapid.IntRange(-1, 1).Draw(t, "waiting"), At: m.now,
 				})
 			},

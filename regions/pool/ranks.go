@@ -216,16 +216,17 @@ func (l *Lease) Rank() (number int, isChosen bool) {
 	return l.rank.chosen.number, true
 }
 
-// RanksWork reports whether the lease has a rank, and its pod is known to accept requests that name a rank. Until that is
+// PodAcceptsRanks reports whether the lease has a rank, and its pod is known to accept requests that name a rank. Until that is
 // known, an error from the pod may just mean that it rejects the name.
-func (l *Lease) RanksWork() bool {
+func (l *Lease) PodAcceptsRanks() bool {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
 	return l.rank.chosen != nil && l.rank.of.accepted
 }
 
-// JudgeRank records whether the pod has accepted the lease's rank. After a refusal, the pod chooses its ranks itself for five minutes.
-func (l *Lease) JudgeRank(now time.Time, isAccepted bool) {
+// RecordRankAccepted records whether the pod has accepted the lease's rank. After a refusal, the pod chooses its ranks
+// itself for five minutes.
+func (l *Lease) RecordRankAccepted(now time.Time, isAccepted bool) {
 	if l.rank.chosen == nil {
 		return
 	}

@@ -21,7 +21,7 @@ func startOnRank(t *testing.T, p *pool.Pool, now time.Time, req regions.Request)
 	if refusal != pool.Claimed {
 		t.Fatalf("claim: %v", refusal)
 	}
-	l.Began(now, time.Second, req.PromptBytes)
+	l.RecordFirstToken(now, time.Second, req.PromptBytes)
 	rank, isChosen := l.Rank()
 	if !isChosen {
 		rank = -1
@@ -72,7 +72,7 @@ func TestServerThatRefusesARankChoosesForAWhile(t *testing.T) {
 	p, req := caching("a=llama:64"), regions.Request{Model: "llama"}
 	p.SetRanks(epoch, "a", make([]capacity.Load, 2))
 	refused, _ := startOnRank(t, p, epoch, req)
-	refused.JudgeRank(epoch, false)
+	refused.RecordRankAccepted(epoch, false)
 	refused.Done(epoch, regions.Outcome{End: regions.EndNotStarted})
 	_, soon := startOnRank(t, p, at(time.Minute), req)
 	_, later := startOnRank(t, p, at(5*time.Minute), req)
@@ -92,7 +92,7 @@ func TestGaugeOfOneRankSetsNoLimit(t *testing.T) {
 				facts.Active = counted
 				facts.Waiting = 10
 			}
-			p.Learn(now, "a", "llama", facts)
+			p.SetFacts(now, "a", "llama", facts)
 		}
 		if info, _ := p.Pod("a", "llama"); info.Slots > 96 != wantsRoom {
 			t.Errorf("the gauge counts %d of 96 streams: %d slots", counted, info.Slots)
@@ -130,7 +130,7 @@ func TestServerIsFullOnlyIfEveryRankHasAQueue(t *testing.T) {
 		for second := range 6 {
 			now := at(time.Duration(second) * time.Second)
 			p.SetRanks(now, "a", loads)
-			p.Learn(now, "a", "llama", regions.Facts{At: now, Active: 40, Waiting: 2 * queues, KV: 200, Generated: int64(1 + second)})
+			p.SetFacts(now, "a", "llama", regions.Facts{At: now, Active: 40, Waiting: 2 * queues, KV: 200, Generated: int64(1 + second)})
 		}
 		if info, _ := p.Pod("a", "llama"); info.Slots > 40 != wantsRoom {
 			t.Errorf("%d of 4 ranks have a queue at 40 running requests: %d slots", queues, info.Slots)
@@ -169,9 +169,9 @@ func TestRanksReadTheirPromptsAtTheSameTime(t *testing.T) {
 	}
 	// Each rank has two prompts, and reads one in a second.
 	for _, l := range leases[:4] {
-		l.Began(at(time.Second), time.Second, promptBytes)
+		l.RecordFirstToken(at(time.Second), time.Second, promptBytes)
 	}
-	if rate := p.Caches(at(time.Second), conversation(9, 40)).BytesPerSecond; rate != float64(promptBytes) {
+	if rate := p.CachedPrefix(at(time.Second), conversation(9, 40)).BytesPerSecond; rate != float64(promptBytes) {
 		t.Errorf("a rank seems to read %.0f bytes a second, want %d", rate, promptBytes)
 	}
 	if wait := p.Backlog(at(time.Second), "llama", 0); wait != time.Second {
@@ -188,7 +188,7 @@ func TestServerMayReadAllItsPromptsOnOneRank(t *testing.T) {
 		begun := r.now
 		for range 4 {
 			l := r.start(regions.Request{Streams: true, PromptBytes: 1_000_000})
-			l.JudgeRank(r.now, false) // so that the server chooses the ranks
+			l.RecordRankAccepted(r.now, false) // so that the server chooses the ranks
 		}
 		for r.status().Failing == 0 && r.now.Sub(begun) < time.Hour {
 			r.wait(time.Second)

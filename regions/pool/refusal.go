@@ -116,11 +116,11 @@ func (b *backend) recoverFromRefusal(now time.Time) {
 	b.size.estimator.Refusals, _ = b.size.estimator.Refusals.Recover(load, now)
 }
 
-// Full records that the pod refused the request because it is full. Call it before [Lease.Done], which then lowers the pod's
-// limit to the number of other requests that the pod holds. At first the lower limit applies only to this request's sender.
-// It applies to all senders once the pod has recently refused three senders, or all recent senders. The refusal does not
-// count against the pod's health.
-func (l *Lease) Full() {
+// RecordRefusal records that the pod refused the request because it is full. Call it before [Lease.Done], which then lowers
+// the pod's limit to the number of other requests that the pod holds. At first the lower limit applies only to this
+// request's sender. It applies to all senders once the pod has recently refused three senders, or all recent senders. The
+// refusal does not count against the pod's health.
+func (l *Lease) RecordRefusal() {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
 	l.state.full = true

@@ -47,9 +47,9 @@ func (rs *reserves) yields(class regions.Class) bool {
 	return class < regions.ClassNormal && rs.share() < regions.Whole
 }
 
-// Yields reports whether requests of the given class take only spare capacity, and so are left out of the load by which
-// directors plan.
-func (p *Pool) Yields(class regions.Class) bool { return p.reserves.yields(class) }
+// UsesSpareCapacity reports whether requests of the given class take only spare capacity, and so are left out of the load by
+// which directors plan.
+func (p *Pool) UsesSpareCapacity(class regions.Class) bool { return p.reserves.yields(class) }
 
 // ShareReserves makes this agent keep slots from requests of low priority for each model for which any agent in region does
 // so. That is needed because a batch job and interactive users may reach different agents. Call it with every status. region
@@ -71,7 +71,7 @@ func (p *Pool) ShareReserves(now time.Time, region *regions.Region) {
 // AddLowQueued updates models, a result of [Pool.Models], with the number of queued requests of low priority, which low
 // gives by model. Those requests do not count toward the expected wait, because all other requests overtake them.
 func (p *Pool) AddLowQueued(models []regions.ModelStatus, low map[regions.ModelName]int) {
-	if !p.Yields(regions.ClassLow) {
+	if !p.UsesSpareCapacity(regions.ClassLow) {
 		return
 	}
 	for i := range models {
@@ -100,8 +100,9 @@ func (rs *reserves) restrains(now time.Time, req *regions.Request) bool {
 	return now.Before(r.until) || now.Before(r.peerUntil)
 }
 
-// isReservedLocked reports whether b's remaining free slots are reserved for higher priorities, so that req may not take one. If
-// this agent has no request of low priority running for the model, req may take any slot, so that a batch job never starves.
+// isReservedLocked reports whether b's remaining free slots are reserved for higher priorities, so that req may not take
+// one. If this agent has no request of low priority running for the model, req may take any slot, so that a batch job never
+// starves.
 func (p *Pool) isReservedLocked(now time.Time, b *backend, req *regions.Request) bool {
 	if !p.reserves.restrains(now, req) {
 		return false

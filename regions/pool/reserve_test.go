@@ -54,7 +54,7 @@ func TestLowRequestsLeaveTheReserve(t *testing.T) {
 		"continuations":       {users: 1, req: regions.Request{Same: weights}, room: 7},
 	} {
 		p := ready("a=llama:8")
-		p.Learn(epoch, "a", "llama", regions.Facts{Fingerprint: weights, Active: -1, Waiting: -1})
+		p.SetFacts(epoch, "a", "llama", regions.Facts{Fingerprint: weights, Active: -1, Waiting: -1})
 		p.SetLowShare(c.share)
 		for range c.users {
 			claim(t, p, "llama")
@@ -83,9 +83,9 @@ func TestStatusCountsLowRequests(t *testing.T) {
 	claim(t, p, "llama").Done(epoch, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: time.Second})
 	stream, _ := p.Claim(epoch, lowRequest())
 	for range 8 {
-		stream.More(epoch)
+		stream.AddSlot(epoch)
 	}
-	stream.Less()
+	stream.ReleaseSlot()
 	check := func(inFlight, queued uint32, wait time.Duration) {
 		t.Helper()
 		models := p.Models(epoch, map[regions.ModelName]int{"llama": 24})

@@ -50,7 +50,7 @@ func TestRestingChangesNoSum(t *testing.T) {
 		case 3:
 			p.SetPeers(now, "peer", []regions.PodLoad{{Pod: "p", Model: name, InFlight: uint32(rng.IntN(3))}})
 		case 4:
-			p.Learn(now, "p", name, regions.Facts{At: now, Engine: nthModel(rng.IntN(models)), Active: rng.IntN(5) / 4, Waiting: -1})
+			p.SetFacts(now, "p", name, regions.Facts{At: now, Engine: nthModel(rng.IntN(models)), Active: rng.IntN(5) / 4, Waiting: -1})
 		case 5:
 			p.SetState(now, "p", name, []regions.PodState{regions.PodGone, regions.PodReady, regions.PodReady}[rng.IntN(3)])
 		default:
@@ -84,7 +84,7 @@ func TestRequestVisitsOnlyModelsInUse(t *testing.T) {
 	o.OnFree = func(name regions.ModelName) { freed = append(freed, name) }
 	p, now := crowdedPool(o, 1000), restEpoch.Add(time.Minute)
 	for i := range 500 {
-		p.Learn(now, "p", nthModel(i), regions.Facts{Engine: "m1", Active: -1, Waiting: -1})
+		p.SetFacts(now, "p", nthModel(i), regions.Facts{Engine: "m1", Active: -1, Waiting: -1})
 	}
 	first, _ := p.Claim(now, regions.Request{Model: "m1"})
 	p.Claim(now, regions.Request{Model: "m1"})
@@ -98,7 +98,7 @@ func TestRequestVisitsOnlyModelsInUse(t *testing.T) {
 	if !slices.Equal(freed, []regions.ModelName{"m2", "m1"}) || len(p.awake) != 2 || awake != 2 {
 		t.Errorf("freed %v, with %d models and %d backends awake", freed, len(p.awake), awake)
 	}
-	if got := p.InUse("p"); !slices.Equal(got, []regions.ModelName{"m1"}) {
+	if got := p.ModelsInUse("p"); !slices.Equal(got, []regions.ModelName{"m1"}) {
 		t.Errorf("in use: %v", got)
 	}
 }

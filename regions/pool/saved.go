@@ -175,8 +175,9 @@ func (p *Pool) AdoptPodCaches(caches []PodCache) {
 	}
 }
 
-// AllContexts is like [Pool.ReportContexts], but also includes the turns that have not changed, and those of other processes.
-func (p *Pool) AllContexts(now time.Time) (report []byte) {
+// AllConversations is like [Pool.ReportConversations], but also includes the turns that have not changed, and those of other
+// processes.
+func (p *Pool) AllConversations(now time.Time) (report []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.sortedModelsLocked() {

@@ -29,7 +29,7 @@ func TestProofHoldsForTheSamePodAndModel(t *testing.T) {
 		"another version": {"a", 2, 0, 1},
 	} {
 		p, err := restored([]byte(savedProofs), c.pod)
-		p.Learn(epoch, c.pod, "llama", regions.Facts{Active: -1, Waiting: -1, Fingerprint: regions.Fingerprint{Version: c.version, ConfigHash: 7}})
+		p.SetFacts(epoch, c.pod, "llama", regions.Facts{Active: -1, Waiting: -1, Fingerprint: regions.Fingerprint{Version: c.version, ConfigHash: 7}})
 		info, _ := p.Pod(c.pod, "llama")
 		if size, _ := p.PodSize("llama"); err != nil || info.Proven != c.proven || info.Unproven != (c.proven == 0) || size != regions.Slots(c.podSize) {
 			t.Errorf("%s: %+v, a size of %d, %v", name, info, size, err)

@@ -149,9 +149,9 @@ func (b *backend) mayBeFull() bool {
 }
 
 // recordOvertaking updates the most requests that a pod of the model has been seen to run at once, after this pod has
-// responded to a request. held is the number of other requests that the pod had when that request was sent, and ended is
-// the value of b.requests.ended at that time. Engines start requests in order, so the request ran beside all of those others that
-// have not ended since.
+// responded to a request. held is the number of other requests that the pod had when that request was sent, and ended is the
+// value of b.requests.ended at that time. Engines start requests in order, so the request ran beside all of those others
+// that have not ended since.
 func (b *backend) recordOvertaking(held int, ended uint64) {
 	b.model.sizing.parallel = max(b.model.sizing.parallel, 1+held-int(b.requests.ended-ended))
 }
@@ -358,9 +358,9 @@ func (l *Lease) mayBeQueued() bool {
 	return l.arrival.ahead > 0 || isBeyond
 }
 
-// Estimate returns the slots of the named model on the pod id if the pool has had to estimate them. It returns 0 if they are
-// configured or reported, or if the pod is unknown.
-func (p *Pool) Estimate(id regions.PodID, name regions.ModelName) int {
+// EstimatedSlots returns the slots of the named model on the pod id if the pool has had to estimate them. It returns 0 if
+// they are configured or reported, or if the pod is unknown.
+func (p *Pool) EstimatedSlots(id regions.PodID, name regions.ModelName) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if b := p.backendLocked(id, name); b != nil && b.size.isEstimated() {
@@ -369,10 +369,10 @@ func (p *Pool) Estimate(id regions.PodID, name regions.ModelName) int {
 	return 0
 }
 
-// Time measures one of several requests that run under the one lease l (see [Lease.More]), so that the request counts toward
-// the estimate of the pod's capacity as if it had a lease of its own. Call Time when the request is sent. Call the result,
-// served, when the request is complete, before its slot is released.
-func (l *Lease) Time(sent time.Time) (served func(now time.Time)) {
+// TimeRequest measures one of several requests that run under the one lease l (see [Lease.AddSlot]), so that the request
+// counts toward the estimate of the pod's capacity as if it had a lease of its own. Call it when the request is sent. Call
+// the result, served, when the request is complete, before its slot is released.
+func (l *Lease) TimeRequest(sent time.Time) (served func(now time.Time)) {
 	p := l.pool
 	b := l.backend
 	p.mu.Lock()

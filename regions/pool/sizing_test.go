@@ -27,7 +27,7 @@ func runStreams(t *testing.T, p *pool.Pool, n int, blocks ...uint64) (pods map[r
 	pods = map[regions.PodID]int{}
 	for range n {
 		l := openStream(t, p, epoch, blocks...)
-		l.Began(epoch, 100*time.Millisecond, 1000)
+		l.RecordFirstToken(epoch, 100*time.Millisecond, 1000)
 		pods[l.Pod().ID]++
 	}
 	return pods
@@ -51,7 +51,7 @@ func TestFullEngineGetsNoRequests(t *testing.T) {
 	} {
 		p := ready("a=llama:256")
 		for _, c.facts.At = range []time.Time{at(time.Second), at(2 * time.Second)} {
-			p.Learn(c.facts.At, "a", "llama", c.facts)
+			p.SetFacts(c.facts.At, "a", "llama", c.facts)
 		}
 		fitting, configured := p.PodSize("llama")
 		if status := p.Models(c.facts.At, nil)[0]; status.Slots != regions.Slots(c.slots) || fitting != status.Slots || configured != regions.Slots(256) {
@@ -68,7 +68,7 @@ func TestStaleQueueDoesNotBlockAPod(t *testing.T) {
 		p, d := ready("a=llama:256"), time.Second
 		for ; d < 5*time.Minute; d += time.Second {
 			if p.Tick(at(d)); d < reportFor {
-				p.Learn(at(d), "a", "llama", regions.Facts{Active: 1, Waiting: 2, At: at(d)})
+				p.SetFacts(at(d), "a", "llama", regions.Facts{Active: 1, Waiting: 2, At: at(d)})
 			}
 		}
 		if room(p, at(d)) == 0 {
@@ -85,7 +85,7 @@ func TestPromptFirstTokensRaiseUnknownSlots(t *testing.T) {
 	p = inferring("a=llama b=llama")
 	for range 20 {
 		l, _ := p.Claim(epoch, regions.Request{Model: "llama", Streams: true, Pods: []regions.PodID{"a"}})
-		l.Began(epoch, time.Second, 0)
+		l.RecordFirstToken(epoch, time.Second, 0)
 	}
 	p.Tick(at(time.Second))
 	wantShow(t, p, "a/llama ready 20/40; b/llama ready 0/40") // a busy pod must not seem larger
@@ -138,7 +138,7 @@ func TestLateFirstTokensOverruleGaugesThatClaimRoom(t *testing.T) {
 			openStream(t, p, epoch)
 		}
 		for d := time.Second; d <= c.lasts; d += time.Second {
-			p.Learn(at(d), "a", "llama", regions.Facts{Active: 40 + c.late - c.reported, Waiting: c.reported, Generated: int64(d), At: at(d)})
+			p.SetFacts(at(d), "a", "llama", regions.Facts{Active: 40 + c.late - c.reported, Waiting: c.reported, Generated: int64(d), At: at(d)})
 			p.Tick(at(d))
 		}
 		if p.Models(at(c.lasts), nil)[0].Slots != regions.Slots(c.slots) {
@@ -156,10 +156,10 @@ func TestHiddenBacklogProvesNoSize(t *testing.T) {
 		queue = append(queue, openStream(t, p, epoch))
 	}
 	for _, l := range queue[:30] {
-		l.Began(epoch, 3*time.Second, 1000)
+		l.RecordFirstToken(epoch, 3*time.Second, 1000)
 	}
 	for d := time.Second; d <= 4*time.Second; d += time.Second {
-		p.Learn(at(d), "a", "llama", regions.Facts{Active: 80, Generated: int64(d), At: at(d)})
+		p.SetFacts(at(d), "a", "llama", regions.Facts{Active: 80, Generated: int64(d), At: at(d)})
 		p.Tick(at(d))
 	}
 	wantShow(t, p, "a/llama ready 80/70")
@@ -169,7 +169,7 @@ func TestHiddenBacklogProvesNoSize(t *testing.T) {
 func TestBurstIsSpread(t *testing.T) {
 	p := ready("a=llama:64 b=llama:64 c=llama:64")
 	for id, n := range map[regions.PodID]int{"a": 20, "b": 30, "c": 30} {
-		p.Learn(epoch, id, "llama", regions.Facts{Active: n, At: epoch})
+		p.SetFacts(epoch, id, "llama", regions.Facts{Active: n, At: epoch})
 	}
 	seen := map[regions.PodID]bool{}
 	for range 3 {
@@ -190,7 +190,7 @@ func TestCacheAware(t *testing.T) {
 		p, homes := cacheAware(), map[regions.PodID]int{}
 		for id := range uint64(12) {
 			first := openStream(t, p, epoch, 1, 100+id, 200+id, 300+id, 400+id, 500+id)
-			first.Began(epoch, time.Second, 1000)
+			first.RecordFirstToken(epoch, time.Second, 1000)
 			homes[first.Pod().ID]++
 			if next := runStreams(t, p, 1, 1, 100+id, 200+id, 300+id, 400+id, 500+id, 600+id); next[first.Pod().ID] != 1 {
 				t.Errorf("conversation %d moved from %s to %v", id, first.Pod().ID, next)
@@ -223,11 +223,11 @@ func TestBurstBetweenStepsDoesNotHideTheBatchSize(t *testing.T) {
 	p := inferring("a=llama")
 	first := claim(t, p, "llama")
 	for range 39 {
-		first.Beside(epoch, regions.Request{Model: "llama"})
+		first.ClaimSamePod(epoch, regions.Request{Model: "llama"})
 	}
 	for i, waiting := range []int{0, 32, 32, 32, 0} {
 		now := at(time.Duration(1+i) * time.Second)
-		p.Learn(now, "a", "llama", regions.Facts{Active: 8, Waiting: waiting, At: now})
+		p.SetFacts(now, "a", "llama", regions.Facts{Active: 8, Waiting: waiting, At: now})
 	}
 	wantShow(t, p, "a/llama ready 40/8")
 }
@@ -237,7 +237,7 @@ func TestPodKeepsAShortQueueWhileItsLimitDips(t *testing.T) {
 		p := inferring("a=llama")
 		for i, active := range []int{97, running + 1, running} {
 			now := at(time.Duration(1+i) * time.Second)
-			p.Learn(now, "a", "llama", regions.Facts{Active: active, Waiting: min(2, 2*i), KV: 600, At: now})
+			p.SetFacts(now, "a", "llama", regions.Facts{Active: active, Waiting: min(2, 2*i), KV: 600, At: now})
 		}
 		if got := room(p, at(3*time.Second)); got != want {
 			t.Errorf("with %d of 97 running, there is room for %d behind 2, want %d", running, got, want)
@@ -281,7 +281,7 @@ func TestPassingAQueueProvesNoSize(t *testing.T) {
 func TestQueueWithAPolicyStaysInTriton(t *testing.T) {
 	for pods, want := range map[string]int{"a=llama": 100, "a=llama:4": 4} {
 		p := inferring(pods)
-		p.Learn(epoch, "a", "llama", regions.Facts{Active: -1, Batch: 1, OwnQueue: true, At: epoch})
+		p.SetFacts(epoch, "a", "llama", regions.Facts{Active: -1, Batch: 1, OwnQueue: true, At: epoch})
 		for range 100 {
 			p.Claim(epoch, regions.Request{Model: "llama"})
 		}

@@ -80,7 +80,7 @@ func TestColdCacheIsNotSlow(t *testing.T) {
 				ttft = time.Second
 			}
 			l := r.start(regions.Request{Streams: true, PromptBytes: 40_000, Blocks: h.Blocks()})
-			l.Began(r.now, ttft, 40_000)
+			l.RecordFirstToken(r.now, ttft, 40_000)
 			l.Done(r.now, regions.Outcome{End: regions.EndServed})
 			r.wait(250 * time.Millisecond)
 		}
@@ -155,7 +155,7 @@ func TestDelayOfConcurrentStreamsCounts(t *testing.T) {
 				if i > 3 {
 					r.wait(250 * time.Millisecond) // so that the later streams are the ones sampled
 				}
-				l.Began(r.now, delay+time.Duration(i+1)*usualTTFT, 4000)
+				l.RecordFirstToken(r.now, delay+time.Duration(i+1)*usualTTFT, 4000)
 				l.Done(r.now, regions.Outcome{End: regions.EndServed, Took: time.Second, Parts: true})
 			}
 		}
@@ -180,7 +180,7 @@ func TestShortPromptsThatStartTogetherAreNoFasterPod(t *testing.T) {
 			group = append(group, r.start(regions.Request{Streams: true, PromptBytes: 4000}))
 		}
 		for _, l := range slices.Backward(group) { // so that the last stream is the one sampled
-			l.Began(r.now, usualTTFT, 4000)
+			l.RecordFirstToken(r.now, usualTTFT, 4000)
 			l.Done(r.now, regions.Outcome{End: regions.EndServed, Took: time.Second, Parts: true})
 		}
 		r.wait(250 * time.Millisecond)
@@ -208,7 +208,7 @@ func TestSpeedResistsTwoSenders(t *testing.T) {
 		r := newRegion(t, "a=llama:8")
 		serve := func(key string, bytes int, ttft time.Duration) {
 			l := r.start(regions.Request{Key: key, Streams: true, PromptBytes: bytes})
-			l.Began(r.now, ttft, bytes)
+			l.RecordFirstToken(r.now, ttft, bytes)
 			l.Done(r.now, regions.Outcome{End: regions.EndServed})
 		}
 		for i := range 20 {

@@ -155,7 +155,8 @@ func (l *Lease) Progress() *Progress {
 	return &l.backend.stall.progress
 }
 
-// Mark records that the pod has sent output. It takes no lock, so it may be called for every token. It does nothing if p is nil.
+// Mark records that the pod has sent output. It takes no lock, so it may be called for every token. It does nothing if p is
+// nil.
 func (p *Progress) Mark() {
 	if p != nil && !p.marked.Load() {
 		p.marked.Store(true)
@@ -395,9 +396,9 @@ func (p *Pool) Stalls() []Stall {
 	return out
 }
 
-// Working reports whether any pod has begun a response for the named model in the last few seconds. If none has, a request
-// that stalled on one pod is likely to stall on the next.
-func (p *Pool) Working(now time.Time, name regions.ModelName) bool {
+// RespondedRecently reports whether any pod has begun a response for the named model in the last few seconds. If none has, a
+// request that stalled on one pod is likely to stall on the next.
+func (p *Pool) RespondedRecently(now time.Time, name regions.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]

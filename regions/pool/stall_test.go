@@ -45,7 +45,7 @@ func TestStallDetection(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRegion(t, "a=llama:3")
 			first := r.start(stream)
-			first.Began(r.now, 100*time.Millisecond, 1000)
+			first.RecordFirstToken(r.now, 100*time.Millisecond, 1000)
 			first.Done(r.now, regions.Outcome{End: regions.EndServed, TTFT: 100 * time.Millisecond, Took: 5 * time.Second, Parts: true})
 			r.wait(time.Second)
 			r.canariesGet(c.canary)
@@ -118,7 +118,7 @@ func TestQuietRegionStallsAsAWhole(t *testing.T) {
 	}
 	r.start(regions.Request{Streams: true})
 	for _, wait := range []time.Duration{8 * time.Second, 5 * time.Minute} {
-		if r.wait(wait); r.status().Failing != evict.SilentShare || !r.pool.Diverts(r.now, "llama") {
+		if r.wait(wait); r.status().Failing != evict.SilentShare || !r.pool.ShouldDivert(r.now, "llama") {
 			t.Fatalf("two silent pods: failing is %d", r.status().Failing)
 		}
 	}
@@ -141,11 +141,11 @@ func TestCanaryErrorsEndAStallOnlyIfTheyLast(t *testing.T) {
 		stuck.Done(r.now, regions.Outcome{End: regions.EndFailed})
 		r.canariesGet(sight)
 		r.wait(20 * time.Second)
-		if got := r.pool.Diverts(r.now, "llama"); got != staysOut {
+		if got := r.pool.ShouldDivert(r.now, "llama"); got != staysOut {
 			t.Errorf("after 20 s of %v: diverts is %t, want %t", sight, got, staysOut)
 		}
 		r.wait(20 * time.Second)
-		if r.pool.Diverts(r.now, "llama") {
+		if r.pool.ShouldDivert(r.now, "llama") {
 			t.Errorf("after 40 s of %v: requests are still diverted", sight)
 		}
 	}
@@ -163,7 +163,7 @@ func TestIdleEngineIsCheckedWhenAnotherStalls(t *testing.T) {
 			return sight
 		}
 		r.start(regions.Request{Streams: true, Pods: []regions.PodID{"a"}})
-		r.pool.Learn(r.now, "b", "llama", regions.Facts{At: r.now})
+		r.pool.SetFacts(r.now, "b", "llama", regions.Facts{At: r.now})
 		r.wait(14 * time.Second)
 		if got := r.status().Failing; got != want {
 			t.Errorf("%v on the idle pod: failing is %d, want %d", sight, got, want)
@@ -186,7 +186,7 @@ func TestEngineCounterShowsProgress(t *testing.T) {
 		generated := int64(100)
 		took := r.timeToStall(time.Minute, func() {
 			generated += step
-			r.pool.Learn(r.now, "a", "llama", regions.Facts{Active: 4, Waiting: 2, Generated: generated, At: r.now})
+			r.pool.SetFacts(r.now, "a", "llama", regions.Facts{Active: 4, Waiting: 2, Generated: generated, At: r.now})
 		})
 		if took < time.Minute != stalls {
 			t.Errorf("with %d tokens a second, the wait for a stall ended after %s", step, took)
@@ -212,7 +212,7 @@ func TestPodOfUnknownSizeMayBeFull(t *testing.T) {
 		for _, l := range slices.Backward(earlier) {
 			l.Done(r.now, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: time.Second})
 		}
-		r.pool.Learn(r.now, "a", "llama", regions.Facts{Active: -1, Waiting: -1, Generated: c.generated, At: r.now})
+		r.pool.SetFacts(r.now, "a", "llama", regions.Facts{Active: -1, Waiting: -1, Generated: c.generated, At: r.now})
 		r.wait(time.Second)
 		r.canariesGet(regions.SawTimeout)
 		r.start(regions.Request{})
@@ -240,11 +240,11 @@ func TestOnlyAStillCounterWithoutPromptsProvesAStall(t *testing.T) {
 		r := newRegion(t, "a=llama:4")
 		r.canariesGet(regions.SawTimeout)
 		stream := r.start(regions.Request{Streams: true})
-		if stream.Began(r.now, time.Second, 10); c.unread {
+		if stream.RecordFirstToken(r.now, time.Second, 10); c.unread {
 			r.start(regions.Request{})
 		}
 		for range 40 {
-			r.pool.Learn(r.now, "a", "llama", regions.Facts{Active: c.active, Open: c.open, Generated: c.generated, At: r.now})
+			r.pool.SetFacts(r.now, "a", "llama", regions.Facts{Active: c.active, Open: c.open, Generated: c.generated, At: r.now})
 			r.wait(time.Second)
 		}
 		failing := r.status().Failing == regions.Whole
@@ -264,7 +264,7 @@ func TestFullEngineIsCheckedOnlyIfTheModelIsSilent(t *testing.T) {
 		}
 		r.start(regions.Request{Streams: true, Pods: []regions.PodID{"a"}})
 		for range 30 {
-			r.pool.Learn(r.now, "b", "llama", regions.Facts{At: r.now, Active: 2})
+			r.pool.SetFacts(r.now, "b", "llama", regions.Facts{At: r.now, Active: 2})
 			if isSilent {
 				r.pool.SuspectStall(r.now, "llama")
 			}
@@ -317,7 +317,7 @@ func TestLimitAfterAStall(t *testing.T) {
 		report := func(version uint32, active, waiting int) {
 			for range 3 {
 				r.wait(time.Second)
-				r.pool.Learn(r.now, "a", "llama", regions.Facts{At: r.now, Active: active, Waiting: waiting, Fingerprint: regions.Fingerprint{Version: version}})
+				r.pool.SetFacts(r.now, "a", "llama", regions.Facts{At: r.now, Active: active, Waiting: waiting, Fingerprint: regions.Fingerprint{Version: version}})
 			}
 		}
 		report(1, 40, 24)

@@ -30,7 +30,7 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 		status.Crashed = m.hasCrashed(now, status.Pods)
 		status.Curve = m.speed.published
 		status.UsualTTFT = m.speed.usualTTFT()
-		if r := p.reserves.byModel[m.name]; p.Yields(regions.ClassLow) {
+		if r := p.reserves.byModel[m.name]; p.UsesSpareCapacity(regions.ClassLow) {
 			status.LowInFlight = uint32(r.lowInFlight)
 			status.Reserves = now.Before(r.until)
 		} else {
@@ -162,15 +162,15 @@ type PodInfo struct {
 	Ranks    int    // data-parallel ranks among which the agent chooses; 0 if the pod has none or picks its own
 }
 
-// Lists reports whether the pool knows a model, regardless of pod health.
-func (p *Pool) Lists(name regions.ModelName) bool {
+// HasModel reports whether the pool knows a model, regardless of pod health.
+func (p *Pool) HasModel(name regions.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.models[name] != nil
 }
 
-// Takes reports whether any pod takes requests for a model, busy or not.
-func (p *Pool) Takes(name regions.ModelName) bool {
+// HasPodInRotation reports whether any pod takes requests for a model, busy or not.
+func (p *Pool) HasPodInRotation(name regions.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
@@ -234,8 +234,8 @@ func compareBackends(a, b regions.PodID, m, n regions.ModelName) int {
 	return cmp.Or(cmp.Compare(a, b), cmp.Compare(m, n))
 }
 
-// Subset returns the status that the named model would have if it had only the given pods.
-func (p *Pool) Subset(name regions.ModelName, pods []regions.PodID) regions.ModelStatus {
+// SubsetStatus returns the status that the named model would have if it had only the given pods.
+func (p *Pool) SubsetStatus(name regions.ModelName, pods []regions.PodID) regions.ModelStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	part := model{name: name}

@@ -38,11 +38,11 @@ func TestLoad(t *testing.T) {
 	}
 	var leases []*pool.Lease
 	for range 4 {
-		p.Arrive("llama")
+		p.CountArrival("llama")
 		leases = append(leases, claim(t, p, "llama"))
 	}
-	p.Arrive("llama")
-	p.Arrive("no pod has it")
+	p.CountArrival("llama")
+	p.CountArrival("no pod has it")
 	if _, refusal := p.Claim(epoch, regions.Request{Model: "llama"}); refusal != pool.Full {
 		t.Fatalf("a fifth on four slots: %v", refusal)
 	}

@@ -88,17 +88,17 @@ func (l *Lease) awaitFirstToken(now time.Time, uncached int) {
 	b.streams.starting = append(b.streams.starting, l)
 }
 
-// Began records that the first byte of a streamed response arrived, ttft after the claim. Without
+// RecordFirstToken records that the first byte of a streamed response arrived, ttft after the claim. Without
 // this call, the pool would notice a slow pod only at [Lease.Done], which is late for long streams.
 // Call it at most once, before Done. prompt is the request's size in bytes, as in
 // [regions.Outcome].
-func (l *Lease) Began(now time.Time, ttft time.Duration, prompt int) {
+func (l *Lease) RecordFirstToken(now time.Time, ttft time.Duration, prompt int) {
 	p := l.pool
 	b := l.backend
 	p.mu.Lock()
 	first := !l.state.began && !l.state.done && !l.slot.none && ttft > 0
 	if first {
-		l.recordFirstToken(now, ttft)
+		l.startStream(now, ttft)
 		l.recordStreamLatency(now, regions.MicrosOf(ttft), prompt)
 	}
 	p.mu.Unlock()
@@ -107,9 +107,9 @@ func (l *Lease) Began(now time.Time, ttft time.Duration, prompt int) {
 	}
 }
 
-// recordFirstToken adds a stream's time to first token to the model's mean. It also tells the estimator that the pod can
+// startStream adds a stream's time to first token to the model's mean. It also tells the estimator that the pod can
 // run as many streams at once as it runs now.
-func (l *Lease) recordFirstToken(now time.Time, ttft time.Duration) {
+func (l *Lease) startStream(now time.Time, ttft time.Duration) {
 	b := l.backend
 	m := l.backend.model
 	o := &l.pool.options

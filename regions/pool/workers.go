@@ -18,7 +18,8 @@ type workers struct {
 	frontends, index int
 }
 
-// share returns this frontend's part of total. The parts of all the frontends add up to total. If w is nil, share returns total.
+// share returns this frontend's part of total. The parts of all the frontends add up to total. If w is nil, share returns
+// total.
 func (w *workers) share(total int) int {
 	if w == nil {
 		return total

@@ -78,7 +78,7 @@ func TestSharedLoadIsDivided(t *testing.T) {
 		p.SetWorkers(id, workers)
 	}
 	for _, id := range []regions.PodID{"a", "b"} {
-		p.Learn(epoch, id, "llama", regions.Facts{Active: 8, At: epoch})
+		p.SetFacts(epoch, id, "llama", regions.Facts{Active: 8, At: epoch})
 	}
 	claim(t, p, "llama")
 	claim(t, p, "llama")

@@ -64,7 +64,7 @@ func TestCopyDoesNotContinueOnOtherWeights(t *testing.T) {
 		g := newSilentRig(t, silence{midStream, time.Minute, false}, silence{})
 		other := loaded
 		other.ConfigHash++
-		time.AfterFunc(time.Second, func() { g.pool.Learn(time.Now(), "b", llama, regions.Facts{Fingerprint: other}) })
+		time.AfterFunc(time.Second, func() { g.pool.SetFacts(time.Now(), "b", llama, regions.Facts{Fingerprint: other}) })
 		if text, _, _ := g.run(streamChat); !isWholeChat(text) || g.starts != "a" {
 			t.Errorf("started on the pods %q, and got %s", g.starts, text)
 		}

@@ -131,7 +131,7 @@ func (g *silentRig) superviseUntil(done <-chan struct{}) {
 		}
 		now := time.Now()
 		if g.counter != nil {
-			g.pool.Learn(now, "a", llama, regions.Facts{Fingerprint: loaded, Active: -1, Waiting: -1, Generated: g.counter(), At: now})
+			g.pool.SetFacts(now, "a", llama, regions.Facts{Fingerprint: loaded, Active: -1, Waiting: -1, Generated: g.counter(), At: now})
 		}
 		for _, c := range g.pool.Canaries(now) {
 			g.pool.CanaryDone(now, c, regions.SawTimeout)
@@ -232,7 +232,7 @@ func TestPromptThatStopsOtherStreamsIsNotCopiedAtOnce(t *testing.T) {
 		virtualtime.Test(t, func(t *testing.T) {
 			g := newSilentRig(t, silence{1, forever, false}, silence{})
 			stream, _ := g.pool.Claim(time.Now(), regions.Request{Model: llama, Frontend: regions.OpenAI, Streams: true})
-			stream.Began(time.Now(), time.Millisecond, 10)
+			stream.RecordFirstToken(time.Now(), time.Millisecond, 10)
 			g.pool.Canaries(time.Now().Add(pool.TickEvery))
 			<-time.After(sentAfter)
 			g.pool.SetSuspect("b", llama, true)
@@ -281,7 +281,7 @@ func TestConversationFollowsItsCopy(t *testing.T) {
 		g.change = func(r *regions.Request) { r.Prefix = next.Prefix }
 		g.failProbes("a")
 		g.run(streamChat)
-		if g.pool.Caches(time.Now(), next).Cached == 0 {
+		if g.pool.CachedPrefix(time.Now(), next).Cached == 0 {
 			t.Errorf("the pods %q got the prompt, but it does not count as cached on b", g.starts)
 		}
 	})

@@ -96,7 +96,7 @@ func (a *attempt) hasQueueToJoin(now time.Time) bool {
 	resumes := a.mobility() == evict.Resumable
 	req := a.elsewhere(resumes)
 	if p.opts.Pool.HasAlternative(req, a.place.PodID()) {
-		return p.opts.Pool.Working(now, req.Model)
+		return p.opts.Pool.RespondedRecently(now, req.Model)
 	}
 	return req.From != "" && p.places.CanMove(now, req, pool.Stall{}, resumes && a.x.copyOf == nil)
 }

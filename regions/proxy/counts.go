@@ -57,7 +57,7 @@ func (c *requestCounts) forget(isRemoved func(regions.ModelName) bool) {
 
 // countArrival counts a new request for a model, and reports whether that model is known.
 func (x *exchange) countArrival(model regions.ModelName) bool {
-	isKnown := x.proxy.opts.Pool.Arrive(model)
+	isKnown := x.proxy.opts.Pool.CountArrival(model)
 	if isKnown && x.req.From != "" {
 		x.proxy.metrics.counts.spilledIn.add(model)
 	}

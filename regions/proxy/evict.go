@@ -87,7 +87,7 @@ func (a *attempt) review(now time.Time) {
 	r.Credit = a.x.proxy.copies.Credit(now, a.x.req.Model)
 	if a.place.Pod != nil && at.Health != evict.Working {
 		streams := a.x.stream != nil && r.EveryToken
-		r.Usual = a.place.Pod.Usual(now, a.terms.size, streams)
+		r.Usual = a.place.Pod.UsualWait(now, a.terms.size, streams)
 	}
 	if at.Health == evict.Frozen {
 		r.Elsewhere = a.hasDestination(now, r.Mobility == evict.Resumable, true)
@@ -133,7 +133,7 @@ func (a *attempt) moveInDoubt(now time.Time, at evict.Destination, r evict.Reque
 		model := a.x.req.Model
 		lease := a.place.Pod
 		time.AfterFunc(evict.LongSilence, func() {
-			if lease.Condition(p.opts.Now()).Health == evict.Working && !lease.Lost() {
+			if lease.Condition(p.opts.Now()).Health == evict.Working && !lease.PodWentDown() {
 				p.copies.Waste(model, r.Silence)
 			}
 		})
@@ -240,7 +240,7 @@ func holdCauses(running map[*attempt]struct{}) {
 	if len(attempts) == 0 {
 		return
 	}
-	if answered, paused := attempts[0].place.Pod.LastAnswered(); paused {
+	if answered, paused := attempts[0].place.Pod.LastPassedCheck(); paused {
 		for i, hold := range vigil.Holds(requests, answered) {
 			attempts[i].hold.Store(int64(hold))
 		}

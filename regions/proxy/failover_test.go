@@ -26,7 +26,7 @@ type announcedSpiller struct {
 }
 
 func (s announcedSpiller) HealthOf(regions.ID, regions.ModelName) evict.Health {
-	if s.target != nil && !s.target.Takes(llama) {
+	if s.target != nil && !s.target.HasPodInRotation(llama) {
 		return evict.Unanswering
 	}
 	return evict.Working
@@ -117,7 +117,7 @@ func failModel(t *testing.T, p *pool.Pool) {
 		now := time.Now().Add(time.Duration(i) * time.Millisecond)
 		lease, _ := p.Claim(now, regions.Request{Model: llama})
 		lease.Done(now, regions.Outcome{End: regions.EndFailed})
-		lease.Report(now, &regions.Request{Key: fmt.Sprint(i)}, pool.FailedHere)
+		lease.RecordResult(now, &regions.Request{Key: fmt.Sprint(i)}, pool.FailedHere)
 	}
 	if got := p.Models(time.Now(), nil)[0].Failing; got != regions.Whole {
 		t.Fatalf("failing is %d", got)

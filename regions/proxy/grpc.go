@@ -121,7 +121,7 @@ func (a *attempt) callTrailer(lost error) http.Header {
 // slots returns the functions that claim and release a slot for each additional
 // concurrent request on a gRPC stream.
 func (a *podAttempt) slots() answer.Slots {
-	return answer.Slots{Take: func() bool { return a.place.Pod.More(a.x.proxy.opts.Now()) }, Give: a.place.Pod.Less}
+	return answer.Slots{Take: func() bool { return a.place.Pod.AddSlot(a.x.proxy.opts.Now()) }, Give: a.place.Pod.ReleaseSlot}
 }
 
 // halfCloseTimeout is how long a pod may take to end a stream with no outstanding requests. A healthy

@@ -100,7 +100,7 @@ func (l *streamLoad) begin(ctx context.Context, r tally.Request) (func(tally.Res
 	}
 	now := x.proxy.opts.Now()
 	if lease == nil {
-		lease = l.a.place.Pod.Beside(now, l.request)
+		lease = l.a.place.Pod.ClaimSamePod(now, l.request)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -155,7 +155,7 @@ func (l *streamLoad) follow(lease *pool.Lease, sent time.Time, request tally.Req
 	outcome := regions.Outcome{End: regions.EndServed, SawBytes: true, Prompt: request.Size}
 	served := func(time.Time) {}
 	if l.movable() {
-		served = lease.Time(l.a.x.proxy.opts.Now())
+		served = lease.TimeRequest(l.a.x.proxy.opts.Now())
 	}
 	return func(r tally.Response) {
 		lease.Progress().Mark() // also for a response that the client does not get

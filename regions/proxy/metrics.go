@@ -154,7 +154,7 @@ func (x *exchange) countEnd() {
 		x.end = regions.EndClientGone
 	}
 	m := x.proxy.metrics
-	if !x.known && !x.proxy.opts.Pool.Lists(x.req.Model) {
+	if !x.known && !x.proxy.opts.Pool.HasModel(x.req.Model) {
 		m.requests.WithLabelValues(otherModel, x.end.String()).Inc()
 		return
 	}

@@ -76,7 +76,7 @@ func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc, tune ...func(*p
 
 func (g *virtualRig) admit(pod regions.PodID) {
 	g.pool.SetState(time.Now(), pod, llama, regions.PodReady)
-	g.pool.Learn(time.Now(), pod, llama, regions.Facts{Fingerprint: loaded})
+	g.pool.SetFacts(time.Now(), pod, llama, regions.Facts{Fingerprint: loaded})
 }
 
 // stream returns the response to a streamed chat, and how long it took.

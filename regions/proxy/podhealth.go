@@ -56,7 +56,7 @@ func (a *podAttempt) observe(s regions.Sight, took time.Duration) {
 // podIsDead reports whether the attempt's pod is down.
 func (a *podAttempt) podIsDead() bool {
 	a.checkHealth()
-	return a.place.Pod.Lost()
+	return a.place.Pod.PodWentDown()
 }
 
 // podIsPaused reports whether the attempt's pod may yet go on with its requests.
@@ -104,10 +104,10 @@ func (x *exchange) check(lease *pool.Lease) bool {
 
 // isDead reports whether a lease's pod is down. It waits for a health check unless the pod is known to be down.
 func (x *exchange) isDead(lease *pool.Lease) bool {
-	if !lease.Lost() {
+	if !lease.PodWentDown() {
 		x.check(lease)
 	}
-	return lease.Lost()
+	return lease.PodWentDown()
 }
 
 // responds reports whether a lease's pod ends a health check in time, and has passed it or delivers output.

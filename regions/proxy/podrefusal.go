@@ -96,7 +96,7 @@ func (a *podAttempt) refusal(res *http.Response) retry.Cause {
 		return retry.Busy
 	case isBusy(text):
 		return retry.QueueFull
-	case a.status == http.StatusServiceUnavailable && a.rerun() < retry.IfRefused && a.place.Pod.Alone(x.proxy.opts.Now()):
+	case a.status == http.StatusServiceUnavailable && a.rerun() < retry.IfRefused && a.place.Pod.IsOnlyRequest(x.proxy.opts.Now()):
 		// An idle pod has cost a client its request, and would go on doing so if that did not count against it.
 		return retry.Final
 	default:

@@ -57,7 +57,7 @@ func TestWaitInsideAPodIsNotBilled(t *testing.T) {
 				}
 				<-time.After(c.firstLeavesEarly)
 			}
-			g.pool.Learn(time.Now(), "a", llama, regions.Facts{At: time.Now(), Active: c.active, Waiting: c.waiting})
+			g.pool.SetFacts(time.Now(), "a", llama, regions.Facts{At: time.Now(), Active: c.active, Waiting: c.waiting})
 			_ = second.Close()
 			g.want(usage.Abandoned, c.want)
 		})

@@ -25,7 +25,7 @@ func (a *podAttempt) refusesRank(res *http.Response) bool {
 		return false
 	}
 	text, _ := peekError(res) // a part is enough
-	mayRejectHeader := status < http.StatusInternalServerError && !a.place.Pod.RanksWork()
+	mayRejectHeader := status < http.StatusInternalServerError && !a.place.Pod.PodAcceptsRanks()
 	if !mayRejectHeader && !engine.RefusesRank(status, string(text)) {
 		return false
 	}
@@ -38,9 +38,9 @@ func (a *podAttempt) confirmRank() {
 	x := a.x
 	switch {
 	case a.namesRank:
-		a.place.Pod.JudgeRank(a.begun, true)
+		a.place.Pod.RecordRankAccepted(a.begun, true)
 	case x.refusedRank != nil:
-		x.refusedRank.JudgeRank(a.begun, false)
+		x.refusedRank.RecordRankAccepted(a.begun, false)
 		x.proxy.log.Warn("the pod refuses the header that names a rank, so it chooses its own ranks and fewer prompts may be cached",
 			"header", engine.RankHeader, "model", x.req.Model, "pod", x.refusedRank.Pod().ID)
 		x.refusedRank = nil

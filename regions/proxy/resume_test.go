@@ -39,7 +39,7 @@ func withResume(tb testing.TB) func(*proxy.Options) {
 // setFingerprints tells the rig's pool the fingerprints of its pods.
 func (g *rig) setFingerprints(pods int) {
 	for i := range pods {
-		g.pool.Learn(time.Now(), regions.PodID(rune('a'+i)), llama, regions.Facts{Fingerprint: loaded})
+		g.pool.SetFacts(time.Now(), regions.PodID(rune('a'+i)), llama, regions.Facts{Fingerprint: loaded})
 	}
 }
 

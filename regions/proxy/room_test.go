@@ -22,7 +22,7 @@ func longPrompt(letter string) regions.Request {
 
 func TestLongPromptWaitsForRoomAndDelaysNoOther(t *testing.T) {
 	g := newRig(t, nil, startPod(t, echo("a")))
-	g.pool.Learn(time.Now(), "a", llama, regions.Facts{CacheTokens: 150_000, Active: -1, Waiting: -1, At: time.Now()})
+	g.pool.SetFacts(time.Now(), "a", llama, regions.Facts{CacheTokens: 150_000, Active: -1, Waiting: -1, At: time.Now()})
 	running, _ := g.pool.Claim(time.Now(), longPrompt("a"))
 	send := func(ctx context.Context, req regions.Request) <-chan int {
 		status := make(chan int, 1)

@@ -143,5 +143,5 @@ func (a *peerAttempt) lastPeerLacksPort() bool {
 	req := x.req
 	req.Not = append(slices.Clip(req.Not), a.region)
 	rest := x.search.Fork(&req)
-	return !rest.CanSpill(x.proxy.opts.Now()) && !x.proxy.opts.Pool.Takes(req.Model)
+	return !rest.CanSpill(x.proxy.opts.Now()) && !x.proxy.opts.Pool.HasPodInRotation(req.Model)
 }

@@ -154,7 +154,7 @@ func (a *podAttempt) began() {
 	a.confirmRank()
 	a.recordWait()
 	if a.streamed {
-		a.place.Pod.Began(a.x.proxy.opts.Now(), a.ttft(), a.x.prompt)
+		a.place.Pod.RecordFirstToken(a.x.proxy.opts.Now(), a.ttft(), a.x.prompt)
 	}
 }
 

@@ -23,7 +23,7 @@ const (
 
 // CountUnmet counts a request in [Proxy.Refused] if its model, which must be known, has no pod here.
 func (p *Proxy) CountUnmet(model regions.ModelName) {
-	if !p.opts.Pool.Takes(model) {
+	if !p.opts.Pool.HasPodInRotation(model) {
 		p.admission.CountRefused(model)
 	}
 }

@@ -210,7 +210,7 @@ func (a *agent) status(now time.Time) *regions.Status {
 		a.facts = scale.NewFacts(now, true, models, scale.Traffic{
 			Refused: a.queues.Refused(now), SpilledIn: a.guests.Counts(), SpilledOut: a.spill.Out(), Diverted: a.spill.Diverted(now),
 			FailoverContexts: a.spill.FailoverContexts,
-			Failover:         a.spill.Failover(now), PodSize: a.pool.PodSize, ContextPods: a.pool.ContextPods, Previous: a.facts,
+			Failover:         a.spill.Failover(now), PodSize: a.pool.PodSize, ContextPods: a.pool.ConversationPods, Previous: a.facts,
 		})
 	}
 	if a.region.slotFactor != 1 {

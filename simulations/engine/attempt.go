@@ -78,7 +78,7 @@ const errorLatency = 5 * time.Millisecond
 // a unary response waits until it is complete.
 func (s *exchange) onFirstToken() {
 	if s.work.streams {
-		s.lease.Began(s.now(), s.now().Sub(s.began), s.work.prompt*bytesPerToken)
+		s.lease.RecordFirstToken(s.now(), s.now().Sub(s.began), s.work.prompt*bytesPerToken)
 		s.streaming, s.flowing = true, s.now()
 		s.agent.loadChanged()
 		s.agent.heardFrom(s.pod)
@@ -261,7 +261,7 @@ func (h *spillCaller) first() {
 func (h *spillCaller) ended(how outcome) {
 	h.later(func() {
 		s := h.origin
-		if how == busy && h.remote.turn.over && !s.agent.pool.Takes(s.req.Model) { // the queue's refusal is the client's
+		if how == busy && h.remote.turn.over && !s.agent.pool.HasPodInRotation(s.req.Model) { // the queue's refusal is the client's
 			s.abandon(regions.EndNotStarted)
 			s.reject()
 			return

@@ -138,7 +138,7 @@ func playOnProxy(t *testing.T, s failureSequence) (int, clientResult) {
 	pods.SetPods(now, set)
 	for _, p := range set {
 		pods.SetState(now, p.ID, "llama", regions.PodReady)
-		pods.Learn(now, p.ID, "llama", regions.Facts{Fingerprint: regions.Fingerprint{Version: 1, ConfigHash: 1}})
+		pods.SetFacts(now, p.ID, "llama", regions.Facts{Fingerprint: regions.Fingerprint{Version: 1, ConfigHash: 1}})
 	}
 	profile, err := resume.NewProfile("vllm")
 	if err != nil {

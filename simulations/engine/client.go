@@ -277,7 +277,7 @@ func (q *request) arrive() {
 	if q.w.native() { // the models of other products have no priorities
 		class = q.load.class
 	}
-	if !a.pool.Yields(class) {
+	if !a.pool.UsesSpareCapacity(class) {
 		a.clients.Arrived(q.w.clock.Time(), who.Unit.Addr(), q.model, q.w.net.Shortest(int(q.client.cell), q.region))
 	}
 	s := a.enter(regions.Request{

@@ -79,7 +79,7 @@ func (s *exchange) describe(p *pod, silence time.Duration) evict.Request {
 	r.Copies, r.SinceCopy = past.count, s.now().Sub(past.latest)
 	r.Credit = s.agent.copies.Credit(s.now(), s.req.Model)
 	if s.lease != nil {
-		r.Usual = s.lease.Usual(s.now(), s.work.prompt*bytesPerToken, s.work.streams && r.EveryToken)
+		r.Usual = s.lease.UsualWait(s.now(), s.work.prompt*bytesPerToken, s.work.streams && r.EveryToken)
 	}
 	switch from, spilled := s.caller.(*spillCaller); {
 	case s.isCopy():
@@ -116,7 +116,7 @@ func (s *exchange) review(at evict.Destination, r evict.Request) {
 	case why == evict.CopyHangs && !s.isCopy():
 		s.demandsCopy = true
 	case why == evict.CopyHangs:
-		if s.agent.pool.Working(s.now(), s.req.Model) || s.search.CanSpill(s.now()) || s.req.From != "" {
+		if s.agent.pool.RespondedRecently(s.now(), s.req.Model) || s.search.CanSpill(s.now()) || s.req.From != "" {
 			s.caller.(copyCaller).origin.detachCopy(false)
 			s.cancel()
 		}
@@ -144,7 +144,7 @@ func (a *agent) holdCauses(p *pod) {
 	if len(unanswered) == 0 {
 		return
 	}
-	if answered, paused := unanswered[0].lease.LastAnswered(); paused {
+	if answered, paused := unanswered[0].lease.LastPassedCheck(); paused {
 		for i, hold := range vigil.Holds(requests, answered) {
 			unanswered[i].hold = hold
 		}

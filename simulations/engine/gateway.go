@@ -166,7 +166,7 @@ func (a *agent) enter(req regions.Request, k work, g caller, turn guestTurn) *ex
 		s.req.MaxWait = turn.maxWait
 		s.search.GrantTurn(s.begun, turn.age)
 	}
-	a.pool.Arrive(req.Model)
+	a.pool.CountArrival(req.Model)
 	s.register(limits.Replays)
 	s.acquire()
 	return s

@@ -130,7 +130,7 @@ func (w *World) Check(from, region int, timeout time.Duration, done func(healthy
 // ready reports whether any running agent has a pod that accepts requests.
 func (r *region) ready() bool {
 	return slices.ContainsFunc(r.agents, func(a *agent) bool {
-		return !a.ended && slices.ContainsFunc(r.spec.Models, func(m simulations.Model) bool { return a.pool.Takes(m.Name) })
+		return !a.ended && slices.ContainsFunc(r.spec.Models, func(m simulations.Model) bool { return a.pool.HasPodInRotation(m.Name) })
 	})
 }
 

@@ -40,7 +40,7 @@ func (a *agent) scrapePod(p *pod) {
 	if running > 0 && !p.halted() {
 		p.counter++
 	}
-	a.pool.Learn(now, p.id, p.model.Name, regions.Facts{
+	a.pool.SetFacts(now, p.id, p.model.Name, regions.Facts{
 		Active: running, Waiting: waiting, KV: regions.Permille(kv * float64(regions.Whole)), Generated: p.counter, At: now,
 		CacheTokens: p.cacheTokens(),
 	})
@@ -74,11 +74,11 @@ func (s *exchange) cacheReport() (prompt, cached int) {
 // sharePrefixes tells the region's other agents which prompt prefixes this agent has sent to which pods, and the changes of
 // its conversations.
 func (a *agent) sharePrefixes(now time.Time) {
-	keys, conversations := a.prefixes.Unshared(), a.pool.ReportContexts(now)
+	keys, conversations := a.prefixes.Unshared(), a.pool.ReportConversations(now)
 	for _, other := range a.region.allAgents() {
 		if other != a && !other.ended {
 			other.prefixes.Merge(now, keys)
-			_ = other.pool.MergeContexts(now, conversations) // the report is well-formed
+			_ = other.pool.MergeConversations(now, conversations) // the report is well-formed
 		}
 	}
 }

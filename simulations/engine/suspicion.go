@@ -29,7 +29,7 @@ func (a *agent) shareSuspicions(models []regions.ModelStatus) {
 		for _, other := range a.region.agents {
 			switch models[i].Failing {
 			case regions.Whole:
-				other.pool.Suspect(models[i].Name)
+				other.pool.SuspectModel(models[i].Name)
 			case evict.SilentShare:
 				other.pool.SuspectStall(a.w.clock.Time(), models[i].Name)
 			}

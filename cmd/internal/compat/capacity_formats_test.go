@@ -133,7 +133,7 @@ func writeProofs() {
 		{"model": "llama", "reported": 0, "proven": 30000}
 	]}`))
 	fingerprint := regions.Fingerprint{Version: 3, ConfigHash: 1<<63 + 7}
-	p.Learn(written, "full", "llama", regions.Facts{Active: -1, Waiting: -1, Fingerprint: fingerprint})
+	p.SetFacts(written, "full", "llama", regions.Facts{Active: -1, Waiting: -1, Fingerprint: fingerprint})
 	writeFile(proofsFile, p.Proofs())
 }
 

@@ -39,5 +39,5 @@ func (s *Search) noLarger(at Place) []regions.PodID {
 	}
 	req := *s.Request
 	req.Tried = s.shunned
-	return at.Pod.NoLarger(&req)
+	return at.Pod.PodsWithTooSmallContext(&req)
 }

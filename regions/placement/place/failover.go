@@ -31,12 +31,12 @@ func (s *Search) mayLeave() bool {
 
 // podsWork reports whether a local pod evidently serves the request's model.
 func (s *Search) podsWork(now time.Time) bool {
-	return s.Places.Basic || s.Places.Pool.Working(now, s.Request.Model)
+	return s.Places.Basic || s.Places.Pool.RespondedRecently(now, s.Request.Model)
 }
 
 // podsFail reports whether none does, and the pool sends the model's requests elsewhere.
 func (s *Search) podsFail(now time.Time) bool {
-	return !s.podsWork(now) && s.Places.Pool.Diverts(now, s.Request.Model)
+	return !s.podsWork(now) && s.Places.Pool.ShouldDivert(now, s.Request.Model)
 }
 
 // lastChance is how long before its deadline a request stops waiting for another region, and tries a failing pod.
@@ -50,7 +50,7 @@ const peerPatience = 5 * time.Second
 // the search should go on with the local pods.
 func (s *Search) divert(now time.Time) (verdict admit.Verdict, decided bool) {
 	emptying := s.Places.Emptying != nil && s.Places.Emptying.Load()
-	if !s.mayLeave() || !s.leaves && !emptying && !s.Places.Pool.Diverts(now, s.Request.Model) {
+	if !s.mayLeave() || !s.leaves && !emptying && !s.Places.Pool.ShouldDivert(now, s.Request.Model) {
 		return admit.Pass, false
 	}
 	working := s.podsWork(now) && !now.Before(s.awaitsPeerUntil)
@@ -111,7 +111,7 @@ func (s *Search) AfterError(now time.Time, failed Place, first bool) (to Place, 
 // awaitPeer makes the request wait for a full region if the model is failing here, since its error is then probably
 // not its own. It reports whether it did.
 func (s *Search) awaitPeer(now time.Time) bool {
-	if s.Expired(now) || !s.CanSpill(now) || !s.Places.Pool.Diverts(now, s.Request.Model) {
+	if s.Expired(now) || !s.CanSpill(now) || !s.Places.Pool.ShouldDivert(now, s.Request.Model) {
 		return false
 	}
 	s.leaves = true
@@ -183,7 +183,7 @@ func (s *Search) Served(now time.Time, at Place) {
 		s.failedOn = nil // a response that was resumed in this region is no failure of the region
 	}
 	if at.Pod != nil && s.failedOn == nil && !s.served {
-		at.Pod.Report(now, s.Request, pool.Served)
+		at.Pod.RecordResult(now, s.Request, pool.Served)
 	}
 	s.served = true
 	s.End(now)
@@ -192,7 +192,7 @@ func (s *Search) Served(now time.Time, at Place) {
 // End records the failure that the request ended with, if any. Call it when the request is over.
 func (s *Search) End(now time.Time) {
 	if s.failedOn != nil {
-		s.failedOn.Report(now, s.Request, s.result)
+		s.failedOn.RecordResult(now, s.Request, s.result)
 		s.failedOn = nil
 	}
 }

@@ -16,8 +16,8 @@ type judgedPods struct {
 	diverts, working bool
 }
 
-func (p judgedPods) Diverts(time.Time, regions.ModelName) bool { return p.diverts }
-func (p judgedPods) Working(time.Time, regions.ModelName) bool { return p.working }
+func (p judgedPods) ShouldDivert(time.Time, regions.ModelName) bool      { return p.diverts }
+func (p judgedPods) RespondedRecently(time.Time, regions.ModelName) bool { return p.working }
 
 // judgedPeers is a Spiller with a given health.
 type judgedPeers struct {

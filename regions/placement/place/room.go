@@ -29,7 +29,7 @@ func (s *Search) announce(now time.Time) bool {
 		req.From = ""
 	}
 	s.announced = cmp.Or(s.announced, now)
-	s.Request.Announced = s.Places.Pool.Announce(now, req)
+	s.Request.Announced = s.Places.Pool.AnnounceTurn(now, req)
 	return s.Request.Announced != 0
 }
 
@@ -68,7 +68,7 @@ func (s *Search) mustLeave(now time.Time) bool {
 	if s.Places.Emptying != nil && s.Places.Emptying.Load() {
 		return true
 	}
-	areOut := s.podsFail(now) || !s.Places.Pool.Takes(s.Request.Model)
+	areOut := s.podsFail(now) || !s.Places.Pool.HasPodInRotation(s.Request.Model)
 	return areOut && s.Places.hasTarget(now, s.Request)
 }
 
@@ -78,7 +78,7 @@ func (s *Search) Conclude(now time.Time) {
 	if s.found.Region != nil {
 		movedTo = s.found.Region.Region()
 	}
-	s.Places.Pool.Conclude(now, s.Request, movedTo)
+	s.Places.Pool.ConcludeTurn(now, s.Request, movedTo)
 	s.Request.Announced = 0
 }
 
@@ -88,7 +88,7 @@ func (s *Search) advice(now time.Time) conversations.Advice {
 	if s.mayChooseRegion() {
 		targets = s.Places.Spill.Rooms(now, req)
 	}
-	return s.Places.Pool.Advise(now, req, targets)
+	return s.Places.Pool.AdviseTurn(now, req, targets)
 }
 
 // avoided returns the regions that the request does not overflow to: those that it excludes, those that overflow to this

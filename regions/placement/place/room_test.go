@@ -22,7 +22,7 @@ func (*roomyElsewhere) Rooms(time.Time, *regions.Request) []conversations.Target
 
 func TestConversationWithoutRoomMovesAndStays(t *testing.T) {
 	pods := podsOf(8, "a")
-	pods.Learn(epoch, "a", llama, regions.Facts{CacheTokens: 150_000, At: epoch})
+	pods.SetFacts(epoch, "a", llama, regions.Facts{CacheTokens: 150_000, At: epoch})
 	peers := &roomyElsewhere{idleEU("eu", "eu")}
 	peers.target.Helps = false
 	places := &place.Places{Pool: pods, Spill: peers, Guests: new(place.Guests)}
@@ -67,7 +67,7 @@ func TestOutageEndsAWaitForRoomOnlyIfARegionCanServe(t *testing.T) {
 	pods := pool.New(o)
 	pods.SetPods(epoch, []regions.Pod{{ID: "a", Models: []regions.PodModel{{Name: llama}}}})
 	pods.SetState(epoch, "a", llama, regions.PodReady)
-	pods.Learn(epoch, "a", llama, regions.Facts{CacheTokens: 150_000, At: epoch})
+	pods.SetFacts(epoch, "a", llama, regions.Facts{CacheTokens: 150_000, At: epoch})
 	pods.Claim(epoch, *longPrompt("a", 0))
 	peers := &elsewhere{knows: []regions.ModelName{llama}}
 	s := &place.Search{Places: &place.Places{Pool: pods, Spill: peers}, Request: longPrompt("b", 0)}

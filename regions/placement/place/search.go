@@ -234,7 +234,9 @@ func (s *Search) Podless() bool {
 }
 
 // hasLocalPods reports whether a pod in rotation here could serve the request.
-func (s *Search) hasLocalPods() bool { return s.Places.Pool.Takes(s.Request.Model) && !s.Futile() }
+func (s *Search) hasLocalPods() bool {
+	return s.Places.Pool.HasPodInRotation(s.Request.Model) && !s.Futile()
+}
 
 // Known reports whether the search has shown that some region has the model.
 func (s *Search) Known() bool { return s.known }

@@ -97,7 +97,7 @@ func (s *Search) describeCaches(now time.Time, req *soonest.Request, home *soone
 	if len(s.Request.Prefix) == 0 {
 		return
 	}
-	local := s.Places.Pool.Caches(now, *s.Request)
+	local := s.Places.Pool.CachedPrefix(now, *s.Request)
 	req.BytesPerSecond = local.BytesPerSecond
 	req.SharedUses = local.SharedUses
 	home.Cached = local.Cached

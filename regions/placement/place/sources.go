@@ -17,27 +17,27 @@ type Pool interface {
 	ClaimSilent(now time.Time, req regions.Request) *pool.Lease
 
 	// Which pods could serve a request.
-	Takes(model regions.ModelName) bool
+	HasPodInRotation(model regions.ModelName) bool
 	Check(req regions.Request) pool.Refusal
 	AllServe(model regions.ModelName, f regions.Frontend) bool
 	Eligible(req regions.Request) []regions.PodID
 
 	// Whether they work.
-	Diverts(now time.Time, model regions.ModelName) bool
-	Working(now time.Time, model regions.ModelName) bool
+	ShouldDivert(now time.Time, model regions.ModelName) bool
+	RespondedRecently(now time.Time, model regions.ModelName) bool
 	SilentPods(model regions.ModelName) []regions.PodID
 	LastBusy(now time.Time, req regions.Request) time.Time
 
 	// What they have cached and have yet to read, and how busy they are.
-	Caches(now time.Time, req regions.Request) prefix.Local
+	CachedPrefix(now time.Time, req regions.Request) prefix.Local
 	Backlog(now time.Time, model regions.ModelName, cached int) time.Duration
 	SlotInterval(model regions.ModelName) time.Duration
 	Occupancy(now time.Time, model regions.ModelName) (requests, pods int, service time.Duration)
 
 	// Whether their caches have room for a conversation.
-	Announce(now time.Time, req regions.Request) uint64
-	Advise(now time.Time, req *regions.Request, targets []conversations.Target) conversations.Advice
-	Conclude(now time.Time, req *regions.Request, movedTo regions.ID)
+	AnnounceTurn(now time.Time, req regions.Request) uint64
+	AdviseTurn(now time.Time, req *regions.Request, targets []conversations.Target) conversations.Advice
+	ConcludeTurn(now time.Time, req *regions.Request, movedTo regions.ID)
 }
 
 // Spiller supplies peer regions, and what is known about them. Package spill implements all but the [Directory].

@@ -48,7 +48,7 @@ func (p *Policy) hearAppeal(now time.Time, r Result, f Facts) time.Duration {
 	}
 	if k.appeal.at == nil {
 		k.appeal.at = r.Dest.Pod
-		r.Dest.Pod.Indict(now)
+		r.Dest.Pod.RecordCrashSuspect(now)
 	}
 	last := second.at
 	if n := len(deaths); n > 0 && deaths[n-1].At.After(last) {

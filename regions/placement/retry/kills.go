@@ -76,7 +76,7 @@ func (k *kills) count() int {
 	n := k.elsewhere
 	for i, f := range k.failures {
 		samePod := func(later podFailure) bool { return later.lease.Pod().ID == f.lease.Pod().ID }
-		diedLater := f.lease.Lost() && !slices.ContainsFunc(k.failures[i+1:], samePod)
+		diedLater := f.lease.PodWentDown() && !slices.ContainsFunc(k.failures[i+1:], samePod)
 		if f.dead || diedLater {
 			n++
 		}

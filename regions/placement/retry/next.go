@@ -103,7 +103,7 @@ func (p *Policy) afterTooLong(r Result, f Facts) Step {
 // afterRefusal decides about a request that a pod had no room for.
 func (p *Policy) afterRefusal(now time.Time, r Result, f Facts) Step {
 	step, pod := Step{Do: Queue}, r.Dest.Pod
-	alone := pod.Alone(now)
+	alone := pod.IsOnlyRequest(now)
 	// An engine may refuse one request for good. That must not keep the pod from serving others, so only a request's
 	// first refusal counts, and its last, after which the queue turns it away.
 	expired := p.Search.Expired(now)
@@ -111,7 +111,7 @@ func (p *Policy) afterRefusal(now time.Time, r Result, f Facts) Step {
 		step.After = askAgainAfter
 	} else {
 		p.refusedBy = append(p.refusedBy, r.Dest.PodID())
-		pod.Full()
+		pod.RecordRefusal()
 	}
 	if f.Rerun < IfRefused {
 		return Step{Do: Deliver}

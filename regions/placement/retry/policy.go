@@ -96,7 +96,7 @@ func (p *Policy) suspectPod(r Result) {
 	unclear := r.Cause == Aborted || r.Cause == Told || r.Cause == Erred
 	if p.suspect == nil && r.At.Local() && unclear {
 		p.suspect = r.Dest.Pod
-		p.suspect.Doubt()
+		p.suspect.MarkSuspect()
 	}
 }
 
@@ -105,7 +105,7 @@ func (p *Policy) suspectPod(r Result) {
 func (p *Policy) Served(now time.Time, at place.Place) {
 	p.Search.Served(now, at)
 	if p.suspect != nil && at.Pod != nil { // another region proves less: its limits, such as context length, may differ
-		p.suspect.Blame(now)
+		p.suspect.RecordFailure(now)
 	}
 	if p.doubting {
 		p.Tries.Refund(now)
@@ -120,7 +120,7 @@ func (p *Policy) Served(now time.Time, at place.Place) {
 // Acquit clears any suspicion without blaming the pod. Call it when the request is over.
 func (p *Policy) Acquit() {
 	if p.suspect != nil {
-		p.suspect.Trust()
+		p.suspect.ClearSuspicion()
 		p.suspect = nil
 	}
 }

@@ -17,7 +17,7 @@ const scaleTarget = 0.7
 func (r *run) demand() (pods float64) {
 	for _, g := range r.gateways {
 		now := r.clock.Time()
-		traffic := scale.Traffic{Refused: g.queues.Refused(now), PodSize: g.pool.PodSize, ContextPods: g.pool.ContextPods}
+		traffic := scale.Traffic{Refused: g.queues.Refused(now), PodSize: g.pool.PodSize, ContextPods: g.pool.ConversationPods}
 		pods += scale.NewFacts(now, true, g.pool.Models(now, g.queues.Waiting()), traffic).Models[0].PodsOrFirst()
 	}
 	return pods

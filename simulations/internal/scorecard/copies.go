@@ -60,7 +60,7 @@ func (a *attempt) review() {
 		Credit:     g.copies.Credit(now, a.request.Model),
 		Elsewhere:  g.pool.HasAlternative(a.request, a.pod.id),
 	}
-	r.Usual = a.lease.Usual(now, a.request.PromptBytes, a.job.streamed && r.EveryToken)
+	r.Usual = a.lease.UsualWait(now, a.request.PromptBytes, a.job.streamed && r.EveryToken)
 	if a.first > 0 {
 		r.Stage, r.Mobility = evict.Flowing, evict.Resumable
 	}

@@ -122,7 +122,7 @@ func TestQueueInAPodIsNotTheUsualWait(t *testing.T) {
 		r := begin(c.pod)
 		r.runBatch(batchOf{workers: 40, calls: 50, tokens: 150, sigma: c.sigma}, 0)
 		lease, _ := r.gateways[0].pool.Claim(r.clock.Time(), r.request(call{prompt: 10}))
-		if usual := lease.Usual(r.clock.Time(), 1000, false); usual < length/2 || usual > length*3/2 {
+		if usual := lease.UsualWait(r.clock.Time(), 1000, false); usual < length/2 || usual > length*3/2 {
 			t.Errorf("%s: the usual wait is %v, want about %v", name, usual, length)
 		}
 	}

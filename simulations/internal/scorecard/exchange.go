@@ -47,7 +47,7 @@ func (g *gateway) send(c call, to listener) (hangUp func()) {
 		a.arriveForwarded()
 	}
 	x.current = a
-	g.pool.Arrive(a.request.Model)
+	g.pool.CountArrival(a.request.Model)
 	a.search.Begin(x.arrived)
 	if a.search.Announce(x.arrived) {
 		a.awaitRoom()
@@ -194,7 +194,7 @@ func (a *attempt) relay() {
 	a.lease.Progress().Mark()
 	if a.first == 0 {
 		a.first = a.now().Sub(a.sent)
-		a.lease.Began(a.now(), a.first, a.request.PromptBytes)
+		a.lease.RecordFirstToken(a.now(), a.first, a.request.PromptBytes)
 		a.gateway.loadChanged()
 	}
 	a.to.output()
@@ -203,7 +203,7 @@ func (a *attempt) relay() {
 func (a *attempt) complete() {
 	a.prevail()
 	a.lease.Progress().Mark()
-	a.lease.Report(a.now(), &a.request, pool.Served)
+	a.lease.RecordResult(a.now(), &a.request, pool.Served)
 	a.reportWait(false)
 	a.release(regions.EndServed)
 	a.to.hit(a.job.cached)

@@ -130,10 +130,10 @@ const scrapeTime = 10 * time.Millisecond
 
 func (g *gateway) scrape(p *pod) {
 	if g.run.Engine == OnDemand {
-		g.pool.SetLoaded(g.run.clock.Time(), p.id, []regions.ModelName{modelName(p.schedulers[0].loaded)})
+		g.pool.SetLoadedModels(g.run.clock.Time(), p.id, []regions.ModelName{modelName(p.schedulers[0].loaded)})
 	}
 	for model := range g.run.Models {
-		g.pool.Learn(g.run.clock.Time(), p.id, modelName(model), g.run.facts(p, model))
+		g.pool.SetFacts(g.run.clock.Time(), p.id, modelName(model), g.run.facts(p, model))
 	}
 }
 
@@ -168,12 +168,12 @@ func (g *gateway) shareLoads() {
 	}
 	loads, prefixes := g.pool.Loads(), g.prefixes.Unshared()
 	holdings := g.queues.Holdings()
-	conversations := g.pool.ReportContexts(now)
+	conversations := g.pool.ReportConversations(now)
 	g.reports.MarkSent(now, len(loads) > 0, 0)
 	g.scheduleReport()
 	for _, other := range g.peers() {
 		other.prefixes.Merge(now, prefixes)
-		_ = other.pool.MergeContexts(now, conversations) // the report is well-formed
+		_ = other.pool.MergeConversations(now, conversations) // the report is well-formed
 		other.queues.SetPeer(now, g.name, holdings)
 		other.pool.SetPeers(now, g.name, loads)
 	}
