@@ -8,13 +8,13 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/pool/loadreport"
+	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 // share sends this agent's per-pod in-flight counts to the region's other
 // agents, on every change and periodically while they are nonzero.
 func (a *Agent) share(ctx context.Context) error {
-	due := loadreport.Schedule{Changed: true} // replace any report from before a restart
+	due := pool.ReportSchedule{Changed: true} // replace any report from before a restart
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {

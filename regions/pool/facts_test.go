@@ -414,26 +414,6 @@ func TestOnFree(t *testing.T) {
 	}
 }
 
-func TestOnDone(t *testing.T) {
-	var got []string
-	o := pool.DefaultOptions()
-	o.OnDone = func(now time.Time, r pool.Result) {
-		got = append(got, fmt.Sprintf("%v %s %s %d %d %v", now.Sub(epoch), r.Pod, r.Model, r.InFlight, r.Ahead, r.Outcome.End))
-	}
-	p := pool.New(o)
-	p.SetPods(epoch, pods("a=llama:8"))
-	p.SetState(epoch, "a", "llama", regions.PodReady)
-	p.SetFacts(epoch, "a", "llama", regions.Facts{Waiting: 2, Active: 1, At: epoch})
-	l, _ := p.Claim(epoch, regions.Request{Model: "llama"})
-	aside, _ := p.Claim(epoch, regions.Request{Model: "llama", Aside: true})
-	aside.Done(at(time.Second), regions.Outcome{End: regions.EndServed})
-	l.Done(at(2*time.Second), regions.Outcome{End: regions.EndPodLost})
-	l.Done(at(3*time.Second), regions.Outcome{End: regions.EndPodLost})
-	if want := "[2s a llama 3 2 pod-lost]"; fmt.Sprint(got) != want {
-		t.Errorf("got %v, want %s", got, want)
-	}
-}
-
 // TestSelectorsOfModels: each model has a selector of its own.
 func TestSelectorsOfModels(t *testing.T) {
 	o := pool.DefaultOptions()

@@ -153,12 +153,8 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 		return
 	}
 	p.metrics.ends.Get(labels[regions.End]{b.model.name, out.End}).Inc()
-	if l.slot.none {
-		return
-	}
-	l.notifyFree()
-	if p.options.OnDone != nil {
-		p.options.OnDone(now, Result{Pod: l.spec.ID, Model: b.model.name, InFlight: l.arrival.inFlight, Ahead: l.arrival.ahead, Outcome: out})
+	if !l.slot.none {
+		l.notifyFree()
 	}
 }
 

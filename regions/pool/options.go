@@ -51,22 +51,8 @@ type Options struct {
 	// WantGauges asks the caller to read a pod's gauges now, because a new reading could let waiting requests start. It
 	// runs under the pool's lock, and must not block.
 	WantGauges func(regions.PodID)
-	// OnDone is called, without the pool's lock, when a request that held a slot
-	// ends.
-	OnDone func(now time.Time, r Result)
 	// Registry, if not nil, receives the pool's metrics.
 	Registry *prometheus.Registry
-}
-
-// Result describes a finished request for [Options.OnDone].
-type Result struct {
-	Pod   regions.PodID
-	Model regions.ModelName
-	// InFlight is the number of other requests for the model on the pod at claim
-	// time, from all agents. Ahead is the pod's reported queue length at that
-	// time.
-	InFlight, Ahead int
-	Outcome         regions.Outcome
 }
 
 // DefaultOptions returns the defaults. A 10 s half-life averages over enough

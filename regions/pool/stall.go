@@ -370,32 +370,6 @@ func (p *Pool) markStalledLocked(now time.Time, b *backend) {
 	p.notify()
 }
 
-// Stall describes a pod that passes its health checks, but seems to have stopped generating for a model. The pod may just
-// be busy.
-type Stall struct {
-	regions.Seat
-	// Others reports whether the model has a pod in rotation that is not stalled.
-	Others bool
-	// Silent is how long the pod has held requests without any output.
-	Silent time.Duration
-}
-
-// Stalls returns the stalled pods that hold requests, sorted by model and pod.
-func (p *Pool) Stalls() []Stall {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	var out []Stall
-	for _, m := range p.sortedModelsLocked() {
-		for _, b := range m.backends {
-			if b.stall.stalled && b.requests.inFlight > 0 {
-				others := slices.ContainsFunc(m.backends, func(o *backend) bool { return o.open() > 0 && !o.stall.stalled })
-				out = append(out, Stall{regions.Seat{Pod: b.pod.id, Model: m.name}, others, b.stall.silent})
-			}
-		}
-	}
-	return out
-}
-
 // RespondedRecently reports whether any pod has begun a response for the named model in the last few seconds. If none has, a
 // request that stalled on one pod is likely to stall on the next.
 func (p *Pool) RespondedRecently(now time.Time, name regions.ModelName) bool {

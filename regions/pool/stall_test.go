@@ -11,10 +11,20 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
+// stalled returns the pods that hold requests and are reported as stalled.
+func (r *region) stalled() (ids []regions.PodID) {
+	for _, info := range r.pool.Pods() {
+		if info.InFlight > 0 && strings.Contains(info.Why, "stalled") {
+			ids = append(ids, info.ID)
+		}
+	}
+	return ids
+}
+
 // timeToStall waits until a pod is found stalled, but no longer than limit. each runs every second.
 func (r *region) timeToStall(limit time.Duration, each func()) time.Duration {
 	began := r.now
-	for len(r.pool.Stalls()) == 0 && r.now.Sub(began) < limit {
+	for len(r.stalled()) == 0 && r.now.Sub(began) < limit {
 		each()
 		r.wait(time.Second)
 	}
@@ -78,7 +88,7 @@ func TestOneStalledPodIsFenced(t *testing.T) {
 		return regions.SawReady
 	}
 	r.wait(time.Minute)
-	if got := r.pool.Stalls(); len(got) != 1 || got[0].Pod != stuck.Pod().ID || !got[0].Others {
+	if got := r.stalled(); len(got) != 1 || got[0] != stuck.Pod().ID || !stuck.Verdict(r.now).Fenced {
 		t.Fatalf("stalls: %+v", got)
 	}
 	if s := r.status(); s.Failing != 0 || s.Slots != regions.Slots(2) || s.Pods.Ejected != 0 {

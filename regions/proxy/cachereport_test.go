@@ -1,27 +1,50 @@
 package proxy_test
 
-import "testing"
+import (
+	"math"
+	"net/http"
+	"net/netip"
+	"sync/atomic"
+	"testing"
+	"time"
 
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
+)
+
+// TestCachedTokensReachThePool sends a prompt twice. The second response tells the pool how much of it the cache has lost.
 func TestCachedTokensReachThePool(t *testing.T) {
 	const counts = `{"choices":[],"usage":{"prompt_tokens":9,"completion_tokens":1,"prompt_tokens_details":{"cached_tokens":5}}}`
 	for name, c := range map[string]struct {
 		request, response string
-		prompt, cached    int
+		missed            float64
 	}{
-		"not streamed": {unaryRequest, counts, 9, 5},
-		"streamed":     {streamRequest, eventsOf(tokenChunk, finishChunk, counts, "[DONE]"), 9, 5},
-		"no counts":    {streamRequest, eventsOf(tokenChunk, finishChunk, "[DONE]"), 0, 0},
+		"not streamed": {unaryRequest, counts, 4.0 / 9},
+		"streamed":     {streamRequest, eventsOf(tokenChunk, finishChunk, counts, "[DONE]"), 4.0 / 9},
+		"no counts":    {streamRequest, eventsOf(tokenChunk, finishChunk, "[DONE]"), 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			g := newRig(t, nil, startPod(t, respondWith(c.response)))
-			if _, _, err := g.post("/v1/completions", c.request, "Test-Cache-Aware", "yes"); err != nil {
-				t.Fatal(err)
+			var sent atomic.Int32
+			at := startPod(t, func(w http.ResponseWriter, r *http.Request) {
+				respondWith([]string{counts, c.response}[sent.Add(1)-1])(w, r)
+			})
+			options := pool.DefaultOptions()
+			options.Prefixes = new(prefix.Index)
+			p := pool.New(options)
+			setOnlyPod(p, regions.Pod{OpenAI: netip.MustParseAddrPort(at)})
+			g := newRig(t, func(o *proxy.Options) { o.Pool = p })
+			for _, request := range []string{unaryRequest, c.request} {
+				if _, _, err := g.post("/v1/completions", request, "Test-Cache-Aware", "yes"); err != nil {
+					t.Fatal(err)
+				}
+				g.waitForRelease()
 			}
-			g.waitForRelease()
-			g.mu.Lock()
-			defer g.mu.Unlock()
-			if len(g.outcomes) != 1 || g.outcomes[0].PromptTokens != c.prompt || g.outcomes[0].CachedTokens != c.cached {
-				t.Errorf("got outcomes %+v, want one with %d of %d tokens cached", g.outcomes, c.cached, c.prompt)
+			const reports = 5 // the mean includes four assumed hits
+			got := p.CachedPrefix(time.Now(), regions.Request{Model: llama}).Evicted * reports / float64(prefix.Bytes(1))
+			if math.Abs(got-c.missed) > 0.02 {
+				t.Errorf("the pool takes %.2f of the prompt for evicted, want %.2f", got, c.missed)
 			}
 		})
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
-	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 // copyPause is the pause of a copy that the queue or a pod has turned away.
@@ -98,5 +97,5 @@ func (a *attempt) hasQueueToJoin(now time.Time) bool {
 	if p.opts.Pool.HasAlternative(req, a.place.PodID()) {
 		return p.opts.Pool.RespondedRecently(now, req.Model)
 	}
-	return req.From != "" && p.places.CanMove(now, req, pool.Stall{}, resumes && a.x.copyOf == nil)
+	return req.From != "" && p.places.CanMove(now, req, false, resumes && a.x.copyOf == nil)
 }

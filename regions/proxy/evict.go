@@ -8,7 +8,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
-	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
 )
 
@@ -224,7 +223,7 @@ func (a *attempt) hasDestination(now time.Time, resumes, local bool) bool {
 	p := a.x.proxy
 	req := a.elsewhere(resumes)
 	others := local && p.opts.Pool.HasOther(req, a.place.PodID())
-	return !a.terms.bound && p.places.CanMove(now, req, pool.Stall{Others: others}, resumes)
+	return !a.terms.bound && p.places.CanMove(now, req, others, resumes)
 }
 
 // holdCauses keeps the requests that may have caused a pod's pause from being sent to another pod.

@@ -8,6 +8,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/prometheus/common/expfmt"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/keepalive"
@@ -49,13 +51,15 @@ func (p quotingPod) start(t *testing.T, options ...grpc.ServerOption) string {
 func (g *rig) wantNoPodFailure(t *testing.T) {
 	t.Helper()
 	g.waitForRelease()
+	text, err := testutil.CollectAndFormat(g.poolReg, expfmt.TypeTextPlain, "rhumb_pool_requests_total")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if ends := string(text); strings.Count(ends, "{end=") != strings.Count(ends, `{end="served"`) {
+		t.Errorf("not all calls were served:\n%s", ends)
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, out := range g.outcomes {
-		if out.End != regions.EndServed {
-			t.Errorf("a call ended as %v", out.End)
-		}
-	}
 	for _, seen := range g.sights {
 		if seen.Sight != regions.SawServed {
 			t.Errorf("the pod was reported as %v", seen.Sight)

@@ -218,13 +218,12 @@ func TestTTFTMeasuresOutput(t *testing.T) {
 			sendChunks(w, r, stopChunk, "[DONE]")
 		}, 50 * time.Millisecond},
 	} {
-		ttft := make(chan time.Duration, 1)
-		po := pool.DefaultOptions()
-		po.OnDone = func(_ time.Time, r pool.Result) { ttft <- r.Outcome.TTFT }
-		p := pool.New(po)
+		p := pool.New(pool.DefaultOptions())
 		setOnlyPod(p, regions.Pod{OpenAI: netip.MustParseAddrPort(startPod(t, c.pod))})
-		_, _, _ = newRig(t, func(o *proxy.Options) { o.Pool = p }).post("/v1/completions", streamedPrompt)
-		if got := <-ttft; got < c.least || c.least == 0 && got != 0 {
+		g := newRig(t, func(o *proxy.Options) { o.Pool = p })
+		_, _, _ = g.post("/v1/completions", streamedPrompt)
+		g.waitForRelease()
+		if got := p.Models(time.Now(), nil)[0].TTFT.Duration(); got < c.least || c.least == 0 && got != 0 {
 			t.Errorf("TTFT %v, want %v", got, c.least)
 		}
 	}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -37,35 +38,31 @@ const (
 
 // rig is a proxy behind a real server, in front of real listeners.
 type rig struct {
-	tb     testing.TB
-	pool   *pool.Pool
-	url    string
-	addr   string
-	client *http.Client
-	reg    *prometheus.Registry
-	proxy  *proxy.Proxy
+	tb      testing.TB
+	pool    *pool.Pool
+	url     string
+	addr    string
+	client  *http.Client
+	reg     *prometheus.Registry
+	poolReg *prometheus.Registry
+	proxy   *proxy.Proxy
 
-	mu       sync.Mutex
-	sights   []regions.Observation
-	outcomes []regions.Outcome // of released leases
+	mu     sync.Mutex
+	sights []regions.Observation
 }
 
 // newRig starts a proxy in front of pods at the given addresses; they are named
 // a, b, c … in that order.
 func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 	tb.Helper()
-	g := &rig{tb: tb, reg: prometheus.NewRegistry()}
+	g := &rig{tb: tb, reg: prometheus.NewRegistry(), poolReg: prometheus.NewRegistry()}
 	pools := pool.DefaultOptions()
+	pools.Registry = g.poolReg
 	pools.CacheOverflow = func(regions.ModelName) conversations.Overflow { return conversations.Wait } // only for pods that report a size
 	pools.OnFree = func(m regions.ModelName) {
 		if g.proxy != nil { // nil during setup
 			g.proxy.Free(m)
 		}
-	}
-	pools.OnDone = func(_ time.Time, r pool.Result) {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.outcomes = append(g.outcomes, r.Outcome)
 	}
 	g.pool = pool.New(pools)
 	var set []regions.Pod
@@ -106,12 +103,13 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 			until = time.Now().Add(left)
 		}
 		var hashes []uint64
+		var promptBytes int
 		if r.Header.Get("Test-Cache-Aware") != "" {
-			hashes = []uint64{1}
+			hashes, promptBytes = []uint64{1}, prefix.Bytes(1)
 		}
 		g.proxy.Forward(w, r, regions.Request{
-			Prefix: hashes,
-			Model:  model, Client: netip.MustParseAddr("198.51.100.7"),
+			Prefix: hashes, PromptBytes: promptBytes,
+			Model: model, Client: netip.MustParseAddr("198.51.100.7"),
 			Replayable: strings.Contains(r.URL.Path, "/generate") || strings.HasSuffix(r.URL.Path, "/ModelStreamInfer") || r.URL.Path == "/v1/completions",
 			Streams:    strings.HasSuffix(r.URL.Path, "/generate_stream") || strings.HasSuffix(r.URL.Path, "/ModelStreamInfer") || r.URL.Path == "/v1/completions",
 			Frontend:   frontendOf(r),

@@ -18,7 +18,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
-	"github.com/rhumb-lb/rhumb/regions/pool/loadreport"
 )
 
 // agent simulates one agent process. It runs the production pool, admission, spillover and
@@ -34,7 +33,7 @@ type agent struct {
 	spill      *spill.Spiller
 	budgetedAt time.Duration // when the spillover budgets were last refreshed
 	directedAt time.Duration // when a director last did so
-	reports    loadreport.Schedule
+	reports    pool.ReportSchedule
 	places     place.Places
 	guests     place.Guests
 	budgets    retry.Budgets

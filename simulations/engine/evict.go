@@ -105,9 +105,9 @@ func (s *exchange) describe(p *pod, silence time.Duration) evict.Request {
 
 // review carries out the decision about a request.
 func (s *exchange) review(at evict.Destination, r evict.Request) {
-	at.Redundant = at.Redundant || s.search.Places.CanMove(s.now(), regions.Request{Model: s.req.Model}, pool.Stall{}, false)
+	at.Redundant = at.Redundant || s.search.Places.CanMove(s.now(), regions.Request{Model: s.req.Model}, false, false)
 	if at.Health == evict.Frozen {
-		others := pool.Stall{Others: s.agent.pool.HasOther(s.req, s.pod.id)}
+		others := s.agent.pool.HasOther(s.req, s.pod.id)
 		r.Elsewhere = s.search.Places.CanMove(s.now(), s.req, others, s.started)
 	}
 	switch do, why := evict.Decide(at, r); {

@@ -63,7 +63,6 @@ var pure = []string{
 	"regions/placement/spill",
 	"regions/pool/balance",
 	"regions/pool/capacity",
-	"regions/pool/loadreport",
 	"regions/pool/verdict",
 	"regions/proxy/poderrors",
 	"regions/proxy/resume",

@@ -133,12 +133,12 @@ func (s *Search) AfterRefusal(now time.Time, refused Place) Place {
 	return s.found
 }
 
-// CanMove reports whether an unpinned request on a stalled pod has somewhere else to go. begun means that the client has
-// received output. It is safe for concurrent use.
-func (p *Places) CanMove(now time.Time, req regions.Request, stall pool.Stall, begun bool) bool {
+// CanMove reports whether an unpinned request on a stalled pod has somewhere else to go. hasOtherPod means that another
+// local pod could serve it, and begun that the client has received output. It is safe for concurrent use.
+func (p *Places) CanMove(now time.Time, req regions.Request, hasOtherPod, begun bool) bool {
 	// A request from another region can be handed back to it, unless the response has begun.
 	mayLeave := !isSpilledIn(&req) || !begun
-	if stall.Others {
+	if hasOtherPod {
 		return true
 	}
 	return mayLeave && p.hasTarget(now, &req)

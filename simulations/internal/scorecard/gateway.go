@@ -14,7 +14,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
-	"github.com/rhumb-lb/rhumb/regions/pool/loadreport"
 )
 
 // gateway connects the production pool and queue as an agent does.
@@ -29,7 +28,7 @@ type gateway struct {
 	roomQueues *admit.Lines
 	places     place.Places
 	copies     evict.Budgets
-	reports    loadreport.Schedule
+	reports    pool.ReportSchedule
 	attempts   map[*pod][]*attempt // it has an entry for each discovered pod
 }
 
