@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 // cacheSite is the clock and the pods that all processes share.
@@ -52,7 +53,7 @@ func (s *cacheSite) start() *cacheProcess {
 	p := pool.New(options)
 	p.SetPods(s.now, s.pods)
 	for _, pod := range s.pods {
-		p.SetState(s.now, pod.ID, "llama", regions.PodReady)
+		p.SetChecks(s.now, pod.ID, "llama", verdict.Checks{Finding: verdict.Passing})
 		p.SetFacts(s.now, pod.ID, "llama", regions.Facts{At: s.now, CacheTokens: 1e6, Fingerprint: regions.Fingerprint{Version: s.version}})
 	}
 	copier := newCacheCopier(options.Prefixes, p, func() time.Time { return s.now })
@@ -96,8 +97,8 @@ func (p *cacheProcess) serve(req regions.Request) regions.PodID {
 }
 
 func (p *cacheProcess) seePodRestart() {
-	p.pool.SetState(p.now, "pod-0", "llama", regions.PodGone)
-	p.pool.SetState(p.now, "pod-0", "llama", regions.PodReady)
+	p.pool.SetChecks(p.now, "pod-0", "llama", verdict.Checks{Finding: verdict.NotReady})
+	p.pool.SetChecks(p.now, "pod-0", "llama", verdict.Checks{Finding: verdict.Passing})
 }
 
 func (p *cacheProcess) contextTokens() uint64 { return p.pool.Models(p.now, nil)[0].ContextTokens }

@@ -21,6 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -56,7 +57,7 @@ type simAgent struct {
 const crewModel = "llama"
 
 // inSimRegion runs f once all agents have joined, with every pod in state st.
-func inSimRegion(t *testing.T, agents, pods, slots int, st regions.PodState, f func(c *simRegion)) {
+func inSimRegion(t *testing.T, agents, pods, slots int, finding verdict.Finding, f func(c *simRegion)) {
 	t.Helper()
 	virtualtime.Test(t, func(t *testing.T) {
 		c := &simRegion{
@@ -79,7 +80,7 @@ func inSimRegion(t *testing.T, agents, pods, slots int, st regions.PodState, f f
 			t.Fatal(err)
 		}
 		for i := range agents {
-			c.join(i, id, fleet.NewRoots(fleets), st)
+			c.join(i, id, fleet.NewRoots(fleets), finding)
 		}
 		defer func() {
 			for _, h := range c.agents {
@@ -99,7 +100,7 @@ func inSimRegion(t *testing.T, agents, pods, slots int, st regions.PodState, f f
 }
 
 // join starts an agent.
-func (c *simRegion) join(i int, id *fleet.Identity, roots *fleet.Roots, st regions.PodState) {
+func (c *simRegion) join(i int, id *fleet.Identity, roots *fleet.Roots, finding verdict.Finding) {
 	c.t.Helper()
 	o := gossip.DefaultOptions()
 	o.Name, o.Identity, o.Roots = fmt.Sprint("eu-west/agent-", i), id, roots
@@ -125,7 +126,7 @@ func (c *simRegion) join(i int, id *fleet.Identity, roots *fleet.Roots, st regio
 	h.proxy = proxy.New(proxy.DefaultOptions("eu-west", h.pool))
 	h.pool.SetPods(time.Now(), c.specs)
 	for _, p := range c.specs {
-		h.pool.SetState(time.Now(), p.ID, crewModel, st)
+		h.pool.SetChecks(time.Now(), p.ID, crewModel, verdict.Checks{Finding: finding})
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	h.stop = stop
@@ -270,7 +271,7 @@ func TestBurst(t *testing.T) {
 		{each: []int{250, 250}, deaf: true, most: 50},
 	} {
 		t.Run(fmt.Sprint(x.each, " loss ", x.loss, " deaf ", x.deaf), func(t *testing.T) {
-			inSimRegion(t, len(x.each), 10, slots, regions.PodReady, func(c *simRegion) {
+			inSimRegion(t, len(x.each), 10, slots, verdict.Passing, func(c *simRegion) {
 				c.net.Loss(x.loss)
 				if x.deaf {
 					c.net.Cut(func(_, _ netip.AddrPort) bool { return true })
@@ -300,7 +301,7 @@ func TestOverloadOfAgents(t *testing.T) {
 	const slots = 32
 	for _, each := range [][]int{{2000, 2000}, {3800, 200}, {1000, 1000, 1000, 1000}} {
 		t.Run(fmt.Sprint(each), func(t *testing.T) {
-			inSimRegion(t, len(each), 10, slots, regions.PodReady, func(c *simRegion) {
+			inSimRegion(t, len(each), 10, slots, verdict.Passing, func(c *simRegion) {
 				c.net.Loss(100)
 				c.mu.Lock()
 				c.mean = 2 * time.Second
@@ -335,7 +336,7 @@ func TestOverloadOfAgents(t *testing.T) {
 // capacity once, before the peer's first report.
 func TestFirstReadyPodIsNotFlooded(t *testing.T) {
 	const slots = 32
-	inSimRegion(t, 2, 30, slots, regions.PodGone, func(c *simRegion) {
+	inSimRegion(t, 2, 30, slots, verdict.NotReady, func(c *simRegion) {
 		c.fill(time.Second, 400, 400)
 		c.advance(2 * time.Second)
 		if on, _ := c.state(); on[29] != 0 {
@@ -343,7 +344,7 @@ func TestFirstReadyPodIsNotFlooded(t *testing.T) {
 		}
 		ready := func(i int) {
 			for _, h := range c.agents {
-				h.pool.SetState(time.Now(), c.specs[i].ID, crewModel, regions.PodWarming)
+				h.pool.SetChecks(time.Now(), c.specs[i].ID, crewModel, verdict.Checks{Finding: verdict.Passing, Recovered: true})
 			}
 		}
 		ready(0)
@@ -381,7 +382,7 @@ func TestDepartedPeerReleasesSlots(t *testing.T) {
 		{"it announces its departure", func(h *simAgent) { h.stop() }, 0, time.Second},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			inSimRegion(t, 2, pods, slots, regions.PodReady, func(c *simRegion) {
+			inSimRegion(t, 2, pods, slots, verdict.Passing, func(c *simRegion) {
 				gone, stays := c.agents[0], c.agents[1]
 				c.fill(100*time.Millisecond, slots*pods, 0)
 				c.advance(time.Second)
@@ -431,7 +432,7 @@ func (h *simAgent) freeSlots() int {
 // discovered pod.
 func TestPeerLoadAppliesToNewPod(t *testing.T) {
 	const slots = 8
-	inSimRegion(t, 2, 2, slots, regions.PodReady, func(c *simRegion) {
+	inSimRegion(t, 2, 2, slots, verdict.Passing, func(c *simRegion) {
 		late := c.agents[1]
 		sees := func(pods []regions.Pod) {
 			late.podsMu.Lock()
@@ -440,7 +441,7 @@ func TestPeerLoadAppliesToNewPod(t *testing.T) {
 			late.pods.Set(0, pods)
 			late.reapplyPeersLocked()
 			for _, p := range pods {
-				late.pool.SetState(time.Now(), p.ID, crewModel, regions.PodReady)
+				late.pool.SetChecks(time.Now(), p.ID, crewModel, verdict.Checks{Finding: verdict.Passing})
 			}
 		}
 		sees(c.specs[:1])
@@ -460,7 +461,7 @@ func TestPeerLoadAppliesToNewPod(t *testing.T) {
 // 3 s and counts again once it reconnects.
 func TestPartitionedPeerLoadExpires(t *testing.T) {
 	const slots = 8
-	inSimRegion(t, 2, 1, slots, regions.PodReady, func(c *simRegion) {
+	inSimRegion(t, 2, 1, slots, verdict.Passing, func(c *simRegion) {
 		c.fill(time.Millisecond, slots/2, 0)
 		c.advance(time.Second)
 		for _, x := range []struct {

@@ -23,6 +23,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -95,7 +96,7 @@ func inBubble(t *testing.T, test func(*bubble)) {
 					ID: "a", HTTP: netip.MustParseAddrPort("10.0.0.1:8000"),
 					Models: []regions.PodModel{{Name: "llama", Slots: 128}},
 				}})
-				pods.SetState(now, "a", "llama", regions.PodReady)
+				pods.SetChecks(now, "a", "llama", verdict.Checks{Finding: verdict.Passing})
 				o := proxy.DefaultOptions("here", pods)
 				o.Limits.Dial = time.Minute
 				o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {

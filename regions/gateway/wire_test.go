@@ -21,6 +21,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -52,7 +53,7 @@ func newWire(tb testing.TB) *wire {
 		ID: "a", HTTP: netip.MustParseAddrPort(pod.Listener.Addr().String()),
 		Models: []regions.PodModel{{Name: "llama", Slots: 8}},
 	}})
-	pods.SetState(now, "a", "llama", regions.PodReady)
+	pods.SetChecks(now, "a", "llama", verdict.Checks{Finding: verdict.Passing})
 	o := proxy.DefaultOptions("here", pods)
 	o.Observe = func(seen regions.Observation) {
 		w.mu.Lock()

@@ -221,7 +221,7 @@ func TestCachedTokensFollowTheIndexAndTheCounters(t *testing.T) {
 	all := pods("a=llama:8")
 	all[0].OpenAI = all[0].HTTP
 	p.SetPods(at(0), all)
-	p.SetState(at(0), "a", "llama", regions.PodReady)
+	p.SetChecks(at(0), "a", "llama", checksFor[regions.PodReady])
 	req := conversation(1, 32)
 	req.Frontend = regions.OpenAI
 	var queries uint64

@@ -41,39 +41,16 @@ func (c *checks) pass() bool { return !c.suspect && c.latest.Pass() }
 // timeOut reports whether the pod leaves its checks unanswered.
 func (c *checks) timeOut() bool { return c.latest.Finding == verdict.Unanswered }
 
-// SetState records st, the result of a health check of the named model on the pod id, which may put the pod into rotation or
-// take it out. It returns the state that the pod had before. For an unknown pod or model it does nothing and returns
-// [regions.PodGone].
-func (p *Pool) SetState(now time.Time, id regions.PodID, name regions.ModelName, st regions.PodState) (old regions.PodState) {
-	c := verdict.Checks{Finding: verdict.NotReady}
-	switch st {
-	case regions.PodReady, regions.PodWarming:
-		c = verdict.Checks{Finding: verdict.Passing, Recovered: st == regions.PodWarming}
-	case regions.PodEjected:
-		c.Finding = verdict.LosingRequests
-	case regions.PodDraining:
-		c.Finding = verdict.Closing
-	case regions.PodGone:
-	}
-	old, _ = p.setChecks(now, id, name, c)
-	return old
-}
-
-// SetChecks records c, the result of the health checks of the named model on the pod id. Unlike [Pool.SetState], it
-// distinguishes a busy or paused pod from a dead one. It reports whether the pod may have restarted, in which case what the
-// caller knows about the pod is out of date.
+// SetChecks records c, the result of the health checks of the named model on the pod id, which may put the pod into rotation
+// or take it out. It reports whether the pod may have restarted, in which case what the caller knows about the pod is out of
+// date. Unknown pods and models are ignored.
 func (p *Pool) SetChecks(now time.Time, id regions.PodID, name regions.ModelName, c verdict.Checks) (restarted bool) {
-	_, restarted = p.setChecks(now, id, name, c)
-	return restarted
-}
-
-func (p *Pool) setChecks(now time.Time, id regions.PodID, name regions.ModelName, c verdict.Checks) (old regions.PodState, restarted bool) {
 	defer p.notifyFree(name) // after the unlock
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := p.backendLocked(id, name)
 	if b == nil {
-		return regions.PodGone, false
+		return false
 	}
 	p.wakeLocked(b)
 	before := b.healthState(false)
@@ -82,7 +59,7 @@ func (p *Pool) setChecks(now time.Time, id regions.PodID, name regions.ModelName
 		b.model.noteReady()
 		p.notify()
 	}
-	return before.State, restarted
+	return restarted
 }
 
 // applyChecks records c, a new result of the health checks, and reports whether the pod may have restarted.

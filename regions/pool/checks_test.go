@@ -308,7 +308,7 @@ func TestReadinessMakesNoDifferenceWithoutAReadyPod(t *testing.T) {
 	} {
 		p := ready(text)
 		markUnready(p, text, c.unready...)
-		p.SetState(epoch, c.dead, "llama", regions.PodGone)
+		p.SetChecks(epoch, c.dead, "llama", checksFor[regions.PodGone])
 		if got := p.Models(epoch, nil)[0].Slots; got != regions.Slots(c.slots) {
 			t.Errorf("%s: %v slots, want %d", name, got, c.slots)
 		}

@@ -113,7 +113,7 @@ func TestConversationKeepsItsPodWhileThePoolGrows(t *testing.T) {
 	home := complete(t, p, epoch, conversation(1, 70), 0)
 	p.SetPods(epoch, pods(large))
 	for _, id := range ids {
-		p.SetState(epoch, id, "llama", regions.PodReady)
+		p.SetChecks(epoch, id, "llama", checksFor[regions.PodReady])
 	}
 	if got := complete(t, p, epoch, conversation(1, 72), 0); got != home {
 		t.Errorf("the conversation moved from %s to %s", home, got)

@@ -144,17 +144,17 @@ func TestOnlyReusableTextGetsCredit(t *testing.T) {
 		"an adapter":      {func(_ *pool.Pool, req *regions.Request) { req.Adapter = "sql" }, false},
 		"another version": {func(_ *pool.Pool, req *regions.Request) { req.Version = 2 }, false},
 		"a restart": {func(p *pool.Pool, _ *regions.Request) {
-			p.SetState(later, "a", "llama", regions.PodGone)
-			p.SetState(later, "a", "llama", regions.PodReady)
+			p.SetChecks(later, "a", "llama", checksFor[regions.PodGone])
+			p.SetChecks(later, "a", "llama", checksFor[regions.PodReady])
 		}, false},
 		"a restart with a slow start": {func(p *pool.Pool, _ *regions.Request) {
-			p.SetState(later, "a", "llama", regions.PodGone)
-			p.SetState(later, "a", "llama", regions.PodWarming)
+			p.SetChecks(later, "a", "llama", checksFor[regions.PodGone])
+			p.SetChecks(later, "a", "llama", checksFor[regions.PodWarming])
 		}, false},
 		"a new pod of that name": {func(p *pool.Pool, _ *regions.Request) {
 			p.SetPods(later, pods("b=llama:8"))
 			p.SetPods(later, pods("a=llama:8 b=llama:8"))
-			p.SetState(later, "a", "llama", regions.PodReady)
+			p.SetChecks(later, "a", "llama", checksFor[regions.PodReady])
 		}, false},
 	} {
 		p := following(new(prefix.Index), "a=llama:8 b=llama:8")

@@ -294,8 +294,8 @@ func TestAtMostHalfAreEjected(t *testing.T) {
 func TestReadmissionWhenOtherPodsFail(t *testing.T) {
 	for name, leave := range map[string]func(*clinic){
 		"probes": func(c *clinic) {
-			c.SetState(c.now, "c", "llama", regions.PodGone)
-			c.SetState(c.now, "d", "llama", regions.PodDraining)
+			c.SetChecks(c.now, "c", "llama", checksFor[regions.PodGone])
+			c.SetChecks(c.now, "d", "llama", checksFor[regions.PodDraining])
 		},
 		"discovery": func(c *clinic) { c.SetPods(c.now, pods("a=llama:8 b=llama:8")) },
 		"shutdown":  func(c *clinic) { c.SetPods(c.now, pods("a=llama:8 b=llama:8 c!=llama:8 d!=llama:8")) },
@@ -413,8 +413,8 @@ func TestTrialUsesRetryableRequests(t *testing.T) {
 // client disconnects before the first byte.
 func TestSlowStartContinuesAfterDisconnect(t *testing.T) {
 	p := ready("a=llama:8")
-	p.SetState(epoch, "a", "llama", regions.PodGone)
-	p.SetState(epoch, "a", "llama", regions.PodWarming)
+	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodGone])
+	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodWarming])
 	l, _ := p.Claim(epoch, regions.Request{Model: "llama", Streams: true})
 	if got := room(p, at(5*time.Second)); got != 0 {
 		t.Fatalf("while its first byte is waited for there is room for %d more", got)

@@ -127,7 +127,7 @@ func TestFingerprints(t *testing.T) {
 	}
 	// A new server with the same ID starts without facts.
 	p.SetPods(epoch, pods("a@z=llama:1 b=llama:1 c=llama:1"))
-	p.SetState(epoch, "a", "llama", regions.PodReady)
+	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady])
 	if got := p.Models(epoch, nil)[0].Fingerprint; got != (regions.Fingerprint{}) {
 		t.Errorf("the pool's is %+v though one pod's is not known", got)
 	}
@@ -162,11 +162,11 @@ func TestRefusalsByKind(t *testing.T) {
 		p := pool.New(pool.DefaultOptions())
 		p.SetPods(epoch, set)
 		for _, id := range []regions.PodID{"a", "b"}[:c.held] {
-			p.SetState(epoch, id, "llama", regions.PodReady)
+			p.SetChecks(epoch, id, "llama", checksFor[regions.PodReady])
 			claim(t, p, "llama")
 		}
-		p.SetState(epoch, "a", "llama", regions.PodReady)
-		p.SetState(epoch, "b", "llama", regions.PodReady)
+		p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady])
+		p.SetChecks(epoch, "b", "llama", checksFor[regions.PodReady])
 		c.req.Model = "llama"
 		if _, got := p.Claim(epoch, c.req); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
@@ -390,7 +390,7 @@ func TestOnFree(t *testing.T) {
 	p = pool.New(o)
 	for name, do := range map[string]func(){
 		"a set":    func() { p.SetPods(epoch, pods("a=llama:1,mistral:1")) },
-		"a state":  func() { p.SetState(epoch, "a", "llama", regions.PodReady) },
+		"a state":  func() { p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady]) },
 		"learning": func() { p.SetFacts(epoch, "a", "llama", silent(2, regions.SlotsReported)) },
 		"peers":    func() { p.SetPeers(epoch, "two", nil) },
 		"time":     func() { p.Tick(at(time.Second)) },
@@ -401,7 +401,7 @@ func TestOnFree(t *testing.T) {
 			t.Errorf("%s: OnFree was not called", name)
 		}
 	}
-	p.SetState(epoch, "a", "llama", regions.PodReady)
+	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady])
 	l := claim(t, p, "llama")
 	clear(freed)
 	l.Done(epoch, regions.Outcome{End: regions.EndServed})
@@ -430,8 +430,8 @@ func TestSelectorsOfModels(t *testing.T) {
 	p.SetPods(epoch, set)
 	p.SetPods(epoch, set)
 	for _, id := range []regions.PodID{"a", "b"} {
-		p.SetState(epoch, id, "llama", regions.PodReady)
-		p.SetState(epoch, id, "mistral", regions.PodReady)
+		p.SetChecks(epoch, id, "llama", checksFor[regions.PodReady])
+		p.SetChecks(epoch, id, "mistral", checksFor[regions.PodReady])
 	}
 	count := map[regions.PodID]int{}
 	for range 12 {
@@ -449,7 +449,7 @@ func TestDrainingModelCountsTowardPodLoad(t *testing.T) {
 	for range 3 {
 		claim(t, p, "mistral")
 	}
-	p.SetState(epoch, "a", "mistral", regions.PodGone)
+	p.SetChecks(epoch, "a", "mistral", checksFor[regions.PodGone])
 	for i := range 3 {
 		if got := claim(t, p, "llama").Pod().ID; got != "b" {
 			t.Errorf("request %d went to %s", i, got)
@@ -489,7 +489,7 @@ func TestFingerprintsLearntLate(t *testing.T) {
 		return func(p *pool.Pool, _ *pool.Lease) { p.SetFacts(epoch, "a", "llama", regions.Facts{Fingerprint: f}) }
 	}
 	state := func(st regions.PodState) func(*pool.Pool, *pool.Lease) {
-		return func(p *pool.Pool, _ *pool.Lease) { p.SetState(epoch, "a", "llama", st) }
+		return func(p *pool.Pool, _ *pool.Lease) { p.SetChecks(epoch, "a", "llama", checksFor[st]) }
 	}
 	end := func(_ *pool.Pool, l *pool.Lease) { l.Done(epoch, regions.Outcome{End: regions.EndPodLost}) }
 	lost, back, forgotten := state(regions.PodGone), state(regions.PodReady), learn(regions.Fingerprint{})

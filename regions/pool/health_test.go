@@ -190,9 +190,9 @@ func TestCrashIsNotFailing(t *testing.T) {
 			l.Done(r.now, regions.Outcome{End: regions.EndPodLost})
 			l.RecordResult(r.now, &regions.Request{Key: fmt.Sprint(i)}, pool.Interrupted)
 		}
-		r.pool.SetState(r.now, "a", "llama", regions.PodGone)
+		r.pool.SetChecks(r.now, "a", "llama", checksFor[regions.PodGone])
 		r.wait(time.Second)
-		r.pool.SetState(r.now, "a", "llama", regions.PodReady)
+		r.pool.SetChecks(r.now, "a", "llama", checksFor[regions.PodReady])
 		if got := r.status().Failing; got != 0 {
 			t.Fatalf("failing is %d after a crash, want 0", got)
 		}

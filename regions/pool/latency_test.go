@@ -90,8 +90,8 @@ func TestRestartClearsPodFailures(t *testing.T) {
 		}
 		l.Done(at(time.Second), regions.Outcome{End: end, TTFT: 500 * time.Millisecond, Took: time.Second, Parts: true})
 	}
-	p.SetState(at(time.Second), "a", "llama", regions.PodGone)
-	p.SetState(at(3*time.Second), "a", "llama", regions.PodWarming)
+	p.SetChecks(at(time.Second), "a", "llama", checksFor[regions.PodGone])
+	p.SetChecks(at(3*time.Second), "a", "llama", checksFor[regions.PodWarming])
 	for now := 3 * time.Second; now < 20*time.Second; now += 100 * time.Millisecond {
 		p.Tick(at(now))
 	}

@@ -79,8 +79,8 @@ func TestSlowStart(t *testing.T) {
 		{5 * time.Second, 4}, {9900 * time.Millisecond, 7}, {10 * time.Second, 8}, {time.Hour, 8},
 	} {
 		p := ready("a=llama:8 b=llama:8 c=llama:8")
-		p.SetState(epoch, "c", "llama", regions.PodGone)
-		p.SetState(epoch, "c", "llama", regions.PodWarming)
+		p.SetChecks(epoch, "c", "llama", checksFor[regions.PodGone])
+		p.SetChecks(epoch, "c", "llama", checksFor[regions.PodWarming])
 		count := map[regions.PodID]int{}
 		for range 100 {
 			l, refusal := p.Claim(at(c.warm), regions.Request{Model: "llama"})
@@ -98,8 +98,8 @@ func TestSlowStart(t *testing.T) {
 func TestOnlyASilentStreamPausesSlowStart(t *testing.T) {
 	for streams, want := range map[bool]int{true: 1, false: 8} {
 		p := ready("a=llama:8")
-		p.SetState(epoch, "a", "llama", regions.PodGone)
-		p.SetState(epoch, "a", "llama", regions.PodWarming)
+		p.SetChecks(epoch, "a", "llama", checksFor[regions.PodGone])
+		p.SetChecks(epoch, "a", "llama", checksFor[regions.PodWarming])
 		running := 0
 		for second := range 12 {
 			if l, _ := p.Claim(at(time.Duration(second)*time.Second), regions.Request{Model: "llama", Streams: streams}); l != nil {
@@ -114,8 +114,8 @@ func TestOnlyASilentStreamPausesSlowStart(t *testing.T) {
 
 func TestWarmingAloneServes(t *testing.T) {
 	p := ready("a=llama:8")
-	p.SetState(epoch, "a", "llama", regions.PodGone)
-	p.SetState(epoch, "a", "llama", regions.PodWarming)
+	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodGone])
+	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodWarming])
 	claim(t, p, "llama")
 	if _, refusal := p.Claim(epoch, regions.Request{Model: "llama"}); refusal != pool.Full {
 		t.Errorf("a second request at once: %v", refusal)

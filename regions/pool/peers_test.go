@@ -86,7 +86,7 @@ func TestReportDoesNotWakeSeveralAgentsAtOnce(t *testing.T) {
 	o.OnFree = func(regions.ModelName) { wakeups++ }
 	p := pool.New(o)
 	p.SetPods(epoch, pods("a=llama:1"))
-	p.SetState(epoch, "a", "llama", regions.PodReady)
+	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady])
 	p.SetPeers(epoch, "two", nil)
 	p.SetPeers(epoch, "three", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 1}})
 

@@ -85,9 +85,9 @@ func (p *Pool) Changed() <-chan struct{} { return p.changed }
 // notify signals the channel of [Pool.Changed] without blocking, so that the caller publishes a new status.
 func (p *Pool) notify() { wakeup.Notify(p.changed) }
 
-// SetPods replaces the pod set. A new pod, or a known ID at a new address, gets no requests until [Pool.SetState] or
-// [Pool.SetChecks] marks it ready. Terminating and removed pods drain until their leases end. A model stays known after its
-// last pod is removed, so that its requests spill over rather than fail.
+// SetPods replaces the pod set. A new pod, or a known ID at a new address, gets no requests until [Pool.SetChecks]
+// marks it ready. Terminating and removed pods drain until their leases end. A model stays known after its last pod is
+// removed, so that its requests spill over rather than fail.
 func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
 	defer p.notifyAllFree() // after the unlock
 	p.mu.Lock()

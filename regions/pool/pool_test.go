@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 // epoch is where the tests' time begins.
@@ -47,6 +48,15 @@ func pods(text string) []regions.Pod {
 	return out
 }
 
+// checksFor holds, for each state, a result of the health checks that puts a pod in that state.
+var checksFor = map[regions.PodState]verdict.Checks{
+	regions.PodReady:    {Finding: verdict.Passing},
+	regions.PodWarming:  {Finding: verdict.Passing, Recovered: true},
+	regions.PodGone:     {Finding: verdict.NotReady},
+	regions.PodDraining: {Finding: verdict.Closing},
+	regions.PodEjected:  {Finding: verdict.LosingRequests},
+}
+
 // ready makes a pool in which every pod is ready for every model.
 func ready(text string) *pool.Pool { return readyWith(pool.DefaultOptions(), text) }
 
@@ -56,7 +66,7 @@ func readyWith(o pool.Options, text string) *pool.Pool {
 	p.SetPods(epoch, set)
 	for _, pod := range set {
 		for _, m := range pod.Models {
-			p.SetState(epoch, pod.ID, m.Name, regions.PodReady)
+			p.SetChecks(epoch, pod.ID, m.Name, checksFor[regions.PodReady])
 		}
 	}
 	return p
@@ -191,29 +201,27 @@ func TestReaddedPodNeedsProbe(t *testing.T) {
 	wantShow(t, p, "a/llama gone 0/8")
 }
 
-func TestSetState(t *testing.T) {
+func TestSetChecks(t *testing.T) {
 	p := pool.New(pool.DefaultOptions())
 	p.SetPods(epoch, pods("a=llama:8 b!=llama:8"))
 	changed(p)
 	for i, c := range []struct {
 		id       regions.PodID
 		model    regions.ModelName
-		to, old  regions.PodState
+		to       regions.PodState
 		isState  string
 		announce bool
 	}{
-		{"a", "llama", regions.PodReady, regions.PodGone, "a/llama ready 0/8; b/llama gone 0/8", true},
-		{"a", "llama", regions.PodReady, regions.PodReady, "a/llama ready 0/8; b/llama gone 0/8", false},
-		{"a", "llama", regions.PodEjected, regions.PodReady, "a/llama ejected 0/8; b/llama gone 0/8", true},
-		{"a", "mistral", regions.PodReady, regions.PodGone, "a/llama ejected 0/8; b/llama gone 0/8", false},
-		{"x", "llama", regions.PodReady, regions.PodGone, "a/llama ejected 0/8; b/llama gone 0/8", false},
-		{"b", "llama", regions.PodReady, regions.PodGone, "a/llama ejected 0/8; b/llama draining 0/8", true},
-		{"b", "llama", regions.PodWarming, regions.PodDraining, "a/llama ejected 0/8; b/llama draining 0/8", false},
-		{"b", "llama", regions.PodGone, regions.PodDraining, "a/llama ejected 0/8; b/llama gone 0/8", true},
+		{"a", "llama", regions.PodReady, "a/llama ready 0/8; b/llama gone 0/8", true},
+		{"a", "llama", regions.PodReady, "a/llama ready 0/8; b/llama gone 0/8", false},
+		{"a", "llama", regions.PodEjected, "a/llama ejected 0/8; b/llama gone 0/8", true},
+		{"a", "mistral", regions.PodReady, "a/llama ejected 0/8; b/llama gone 0/8", false},
+		{"x", "llama", regions.PodReady, "a/llama ejected 0/8; b/llama gone 0/8", false},
+		{"b", "llama", regions.PodReady, "a/llama ejected 0/8; b/llama draining 0/8", true},
+		{"b", "llama", regions.PodWarming, "a/llama ejected 0/8; b/llama draining 0/8", false},
+		{"b", "llama", regions.PodGone, "a/llama ejected 0/8; b/llama gone 0/8", true},
 	} {
-		if old := p.SetState(epoch, c.id, c.model, c.to); old != c.old {
-			t.Errorf("step %d: was %v, want %v", i+1, old, c.old)
-		}
+		p.SetChecks(epoch, c.id, c.model, checksFor[c.to])
 		wantShow(t, p, c.isState)
 		if got := changed(p); got != c.announce {
 			t.Errorf("step %d: change signaled: %v, want %v", i+1, got, c.announce)
@@ -227,8 +235,8 @@ func TestRefusals(t *testing.T) {
 	o.Registry = prometheus.NewRegistry()
 	p := pool.New(o)
 	p.SetPods(epoch, pods("a=llama:8 b=llama:8,mistral:8"))
-	p.SetState(epoch, "a", "llama", regions.PodReady)
-	p.SetState(epoch, "b", "mistral", regions.PodReady)
+	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady])
+	p.SetChecks(epoch, "b", "mistral", checksFor[regions.PodReady])
 	for _, c := range []struct {
 		model regions.ModelName
 		tried []regions.PodID
@@ -247,7 +255,7 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("claim of %q, tried %v: %v (lease %v), want %v", c.model, c.tried, refusal, l != nil, c.want)
 		}
 	}
-	p.SetState(epoch, "a", "llama", regions.PodDraining)
+	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodDraining])
 	if _, refusal := p.Claim(epoch, regions.Request{Model: "llama", Tried: []regions.PodID{"a"}}); refusal != pool.NoPod {
 		t.Errorf("none takes requests, yet %v", refusal)
 	}
@@ -271,7 +279,7 @@ func TestDoneOnce(t *testing.T) {
 	o.Registry = prometheus.NewRegistry()
 	p := pool.New(o)
 	p.SetPods(epoch, pods("a=llama:8"))
-	p.SetState(epoch, "a", "llama", regions.PodReady)
+	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady])
 	l, other := claim(t, p, "llama"), claim(t, p, "llama")
 	for range 3 {
 		l.Done(epoch, regions.Outcome{End: regions.EndServed})
@@ -348,7 +356,7 @@ func TestSuspectsComeLast(t *testing.T) {
 		p.SetSuspect("b", "llama", true)
 		p.SetPods(epoch, pods("a=llama:4"))
 		p.SetPods(epoch, pods("a=llama:4 b=llama:8"))
-		p.SetState(epoch, "b", "llama", regions.PodReady)
+		p.SetChecks(epoch, "b", "llama", checksFor[regions.PodReady])
 		if l := claim(t, p, "llama"); l.Pod().ID != "b" {
 			t.Errorf("%s: %s", way, show(p))
 		}

@@ -30,7 +30,7 @@ func TestConcurrentClaims(t *testing.T) {
 				}
 				if g == 0 && i%50 == 0 {
 					p.SetPods(epoch, pods("a=llama:8,mistral:8 b=llama:8,mistral:8 d=llama:8"))
-					p.SetState(epoch, "d", "llama", regions.PodReady)
+					p.SetChecks(epoch, "d", "llama", checksFor[regions.PodReady])
 				}
 				if refusal != pool.Claimed {
 					t.Errorf("%s: %v", model, refusal)
@@ -158,7 +158,7 @@ func (m *machine) setState(id regions.PodID, name regions.ModelName, st regions.
 	if _, ok := m.states[k]; ok {
 		m.states[k] = st
 	}
-	m.pool.SetState(m.now, id, name, st)
+	m.pool.SetChecks(m.now, id, name, checksFor[st])
 }
 
 // able reports whether a pod passes its probes and is not ejected.

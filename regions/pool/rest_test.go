@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 var restEpoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -24,7 +25,7 @@ func crowdedPool(o Options, models int) *Pool {
 	p := New(o)
 	p.SetPods(restEpoch, []regions.Pod{spec})
 	for _, m := range spec.Models {
-		p.SetState(restEpoch, "p", m.Name, regions.PodReady)
+		p.SetChecks(restEpoch, "p", m.Name, verdict.Checks{Finding: verdict.Passing})
 	}
 	return p
 }
@@ -52,7 +53,7 @@ func TestRestingChangesNoSum(t *testing.T) {
 		case 4:
 			p.SetFacts(now, "p", name, regions.Facts{At: now, Engine: nthModel(rng.IntN(models)), Active: rng.IntN(5) / 4, Waiting: -1})
 		case 5:
-			p.SetState(now, "p", name, []regions.PodState{regions.PodGone, regions.PodReady, regions.PodReady}[rng.IntN(3)])
+			p.SetChecks(now, "p", name, verdict.Checks{Finding: []verdict.Finding{verdict.NotReady, verdict.Passing, verdict.Passing}[rng.IntN(3)]})
 		default:
 			p.Tick(now)
 		}

@@ -14,7 +14,7 @@ func restored(data []byte, pod regions.PodID) (*pool.Pool, error) {
 	p := inferring("gone=llama")
 	err := p.RestoreProofs(data)
 	p.SetPods(epoch, []regions.Pod{{ID: pod, Models: []regions.PodModel{{Name: "llama"}}}})
-	p.SetState(epoch, pod, "llama", regions.PodWarming)
+	p.SetChecks(epoch, pod, "llama", checksFor[regions.PodWarming])
 	return p, err
 }
 

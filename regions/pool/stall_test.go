@@ -288,8 +288,8 @@ func TestFullEngineIsCheckedOnlyIfTheModelIsSilent(t *testing.T) {
 
 func TestRestartedPodThatHangsIsFencedBeforeItFills(t *testing.T) {
 	r := newRegion(t, "a=llama:8 b=llama:8")
-	r.pool.SetState(r.now, "a", "llama", regions.PodGone)
-	r.pool.SetState(r.now, "a", "llama", regions.PodWarming)
+	r.pool.SetChecks(r.now, "a", "llama", checksFor[regions.PodGone])
+	r.pool.SetChecks(r.now, "a", "llama", checksFor[regions.PodWarming])
 	r.canary = func(pod regions.PodID) regions.Sight {
 		if pod == "a" {
 			return regions.SawTimeout

@@ -10,9 +10,9 @@ import (
 
 func TestModels(t *testing.T) {
 	p := ready("a=llama:4 b=llama:4 c=llama:4,mistral:2 d=llama:4 e=llama:4")
-	p.SetState(epoch, "c", "llama", regions.PodWarming)
-	p.SetState(epoch, "d", "llama", regions.PodEjected)
-	p.SetState(epoch, "e", "llama", regions.PodGone)
+	p.SetChecks(epoch, "c", "llama", checksFor[regions.PodWarming])
+	p.SetChecks(epoch, "d", "llama", checksFor[regions.PodEjected])
+	p.SetChecks(epoch, "e", "llama", checksFor[regions.PodGone])
 	got := p.Models(at(5*time.Second), nil)
 	if len(got) != 2 || got[0].Name != "llama" || got[1].Name != "mistral" {
 		t.Fatalf("%+v", got)
@@ -61,7 +61,7 @@ func TestLoad(t *testing.T) {
 	if s := status(); s.Queued != 6 || s.Wait != 3_000_000 {
 		t.Errorf("six wait for four slots that are each held for 2 s: %+v", s)
 	}
-	p.SetState(epoch, "a", "llama", regions.PodDraining)
+	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodDraining])
 	if s := status(); s.InFlight != 1 || s.Queued != 6 || s.Wait != 0 || s.Slots != 0 {
 		t.Errorf("with no pod in rotation: %+v", s)
 	}
@@ -116,7 +116,7 @@ func TestPoolID(t *testing.T) {
 	}
 	p := ready("a=llama:8 b=llama:8")
 	before := p.Models(epoch, nil)[0].PoolID
-	p.SetState(epoch, "a", "llama", regions.PodEjected)
+	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodEjected])
 	if p.Models(epoch, nil)[0].PoolID != before {
 		t.Error("states are no part of the ID")
 	}

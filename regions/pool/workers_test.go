@@ -38,7 +38,7 @@ func TestFrontendsOfOnePoolCountOnce(t *testing.T) {
 	if _, refusal := p.Claim(epoch, regions.Request{Model: "llama"}); refusal != pool.Full {
 		t.Errorf("a request beyond the workers' slots is %v", refusal)
 	}
-	p.SetState(epoch, "a", "llama", regions.PodGone)
+	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodGone])
 	wantCapacity(t, p, "without a frontend", 4, 20)
 	p.SetWorkers("b", behind("z", 5))
 	wantCapacity(t, p, "with fewer workers", 2, 10)

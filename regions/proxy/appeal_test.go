@@ -15,6 +15,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -44,7 +45,7 @@ func newMortalRig(t *testing.T, pods int, tune ...func(*proxy.Options)) *mortalR
 	}
 	g.check = func(pod regions.PodID) {
 		if _, is := g.dead.Load(pod); is {
-			g.pool.SetState(time.Now(), pod, llama, regions.PodGone)
+			g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.NotReady})
 		}
 	}
 	return g

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
@@ -77,7 +78,7 @@ func TestUnloadedModelIsKnownByThePodsOwnName(t *testing.T) {
 	}
 	g.pool.SetPods(time.Now(), pods)
 	for _, p := range pods {
-		g.pool.SetState(time.Now(), p.ID, llama, regions.PodReady)
+		g.pool.SetChecks(time.Now(), p.ID, llama, verdict.Checks{Finding: verdict.Passing})
 	}
 	if failed := fault.client(t, g)(12); failed > 0 {
 		t.Errorf("%d failed", failed)

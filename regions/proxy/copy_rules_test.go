@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -157,7 +158,9 @@ func TestRetryThatQueuesAfterALossNeedsItsBudget(t *testing.T) {
 			}
 			healthyChat(t)(w, r)
 		})
-		g.check = func(regions.PodID) { g.pool.SetState(time.Now(), "a", llama, regions.PodGone) }
+		g.check = func(regions.PodID) {
+			g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.NotReady})
+		}
 		g.admit("b")
 		lease := g.fill("b")[0]
 		var clients sync.WaitGroup

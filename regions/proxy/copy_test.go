@@ -337,7 +337,7 @@ func TestTimeoutMovesARequestOffAStalledPodWhoseChecksFlap(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		g := newSilentRig(t, silence{0, forever, false}, silence{})
 		time.AfterFunc(10*time.Minute-3*time.Second, func() {
-			g.pool.SetState(time.Now(), "b", llama, regions.PodGone) // so that no copy starts
+			g.pool.SetChecks(time.Now(), "b", llama, verdict.Checks{Finding: verdict.NotReady}) // so that no copy starts
 			g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Unanswered, Since: time.Now()})
 			<-time.After(2*time.Second + pool.CanariesEvery/2) // between two reviews, or one could see only b return
 			g.admit("a")

@@ -22,6 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -220,7 +221,7 @@ func (c *trial) run(t *testing.T, kind string) string {
 	})
 	g.check = func(id regions.PodID) {
 		if c.isDead(g.pods[id[0]-'a'].OpenAI.String()) {
-			g.pool.SetState(time.Now(), id, llama, regions.PodGone)
+			g.pool.SetChecks(time.Now(), id, llama, verdict.Checks{Finding: verdict.NotReady})
 		}
 	}
 	switch kind {
@@ -231,7 +232,7 @@ func (c *trial) run(t *testing.T, kind string) string {
 		g.admit("b")
 		g.admit("c")
 	default:
-		g.pool.SetState(time.Now(), "a", llama, regions.PodGone)
+		g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.NotReady})
 	}
 	if c.spent {
 		g.proxy.SpendBudgets(llama)

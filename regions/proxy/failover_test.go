@@ -128,7 +128,7 @@ func TestDivertedRequestWaitsForAPeerUntilItsLastChance(t *testing.T) {
 	for wait, want := range map[string]string{"20s": "there:2", "1s": "here:2"} {
 		here, there := twoRegions(t, []http.HandlerFunc{echo("here")}, []http.HandlerFunc{echo("there")})
 		failModel(t, here.pool)
-		there.pool.SetState(time.Now(), "a", llama, regions.PodGone)
+		there.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.NotReady})
 		answer := make(chan string)
 		go func() {
 			_, text, _ := here.post(generate, "{}", "Test-Wait", wait)
@@ -136,7 +136,7 @@ func TestDivertedRequestWaitsForAPeerUntilItsLastChance(t *testing.T) {
 		}()
 		if want == "there:2" {
 			regionstest.Eventually(t, patience, func() bool { return there.pool.Models(time.Now(), nil)[0].Arrivals > 1 }, "the peer refuses, and is asked again")
-			there.pool.SetState(time.Now(), "a", llama, regions.PodReady)
+			there.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Passing})
 		}
 		if got := <-answer; got != want {
 			t.Errorf("with %s to wait, got %q, want %q", wait, got, want)
@@ -179,7 +179,7 @@ func TestRequestOnAFrozenPodIsCopiedOnlyIfItCan(t *testing.T) {
 		}},
 		"back from another region": {generate, "here:2", func(t *testing.T, pod http.HandlerFunc) (*rig, *rig) {
 			here, there := twoRegions(t, []http.HandlerFunc{echo("here")}, []http.HandlerFunc{pod})
-			here.pool.SetState(time.Now(), "a", llama, regions.PodGone)
+			here.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.NotReady})
 			return here, there
 		}},
 		"not without a destination": {generate, "repaired", func(t *testing.T, pod http.HandlerFunc) (*rig, *rig) {
@@ -199,7 +199,7 @@ func TestRequestOnAFrozenPodIsCopiedOnlyIfItCan(t *testing.T) {
 				answer <- text
 			}()
 			<-arrived
-			entry.pool.SetState(time.Now(), "a", llama, regions.PodReady)
+			entry.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Passing})
 			stalled.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Unanswered, Since: time.Now()})
 			if c.want == "repaired" {
 				time.AfterFunc(2*time.Second, func() { close(repaired) })

@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -384,7 +385,7 @@ func TestContinuationInAPeerRegion(t *testing.T) {
 			o.Routes = map[regions.ModelName]proxy.Route{llama: {WholeCalls: true}}
 		}, startPod(t, func(w http.ResponseWriter, r *http.Request) {
 			<-ready
-			near.pool.SetState(time.Now(), "a", llama, regions.PodDraining)
+			near.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Closing})
 			cutting(w, r)
 		}))
 		close(ready)

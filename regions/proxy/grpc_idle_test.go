@@ -15,6 +15,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -69,18 +70,18 @@ func TestARequestWithoutAPod(t *testing.T) {
 	g := newRig(t, func(o *proxy.Options) { withResume(t)(o); o.Admit.MaxWait = 100 * time.Millisecond }, addrs...)
 	g.setFingerprints(len(pods))
 	c := g.openGRPCStream(t)
-	for _, st := range []regions.PodState{regions.PodReady, regions.PodGone, regions.PodReady} {
-		g.pool.SetState(time.Now(), "a", llama, st)
+	for _, finding := range []verdict.Finding{verdict.Passing, verdict.NotReady, verdict.Passing} {
+		g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: finding})
 		if err := c.Send(generateRequest("x", "hi", 3)); err != nil {
 			t.Fatal(err)
 		}
 		heard, err := readResponses(c, "x")
 		if err != nil {
-			t.Fatalf("%v: %v", st, err)
+			t.Fatalf("%v: %v", finding, err)
 		}
-		if got := heard["x"]; st == regions.PodReady && (got.err != "" || got.text.String() != written("hi", 3)) ||
-			st == regions.PodGone && !strings.Contains(got.err, "no pod can take a request") {
-			t.Errorf("%v: %q, %q", st, got.text.String(), got.err)
+		if got := heard["x"]; finding == verdict.Passing && (got.err != "" || got.text.String() != written("hi", 3)) ||
+			finding == verdict.NotReady && !strings.Contains(got.err, "no pod can take a request") {
+			t.Errorf("%v: %q, %q", finding, got.text.String(), got.err)
 		}
 		regionstest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "the stream rests")
 	}
@@ -117,7 +118,7 @@ func TestLargeRequestAfterIdle(t *testing.T) {
 			roundTrip(t, c, generateRequest("small", "hi", 3))
 			regionstest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "the stream rests")
 			if p.refuses.Store(refuses); !refuses {
-				g.pool.SetState(time.Now(), "a", llama, regions.PodGone)
+				g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.NotReady})
 			}
 			if err := c.Send(generateRequest("large", strings.Repeat("x", 2<<20), 3)); err != nil {
 				t.Fatal(err)

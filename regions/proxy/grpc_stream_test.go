@@ -22,6 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -277,7 +278,7 @@ func TestGRPCStreamThatBeginsWithItsPodsDeath(t *testing.T) {
 	var g *rig
 	dying := startH2(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = r.Body.Read(make([]byte, 1))
-		g.pool.SetState(time.Now(), "b", llama, regions.PodReady)
+		g.pool.SetChecks(time.Now(), "b", llama, verdict.Checks{Finding: verdict.Passing})
 		message, _ := proto.Marshal(&inferencepb.ModelStreamInferResponse{
 			ErrorMessage:  "GRPC server is shutting down and has stopped accepting new requests.",
 			InferResponse: &inferencepb.ModelInferResponse{Id: "one"},
@@ -290,12 +291,12 @@ func TestGRPCStreamThatBeginsWithItsPodsDeath(t *testing.T) {
 		withResume(t)(o)
 		o.Check = func(_ context.Context, id regions.PodID) {
 			if id == "a" {
-				g.pool.SetState(time.Now(), id, llama, regions.PodGone)
+				g.pool.SetChecks(time.Now(), id, llama, verdict.Checks{Finding: verdict.NotReady})
 			}
 		}
 	}, dying, healthy[0])
 	g.setFingerprints(2)
-	g.pool.SetState(time.Now(), "b", llama, regions.PodGone) // until the first pod has the request
+	g.pool.SetChecks(time.Now(), "b", llama, verdict.Checks{Finding: verdict.NotReady}) // until the first pod has the request
 	c := g.openGRPCStream(t)
 	if err := errors.Join(c.Send(generateRequest("one", "hi", 3)), c.CloseSend()); err != nil {
 		t.Fatal(err)

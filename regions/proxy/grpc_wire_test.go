@@ -22,6 +22,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
@@ -118,8 +119,8 @@ func TestDeadline(t *testing.T) {
 			<-r.Context().Done()
 		}))
 		const queued = 20 * time.Millisecond
-		g.pool.SetState(time.Now(), "a", llama, regions.PodGone)
-		time.AfterFunc(queued, func() { g.pool.SetState(time.Now(), "a", llama, regions.PodReady) })
+		g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.NotReady})
+		time.AfterFunc(queued, func() { g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Passing}) })
 		way := &http.Transport{Protocols: new(http.Protocols), DialContext: dialer(t)}
 		way.Protocols.SetUnencryptedHTTP2(true)
 		defer way.CloseIdleConnections()

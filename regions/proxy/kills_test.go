@@ -13,6 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -84,7 +85,7 @@ func TestPodsThatDieTogetherCostNoRequest(t *testing.T) {
 		time.AfterFunc(3*time.Second, func() { g.admit("d") })
 		g.check = func(pod regions.PodID) {
 			if pod != "d" {
-				g.pool.SetState(time.Now(), pod, llama, regions.PodGone)
+				g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.NotReady})
 			}
 		}
 		if w, _ := g.stream(streamChat); !isWholeChat(w.Body.String()) || fmt.Sprint(reached) != "[a d]" {
@@ -101,7 +102,7 @@ func crashingRegions(t *testing.T, death http.HandlerFunc) (relay func() *httpte
 	for _, id := range fleet.Regions() {
 		g, count := crashingRig(t, death)
 		for _, pod := range []regions.PodID{"b", "c", "d"} {
-			g.pool.SetState(time.Now(), pod, llama, regions.PodGone)
+			g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.NotReady})
 		}
 		gateways.Store(regionHost+string(id)+":1", g)
 		counts = append(counts, count)

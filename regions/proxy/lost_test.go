@@ -12,6 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 // podOf returns the pod of a virtualRig that r was sent to.
@@ -27,7 +28,7 @@ func crashingRig(t *testing.T, deaths ...http.HandlerFunc) (g *virtualRig, kille
 	})
 	g.check = func(pod regions.PodID) {
 		if _, is := dead.Load(pod); is {
-			g.pool.SetState(time.Now(), pod, llama, regions.PodGone)
+			g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.NotReady})
 		}
 	}
 	g.admit("b")

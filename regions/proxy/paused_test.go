@@ -75,7 +75,7 @@ func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc, tune ...func(*p
 }
 
 func (g *virtualRig) admit(pod regions.PodID) {
-	g.pool.SetState(time.Now(), pod, llama, regions.PodReady)
+	g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.Passing})
 	g.pool.SetFacts(time.Now(), pod, llama, regions.Facts{Fingerprint: loaded})
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -26,7 +27,7 @@ func newOriginOf(t *testing.T, peer *silentRig, local *atomic.Int32) *silentRig 
 			healthy(w, r)
 		}
 	}, withSpiller(&fakeSpiller{urls: []string{"http://192.0.2.2:1"}}))
-	g.pool.SetState(time.Now(), "a", llama, regions.PodGone)
+	g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.NotReady})
 	time.AfterFunc(time.Second/2, func() { g.admit("a") })
 	return &silentRig{virtualRig: g}
 }

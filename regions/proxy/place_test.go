@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -86,7 +87,7 @@ func TestQueueTimeoutSetsRetryAfter(t *testing.T) {
 // pods.
 func TestFullQueueWithoutPods(t *testing.T) {
 	g := newRig(t, func(o *proxy.Options) { o.Admit.Bound = 1; withLongQueueWait(o) }, startPod(t, echo("a")))
-	g.pool.SetState(time.Now(), "a", llama, regions.PodGone)
+	g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.NotReady})
 	var first sync.WaitGroup
 	first.Go(func() {
 		if res, text, err := g.post("/v2/models/llama/generate", "{}"); err != nil || text != "a:2" {
@@ -98,7 +99,7 @@ func TestFullQueueWithoutPods(t *testing.T) {
 	if err != nil || res.StatusCode != http.StatusServiceUnavailable || res.Header.Get(proxy.ReasonHeader) != "no-pod" {
 		t.Errorf("%v %q %v, want 503 for no-pod", res, text, err)
 	}
-	g.pool.SetState(time.Now(), "a", llama, regions.PodReady)
+	g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Passing})
 	first.Wait()
 }
 
@@ -170,13 +171,13 @@ func TestOverflowingQueueSpills(t *testing.T) {
 				o.Admit.OverflowAbove, o.Admit.OverflowBelow = 20*time.Millisecond, time.Millisecond
 			}, pod, startPod(t, echo("b")))
 			if hosts {
-				g.pool.SetState(time.Now(), "a", llama, regions.PodGone)
+				g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.NotReady})
 				if res, text, err := g.post("/v2/models/llama/generate", "{}", proxy.SpillHeader, "there"); err != nil || text != "b:2" {
 					t.Fatalf("%v %q %v", res, text, err)
 				}
-				g.pool.SetState(time.Now(), "a", llama, regions.PodReady)
+				g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Passing})
 			}
-			g.pool.SetState(time.Now(), "b", llama, regions.PodGone)
+			g.pool.SetChecks(time.Now(), "b", llama, verdict.Checks{Finding: verdict.NotReady})
 			ended := g.fill(t, 1, 0)
 			to.mu.Lock()
 			to.urls = []string{there.URL}

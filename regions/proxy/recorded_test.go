@@ -15,6 +15,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -89,7 +90,7 @@ func newVLLMRig(t *testing.T, tune func(*proxy.Options), pods ...http.HandlerFun
 		o.Engine = func(regions.PodID) string { return engine.VLLM }
 		o.Check = func(_ context.Context, pod regions.PodID) {
 			if g.dead.Swap(false) {
-				g.pool.SetState(time.Now(), pod, llama, regions.PodGone)
+				g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.NotReady})
 			}
 		}
 		if tune != nil {
@@ -159,7 +160,7 @@ func TestUnstreamedRequestsOfADeadEngineAreAllRetried(t *testing.T) {
 		<-die
 		death.serve(w, r)
 	}, recorded(t, "python-chat-unstreamed").serve)
-	g.pool.SetState(time.Now(), "b", llama, regions.PodDraining)
+	g.pool.SetChecks(time.Now(), "b", llama, verdict.Checks{Finding: verdict.Closing})
 	for range requests {
 		clients.Go(func() {
 			if status, text := g.chat(chatURL, `{`+chatMessages+`}`); status != http.StatusOK {
@@ -168,7 +169,7 @@ func TestUnstreamedRequestsOfADeadEngineAreAllRetried(t *testing.T) {
 		})
 	}
 	arrived.Wait()
-	g.pool.SetState(time.Now(), "b", llama, regions.PodReady)
+	g.pool.SetChecks(time.Now(), "b", llama, verdict.Checks{Finding: verdict.Passing})
 	g.dead.Store(true)
 	close(die)
 	clients.Wait()

@@ -18,6 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -232,7 +233,7 @@ func TestTTFTMeasuresOutput(t *testing.T) {
 func setOnlyPod(p *pool.Pool, pod regions.Pod) {
 	pod.ID, pod.Models = "a", []regions.PodModel{{Name: llama, Slots: 8}}
 	p.SetPods(time.Now(), []regions.Pod{pod})
-	p.SetState(time.Now(), pod.ID, llama, regions.PodReady)
+	p.SetChecks(time.Now(), pod.ID, llama, verdict.Checks{Finding: verdict.Passing})
 }
 
 func TestMissingPortIsRefusedWithoutWaiting(t *testing.T) {

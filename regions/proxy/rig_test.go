@@ -24,6 +24,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
@@ -75,7 +76,7 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 	now := time.Now()
 	g.pool.SetPods(now, set)
 	for _, p := range set {
-		g.pool.SetState(now, p.ID, llama, regions.PodReady)
+		g.pool.SetChecks(now, p.ID, llama, verdict.Checks{Finding: verdict.Passing})
 	}
 	o := proxy.DefaultOptions("here", g.pool)
 	o.Registry = g.reg

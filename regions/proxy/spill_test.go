@@ -14,6 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -140,7 +141,7 @@ func TestSpillNeverLoops(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	// No pod takes anything, and there is nowhere to spill.
 	g := newRig(t, withSpiller(&fakeSpiller{}), startPod(t, echo("a")))
-	g.pool.SetState(time.Now(), "a", llama, regions.PodEjected)
+	g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.LosingRequests})
 	res, text, err := g.post("/v2/models/llama/generate", "{}")
 	if err != nil || res.StatusCode != http.StatusServiceUnavailable || res.Header.Get("Retry-After") == "" {
 		t.Errorf("no pod: got %v %q %v, want 503 and Retry-After", res, text, err)

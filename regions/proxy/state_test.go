@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 // behindGateway returns a rig whose requests pass through a real gateway.
@@ -99,7 +100,7 @@ func TestSequenceStaysOnItsPod(t *testing.T) {
 			t.Errorf("sequence %d was searched for twice", id)
 		}
 	}
-	second.pool.SetState(time.Now(), "a", llama, regions.PodGone)
+	second.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.NotReady})
 	for id, want := range map[int]int{30: http.StatusServiceUnavailable, 99: http.StatusBadRequest} {
 		res, text, err := second.post("/v2/models/llama/infer", fmt.Sprintf(`{"parameters":{"sequence_id":%d}}`, id))
 		if err != nil || res.StatusCode != want {
@@ -130,7 +131,7 @@ func TestStoredResponseIsFound(t *testing.T) {
 		t.Errorf("unknown ID: %v %q %v after %d misses", res, text, err, misses.Load())
 	}
 	for _, pod := range []regions.PodID{"a", "b", "c"} {
-		first.pool.SetState(time.Now(), pod, llama, regions.PodGone)
+		first.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.NotReady})
 	}
 	res, text, err = first.do(newRequest(t, "GET", first.url+"/v1/responses/"+ids[0], nil))
 	if err != nil || res.StatusCode != http.StatusServiceUnavailable {

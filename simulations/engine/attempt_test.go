@@ -17,6 +17,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
@@ -137,7 +138,7 @@ func playOnProxy(t *testing.T, s failureSequence) (int, clientResult) {
 	pods, now := pool.New(pool.DefaultOptions()), time.Now()
 	pods.SetPods(now, set)
 	for _, p := range set {
-		pods.SetState(now, p.ID, "llama", regions.PodReady)
+		pods.SetChecks(now, p.ID, "llama", verdict.Checks{Finding: verdict.Passing})
 		pods.SetFacts(now, p.ID, "llama", regions.Facts{Fingerprint: regions.Fingerprint{Version: 1, ConfigHash: 1}})
 	}
 	profile, err := resume.NewProfile("vllm")
@@ -148,7 +149,7 @@ func playOnProxy(t *testing.T, s failureSequence) (int, clientResult) {
 	o.Routes = map[regions.ModelName]proxy.Route{"llama": {Profile: profile, NoResume: s.noResume}}
 	o.Check = func(_ context.Context, id regions.PodID) {
 		if dying.Swap(false) {
-			pods.SetState(time.Now(), id, "llama", regions.PodGone)
+			pods.SetChecks(time.Now(), id, "llama", verdict.Checks{Finding: verdict.NotReady})
 		}
 	}
 	o.DialPod = func(ctx context.Context, network, address string) (net.Conn, error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 const (
@@ -116,7 +117,7 @@ func restorePool(proofs []byte) *pool.Pool {
 	check(p.RestoreProofs(proofs))
 	p.SetPods(written, provenPods)
 	for _, pod := range provenPods {
-		p.SetState(written, pod.ID, "llama", regions.PodWarming)
+		p.SetChecks(written, pod.ID, "llama", verdict.Checks{Finding: verdict.Passing, Recovered: true})
 	}
 	return p
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 func TestOneDeadline(t *testing.T) {
@@ -36,7 +37,7 @@ func TestOneDeadline(t *testing.T) {
 
 func TestRestrictedRequests(t *testing.T) {
 	pods := podsOf(1, "busy", "down", "free")
-	pods.SetState(epoch, "down", llama, regions.PodGone)
+	pods.SetChecks(epoch, "down", llama, verdict.Checks{Finding: verdict.NotReady})
 	pods.Claim(epoch, regions.Request{Model: llama, Pods: []regions.PodID{"busy"}})
 	for _, c := range []struct {
 		pod     regions.PodID
@@ -57,7 +58,7 @@ func TestRestrictedRequests(t *testing.T) {
 
 func TestScaleFromZeroWaits(t *testing.T) {
 	starting, empty := podsOf(1, "a"), podsOf(1, "a")
-	starting.SetState(epoch, "a", llama, regions.PodGone)
+	starting.SetChecks(epoch, "a", llama, verdict.Checks{Finding: verdict.NotReady})
 	empty.SetPods(epoch, nil)
 	for _, p := range []place.Pool{starting, empty} {
 		s := &place.Search{Places: &place.Places{Pool: p}, Request: &regions.Request{Model: llama, Frontend: regions.OpenAI}}

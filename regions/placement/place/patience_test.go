@@ -9,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 // silentResort has room, but is passed over while the request may wait.
@@ -46,7 +47,7 @@ func TestRequestWaitsWhilePodsWork(t *testing.T) {
 					running.Progress().Mark()
 				}
 				if now.Sub(began) >= c.dies {
-					pods.SetState(now, "a", llama, regions.PodGone)
+					pods.SetChecks(now, "a", llama, verdict.Checks{Finding: verdict.NotReady})
 				}
 				return search.Try(now, line)
 			})
@@ -60,7 +61,7 @@ func TestRequestWaitsWhilePodsWork(t *testing.T) {
 func TestLongExpectedWaitRefusesOnlyWithoutProgress(t *testing.T) {
 	busy, gone := podsOf(1, "a"), podsOf(1, "a")
 	busy.Claim(epoch, regions.Request{Model: llama})
-	gone.SetState(epoch, "a", llama, regions.PodGone)
+	gone.SetChecks(epoch, "a", llama, verdict.Checks{Finding: verdict.NotReady})
 	for pods, refuses := range map[*pool.Pool]bool{busy: false, gone: true} {
 		lines := admit.NewLines(admit.DefaultOptions())
 		var err error

@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -36,7 +37,7 @@ func podsOf(slots int, ids ...regions.PodID) *pool.Pool {
 	}
 	p.SetPods(epoch, all)
 	for _, id := range ids {
-		p.SetState(epoch, id, llama, regions.PodReady)
+		p.SetChecks(epoch, id, llama, verdict.Checks{Finding: verdict.Passing})
 	}
 	return p
 }
@@ -236,7 +237,7 @@ func TestSpillIsForcedWithoutLocalPods(t *testing.T) {
 	if s.Podless() {
 		t.Error("no pod, though one is busy")
 	}
-	pods.SetState(epoch, "a", llama, regions.PodGone)
+	pods.SetChecks(epoch, "a", llama, verdict.Checks{Finding: verdict.NotReady})
 	s.Try(epoch, admit.Line{})
 	if !s.Podless() || !slices.Equal(there.must, []bool{false, true}) {
 		t.Errorf("podless %v, called with must %v", s.Podless(), there.must)

@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 // roomyElsewhere is a Spiller whose region eu has empty caches.
@@ -66,7 +67,7 @@ func TestOutageEndsAWaitForRoomOnlyIfARegionCanServe(t *testing.T) {
 	o.CacheOverflow = func(regions.ModelName) conversations.Overflow { return conversations.Wait }
 	pods := pool.New(o)
 	pods.SetPods(epoch, []regions.Pod{{ID: "a", Models: []regions.PodModel{{Name: llama}}}})
-	pods.SetState(epoch, "a", llama, regions.PodReady)
+	pods.SetChecks(epoch, "a", llama, verdict.Checks{Finding: verdict.Passing})
 	pods.SetFacts(epoch, "a", llama, regions.Facts{CacheTokens: 150_000, At: epoch})
 	pods.Claim(epoch, *longPrompt("a", 0))
 	peers := &elsewhere{knows: []regions.ModelName{llama}}
@@ -76,7 +77,7 @@ func TestOutageEndsAWaitForRoomOnlyIfARegionCanServe(t *testing.T) {
 		t.Error("the wait ends although the pod is only reading a prompt")
 	}
 	peers.knows = nil
-	pods.SetState(epoch, "a", llama, regions.PodGone)
+	pods.SetChecks(epoch, "a", llama, verdict.Checks{Finding: verdict.NotReady})
 	alone := s.TryRoom(at(1000), admit.Line{})
 	peers.knows = []regions.ModelName{llama}
 	if inFleet := s.TryRoom(at(2000), admit.Line{}); alone != admit.Hold || inFleet != admit.Done {

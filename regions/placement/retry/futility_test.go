@@ -8,6 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -33,7 +34,7 @@ func TestDroppedRequestNeedsNoBudgetUntilARetryIsFutile(t *testing.T) {
 	now, budgets, futility := time.Unix(0, 0), new(Budgets), new(Futility)
 	pods := pool.New(pool.DefaultOptions())
 	pods.SetPods(now, []regions.Pod{{ID: "a", HTTP: netip.MustParseAddrPort("192.0.2.1:8000"), Models: []regions.PodModel{{Name: "m"}}}})
-	pods.SetState(now, "a", "m", regions.PodReady)
+	pods.SetChecks(now, "a", "m", verdict.Checks{Finding: verdict.Passing})
 	lease, _ := pods.Claim(now, regions.Request{Model: "m"})
 	request := func(residency regions.Residency) *Policy {
 		budgets.begin(now, "", sender.Agent)

@@ -30,6 +30,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/transport/heads"
@@ -104,7 +105,7 @@ func attack(t *testing.T, tune func(*limits)) *victim {
 	pods := pool.New(kept)
 	now := time.Now()
 	pods.SetPods(now, []regions.Pod{{ID: "a", HTTP: netip.MustParseAddrPort(v.pod.addr), Models: []regions.PodModel{{Name: "llama", Slots: 4000}}}})
-	pods.SetState(now, "a", "llama", regions.PodReady)
+	pods.SetChecks(now, "a", "llama", verdict.Checks{Finding: verdict.Passing})
 	o := proxy.DefaultOptions("here", pods)
 	o.Limits.BodyStall, o.Limits.ClientStall, o.Limits.Body = l.bodyStall, l.clientStall, l.body
 	o.Observe, o.Registry = v.observe, v.registry

@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 // gateway connects the production pool and queue as an agent does.
@@ -50,7 +51,7 @@ func (r *run) newGateway(policy Policy) *gateway {
 	g.limits.Rand = func(most time.Duration) time.Duration { return most / 2 }
 	g.queues = admit.NewLines(g.limits)
 	g.roomQueues = admit.NewLines(g.limits)
-	g.discover(regions.PodReady)
+	g.discover(false)
 	r.repeat(pool.TickEvery, func() { g.pool.Tick(r.clock.Time()) })
 	r.repeat(pool.CanariesEvery, g.checkSuspicions)
 	if r.Gateways > 1 {
@@ -70,10 +71,10 @@ func (r *run) pod(id regions.PodID) *pod {
 	return r.pods[slices.IndexFunc(r.pods, func(p *pod) bool { return p.id == id })]
 }
 
-func (g *gateway) podsChanged() { g.discover(regions.PodWarming) }
+func (g *gateway) podsChanged() { g.discover(true) }
 
 // discover gives the pool the listed pods. New ones enter in the given state.
-func (g *gateway) discover(state regions.PodState) {
+func (g *gateway) discover(startSlowly bool) {
 	r, now := g.run, g.run.clock.Time()
 	var specs []regions.Pod
 	engines := map[regions.PodID]string{}
@@ -95,7 +96,7 @@ func (g *gateway) discover(state regions.PodState) {
 		}
 		g.attempts[p] = nil
 		for model := range r.Models {
-			g.pool.SetState(now, p.id, modelName(model), state)
+			g.pool.SetChecks(now, p.id, modelName(model), verdict.Checks{Finding: verdict.Passing, Recovered: startSlowly})
 		}
 		g.watch(p)
 	}
