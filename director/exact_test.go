@@ -98,6 +98,7 @@ func TestNearlyOptimal(t *testing.T) {
 			demand[c] = int64(fill * float64(total) * weights[c] / sum)
 			f.demand = append(f.demand, microSlots(demand[c]))
 		}
+		f.slots = f.cap // no region sheds load
 		f.solve()
 		cost := int64(0)
 		for c := range f.x {

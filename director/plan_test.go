@@ -272,10 +272,11 @@ func TestFullRegionsGetFewerNewClients(t *testing.T) {
 		{"a surge begins", 97, 0, 0, 165, 190},
 		{"a surge is under way", 106, 0, 0, 65, 85},
 		{"requests are queued", 115, 0, 0, 0, 0},
-		{"a backlog", 250, 20, 20, 0, 0},
+		{"a backlog", 150, 20, 20, 0, 0},
+		{"a backlog that the others cannot hold", 250, 20, 20, 20, 30},
 		{"a backlog remains after the clients moved", 115, 60, 0, 0, 0},
 		{"all are full", 100, 100, 100, 80, 90},
-		{"all are overloaded, one more than the others", 215, 195, 195, 40, 75},
+		{"all are overloaded, one more than the others", 215, 195, 195, 70, 80},
 	} {
 		w := newWorld().region("a", 1, model("llama", 100, c.a, 0)).region("b", 5, model("llama", 100, c.b, 0)).region("c", 9, model("llama", 100, c.c, 0))
 		w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c1": 1_000_000}}
@@ -356,6 +357,7 @@ func TestFlowMovesNoMoreThanFits(t *testing.T) {
 			f.demand[c] = microSlots(rapid.IntRange(0, 40_000_000).Draw(t, "demand"))
 			demand += f.demand[c]
 		}
+		f.slots = f.cap // no region sheds load
 		f.solve()
 		var got microSlots
 		for r, load := range f.load {

@@ -210,11 +210,7 @@ func TestAnswersIncludeFallbacks(t *testing.T) {
 		}
 	}
 	for key, n := range most {
-		want := max(0, key.Places-1)
-		if key.Host != "" { // its overloaded region gets no clients, which leaves two
-			want = 1
-		}
-		if n != want {
+		if want := max(0, key.Places-1); n != want {
 			t.Errorf("%v: at most %d more regions, want %d", key, n, want)
 		}
 	}
