@@ -60,8 +60,7 @@ func TestConversationsKeepTheirPodAcrossAgents(t *testing.T) {
 		// A report may be lost, so repeat the turn until the second agent has learned of it.
 		regionstest.Eventually(t, testTimeout, func() bool {
 			home = one.chatPod(history + "]")
-			_, whole := two.prefixes.Match(two.opts.Now(), string(home), &regions.Request{Model: "llama", Prefix: h.Blocks()})
-			return whole
+			return two.prefixes.Find(two.opts.Now(), string(home), &regions.Request{Model: "llama", Prefix: h.Blocks()}).Continues
 		}, "the second agent learns where the prompt went")
 		histories, homes = append(histories, history), append(homes, home)
 	}

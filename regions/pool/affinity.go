@@ -139,10 +139,10 @@ func (choice *podChoice) exclusiveBytes(chosen int) int {
 // CachedPrefix returns how much of req's prompt the model's pods in rotation are expected to have cached, for comparing this
 // region with others. The result is zero if the caches of all the pods are off. Other regions probably run the same engine,
 // so their caches then attract no requests either.
-func (p *Pool) CachedPrefix(now time.Time, req regions.Request) prefix.Local {
+func (p *Pool) CachedPrefix(now time.Time, req regions.Request) prefix.Outlook {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var out prefix.Local
+	var out prefix.Outlook
 	m := p.models[req.Model]
 	if m == nil || !slices.ContainsFunc(m.backends, (*backend).mayCache) {
 		return out

@@ -77,14 +77,7 @@ const versionStep = 0xbf58476d1ce4e5b9
 // endMark turns a block's key into the key that records that a prompt ended with that block.
 const endMark = 0x9e3779b97f4a7c15
 
-// Match returns how many leading bytes of the request's prompt were recently sent to holder.
-// continues reports that they were a whole prompt, as when a conversation has its next turn.
-func (x *Index) Match(now time.Time, holder string, req *regions.Request) (bytes int, continues bool) {
-	m := x.Find(now, holder, req)
-	return m.Whole.Bytes, m.Continues
-}
-
-// Find is like [Index.Match], but also reports how long ago the bytes were sent.
+// Find returns the leading parts of the request's prompt that were recently sent to holder, and how long ago.
 func (x *Index) Find(now time.Time, holder string, req *regions.Request) Match {
 	return x.find(now, holder, req, countdown[maxBlocks-min(len(req.Prefix), maxBlocks):])
 }

@@ -3,7 +3,6 @@ package prefix
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -43,7 +42,7 @@ type Forecast struct {
 	By          sender.ID
 }
 
-// Outlook describes a region's caches for one request.
+// Outlook describes this region's caches for one request.
 type Outlook struct {
 	// Longest is the longest match on any pod.
 	Longest Match
@@ -51,18 +50,6 @@ type Outlook struct {
 	Cached int
 	// Evicted is the region's [Retention.Evicted].
 	Evicted float64
-}
-
-// Unread returns the prompt bytes that the region is expected to read for a conversation's current
-// turn, plus those that it will evict and read again in later turns. The second part is the same for all
-// conversations, so those that have the least to lose are the first to leave a region.
-func (o *Outlook) Unread(promptBytes int) float64 {
-	return float64(max(0, promptBytes-o.Cached)) + (soonest.Turns-1)*o.Evicted
-}
-
-// Local is the outlook of the agent's own region.
-type Local struct {
-	Outlook
 	// BytesPerSecond is the rate at which a pod reads prompts, or 0 if it is unknown.
 	BytesPerSecond float64
 	// SharedUses is the number of recent requests that began with the whole of the longest match, as questions on one document do.

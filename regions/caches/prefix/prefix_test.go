@@ -62,7 +62,7 @@ func TestMatch(t *testing.T) {
 		{"before expiry", "one", request(system + alice), 29 * time.Minute, 1024},
 		{"after expiry", "one", request(system + alice), 31 * time.Minute, 0},
 	} {
-		if got, continues := x.Match(epoch.Add(c.after), c.holder, c.req); got != c.want || continues != (got == 1024) {
+		if got, continues := matched(x.Find(epoch.Add(c.after), c.holder, c.req)); got != c.want || continues != (got == 1024) {
 			t.Errorf("%s: matched %d bytes (whole prompt: %v), want %d", c.name, got, continues, c.want)
 		}
 	}
@@ -73,10 +73,10 @@ func TestSharing(t *testing.T) {
 	document := strings.Repeat("d", 1100)
 	here.Add(epoch, "one", request(document+strings.Repeat("q", 200)))
 	there.Merge(epoch, here.Unshared())
-	if got, continues := there.Match(epoch, "one", request(document+strings.Repeat("q", 900))); got != 1280 || !continues {
+	if got, continues := matched(there.Find(epoch, "one", request(document+strings.Repeat("q", 900)))); got != 1280 || !continues {
 		t.Errorf("the next turn matched %d bytes, want 1280", got)
 	}
-	if got, continues := there.Match(epoch, "one", request(document+strings.Repeat("r", 200))); got != 1024 || continues {
+	if got, continues := matched(there.Find(epoch, "one", request(document+strings.Repeat("r", 200)))); got != 1024 || continues {
 		t.Errorf("another question matched %d bytes, want 1024", got)
 	}
 	if len(here.Unshared())+len(there.Unshared()) > 0 {
@@ -122,11 +122,13 @@ func TestOneSenderCannotEvictOtherConversations(t *testing.T) {
 	flood(epoch, 1)
 	x.Add(epoch, "one", chat)
 	flood(epoch.Add(time.Minute), 3)
-	if got, continues := x.Match(epoch.Add(time.Minute), "one", chat); got != 1024 || !continues {
+	if got, continues := matched(x.Find(epoch.Add(time.Minute), "one", chat)); got != 1024 || !continues {
 		t.Errorf("after a minute, %d bytes match", got)
 	}
 	flood(epoch.Add(3*time.Minute), 3)
-	if got, continues := x.Match(epoch.Add(3*time.Minute), "one", chat); got == 1024 && continues {
+	if got, continues := matched(x.Find(epoch.Add(3*time.Minute), "one", chat)); got == 1024 && continues {
 		t.Error("old entries are spared too")
 	}
 }
+
+func matched(m prefix.Match) (bytes int, continues bool) { return m.Whole.Bytes, m.Continues }

@@ -29,7 +29,7 @@ type Pool interface {
 	LastBusy(now time.Time, req regions.Request) time.Time
 
 	// What they have cached and have yet to read, and how busy they are.
-	CachedPrefix(now time.Time, req regions.Request) prefix.Local
+	CachedPrefix(now time.Time, req regions.Request) prefix.Outlook
 	Backlog(now time.Time, model regions.ModelName, cached int) time.Duration
 	SlotInterval(model regions.ModelName) time.Duration
 	Occupancy(now time.Time, model regions.ModelName) (requests, pods int, service time.Duration)

@@ -41,13 +41,13 @@ func serveIn(t *testing.T, s *Spiller, now time.Time, to regions.ID, req regions
 }
 
 // localWith describes local pods that were sent a turn of that many blocks 10 s ago.
-func localWith(blocks int) *prefix.Local {
+func localWith(blocks int) *prefix.Outlook {
 	match := prefix.Match{Whole: prefix.Sent{Bytes: prefix.Bytes(blocks), Age: 10 * time.Second}, Continues: blocks > 0}
-	return &prefix.Local{Outlook: prefix.Outlook{Longest: match, Cached: match.Whole.Bytes}, BytesPerSecond: 50_000}
+	return &prefix.Outlook{Longest: match, Cached: match.Whole.Bytes, BytesPerSecond: 50_000}
 }
 
 // warmest returns the target that the caches favor, or "" for the local region.
-func warmest(s *Spiller, now time.Time, req regions.Request, local *prefix.Local) regions.ID {
+func warmest(s *Spiller, now time.Time, req regions.Request, local *prefix.Outlook) regions.ID {
 	home := soonest.Region{Cached: local.Cached, Continues: local.Longest.Continues, Evicted: local.Evicted}
 	targets, _ := s.Targets(now, &req, nil)
 	return chosenID(soonest.Choose(&soonest.Request{BytesPerSecond: local.BytesPerSecond}, &home, targets))

@@ -146,7 +146,7 @@ func (s *Spiller) chooseLocked(now time.Time, scope scope, must bool) regions.Sp
 		would := s.usageLocked(s.budgetOf(t.Region, nameOf(req))).withOneMore()
 		budget := partOf(t.Budget, s.index+i, s.agents)
 		if would <= budget {
-			if n, _ := s.opts.Prefixes.Match(now, holder(t.Region), req); best.Region == "" || n > cached {
+			if n := s.opts.Prefixes.Find(now, holder(t.Region), req).Whole.Bytes; best.Region == "" || n > cached {
 				best, cached = t, n
 			}
 			continue
