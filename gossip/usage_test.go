@@ -19,7 +19,7 @@ func withLedger(o *gossip.Options) *quota.Ledger {
 }
 
 func spend(l *quota.Ledger, id string, tokens int64) {
-	g, _ := l.Admit(time.Now(), id, quota.Limits{TokensPerDay: quota.MaxCount}, 0)
+	g, _ := l.Admit(time.Now(), id, quota.Limits{TokensPerDay: quota.MaxCount}, quota.Size{Choices: 1})
 	g.Use(time.Now(), tokens)
 	g.End(time.Now())
 }
@@ -98,7 +98,7 @@ func TestUsageCrossesLinks(t *testing.T) {
 	var ledgers []*quota.Ledger
 	for i, o := range []gossip.Options{l.options("us/a"), l.linked("eu/a", new(atomic.Int64), director), l.linked("ap/a", new(atomic.Int64), director)} {
 		ledgers = append(ledgers, withLedger(&o))
-		ledgers[i].Admit(time.Now(), o.Name, quota.Limits{ConcurrentStreams: 1}, 0) // before Run, so peers must ask for it
+		ledgers[i].Admit(time.Now(), o.Name, quota.Limits{ConcurrentStreams: 1}, quota.Size{Choices: 1}) // before Run, so peers must ask for it
 		l.start(o)
 	}
 	regionstest.Eventually(t, within, func() bool {

@@ -61,7 +61,7 @@ type Node struct {
 	peerListener net.Listener // serves totals to the other directors
 
 	answerer  *answerer
-	prices    *totals.Backfiller
+	prices    *totals.Repricer
 	acme      *acme.Book       // ACME challenge records
 	presented challenges.Table // the members' own ACME challenge records
 	dns       *dnsserver.Server

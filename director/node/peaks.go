@@ -161,7 +161,7 @@ func (n *Node) adminPeaks(r *http.Request) (any, error) {
 	unread := n.readUses(r.Context(), time.Hour)
 	w := n.loop.state.Load()
 	n.peaks.book.SetFleet(n.snapshot(), w.directory)
-	out := n.peaks.book.ReportWithout(since, exclusion)
+	out := n.peaks.book.Report(since, exclusion)
 	out.Warnings = append(out.Warnings, unread...)
 	for _, m := range out.Models {
 		out.Uses = whatif.WithHosts(out.Uses, w.table, &w.inputs, regions.ModelName(m.Name))

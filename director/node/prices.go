@@ -20,7 +20,7 @@ type fleetPrices struct {
 	book    *budget.Book // replaced rather than changed
 }
 
-// current implements [totals.Backfiller.Book].
+// current implements [totals.Repricer.Book].
 func (p *fleetPrices) current() *budget.Book {
 	if p.gossip.ChangesMissing() != nil {
 		return nil
@@ -48,9 +48,9 @@ func (p *fleetPrices) current() *budget.Book {
 // countsLag allows for a lost report of an agent's counts, and for their handover to a new director.
 const countsLag = 5 * time.Second
 
-func (n *Node) newPriceKeeper() *totals.Backfiller {
+func (n *Node) newPriceKeeper() *totals.Repricer {
 	prices := &fleetPrices{gossip: n.gossip, applied: new(changeset.Set), book: new(budget.Book)}
-	return &totals.Backfiller{
+	return &totals.Repricer{
 		Totals: func() (*totals.Store, error) { return n.totals, nil },
 		Book:   prices.current, Now: n.opts.Now,
 		Days: n.counts.Ledger, Months: n.counts.Months, CountsLag: countsLag,

@@ -11,8 +11,8 @@ import (
 )
 
 // newPriceKeeper returns the keeper of the agent's totals. In a fleet, the directors adjust the budgets.
-func (a *Agent) newPriceKeeper() *totals.Backfiller {
-	k := &totals.Backfiller{Totals: a.records.totals, Book: a.knownBook, Now: a.opts.Now}
+func (a *Agent) newPriceKeeper() *totals.Repricer {
+	k := &totals.Repricer{Totals: a.records.totals, Book: a.knownBook, Now: a.opts.Now}
 	if a.opts.Standalone {
 		k.Days = a.counts.Ledger
 		k.Months = a.counts.Months
@@ -20,7 +20,7 @@ func (a *Agent) newPriceKeeper() *totals.Backfiller {
 	return k
 }
 
-// knownBook implements [totals.Backfiller.Book].
+// knownBook implements [totals.Repricer.Book].
 func (a *Agent) knownBook() *budget.Book {
 	if a.gossip != nil && a.gossip.ChangesMissing() != nil {
 		return nil

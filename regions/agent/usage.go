@@ -42,10 +42,10 @@ type Tracing struct {
 
 // records holds the destinations of request records.
 type records struct {
-	ledger   *totals.Store             // nil with Usage.File; see totals
-	file     *usagefile.Shared         // nil without Usage.File
-	tracer   *tracing.Tracer           // nil without Tracing.Endpoint
-	prices   func() *totals.Backfiller // created on first use, when the agent is assembled
+	ledger   *totals.Store           // nil with Usage.File; see totals
+	file     *usagefile.Shared       // nil without Usage.File
+	tracer   *tracing.Tracer         // nil without Tracing.Endpoint
+	prices   func() *totals.Repricer // created on first use, when the agent is assembled
 	outages  *outage.Watch
 	running  atomic.Int64 // requests in progress
 	receipts atomic.Int64 // directors that have saved the final count

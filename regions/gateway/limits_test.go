@@ -135,7 +135,7 @@ func TestNewGatewayWaitsForDailyCounts(t *testing.T) {
 			o.Policy.Keys, o.Ledger, o.LedgerWait = keys, quota.New("new", 1, start), 5*time.Second
 			if status == 429 {
 				peer := quota.New("peer", 1, start)
-				grant, _ := peer.Admit(start, "team", limits, 0)
+				grant, _ := peer.Admit(start, "team", limits, quota.Size{Choices: 1})
 				grant.Use(start, 100)
 				time.AfterFunc(wait, func() {
 					ask, _ := o.Ledger.Receive(time.Now(), "peer", &peer.Report(time.Now())[0])

@@ -52,7 +52,7 @@ func entriesBySecond(t *testing.T, d *simulations.Drill, begin func(*World)) [][
 		Reached: func(id uint64, _ *simulations.Load, r *simulations.Region) {
 			if second := int(world.Now() / time.Second); !hasEntered[id] && second < len(entries) {
 				hasEntered[id] = true
-				entries[second][world.Index(r.Name)]++
+				entries[second][world.byName[r.Name].index]++
 			}
 		},
 	})

@@ -31,7 +31,7 @@ load: [{fill: 0.25}]
 `)
 			entries := entriesBySecond(t, d, func(w *World) {
 				for cell := range w.net.Clients {
-					w.net.Clients[cell][w.Index("sg")] = cmp.Or(truth, w.net.Clients[cell][w.Index("sg")])
+					w.net.Clients[cell][w.byName["sg"].index] = cmp.Or(truth, w.net.Clients[cell][w.byName["sg"].index])
 				}
 			})
 			minutes := make([]struct{ sg, all int }, 12)

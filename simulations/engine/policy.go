@@ -80,9 +80,6 @@ type Place struct {
 	Endpoint regions.Endpoint
 }
 
-// Index returns the index of the named region. Policies identify regions by index.
-func (w *World) Index(id regions.ID) int { return w.byName[id].index }
-
 // Cells returns the cells (geographic areas) in which the drill has clients.
 func (w *World) Cells() []regions.Cell { return w.population.cells }
 

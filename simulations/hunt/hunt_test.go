@@ -244,7 +244,7 @@ func TestFound(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			violations, err := Check(context.Background(), d)
+			_, violations, err := run(context.Background(), d, injectedBug{})
 			if err != nil || len(violations) > 0 {
 				t.Error(violations, err)
 			}

@@ -62,12 +62,6 @@ type Violation struct {
 // String implements fmt.Stringer.
 func (v Violation) String() string { return fmt.Sprintf("%s at %s: %s", v.Invariant, v.At, v.What) }
 
-// Check runs a drill under Rhumb and returns the first violation of each invariant.
-func Check(ctx context.Context, d *simulations.Drill) ([]Violation, error) {
-	_, v, err := run(ctx, d, injectedBug{})
-	return v, err
-}
-
 // injectedBug lets tests break the policy or the observed events to verify that violations are
 // detected.
 type injectedBug struct {

@@ -28,7 +28,7 @@ func (s totalsStore) Fetch(ctx context.Context, path string, out any) error {
 	if err != nil {
 		return err
 	}
-	keeper := totals.Backfiller{Totals: func() (*totals.Store, error) { return s.totals, nil }, Book: func() *budget.Book { return nil }, Now: time.Now}
+	keeper := totals.Repricer{Totals: func() (*totals.Store, error) { return s.totals, nil }, Book: func() *budget.Book { return nil }, Now: time.Now}
 	*preview, err = keeper.ServePreview(r)
 	return err
 }

@@ -100,7 +100,7 @@ func writePeaks() {
 func readPeaks(_ *testing.T, f *facts) {
 	var book peaks.Book
 	check(book.Restore(readFile(peaksFile)))
-	f.add("report", book.Report(written.Add(-month)))
+	f.add("report", book.Report(written.Add(-month), peaks.Exclusion{}))
 	f.addJSON("encoded", must(book.Encode()))
 }
 

@@ -75,7 +75,7 @@ func openLimits() *keeper.Keeper {
 // writeLimits saves the counts of a key that is over its daily limit, and a gossip message with such counts.
 func writeLimits(t *testing.T) {
 	k := openLimits()
-	grant, _ := k.Ledger.Admit(written, "spent", dailyLimit, 0)
+	grant, _ := k.Ledger.Admit(written, "spent", dailyLimit, quota.Size{Choices: 1})
 	grant.Use(written, 1234)
 	grant.End(written)
 	check(k.Run(canceled(t)))
@@ -89,7 +89,7 @@ func readLimits(_ *testing.T, f *facts) {
 	ledger := openLimits().Ledger
 	f.add("daily", ledger.Daily(written))
 	for _, key := range []string{"spent", "unused"} {
-		grant, _ := ledger.Admit(written, key, dailyLimit, 0)
+		grant, _ := ledger.Admit(written, key, dailyLimit, quota.Size{Choices: 1})
 		f.add(key+".admitted", grant != nil)
 	}
 	f.add("message", must(wire.DecodeUsage(readFile("usage.pb"))))

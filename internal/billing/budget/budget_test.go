@@ -98,14 +98,14 @@ func TestBook(t *testing.T) {
 	}
 }
 
-func TestPriceOf(t *testing.T) {
+func TestFind(t *testing.T) {
 	book := Book{Prices: map[Item]Price{{"smol", ""}: {Input: 1}, {"base", "acme"}: {Input: 2}}}
 	for provider, want := range map[string]usage.Money{"": 1, "other": 1, "acme": 2} {
-		if got, found := book.PriceOf(provider, "smol:latest", "base"); !found || got.Input != want {
+		if got, found := Find(&book, Sought(nil, provider, "smol:latest", "base")); !found || book.Prices[got].Input != want {
 			t.Errorf("provider %q: got %+v, %t; want an input price of %d", provider, got, found, want)
 		}
 	}
-	if got, found := book.PriceOf("", "base"); found {
+	if got, found := Find(&book, Sought(nil, "", "base")); found {
 		t.Errorf("the fleet has a provider's price, %+v", got)
 	}
 }

@@ -55,10 +55,3 @@ func BasisOf(b *Book, sought []Item) (price Price, basis usage.Basis) {
 	}
 	return price, basis
 }
-
-// PriceOf returns the price of the first of a model's names that has one, in the order of [Sought]. Other programs reach it
-// through the options of an agent or gateway.
-func (b *Book) PriceOf(provider string, names ...regions.ModelName) (Price, bool) {
-	item, found := Find(b, Sought(nil, provider, names...))
-	return b.Prices[item], found
-}

@@ -53,12 +53,7 @@ type Grant struct {
 	onlyReserves bool // the grant is from [Ledger.Reserve]
 }
 
-// Admit is like [Ledger.AdmitSized] for a request that generates one text and states no limit for it.
-func (l *Ledger) Admit(now time.Time, id string, limits Limits, promptBytes int) (*Grant, Decision) {
-	return l.AdmitSized(now, id, limits, Size{Input: promptEstimate(promptBytes), Choices: 1})
-}
-
-// AdmitSized checks a request against the limits of the key with the given ID, and counts the request if
+// Admit checks a request against the limits of the key with the given ID, and counts the request if
 // it is within them. The grant is nil if the request is refused; otherwise the caller must call
 // [Grant.End]. A refused request is not counted.
 //
@@ -66,7 +61,7 @@ func (l *Ledger) Admit(now time.Time, id string, limits Limits, promptBytes int)
 // after those that the requests in progress are expected to use, which keeps a busy key close to its limit. And
 // if all of them use their maximum, the key must exceed the limit by no more than the limit, or than this
 // request's maximum if that is larger. A daily limit follows [CheckPeriod].
-func (l *Ledger) AdmitSized(now time.Time, id string, limits Limits, size Size) (*Grant, Decision) {
+func (l *Ledger) Admit(now time.Time, id string, limits Limits, size Size) (*Grant, Decision) {
 	key := hash(id)
 	l.lock(now)
 	defer l.mu.Unlock()
@@ -98,7 +93,7 @@ func (l *Ledger) Used(now time.Time, id string) Limits {
 	return Limits{RequestsPerMinute: u.requests, ConcurrentStreams: u.open, TokensPerMinute: u.tokens, TokensPerDay: u.today}
 }
 
-// Allows reports whether [Ledger.AdmitSized] would admit a request. It counts nothing.
+// Allows reports whether [Ledger.Admit] would admit a request. It counts nothing.
 func (l *Ledger) Allows(now time.Time, id string, limits Limits, size Size) bool {
 	key := hash(id)
 	l.lock(now)

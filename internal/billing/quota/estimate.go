@@ -1,13 +1,6 @@
 package quota
 
 const (
-	// bytesPerToken is typical of English text.
-	bytesPerToken = 4
-
-	// maxPromptEstimate caps the tokens estimated from a prompt's size. An image or a recording has
-	// far more bytes per token than text, and would otherwise block the key while it is processed.
-	maxPromptEstimate = 32_000
-
 	// firstOutputEstimate is the output assumed for a key's requests until one of them has finished.
 	firstOutputEstimate = 256
 
@@ -32,12 +25,7 @@ type Size struct {
 	Choices, Output int64
 }
 
-// promptEstimate estimates the input tokens of a prompt from its size in bytes.
-func promptEstimate(bytes int) int64 {
-	return int64(min(max(bytes, 0)/bytesPerToken, maxPromptEstimate))
-}
-
-// estimator predicts how many tokens a key's request in progress will use beyond its promptEstimate.
+// estimator predicts how many tokens a key's request in progress will use beyond its estimated input.
 //
 // It is a moving average over finished requests, weighted by their duration. A long request is more
 // likely than a short one to be in progress at any given moment, so a plain average would be too low.
@@ -67,7 +55,7 @@ func (e *estimator) maximum(s Size) int64 {
 // maxRequest bounds the maximum of one request, so that the sum of all maxima cannot overflow.
 const maxRequest = 1 << 40
 
-// observe records a request that took the given time and used extra tokens beyond its promptEstimate.
+// observe records a request that took the given time and used extra tokens beyond its estimated input.
 func (e *estimator) observe(extra int64, took millis) {
 	weight := float64(took + 1)
 	e.tokens = e.tokens*estimateDecay + float64(extra)*weight

@@ -78,7 +78,7 @@ func (f *fleet) send(from, to *member, m *quota.Message) {
 // request makes a request that ends at once, having used the given tokens.
 func (f *fleet) request(m *member, id string, limits quota.Limits, tokens int64) quota.Decision {
 	now := f.now.Add(m.skew)
-	g, d := m.Admit(now, id, limits, 0)
+	g, d := m.Admit(now, id, limits, quota.Size{Choices: 1})
 	if g != nil {
 		g.Use(now, tokens)
 		g.End(now)
@@ -149,7 +149,7 @@ func TestAllowances(t *testing.T) {
 func TestRequestsInProgressReserveTokens(t *testing.T) {
 	f := newFleet(t)
 	a, b, limits := f.start("a"), f.start("b"), quota.Limits{TokensPerMinute: 1000}
-	g, _ := a.Admit(f.now, "k", limits, 4000)
+	g, _ := a.Admit(f.now, "k", limits, quota.Size{Input: 1000, Choices: 1})
 	f.run(time.Second)
 	if d := f.request(b, "k", limits, 1); d.Exceeded != quota.Tokens || d.RetryAfter != time.Second {
 		t.Errorf("beside a large prompt in progress: %+v", d)
@@ -164,7 +164,7 @@ func TestRequestsInProgressReserveTokens(t *testing.T) {
 func TestLongStreamCountsAsItGoes(t *testing.T) {
 	f := newFleet(t)
 	a, limits := f.start("a"), quota.Limits{TokensPerMinute: 1000, TokensPerDay: 1e6}
-	g, _ := a.Admit(f.now, "k", limits, 0)
+	g, _ := a.Admit(f.now, "k", limits, quota.Size{Choices: 1})
 	g.Use(f.now, 10)
 	f.run(5 * time.Minute)
 	g.Use(f.now, 1000)
@@ -183,7 +183,7 @@ func TestStreams(t *testing.T) {
 		}
 		f.run(time.Second)
 	}
-	g, _ := a.Admit(f.now, "k", limits, 0)
+	g, _ := a.Admit(f.now, "k", limits, quota.Size{Choices: 1})
 	f.run(quota.Tick)
 	expect("one tick after a stream began", quota.Streams)
 	f.run(5 * time.Minute)
@@ -197,7 +197,7 @@ func TestStreams(t *testing.T) {
 	f.run(time.Second)
 	expect("after the report of its end was lost", "")
 
-	g, _ = a.Admit(f.now, "k", limits, 0)
+	g, _ = a.Admit(f.now, "k", limits, quota.Size{Choices: 1})
 	f.run(time.Second)
 	f.lose = func(_, _ *member) bool { return true }
 	g.End(f.now)
@@ -207,7 +207,7 @@ func TestStreams(t *testing.T) {
 	f.run(time.Second)
 	expect("after it ended early in a long partition", "")
 
-	a.Admit(f.now, "k", limits, 0)
+	a.Admit(f.now, "k", limits, quota.Size{Choices: 1})
 	f.run(time.Second)
 	a.dead = true
 	expect("just after its agent died", quota.Streams)
@@ -295,7 +295,7 @@ func TestReplays(t *testing.T) {
 	f := newFleet(t)
 	a, b, limits := f.start("a"), f.start("b"), quota.Limits{RequestsPerMinute: 2, ConcurrentStreams: 1}
 	a.Report(f.now)
-	g, _ := a.Admit(f.now, "k", limits, 0)
+	g, _ := a.Admit(f.now, "k", limits, quota.Size{Choices: 1})
 	old := a.Report(f.now)[0]
 	g.End(f.now)
 	f.run(time.Second)
@@ -321,7 +321,7 @@ func TestConcurrentAdmissionIsExact(t *testing.T) {
 	for range 8 {
 		wg.Go(func() {
 			for range 100 {
-				if g, _ := l.Admit(noon, "k", quota.Limits{RequestsPerMinute: 500, TokensPerDay: 1e9}, 10); g != nil {
+				if g, _ := l.Admit(noon, "k", quota.Limits{RequestsPerMinute: 500, TokensPerDay: 1e9}, quota.Size{Input: 2, Choices: 1}); g != nil {
 					admitted <- struct{}{}
 					g.Use(noon, 2)
 					g.End(noon)
@@ -341,7 +341,7 @@ func FuzzReceive(f *testing.F) {
 	limits := quota.Limits{RequestsPerMinute: 1, TokensPerMinute: 1, TokensPerDay: 1}
 	source := quota.New("a", 1, noon)
 	source.Report(noon)
-	g, _ := source.Admit(noon, "k", limits, 0)
+	g, _ := source.Admit(noon, "k", limits, quota.Size{Choices: 1})
 	g.Use(noon, 5)
 	for _, m := range append(source.Report(noon), quota.Message{Sent: noon.Unix(), Ask: &quota.Ask{ID: 1, Known: map[uint64]int64{1: 2}}}) {
 		seed, err := wire.EncodeUsage(&m)
@@ -361,7 +361,7 @@ func FuzzReceive(f *testing.F) {
 				t.Error(err)
 			}
 		}
-		if _, d := l.Admit(noon.Add(time.Second), "k", limits, 0); d.Exceeded != "" && d.RetryAfter < time.Second {
+		if _, d := l.Admit(noon.Add(time.Second), "k", limits, quota.Size{Choices: 1}); d.Exceeded != "" && d.RetryAfter < time.Second {
 			t.Errorf("refused without a delay: %+v", d)
 		}
 	})

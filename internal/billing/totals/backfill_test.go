@@ -111,11 +111,11 @@ func TestCrowdedLedgerBackfillsOnlyLimits(t *testing.T) {
 	b.expect(t, research, [...]int64{0, 0, 0})
 }
 
-func TestKeeperWaitsForTheCountsOfAnOlderAgent(t *testing.T) {
+func TestRepricerWaitsForTheCountsOfAnOlderAgent(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		b := newBooks()
 		b.bill(0, 30, false)
-		k := Backfiller{
+		k := Repricer{
 			Totals: func() (*Store, error) { return b.store, nil }, Book: func() *budget.Book { return nil },
 			Days: b.days, Months: b.months, CountsLag: 5 * time.Second, Now: clock,
 		}

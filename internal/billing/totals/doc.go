@@ -10,4 +10,5 @@
 // Sheets keep the costs as they were recorded, and how those came about (sections.go). Reports apply corrections of prices.
 //
 // Read run.go, sheet.go and store.go first. count.go and recover.go are an agent's side, and copy.go is a director's.
+// repricer.go applies corrections of prices to reports and budgets.
 package totals

@@ -155,32 +155,6 @@ func (r *Route) Find(allows Allows, matches func(Target) bool) (Target, bool) {
 // Routes holds routes by name. It must not be modified once it is in use.
 type Routes map[regions.ModelName]*Route
 
-// Lists reports whether a key lists model under any spelling.
-func (t Routes) Lists(allows Allows, model regions.ModelName) bool {
-	if allows(model) {
-		return true
-	}
-	for _, r := range t {
-		if r.Synonym && r.Leads(model) && allows(r.Name) {
-			return true
-		}
-	}
-	return false
-}
-
-// Reaches reports whether a key may be served by model, either directly or through a route.
-func (t Routes) Reaches(allows Allows, model regions.ModelName) bool {
-	if allows(model) {
-		return true
-	}
-	for _, r := range t {
-		if r.Leads(model) && r.Permits(allows, model) {
-			return true
-		}
-	}
-	return false
-}
-
 // WithModels returns the sorted union of models and the targets and fallbacks of all routes.
 func (t Routes) WithModels(models []regions.ModelName) []regions.ModelName {
 	all := slices.Clone(models)

@@ -58,7 +58,7 @@ func (r *rig) run(d time.Duration, completed, queued int) {
 
 func (r *rig) wantPeak(t *testing.T, since time.Time, rate float64) {
 	t.Helper()
-	if got := r.Report(since).Models; len(got) != 1 || math.Abs(got[0].Peak.Rate-rate) > 0.01 {
+	if got := r.Report(since, Exclusion{}).Models; len(got) != 1 || math.Abs(got[0].Peak.Rate-rate) > 0.01 {
 		t.Fatalf("got %+v, want a peak of %g", got, rate)
 	}
 }
@@ -81,7 +81,7 @@ func TestPeakSurvivesAQuietWeekAndARestart(t *testing.T) {
 	}
 	r.now = r.now.Add(6 * day)
 	r.run(time.Minute, 0, 0)
-	if got := r.Report(noon); math.Round(got.Models[0].Pools[0].Throughput) != 20 || got.Models[0].Pools[0].Unproven || math.Round(got.Hours*60) != 3 {
+	if got := r.Report(noon, Exclusion{}); math.Round(got.Models[0].Pools[0].Throughput) != 20 || got.Models[0].Pools[0].Unproven || math.Round(got.Hours*60) != 3 {
 		t.Errorf("got %+v, want a proven 20 requests a second from three minutes", got)
 	}
 	r.run(2*time.Minute, 2, 0)
@@ -148,7 +148,7 @@ func TestAFullBookReplacesOnlyIdleModels(t *testing.T) {
 			}
 			r.sample(many...)
 		}
-		if got := r.Report(noon); len(r.kept.Models) != maxModels || len(got.Warnings) != 1 || len(got.Models) != kept {
+		if got := r.Report(noon, Exclusion{}); len(r.kept.Models) != maxModels || len(got.Warnings) != 1 || len(got.Models) != kept {
 			t.Errorf("after %s: %d models, and the report %+v", idle, len(r.kept.Models), got)
 		}
 	}
@@ -182,7 +182,7 @@ func FuzzRestore(f *testing.F) {
 		}
 		r.run(window+Step, 12, 0)
 		r.Loads()
-		r.Report(noon)
+		r.Report(noon, Exclusion{})
 		if _, err := r.Encode(); err != nil {
 			t.Errorf("the restored book cannot be saved: %v", err)
 		}

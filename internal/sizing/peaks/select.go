@@ -20,11 +20,8 @@ type Exclusion struct {
 	Times []Period
 }
 
-// Report returns each model's highest peak from the day of since on, in UTC.
-func (b *Book) Report(since time.Time) Report { return b.ReportWithout(since, Exclusion{}) }
-
-// ReportWithout is like [Book.Report], without some load.
-func (b *Book) ReportWithout(since time.Time, x Exclusion) Report {
+// Report returns each model's highest peak from the day of since on, in UTC, without the excluded load.
+func (b *Book) Report(since time.Time, x Exclusion) Report {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	first := since.Truncate(day)

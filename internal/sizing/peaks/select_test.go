@@ -54,7 +54,7 @@ func TestOperatorLeavesOutAFlood(t *testing.T) {
 		}
 		r.now = saved.now.Add(c.later)
 		r.run(2*time.Minute, 1, 0)
-		got := r.ReportWithout(noon, c.without)
+		got := r.Report(noon, c.without)
 		if rate := got.Models[0].Peak.Rate; math.Abs(rate-c.rate) > 0.2 || !strings.Contains(fmt.Sprint(got.Warnings), c.says) {
 			t.Errorf("%s later, without %v: %.2f a second and %q; want %g and %q", c.later, c.without, rate, got.Warnings, c.rate, c.says)
 		}
@@ -65,10 +65,10 @@ func TestUsersRemainOfTheOnlyMinute(t *testing.T) {
 	r := newRig()
 	r.flood = 12
 	r.run(window+Step, 14, 0)
-	if p := r.ReportWithout(noon, Exclusion{Keys: []string{"flood"}}).Models[0].Peak; math.Abs(p.Rate-2) > 0.01 || p.Regions != nil {
+	if p := r.Report(noon, Exclusion{Keys: []string{"flood"}}).Models[0].Peak; math.Abs(p.Rate-2) > 0.01 || p.Regions != nil {
 		t.Errorf("got %+v, want 2 a second and nothing to replay", p)
 	}
-	if got := r.ReportWithout(noon, Exclusion{Keys: []string{"flood", "users"}}); len(got.Models) != 0 || len(got.Excluded) != 1 {
+	if got := r.Report(noon, Exclusion{Keys: []string{"flood", "users"}}); len(got.Models) != 0 || len(got.Excluded) != 1 {
 		t.Errorf("without both keys: %+v", got)
 	}
 }
@@ -77,7 +77,7 @@ func TestBusiestDaysNameTheirKeys(t *testing.T) {
 	r := flooded()
 	r.now = r.now.Add(day)
 	r.run(2*time.Minute, 5, 0)
-	days := r.Report(noon).Models[0].Days
+	days := r.Report(noon, Exclusion{}).Models[0].Days
 	if len(days) != 2 || days[0].Keys[0].Key != "flood" || days[1].Keys[0].Key != "users" {
 		t.Errorf("got %+v", days)
 	}
@@ -116,7 +116,7 @@ func TestContextsHaveTheirOwnPeak(t *testing.T) {
 	r.status.ContextTokens, r.status.LowContextTokens = 0, 0
 	r.now = r.now.Add(30 * day)
 	r.run(2*time.Minute, 1, 0)
-	if m := r.Report(noon).Models[0]; m.ContextTokens != 850 || m.Pools[0].CacheTokens != 1000 || math.Round(m.Peak.Rate) != 9 {
+	if m := r.Report(noon, Exclusion{}).Models[0]; m.ContextTokens != 850 || m.Pools[0].CacheTokens != 1000 || math.Round(m.Peak.Rate) != 9 {
 		t.Errorf("got %+v", m)
 	}
 }
@@ -137,10 +137,10 @@ func TestUsesOfAnEarlierReleaseAreUnknown(t *testing.T) {
 	r.run(2*time.Minute, 5, 0)
 	r.SetFleet(r.snapshot, names.Of("eu", listing.Model{Name: "legal", Base: "m"}, listing.Model{Name: "m"}))
 	r.LearnUses(r.now, requirements.List{Rows: []requirements.Row{{Need: requirements.Need{Model: "m"}, Last: r.now}}})
-	if got := r.Report(noon); len(got.Uses) != 1 || !strings.Contains(fmt.Sprint(got.LeftOut), "the regions differ for legal,") {
+	if got := r.Report(noon, Exclusion{}); len(got.Uses) != 1 || !strings.Contains(fmt.Sprint(got.LeftOut), "the regions differ for legal,") {
 		t.Errorf("since before the upgrade: %+v", got)
 	}
-	if got := r.Report(r.now).LeftOut; got != nil {
+	if got := r.Report(r.now, Exclusion{}).LeftOut; got != nil {
 		t.Errorf("since the upgrade: %q", got)
 	}
 	if got := r.Loads()["m"].Unrecorded; len(got) == 0 || got[0].Name != "legal" {

@@ -132,7 +132,7 @@ func (r *Resort) claimAmong(now time.Time, silent bool) bool {
 		if !r.open(now, c) || c.health.silent(now, r.need.Key) != silent {
 			continue
 		}
-		if grant, _ := r.set.opts.Ledger.AdmitSized(now, c.account, c.limits(), r.need.reservation()); grant != nil {
+		if grant, _ := r.set.opts.Ledger.Admit(now, c.account, c.limits(), r.need.reservation()); grant != nil {
 			c.tries++
 			c.health.began(now, r.need.Key, r.need.Streams)
 			r.claim = &Claim{set: r.set, choice: c, grant: grant, need: &r.need}

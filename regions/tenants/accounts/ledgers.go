@@ -74,7 +74,7 @@ func (l *Ledgers) admit(now time.Time, p Payer, size quota.Size, price budget.Pr
 		if !a.hasShortLimits() {
 			continue
 		}
-		part, verdict := l.Days.AdmitSized(now, a.id(), a.Limits, size)
+		part, verdict := l.Days.Admit(now, a.id(), a.Limits, size)
 		if part == nil {
 			g.End(now)
 			return nil, a.overLimit(verdict)

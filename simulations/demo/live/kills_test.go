@@ -2,6 +2,8 @@ package live
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"net/http"
@@ -27,7 +29,7 @@ var kills = flag.Int("kills", 5, "number of times TestKills kills a director")
 func TestKills(t *testing.T) {
 	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
-	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
+	w, err := newAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,5 +126,18 @@ func (w *World) setDrain(t *testing.T, on bool) {
 	_ = resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		t.Fatalf("drain: %s", resp.Status)
+	}
+}
+
+// newAnywhere is like [New], but ignores o.Layout and picks a free loopback /16 at
+// random.
+func newAnywhere(ctx context.Context, o Options) (*World, error) {
+	const attempts = 20 // out of 254 possible networks
+	for attempt := 1; ; attempt++ {
+		o.Layout = layout.Random()
+		w, err := New(ctx, o)
+		if err == nil || attempt == attempts || !errors.Is(err, layout.ErrTaken) {
+			return w, err
+		}
 	}
 }

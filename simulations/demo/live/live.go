@@ -69,19 +69,6 @@ func New(ctx context.Context, o Options) (*World, error) {
 	return w, nil
 }
 
-// NewAnywhere is like [New], but ignores o.Layout and picks a free loopback /16 at
-// random.
-func NewAnywhere(ctx context.Context, o Options) (*World, error) {
-	const attempts = 20 // out of 254 possible networks
-	for attempt := 1; ; attempt++ {
-		o.Layout = layout.Random()
-		w, err := New(ctx, o)
-		if err == nil || attempt == attempts || !errors.Is(err, layout.ErrTaken) {
-			return w, err
-		}
-	}
-}
-
 // exampleHost matches host addresses in 127.0.0.0/16, which the example configuration uses, but not
 // CIDR prefixes.
 var exampleHost = regexp.MustCompile(`\b127\.0(\.\d+\.\d+\b[^/])`)

@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 func TestTour(t *testing.T) {
 	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
-	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir(), noHoldDown: true})
+	w, err := newAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir(), noHoldDown: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestTour(t *testing.T) {
 func TestUnexpectedExit(t *testing.T) {
 	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
-	w, err := NewAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
+	w, err := newAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -78,7 +78,7 @@ const (
 func (w *world) bursts(t *testing.T, limits quota.Limits, window time.Duration, regions int) (admitted []job) {
 	ledgers, limit := w.fleet(t, func(int, int) bool { return false }), limits.TokensPerMinute+limits.TokensPerDay
 	send := func(l *quota.Ledger, j job) {
-		if g, _ := l.AdmitSized(w.Time(), "team", limits, j.size); g != nil {
+		if g, _ := l.Admit(w.Time(), "team", limits, j.size); g != nil {
 			admitted = append(admitted, j)
 			w.After(j.took, func() {
 				g.Use(w.Time(), j.size.Input+j.output)
@@ -149,7 +149,7 @@ func TestAgentsRunInParallelUnderAnAmpleLimit(t *testing.T) {
 	w := newWorld(1, false)
 	l := quota.New("", 1, w.Time())
 	for n := range 50 {
-		if g, d := l.AdmitSized(w.Time(), "team", quota.Limits{TokensPerMinute: 1_000_000}, w.mixedJob(0).size); g == nil {
+		if g, d := l.Admit(w.Time(), "team", quota.Limits{TokensPerMinute: 1_000_000}, w.mixedJob(0).size); g == nil {
 			t.Fatalf("request %d got %+v", n, d)
 		}
 	}

@@ -104,7 +104,7 @@ func (w *world) overload(t *testing.T, limits quota.Limits, shares [3]float64, m
 		w.arrivals(3*shares[i]*perMinute/60, func() {
 			input, output, took := w.request()
 			size := quota.Size{Input: int64(input * (3 + w.IntN(3)) / 4), Choices: 1, Output: 1024} // 3 to 5 bytes per token
-			g, _ := l.AdmitSized(w.Time(), "team", limits, size)
+			g, _ := l.Admit(w.Time(), "team", limits, size)
 			if g == nil {
 				return
 			}

@@ -122,7 +122,7 @@ func (s *Store) Change(ctx context.Context, kind, name string, decide access.Dec
 	return s.changeWithWeight(ctx, kind, name, decide, func() int64 { return 0 })
 }
 
-// changeWithWeight calls weigh after each call of decide; see package withdrawal.
+// changeWithWeight calls weigh after each call of decide; see [keyring.Weight].
 func (s *Store) changeWithWeight(ctx context.Context, kind, name string, decide access.Decision, weigh func() int64) (access.Receipt, error) {
 	var accepted operator.Coverage
 	err := adminclient.RetryConflicts(ctx, conflictWait, func() error {

@@ -26,7 +26,7 @@ func open(path string) (*Keeper, *strings.Builder) {
 
 // spend uses tokens out of a daily limit of 100, and reports whether the request was admitted.
 func spend(k *Keeper, tokens int64) bool {
-	g, _ := k.Ledger.Admit(time.Now(), "k", quota.Limits{TokensPerDay: 100}, 0)
+	g, _ := k.Ledger.Admit(time.Now(), "k", quota.Limits{TokensPerDay: 100}, quota.Size{Choices: 1})
 	if g != nil {
 		g.Use(time.Now(), tokens)
 		g.End(time.Now())

@@ -21,7 +21,7 @@ import (
 // ledger, from where they reach all gateways. It also enters the usage that the ledgers lack (backfill.go).
 
 const (
-	// checkInterval is how often a keeper looks for new corrections.
+	// checkInterval is how often a [Repricer] looks for new corrections.
 	checkInterval = time.Second
 	// adjustInterval is how often it looks for usage that has arrived after its correction. It waits at least restFactor
 	// times as long as that took, since a month of 100,000 keys takes seconds to read.
@@ -30,8 +30,8 @@ const (
 	calmFactor = 6
 )
 
-// Backfiller keeps a daemon's totals and budgets in step with its prices. It is safe for concurrent use.
-type Backfiller struct {
+// Repricer keeps a daemon's totals and budgets in step with its prices. It is safe for concurrent use.
+type Repricer struct {
 	Totals func() (*Store, error)
 	// Book returns nil while the prices are not known. The terms that were saved with the totals then apply.
 	Book func() *budget.Book
@@ -47,24 +47,24 @@ type Backfiller struct {
 }
 
 // Store returns the totals with the current terms.
-func (k *Backfiller) Store() (*Store, error) {
-	store, err := k.Totals()
-	if book := k.Book(); err == nil && book != nil {
+func (p *Repricer) Store() (*Store, error) {
+	store, err := p.Totals()
+	if book := p.Book(); err == nil && book != nil {
 		store.SetTerms(budget.TermsOf(book))
 	}
 	return store, err
 }
 
 // Run adjusts the budgets until ctx is canceled.
-func (k *Backfiller) Run(ctx context.Context) error {
+func (p *Repricer) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	if k.Days != nil {
-		wg.Go(func() { k.backfill(ctx) })
+	if p.Days != nil {
+		wg.Go(func() { p.backfill(ctx) })
 	}
 	for {
-		if store, err := k.Store(); err == nil { // reports show the error
-			k.adjust(store, false)
+		if store, err := p.Store(); err == nil { // reports show the error
+			p.adjust(store, false)
 		}
 		if !wakeup.Sleep(ctx, checkInterval) {
 			return nil
@@ -73,49 +73,49 @@ func (k *Backfiller) Run(ctx context.Context) error {
 }
 
 // backfill enters the usage that the ledgers lack until ctx is canceled.
-func (k *Backfiller) backfill(ctx context.Context) {
+func (p *Repricer) backfill(ctx context.Context) {
 	for wait := time.Duration(0); wakeup.Sleep(ctx, wait); {
-		store, err := k.Totals()
+		store, err := p.Totals()
 		if err != nil {
 			wait = checkInterval
 			continue
 		}
 		began := time.Now()
-		missing := FindBackfill(store, k.Now())
+		missing := FindBackfill(store, p.Now())
 		wait = max(adjustInterval, restFactor*time.Since(began))
 		if missing == nil {
 			wait *= calmFactor
-		} else if wakeup.Sleep(ctx, k.CountsLag) {
-			missing.Enter(k.Days, k.Months, k.Now)
+		} else if wakeup.Sleep(ctx, p.CountsLag) {
+			missing.Enter(p.Days, p.Months, p.Now)
 		}
 	}
 }
 
-func (k *Backfiller) adjust(store *Store, atOnce bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (p *Repricer) adjust(store *Store, atOnce bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	count := len(store.Terms().Corrections)
-	isDue := atOnce || count != k.adjusted || !time.Now().Before(k.due)
-	if k.Months == nil || !isDue {
+	isDue := atOnce || count != p.adjusted || !time.Now().Before(p.due)
+	if p.Months == nil || !isDue {
 		return
 	}
 	began := time.Now()
-	AdjustBudgets(store, k.Months, k.Now)
-	k.adjusted = count
-	k.due = began.Add(max(adjustInterval, restFactor*time.Since(began)))
+	AdjustBudgets(store, p.Months, p.Now)
+	p.adjusted = count
+	p.due = began.Add(max(adjustInterval, restFactor*time.Since(began)))
 }
 
 // ServePreview serves [PreviewPath]. members is as in [Store.Report]. When it returns, the budgets include the
 // corrections that the daemon has.
-func (k *Backfiller) ServePreview(r *http.Request, members ...string) (Preview, error) {
+func (p *Repricer) ServePreview(r *http.Request, members ...string) (Preview, error) {
 	var c budget.Correction
 	if err := cmp.Or(json.Unmarshal([]byte(r.FormValue("correction")), &c), c.Validate()); err != nil {
 		return Preview{}, admin.Invalid("the parameter correction is invalid (%w); use rhumb prices set --since", err)
 	}
-	store, err := k.Store()
+	store, err := p.Store()
 	if err != nil {
 		return Preview{}, &admin.Error{Status: http.StatusServiceUnavailable, Err: err}
 	}
-	k.adjust(store, true)
-	return PreviewOf(store, c, k.Now(), members...), nil
+	p.adjust(store, true)
+	return PreviewOf(store, c, p.Now(), members...), nil
 }
