@@ -17,7 +17,7 @@
 //     shedding.go, speed.go and deviation.go, per-host rules in host.go. apex.go and apex_split.go derive the apex from
 //     the models' plans. pooling.go finds the regions whose gateways move the load themselves.
 //  4. table.go, row.go, failover.go, rotation.go, exploration.go: the routing table.
-//  5. ttl.go: how an answer's TTL is chosen.
+//  5. ttl.go: when an answer's TTL is below the configured one.
 //  6. decide.go, explain.go: lookups and their explanations.
 //  7. spill.go, rehome.go: where gateways spill over, and which connections they close.
 //  8. diverted.go, headroom.go: the figures that autoscalers follow.

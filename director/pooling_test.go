@@ -45,7 +45,7 @@ func TestConversingClientsStayWhileTheirRegionHasHelpers(t *testing.T) {
 	}{
 		"gateways do":                   {func(*world) {}, "bc"},
 		"a has other requests":          {func(w *world) { llamaIn(w, "a").Portable = false }, ""},
-		"c runs an earlier release":     {func(w *world) { llamaIn(w, "c").Portable = false }, "b"},
+		"c is not portable":             {func(w *world) { llamaIn(w, "c").Portable = false }, "b"},
 		"b does too":                    {func(w *world) { llamaIn(w, "b").Portable, llamaIn(w, "c").Portable = false, false }, ""},
 		"c is recovering":               {func(w *world) { llamaIn(w, "c").Failing = 300 }, "b"},
 		"a is recovering":               {func(w *world) { llamaIn(w, "a").Failing = 300 }, ""},

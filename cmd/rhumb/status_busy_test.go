@@ -29,8 +29,9 @@ Keys may be missing: agent a is old
 }
 
 func TestStatusTTFTIncludesTheQueue(t *testing.T) {
-	m := adminapi.Model{TTFT: 300, Wait: 9000, ClientTTFT: 4000}
-	if got := (regionList{{Models: []adminapi.Model{m}}}).full(); !strings.Contains(got, " 4000ms") {
-		t.Errorf("want 4000ms in %s", got)
+	for want, m := range map[string]adminapi.Model{" 9300ms": {TTFT: 300, Wait: 9000}, " 4000ms": {TTFT: 300, Wait: 9000, ClientTTFT: 4000}} {
+		if got := (regionList{{Models: []adminapi.Model{m}}}).full(); !strings.Contains(got, want) {
+			t.Errorf("want%s in %s", want, got)
+		}
 	}
 }

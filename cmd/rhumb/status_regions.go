@@ -164,8 +164,8 @@ func formatSlots(slots float64, proven *float64) string {
 }
 
 func formatTTFT(m *adminapi.Model) string {
-	if m.ClientTTFT > 0 {
-		return fmt.Sprintf("%.0fms", m.ClientTTFT)
+	if ms := cmp.Or(m.ClientTTFT, m.TTFT+m.Wait); ms > 0 { // a stale region has only the parts
+		return fmt.Sprintf("%.0fms", ms)
 	}
 	return ""
 }

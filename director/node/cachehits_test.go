@@ -17,11 +17,11 @@ func TestCacheHitRateOfARegion(t *testing.T) {
 		agents []regions.ModelStatus
 		want   *float64
 	}{
-		"the same pods":    {[]regions.ModelStatus{tokens(75, 100), tokens(75, 100)}, new(0.75)},
-		"unequal traffic":  {[]regions.ModelStatus{tokens(90, 100), tokens(10, 300)}, new(0.25)},
-		"an older release": {[]regions.ModelStatus{tokens(0, 0), tokens(75, 100)}, new(0.75)},
-		"no hits":          {[]regions.ModelStatus{tokens(0, 100)}, new(0.0)},
-		"not reported":     {[]regions.ModelStatus{tokens(0, 0)}, nil},
+		"the same pods":            {[]regions.ModelStatus{tokens(75, 100), tokens(75, 100)}, new(0.75)},
+		"unequal traffic":          {[]regions.ModelStatus{tokens(90, 100), tokens(10, 300)}, new(0.25)},
+		"an agent without figures": {[]regions.ModelStatus{tokens(0, 0), tokens(75, 100)}, new(0.75)},
+		"no hits":                  {[]regions.ModelStatus{tokens(0, 100)}, new(0.0)},
+		"not reported":             {[]regions.ModelStatus{tokens(0, 0)}, nil},
 	} {
 		var reports []regions.Report
 		for i := range c.agents {

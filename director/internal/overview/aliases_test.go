@@ -19,6 +19,7 @@ func TestAliases(t *testing.T) {
 		want   string
 	}{
 		"marked":              {models{marked, llama}, nil, "llama"},
+		"a model elsewhere":   {models{marked, llama}, models{{Name: "chat", PoolID: 1}, llama}, ""},
 		"two models on a pod": {models{{Name: "chat", PoolID: 1}, llama}, nil, ""},
 		"separate pods":       {models{marked, llama}, models{{Name: "chat", PoolID: 2}, llama}, ""},
 		"separate requests":   {models{marked, llama}, models{{Name: "chat", PoolID: 1, Arrivals: 1}, llama}, ""},

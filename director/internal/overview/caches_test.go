@@ -29,7 +29,7 @@ func TestCachesOfARegion(t *testing.T) {
 			[]regions.ModelStatus{full, full},
 			&adminapi.Caches{SizeKnown: true, CacheTokens: 100, ContextTokens: 130, Fill: new(1.3), HeldBack: 4, HoldsBack: true},
 		},
-		"an older release": {
+		"an agent without figures": {
 			[]regions.ModelStatus{{Slots: 1}, full},
 			&adminapi.Caches{SizeKnown: true, CacheTokens: 100, ContextTokens: 130, Fill: new(1.3), HeldBack: 2},
 		},

@@ -144,8 +144,8 @@ func (s *Store) UpdateKey(ctx context.Context, id string, update func(*keyring.K
 	return receipt, err
 }
 
-// replaceWithGrace sends the previous secret first, as a record of its own, so that no agent has the new token
-// without it.
+// replaceWithGrace sends the previous secret first, as a record of its own, which agents attach to the key
+// when they get its new token.
 func (s *Store) replaceWithGrace(ctx context.Context, id string, old *keyring.Key, next keyring.Key) (access.Receipt, error) {
 	grace := keyring.Grace{Successor: next.Hash, Secret: next.Previous}
 	if _, err := s.Change(ctx, changeset.Grace, id, func(*changeset.Change) (any, error) { return grace, nil }); err != nil {
