@@ -105,7 +105,10 @@ func (a *arrival) serviceTime(took time.Duration) regions.Micros {
 // two reports does not all go to one pod.
 func (b *backend) load(now time.Time) int {
 	peers := b.peers.inFlight(now)
-	known := b.requests.inFlight + peers + b.sharedLoad(now)
+	known := b.requests.inFlight + peers
+	if len(b.group.members) > 1 { // saves a call for each pod that a claim examines
+		known += b.sharedLoad(now)
+	}
 	if !b.facts.load.isFresh(now) {
 		return known
 	}

@@ -57,8 +57,7 @@ func (ps *peerLoads) forgetAll() { ps.loads = nil }
 
 // inFlight returns the peers' in-flight requests, weighted by report age and rounded up.
 func (ps *peerLoads) inFlight(now time.Time) (sum int) {
-	for i := range ps.loads {
-		f := &ps.loads[i]
+	for _, f := range ps.loads {
 		sum += f.weigh(now, f.inFlight)
 	}
 	return sum
@@ -66,8 +65,8 @@ func (ps *peerLoads) inFlight(now time.Time) (sum int) {
 
 // starting returns the number of the peers' streams that await their first token.
 func (ps *peerLoads) starting() (sum int) {
-	for i := range ps.loads {
-		sum += ps.loads[i].starting
+	for _, f := range ps.loads {
+		sum += f.starting
 	}
 	return sum
 }
@@ -75,8 +74,7 @@ func (ps *peerLoads) starting() (sum int) {
 // running estimates how many of the peers' requests the pod has started. It assumes that they fare like this agent's
 // requests, of which the pod has started the number started out of own.
 func (ps *peerLoads) running(now time.Time, started, own int) (sum int) {
-	for i := range ps.loads {
-		f := &ps.loads[i]
+	for _, f := range ps.loads {
 		sum += f.weigh(now, min(f.inFlight-f.starting, f.inFlight*started/max(1, own)))
 	}
 	return sum
@@ -84,8 +82,7 @@ func (ps *peerLoads) running(now time.Time, started, own int) (sum int) {
 
 // backlog returns the prompt bytes that the pod has yet to read for the peers' streams.
 func (ps *peerLoads) backlog(now time.Time) (sum int) {
-	for i := range ps.loads {
-		f := &ps.loads[i]
+	for _, f := range ps.loads {
 		sum += f.weigh(now, f.prefill)
 	}
 	return sum
@@ -95,8 +92,8 @@ func (ps *peerLoads) backlog(now time.Time) (sum int) {
 // as much as this agent's, which is now own. Traffic is usually spread evenly over agents, and the next report corrects any
 // error. Without the estimate, every agent would hand out the same last free slots.
 func (ps *peerLoads) unreported(now time.Time, own int) (sum int) {
-	for i := range ps.loads {
-		if f := &ps.loads[i]; now.Sub(f.peer.at) <= extrapolateFor {
+	for _, f := range ps.loads {
+		if now.Sub(f.peer.at) <= extrapolateFor {
 			sum += max(0, own-f.own)
 		}
 	}
