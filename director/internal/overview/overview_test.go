@@ -338,6 +338,17 @@ func TestMembersProblemsAreFindings(t *testing.T) {
 	}
 }
 
+func TestOnlyARunningOlderMemberIsAFinding(t *testing.T) {
+	older := diagnostics.Report{Version: "v0.7.0"}
+	got := Members([]diagnostics.Member{
+		{Name: "eu/a", Role: "agent", Report: older}, {Name: "eu/down", Down: true, Report: older}, {Name: "eu/silent"},
+		{Name: "ns1", Report: diagnostics.Report{Version: "v0.8.0", TrustsJobs: true}},
+	})
+	if len(got) != 1 || got[0].Title != "A release before 0.8.0 runs on agent `eu/a`" {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestEvents(t *testing.T) {
 	var l Log
 	step := func(in *director.Inputs, verdicts ...mind.VerdictChange) {
