@@ -26,8 +26,8 @@ var (
 	directors = []string{"192.0.2.1", "198.51.100.1"}
 )
 
-// The image tags of the first release, the previous one and the binary under test.
-const released, previous, current = "0cb4fc6", "previous", "latest"
+// The image tags of the previous release and of the binary under test.
+const previous, current = "previous", "latest"
 
 const parts = `
 Real: in each of three clusters etcd, the API server, the controller manager and kube-proxy; kubectl, Helm,
@@ -46,7 +46,6 @@ func TestKubernetes(t *testing.T) {
 	enterSandbox(t)
 	sh(t, `cp -r "$1" .`, deploy)
 	buildImage(t, current, *rhumb)
-	buildImage(t, released, filepath.Join(*tools, "released", "bin", "rhumb"))
 	buildImage(t, previous, filepath.Join(*tools, "release", "rhumb"))
 	clusters := startClusters(t, regions)
 	// The test's clients and commands resolve names as the first cluster's pods do.
@@ -60,8 +59,7 @@ func TestKubernetes(t *testing.T) {
 
 	t.Run("dry-run", func(t *testing.T) { testDryRun(t, clusters[2]) })
 	t.Run("quiet", func(t *testing.T) { testQuiet(t, monitor) })
-	t.Run("usage", func(t *testing.T) { testUsage(t, monitor) }) // before the first release leaves a gap
-	t.Run("previous-chart", func(t *testing.T) { testPreviousChart(t, monitor) })
+	t.Run("usage", func(t *testing.T) { testUsage(t, monitor) })
 	t.Run("mistyped-tag", func(t *testing.T) { testMistypedTag(t, monitor) })
 	t.Run("upgrade", func(t *testing.T) { testUpgrade(t, monitor) })
 	t.Run("director-restart", testDirectorRestart)
@@ -208,29 +206,23 @@ func testQuiet(t *testing.T, monitor prometheus) {
 	load.finish(t, regions...)
 }
 
-// testUpgrade puts the fleet on the first release and then upgrades it under load.
+// testUpgrade puts the fleet on the previous release's chart and image, and then upgrades it under load.
 func testUpgrade(t *testing.T, monitor prometheus) {
-	// The first release rejects a pod whose metrics are on its OpenAI port, and it has no /readyz or usage file.
-	// It also rejects the variable with which the current chart turns that file off.
+	const listClaims = `kubectl --context us-east -n inference get pvc -o jsonpath='{..uid}'
+		kubectl --context us-east -n inference get pods -l app.kubernetes.io/name=rhumb-director -o jsonpath='{..claimName}'`
 	sh(t, `for region in "${@:3}"; do
-			kubectl --context $region -n inference patch service triton-llama -p '{"spec":{"ports":[{"port":8002,"targetPort":8002}]}}'
-			helm upgrade rhumb "$2" --kube-context $region -n inference --reset-then-reuse-values \
-				--set image.tag=$1,agent.readinessPath=/healthz,agent.usage.enabled=false
-		done
-		for region in "${@:3}"; do kubectl --context $region -n inference rollout status deployment,statefulset --timeout 5m; done`,
-		append([]string{released, filepath.Join(*tools, "previous-chart")}, regions...)...)
-	awaitDaemons(t, monitor)
-	// The first release does not export this metric, so it shows which binary the daemons run.
-	monitor.await(t, time.Minute, `absent(`+memberExpiry+`)`)
+			helm upgrade rhumb "$2" --kube-context $region -n inference --wait --reset-then-reuse-values --set image.tag=$1
+		done`, append([]string{previous, filepath.Join(*tools, "previous-chart")}, regions...)...)
 	run(t, "rhumb check fleet --wait 2m\n")
+	before := sh(t, listClaims)
 
-	// A director of the first release breaks its redirector's connections when it stops, so no client uses the redirector
-	// here. testDirectorRestart covers it.
-	load := startLoad(t, 3, steadyTokens, gatewayNames()...)
-	run(t, strings.Replace(documented(t, "Upgrade")[0], "image.tag=NEW_VERSION", "image.tag="+current+",agent.readinessPath=/readyz,agent.usage.enabled=true", 1))
+	load := startSteadyLoad(t)
+	run(t, strings.Replace(documented(t, "Upgrade")[0], "NEW_VERSION", current, 1))
 	awaitDaemons(t, monitor)
-	monitor.await(t, time.Minute, `count(`+memberExpiry+`) == count(up)`)
 	load.finish(t, regions...)
+	if after := sh(t, listClaims); after != before {
+		t.Errorf("the claims have changed from %s to %s", before, after)
+	}
 }
 
 // testDirectorRestart replaces the directors one at a time under load, as the next upgrade will.

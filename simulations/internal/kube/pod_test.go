@@ -68,7 +68,7 @@ func (p *pod) command() (image string, args []string) {
 		return current, c.Args
 	case strings.Contains(c.Image, "tritonserver"):
 		return current, strings.Fields(tritonStandIn)
-	case slices.Contains([]string{released, previous, current}, tag):
+	case slices.Contains([]string{previous, current}, tag):
 		return tag, c.Args
 	default:
 		return "", nil

@@ -5,7 +5,6 @@ package kube
 import (
 	"context"
 	"net"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -52,22 +51,5 @@ func testMistypedTag(t *testing.T, monitor prometheus) {
 			t.Errorf("%s does not answer after the rollback", director)
 		}
 	}
-	load.finish(t, regions...)
-}
-
-// testPreviousChart puts one cluster on the previous release's chart and image, and upgrades it in place under load.
-func testPreviousChart(t *testing.T, monitor prometheus) {
-	const upgrade = `helm upgrade rhumb "$1" --kube-context us-east -n inference --wait --reset-then-reuse-values --set image.tag=$2`
-	const listClaims = `kubectl --context us-east -n inference get pvc -o jsonpath='{..uid}'
-		kubectl --context us-east -n inference get pods -l app.kubernetes.io/name=rhumb-director -o jsonpath='{..claimName}'`
-	load := startLoad(t, 3, steadyTokens, gatewayNames()...)
-	sh(t, upgrade, filepath.Join(*tools, "previous-chart"), previous)
-	before := sh(t, listClaims)
-	sh(t, upgrade, "deploy/chart", current)
-	if after := sh(t, listClaims); after != before {
-		t.Errorf("the claims have changed from %s to %s", before, after)
-	}
-	awaitDaemons(t, monitor)
-	run(t, "rhumb check fleet --wait 2m\n")
 	load.finish(t, regions...)
 }
