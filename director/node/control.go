@@ -57,7 +57,7 @@ func (n *Node) handleRecord(r gossip.Received) {
 		n.log.Warn("failed to decode planner state from peer director", "from", r.From.Name, "error", err)
 		return
 	}
-	n.loop.peers.add(decodeControl(c, r.From.Name, n.opts.Now()))
+	n.loop.peers.add(decodeControl(c, r.From.Name))
 	if z := c.GetZone(); z != nil {
 		n.stage.Hear(r.From.Name, rollout.Word{Settings: z.GetSettings(), Age: time.Duration(z.GetAge()) * time.Second, TakenBack: z.GetTakenBack()}, n.opts.Now())
 	}

@@ -20,7 +20,7 @@ func TestPlannerStateRoundTrip(t *testing.T) {
 			Cells: map[regions.ModelName]map[regions.CellID]int64{"llama": {"GB": 7000}}, Mix: map[regions.ModelName]int64{"llama": 9000}, Hosts: map[string]int64{"chat": 250_000},
 		},
 	}
-	if heard := encodeAndDecode(t, &said, now, now); !reflect.DeepEqual(heard, said) {
+	if heard := encodeAndDecode(t, &said, now); !reflect.DeepEqual(heard, said) {
 		t.Errorf("got  %+v\nwant %+v", heard, said)
 	}
 }
@@ -30,7 +30,7 @@ func TestFrozenUsesReachPeers(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	uses := map[regions.ModelName]map[regions.CellID]int64{"llama": {"GB": 7000}}
 	sent := encodeControl(&director.Shared{Plan: 7, Basis: &director.Basis{Demand: director.Demand{Uses: uses}}}, now, true)
-	control, _ := director.Control{}.Adopt(decodeControl(sent, "ns1", now))
+	control, _ := director.Control{}.Adopt(decodeControl(sent, "ns1"))
 	sent.Basis.Asked.Uses[0].Cell++
 	if _, err := wire.EncodeControl(sent); err == nil {
 		t.Error("a count for an unlisted cell was accepted")
@@ -40,8 +40,8 @@ func TestFrozenUsesReachPeers(t *testing.T) {
 	}
 }
 
-// encodeAndDecode encodes s at sent and decodes it at came.
-func encodeAndDecode(t *testing.T, s *director.Shared, sent, came time.Time) director.Shared {
+// encodeAndDecode encodes s at sent, and decodes it.
+func encodeAndDecode(t *testing.T, s *director.Shared, sent time.Time) director.Shared {
 	t.Helper()
 	b, err := wire.EncodeControl(encodeControl(s, sent, false))
 	if err != nil {
@@ -51,5 +51,5 @@ func encodeAndDecode(t *testing.T, s *director.Shared, sent, came time.Time) dir
 	if err != nil {
 		t.Fatal(err)
 	}
-	return decodeControl(c, s.By, came)
+	return decodeControl(c, s.By)
 }

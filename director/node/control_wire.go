@@ -116,7 +116,7 @@ func decodeCellCounts(c *wire.Control, counts []*wire.Times) map[regions.ModelNa
 }
 
 // decodeControl converts a peer's planner state from its wire form.
-func decodeControl(c *wire.Control, by string, now time.Time) director.Shared {
+func decodeControl(c *wire.Control, by string) director.Shared {
 	region := func(i uint32) regions.ID { return regions.ID(c.GetRegions()[i]) }
 	model := func(i uint32) regions.ModelName { return regions.ModelName(c.GetModels()[i]) }
 	asked := func(a *wire.Asked) director.Demand {

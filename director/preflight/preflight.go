@@ -51,12 +51,6 @@ func Text(all []Strain) string {
 	return strings.Join(out, "; ")
 }
 
-// Try returns the overloads that the overrides would cause or worsen, given the inputs of the last plan.
-func Try(in director.Inputs, now time.Time, orders ...override.Override) []Strain {
-	_, strains := NewBaseline(in, now).Try(orders...)
-	return strains
-}
-
 // Baseline is a plan against which several sets of overrides can be tried.
 type Baseline struct {
 	// Table is the plan without new overrides, once traffic has followed it.

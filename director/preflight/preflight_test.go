@@ -82,7 +82,8 @@ func TestTry(t *testing.T) {
 		{"the last one of a host", bound(fleet(10, 10, 10), "eu"), drain, "no region would be left for the host here: its clients would still go to drained regions"},
 		{"all to one", fleet(50, 50, 50), say(override.Override{Do: override.Pin, Model: "llama", Region: "us"}), "us would be at 150 % of its capacity for llama"},
 	} {
-		if got := Text(Try(tt.in, noon, tt.order)); got != tt.want {
+		_, strains := NewBaseline(tt.in, noon).Try(tt.order)
+		if got := Text(strains); got != tt.want {
 			t.Errorf("%s: %q, want %q", tt.name, got, tt.want)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-viper/mapstructure/v2"
 	"github.com/spf13/viper"
 
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
@@ -118,7 +119,7 @@ func parse(doc *strict.Document, name string, data []byte, src Source) (*Config,
 		}
 	}
 	cfg := new(Config)
-	if err := v.UnmarshalExact(cfg, strict.Exactly); err != nil {
+	if err := v.UnmarshalExact(cfg, exactly); err != nil {
 		// All values passed the schema check, so this error means that package strict and
 		// mapstructure disagree. Fail instead of guessing which is right.
 		doc.Fail(1, "", err.Error(), "fix the file")
@@ -229,4 +230,25 @@ func openFile(path string, isDir bool) error {
 		return err
 	}
 	return f.Close()
+}
+
+// exactly disables mapstructure's implicit conversions. Durations and TextUnmarshalers decode only
+// from strings.
+func exactly(c *mapstructure.DecoderConfig) {
+	c.WeaklyTypedInput = false
+	c.DecodeHook = mapstructure.ComposeDecodeHookFunc(
+		mapstructure.DecodeHookFuncType(durationFromText),
+		mapstructure.TextUnmarshallerHookFunc(),
+	)
+}
+
+func durationFromText(from, to reflect.Type, value any) (any, error) {
+	if to != reflect.TypeFor[time.Duration]() {
+		return value, nil
+	}
+	text, ok := value.(string)
+	if !ok {
+		return nil, fmt.Errorf("%v (%v) is not a duration with a unit", value, from)
+	}
+	return time.ParseDuration(text)
 }

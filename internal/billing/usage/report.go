@@ -38,8 +38,6 @@ type Row struct {
 // group holds the columns that identify a row.
 type group struct{ day, team, key, user, model, region string }
 
-func (r *Row) group() group { return group{r.Day, r.Team, r.Key, r.User, r.Model, r.Region} }
-
 func (r *Row) add(s Row) {
 	r.Requests = plus(r.Requests, s.Requests)
 	r.Input = plus(r.Input, s.Input)

@@ -1,11 +1,7 @@
 package strict
 
 import (
-	"fmt"
 	"reflect"
-	"time"
-
-	"github.com/go-viper/mapstructure/v2"
 )
 
 // Codec reads and writes structs whose types need a syntax of their own.
@@ -39,27 +35,6 @@ func (c Codec) Read(name string, data []byte, into any) *Document {
 	d.codec = c
 	d.read(data, v)
 	return d
-}
-
-// Exactly disables mapstructure's implicit conversions. Durations and TextUnmarshalers decode only
-// from strings.
-func Exactly(c *mapstructure.DecoderConfig) {
-	c.WeaklyTypedInput = false
-	c.DecodeHook = mapstructure.ComposeDecodeHookFunc(
-		mapstructure.DecodeHookFuncType(durationFromText),
-		mapstructure.TextUnmarshallerHookFunc(),
-	)
-}
-
-func durationFromText(from, to reflect.Type, value any) (any, error) {
-	if to != durationType {
-		return value, nil
-	}
-	text, ok := value.(string)
-	if !ok {
-		return nil, fmt.Errorf("%v (%v) is not a duration with a unit", value, from)
-	}
-	return time.ParseDuration(text)
 }
 
 // Names converts a list of strings to another string type.
