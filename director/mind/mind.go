@@ -128,10 +128,6 @@ func same[T comparable](a, b []T) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b))
 }
 
-// Held reports whether client locations and RTTs are being kept at their earlier values because an operator has frozen
-// the plan. It is false for a controller started during the freeze, which has no earlier values.
-func (m *Mind) Held() bool { return m.held }
-
 // Control returns the current planner state.
 func (m *Mind) Control() director.Control { return m.control }
 
