@@ -21,7 +21,7 @@
 //
 // # Subpackages
 //
-//   - Message formats: wire, challenge (status probe), changeset (signed changes).
+//   - Message formats: wire, challenge (status probe), changeset (signed changes, and how they merge).
 //   - Security: fleet (PKI), trust (record verification), ring (keyring).
 //   - Transport: sockets, uplink (TLS links), lane (send queue), relay (broadcast queue).
 //   - Timing and topology: beat (heartbeats), rejoin, mesh (RTTs), view (view comparison).

@@ -18,10 +18,12 @@
 //     another region (spill), or to a further attempt (retry).
 //   - pool assigns requests to pods (balance), and decides whether a pod gets
 //     any (verdict) and how many (capacity).
-//   - caches follows what the pods' prefix caches hold.
+//   - caches follows what the pods' prefix caches hold (prefix), and estimates
+//     their size (cachesize).
 //   - proxy forwards requests and relays responses, and resumes those that break.
 //   - engines knows how inference servers differ, and detects them (inventory).
-//   - tenants meters, limits and records usage.
+//   - tenants meters, limits and records usage. The types and counters that
+//     directors share are in internal/billing, and API keys in internal/access.
 //   - transport holds the HTTP and gRPC plumbing, and formats the scanners and
 //     editors of bodies.
 //

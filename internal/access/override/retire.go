@@ -2,8 +2,7 @@ package override
 
 import "github.com/rhumb-lb/rhumb/regions"
 
-// Retired is the region to which a model is pinned to retire it, so that directors and agents ignore the model. Members
-// of earlier releases store and relay such a pin, and find no region to apply it to.
+// Retired is the region to which a model is pinned to retire it, so that directors and agents ignore the model.
 const Retired regions.ID = "retired-model"
 
 // Retires reports whether the override retires its model.

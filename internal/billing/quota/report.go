@@ -69,7 +69,7 @@ type Entry struct {
 	Day, DayTokens int64
 	// Open is the number of requests in progress, and Reserved the tokens that they are expected to use.
 	Open, Reserved int64
-	// Ceiling is the most tokens that those requests can use. Earlier releases do not send it.
+	// Ceiling is the most tokens that those requests can use.
 	Ceiling int64
 	// Slots holds the slots that the receiver may lack, oldest first.
 	Slots []Slot
