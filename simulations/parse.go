@@ -15,7 +15,8 @@ import (
 
 // codec has the syntax of the types in a drill.
 var codec = strict.Codec{
-	NilLists: true,
+	NilLists:  true,
+	NeedsKeys: true,
 	Texts: map[reflect.Type]strict.Text{
 		reflect.TypeFor[float64]():          {Like: "a number, like 0.5", Parse: parseNumber, Format: func(value any, _ reflect.StructTag) string { return fmt.Sprint(value) }},
 		reflect.TypeFor[regions.Permille](): {Like: "a fraction, like 0.7 or 70%", Parse: parsePermille, Format: formatPermille},

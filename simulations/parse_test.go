@@ -171,3 +171,10 @@ func FuzzParse(f *testing.F) {
 		roundTrip(t, d)
 	})
 }
+
+func TestEmptyItemAddsNoLoad(t *testing.T) {
+	_, err := Parse("stray.yaml", []byte("load:\n  - {fill: 0.5}\n  -\n"))
+	if err == nil || !strings.Contains(err.Error(), "stray.yaml:3: load[1]: has no value") {
+		t.Errorf("got %v, want an error about line 3", err)
+	}
+}

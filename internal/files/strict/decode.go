@@ -12,6 +12,8 @@ type Codec struct {
 	Terse map[reflect.Type]bool
 	// NilLists reads an empty list as nil, so that a struct that is written and read again stays equal.
 	NilLists bool
+	// NeedsKeys refuses a section or list item that has no value. Otherwise a stray "-" adds an item with the defaults.
+	NeedsKeys bool
 }
 
 // Text converts between a type and a YAML scalar.

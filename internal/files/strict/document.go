@@ -126,7 +126,7 @@ func (d *Document) node(n *yaml.Node, v reflect.Value, path string, tag reflect.
 			v.Set(fresh)
 		}
 		return ok
-	case n.Tag == "!!null" && isMapping:
+	case n.Tag == "!!null" && isMapping && !d.codec.NeedsKeys:
 		// A section whose keys are all commented out is present but empty.
 		*n = yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Line: n.Line}
 		return true
