@@ -17,7 +17,7 @@
 {{- $demand := printf "rhumb_scale_demand_pods{namespace=%q,model=%q}" $namespace .model }}
 {{- $pods := printf "sum(%s)" $demand }}
 {{- if $scaling.ignoreLow }}
-{{- /* Any demand keeps one pod. Older agents report no low demand. */}}
+{{- /* Any demand keeps one pod. */}}
 {{- $low := printf "(sum(rhumb_scale_low_pods{namespace=%q,model=%q}) or vector(0))" $namespace .model }}
 {{- $pods = printf "(%s - %s > %v or clamp_max(%s, %v))" $pods $low (divf $scaling.demand 2) $pods (divf $scaling.demand 2) }}
 {{- end }}

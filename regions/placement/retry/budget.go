@@ -44,15 +44,15 @@ func (b *Budget) Error(now time.Time) bool {
 	return b.errors.take(now, max(errorLeast, b.requests.sum(now)*errorNum/errorDen))
 }
 
-// Doubt reserves a retry after an error that the request may have caused, and reports whether
+// ReserveDoubtful reserves a retry after an error that the request may have caused, and reports whether
 // the budget allows it.
-func (b *Budget) Doubt(now time.Time) bool { return b.doubts.take(now, b.doubtLimit(now)) }
+func (b *Budget) ReserveDoubtful(now time.Time) bool { return b.doubts.take(now, b.doubtLimit(now)) }
 
 func (b *Budget) doubtLimit(now time.Time) int {
 	return max(doubtLeast, b.requests.sum(now)*doubtNum/doubtDen)
 }
 
-// Refund returns a retry reserved with [Budget.Doubt] if that retry succeeded,
+// Refund returns a retry reserved with [Budget.ReserveDoubtful] if that retry succeeded,
 // since the work was done only once. A pod that fails every request thus cannot
 // exhaust the budget; only retries that fail again use it up.
 func (b *Budget) Refund(now time.Time) { b.doubts.refund(now) }

@@ -44,7 +44,7 @@ func TestErrorBudgetScalesWithRequests(t *testing.T) {
 
 func TestBudgetsAreIndependent(t *testing.T) {
 	var b retry.Budget
-	if got := spend(1000, func() bool { return b.Doubt(at(0)) }); got != 3 {
+	if got := spend(1000, func() bool { return b.ReserveDoubtful(at(0)) }); got != 3 {
 		t.Errorf("%d of no requests may be repeated in doubt", got)
 	}
 	if got := spend(1000, func() bool { return b.Error(at(0)) }); got != 3 {
@@ -59,13 +59,13 @@ func TestBudgetsAreIndependent(t *testing.T) {
 func TestSuccessfulRetriesAreRefunded(t *testing.T) {
 	var b retry.Budget
 	for i := range 50 {
-		if !b.Doubt(at(100 * i)) {
+		if !b.ReserveDoubtful(at(100 * i)) {
 			t.Fatalf("the doubt after %d that were right is not allowed", i)
 		}
 		b.Refund(at(100*i + 50))
 	}
 	b.Refund(at(5000)) // nothing to refund
-	if got := spend(10, func() bool { return b.Doubt(at(5001)) }); got != 3 {
+	if got := spend(10, func() bool { return b.ReserveDoubtful(at(5001)) }); got != 3 {
 		t.Errorf("%d doubts at a time, want 3", got)
 	}
 }

@@ -80,13 +80,13 @@ func (b *Budgets) Death(now time.Time, m regions.ModelName) bool {
 	return of.budget.Death(now, of.running)
 }
 
-// doubt reserves a retry after an error that the request may have caused; see [Budget.Doubt].
+// doubt reserves a retry after an error that the request may have caused; see [Budget.ReserveDoubtful].
 func (b *Budgets) doubt(now time.Time, m regions.ModelName, from sender.ID) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	of := b.modelLocked(now, m)
 	left := of.budget.doubtLimit(now) - of.budget.doubts.sum(now)
-	return of.senders.take(now, from, left) && of.budget.Doubt(now)
+	return of.senders.take(now, from, left) && of.budget.ReserveDoubtful(now)
 }
 
 // refund returns such a retry if it succeeded; see [Budget.Refund].

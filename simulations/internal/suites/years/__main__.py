@@ -53,7 +53,7 @@ class Scenario:
             self.step(f"day {DAYS[-1]}, eviction", lambda: evict(site, checks))
 
     def upgrade(self, upgrade_day: int) -> None:
-        """Lets the certificates of the previous release expire, and renews them on day 400."""
+        """Lets the certificates of release 0.6.0 expire, and renews them on day 400."""
         site = Tutorial(self.fleet, PREVIOUS)
         checks = Checks(site, self.clock)
         self.step("day 0", checks.everything)
@@ -138,7 +138,7 @@ def run_together(names: list[str], previous: bool) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--scenario", action="append", choices=SCENARIOS, help="run only this one; can be repeated")
-    parser.add_argument("--previous", action="store_true", help="test the previous release instead of this checkout")
+    parser.add_argument("--previous", action="store_true", help="test release 0.6.0 instead of this checkout")
     options = parser.parse_args()
     names = options.scenario or list(SCENARIOS)
     if len(names) == 1:
