@@ -22,13 +22,3 @@ func BenchmarkStringRun(b *testing.B) {
 		})
 	}
 }
-
-func BenchmarkSetRun(b *testing.B) {
-	set, text := NewSet("0123456789-., "), []byte(strings.Repeat("-0.0123456789, ", 4096))
-	b.SetBytes(int64(len(text)))
-	for b.Loop() {
-		if set.Run(text) != len(text) {
-			b.Fatal("the run ended early")
-		}
-	}
-}

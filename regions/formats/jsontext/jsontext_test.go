@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestStringRun puts every byte at every position of the words and tail of a string.
+// TestStringRun puts every byte at every position of the words, vectors and tail of a string.
 func TestStringRun(t *testing.T) {
 	for _, filler := range []string{"x", "!", "]", "\x80", "\xa2", "\xdc"} {
 		for c := range 256 {
@@ -31,7 +31,7 @@ func TestStringRun(t *testing.T) {
 	}
 }
 
-// TestStringRunEscapes ends runs of backslashes with every byte, at every position of several words.
+// TestStringRunEscapes ends runs of backslashes with every byte, at every position around the end of a vector.
 func TestStringRunEscapes(t *testing.T) {
 	for slashes := 1; slashes <= 5; slashes++ {
 		for c := range 256 {
@@ -73,7 +73,7 @@ func TestSetRun(t *testing.T) {
 }
 
 // FuzzStringRun compares long strings with a regular expression. The padding moves the text across the
-// boundaries of words.
+// boundaries of vectors.
 func FuzzStringRun(f *testing.F) {
 	content := regexp.MustCompile(`^(?:[^"\\\x00-\x1f]|\\["\\/bfnrt]|\\u[[:xdigit:]]{4})*`)
 	for pad := range uint8(80) {

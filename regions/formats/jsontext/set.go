@@ -1,28 +1,28 @@
 package jsontext
 
-// Set is a set of bytes. It has 1 for each member, so that one branch can test several bytes.
-type Set [256]uint8
+// Set is a set of ASCII bytes. A byte's low four bits select an entry, and its high four bits select a bit there.
+type Set [16]byte
 
-// NewSet returns the set of the given bytes.
+// NewSet returns the set of the given ASCII bytes.
 func NewSet(members string) *Set {
 	s := new(Set)
 	for _, c := range []byte(members) {
-		s[c] = 1
+		s[c&15] |= 1 << (c >> 4)
 	}
 	return s
 }
 
 // Has reports whether c is in the set.
-func (s *Set) Has(c byte) bool { return s[c] != 0 }
+func (s *Set) Has(c byte) bool { return s[c&15]>>(c>>4)&1 == 1 }
 
 // Run returns the length of the longest prefix of p whose bytes are in the set.
 func (s *Set) Run(p []byte) int {
-	rest := p
-	for len(rest) >= 8 && s[rest[0]]&s[rest[1]]&s[rest[2]]&s[rest[3]]&s[rest[4]]&s[rest[5]]&s[rest[6]]&s[rest[7]] != 0 {
-		rest = rest[8:]
+	n := 0
+	if hasVectors && len(p) >= 32 && s.Has(p[0]) {
+		n = skipSet(p, s)
 	}
-	for len(rest) > 0 && s.Has(rest[0]) {
-		rest = rest[1:]
+	for n < len(p) && s.Has(p[n]) {
+		n++
 	}
-	return len(p) - len(rest)
+	return n
 }
