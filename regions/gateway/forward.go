@@ -269,7 +269,7 @@ func (it *itinerary) move(waited time.Duration) {
 	it.leg = g.planLegs(inbound, &it.req)
 }
 
-// renewLaneIfDown lets the later messages of a gRPC stream choose a target anew once theirs is down.
+// renewLaneIfDown lets the later messages of a gRPC stream choose another target once theirs is down.
 func (it *itinerary) renewLaneIfDown() {
 	if g, inbound, target := it.g, it.inbound, it.inbound.routing.target; inbound.stream != nil && inbound.routing.route != nil {
 		lanes.RenewIf(it.r.Context(), func() bool {

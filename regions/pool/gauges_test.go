@@ -114,7 +114,7 @@ func (e *hidingEngine) offer(key string, class regions.Class, ownDelay time.Dura
 	return l != nil
 }
 
-// fill offers a job's requests until the engine holds so many.
+// fill offers a job's requests until the engine holds the given number of streams.
 func (e *hidingEngine) fill(streams int, class regions.Class) {
 	for len(e.streams) < streams {
 		if !e.offer("job", class, 0) {

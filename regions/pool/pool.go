@@ -28,7 +28,7 @@ type Pool struct {
 	mu          sync.Mutex // guards the fields below, including all pods and models
 	pods        map[regions.PodID]*pod
 	holders     map[prefix.Holder]*pod // the pods by the hash of their ID, which the prefix index and ledgers use
-	crowded     []*pod                 // the pods with so many models that the idle ones rest
+	crowded     []*pod                 // the pods with many models, whose idle backends rest
 	leaving     []*pod                 // removed pods with requests in flight
 	models      map[regions.ModelName]*model
 	sorted      []*model                     // the models in order of name; set to nil on a change, never modified

@@ -26,7 +26,7 @@ type use struct {
 
 // next returns the record at now. arrivals is the model's count of requests, and isBusy says that one has not ended.
 func (u use) next(now time.Time, arrivals uint64, isBusy bool) use {
-	switch hasArrivals := arrivals > 0 && arrivals != u.arrivals; { // the count begins anew if the model was removed
+	switch hasArrivals := arrivals > 0 && arrivals != u.arrivals; { // the count begins again if the model was removed
 	case hasArrivals || isBusy:
 		return use{arrivals, now.Add(InUseFor)}
 	case now.Before(u.until):

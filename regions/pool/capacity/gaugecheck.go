@@ -50,8 +50,8 @@ type GaugeCheck struct {
 	fewest         fewestStreams
 }
 
-// IsBacklog reports whether so many streams are overdue, and so count as waiting in l, that a queue in the pod is a likelier
-// cause than a separate reason for each stream.
+// IsBacklog reports whether a queue in the pod explains the overdue streams, which count as waiting in l, better than a
+// separate reason for each stream.
 func (l Load) IsBacklog() bool { return l.Waiting >= max(MinOverdue, l.Running/8) }
 
 // queueEvidence is the result of comparing an engine's reported queue length with the queue that late first tokens show.

@@ -18,7 +18,7 @@ const defaultAlgorithm = "least-connections"
 // trial compares balancing algorithms on pods whose slots are configured.
 type trial struct {
 	pods, slots, gateways int
-	slow                  int     // so many of the pods are 16 times slower
+	slow                  int     // the number of pods that are 16 times slower
 	load                  float64 // share of the capacity that the pods would have if none were slow
 	lasts                 time.Duration
 	// prepare, if set, changes the run before its gateways start. It may add calls.

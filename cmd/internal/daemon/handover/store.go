@@ -98,7 +98,7 @@ func (p *Process) storeSockets() (err error) {
 	return err
 }
 
-// passOn makes another process the main one. That one asks anew for the watchdog and the store, unless its release knows neither.
+// passOn makes another process the main one. That process asks again for the watchdog and the store, unless its release knows neither.
 func (p *Process) passOn(mainPID string) error {
 	for _, l := range p.keptListeners() {
 		l.unstore()
