@@ -205,6 +205,8 @@ func (a *Agent) generates(name regions.ModelName) bool {
 // the model, preferring [regions.OpenAI]. ok is false if there is no such
 // model.
 func (a *Agent) Ready() (model regions.ModelName, frontend regions.Frontend, ok bool) {
+	a.podsMu.Lock() // the pool gets new pods before the catalog does
+	defer a.podsMu.Unlock()
 	pods := a.catalog.Load().Pods
 	for _, info := range a.pool.Pods() {
 		if !info.State.Takes() {
