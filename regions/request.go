@@ -16,6 +16,8 @@ type Request struct {
 	Affinity string
 	// PromptBytes is the size of all text that the model reads, or 0 if unknown.
 	PromptBytes int
+	// BodyBytes is the size of the body, which another region would have to be sent, or 0 if it is unknown.
+	BodyBytes int
 	// MaxTokens is the client's limit on the output, or 0 if there is none or it is unknown.
 	MaxTokens int64
 	// Prefix holds the hashes of the prompt's blocks (see package prefix). It is nil unless the model

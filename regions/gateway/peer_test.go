@@ -28,6 +28,8 @@ func (a fakeSpiller) Forward(time.Time, regions.Request) (*place.QueueLease, boo
 	return &place.QueueLease{SpillLease: a}, true
 }
 func (a fakeSpiller) Region() regions.ID { return "there" }
+func (fakeSpiller) Uploaded(time.Time)   {}
+
 func (a fakeSpiller) Endpoint() regions.Endpoint {
 	return regions.Endpoint{Scheme: "http", Host: "there", Port: 8080}
 }

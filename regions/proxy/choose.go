@@ -29,7 +29,7 @@ func (x *exchange) choose() (place.Place, error) {
 	}
 	now := x.proxy.opts.Now()
 	x.search.Begin(now)
-	x.search.BodyBytes = int(max(0, x.body.Length()))
+	x.req.BodyBytes = int(max(0, x.body.Length()))
 	if x.req.Aside {
 		if x.try(now, admit.Line{}) == admit.Done || !x.awaitsRestart(now) {
 			return x.found()

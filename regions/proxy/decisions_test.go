@@ -183,6 +183,8 @@ type trialLease struct {
 
 func (l trialLease) Region() regions.ID { return l.id }
 
+func (trialLease) Uploaded(time.Time) {}
+
 func (l trialLease) Endpoint() regions.Endpoint {
 	at, _ := regions.ParseEndpoint("http://" + regionHost + string(l.id) + ":1") // it is valid
 	return at

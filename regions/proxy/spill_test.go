@@ -57,7 +57,9 @@ type ticket struct {
 	to regions.Endpoint
 }
 
-func (l *ticket) Region() regions.ID         { return "there" }
+func (l *ticket) Region() regions.ID { return "there" }
+func (*ticket) Uploaded(time.Time)   {}
+
 func (l *ticket) Endpoint() regions.Endpoint { return l.to }
 func (l *ticket) Done(_ time.Time, out regions.Outcome) {
 	l.e.mu.Lock()

@@ -132,6 +132,9 @@ type freeLease struct{ to *region }
 // Region implements place.SpillLease.
 func (l freeLease) Region() regions.ID { return l.to.spec.Name }
 
+// Uploaded does nothing, because only links between gateways are timed.
+func (freeLease) Uploaded(time.Time) {}
+
 // Endpoint implements place.SpillLease.
 func (l freeLease) Endpoint() regions.Endpoint { return l.to.endpoint }
 

@@ -243,6 +243,8 @@ func (q *request) resumeElsewhere(result retry.Result, f retry.Facts) {
 // routeEntry is a region of a proxy's route, as a [place.SpillLease]. It holds no slot.
 type routeEntry regions.ID
 
-func (e routeEntry) Region() regions.ID            { return regions.ID(e) }
+func (e routeEntry) Region() regions.ID { return regions.ID(e) }
+func (routeEntry) Uploaded(time.Time)   {}
+
 func (routeEntry) Endpoint() regions.Endpoint      { return regions.Endpoint{} }
 func (routeEntry) Done(time.Time, regions.Outcome) {}

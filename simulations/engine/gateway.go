@@ -155,13 +155,14 @@ func (l *watchedLease) Done(now time.Time, out regions.Outcome) {
 func (a *agent) enter(req regions.Request, k work, g caller, turn guestTurn) *exchange {
 	limits := proxy.DefaultLimits()
 	req.PromptBytes, req.Prefix = k.prompt*bytesPerToken, nil
+	req.BodyBytes = req.PromptBytes
 	req.Blocks = k.blocks()
 	if a.region.balance(req.Model) == balance.CacheAwareName {
 		req.Prefix = req.Blocks
 	}
 	s := &exchange{agent: a, caller: g, req: req, work: k, turn: turn, begun: a.w.clock.Time()}
 	s.offerProviders()
-	s.search = place.Search{Places: a.placesFor(s), Request: &s.req, Rest: limits.Rest, BodyBytes: req.PromptBytes}
+	s.search = place.Search{Places: a.placesFor(s), Request: &s.req, Rest: limits.Rest}
 	if turn.granted {
 		s.req.MaxWait = turn.maxWait
 		s.search.GrantTurn(s.begun, turn.age)

@@ -197,6 +197,8 @@ func (r *region) lease() place.SpillLease {
 
 func (r *region) Region() regions.ID { return r.id }
 
+func (*region) Uploaded(time.Time) {}
+
 func (r *region) Endpoint() regions.Endpoint { return *r.endpoint.Load() }
 
 func (r *region) Done(_ time.Time, out regions.Outcome) {

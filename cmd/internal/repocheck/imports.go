@@ -44,6 +44,7 @@ var pure = []string{
 	"internal/models/roster",
 	"internal/routing/evict",
 	"internal/routing/soonest",
+	"internal/routing/speed",
 	"internal/sizing/peaks",
 	"internal/sizing/podspeed",
 	"internal/sizing/regionloss",

@@ -24,8 +24,9 @@ type Request struct {
 
 // Region describes the home region or a target, as the request would find it.
 type Region struct {
-	ID  regions.ID
-	RTT time.Duration
+	ID regions.ID
+	// RTT is the round trip to the region, and Upload the further time that the request's body would take.
+	RTT, Upload time.Duration
 
 	// Wait is the time until the request would get a slot. Backlog is the time that a pod then needs for earlier prompts.
 	Wait, Backlog time.Duration

@@ -67,6 +67,9 @@ func (c *Claim) Lease(context.Context, regions.Request, bool) (place.SpillLease,
 // Region implements [place.SpillLease].
 func (c *Claim) Region() regions.ID { return regions.ID(c.Name) }
 
+// Uploaded does nothing, because only links between gateways are timed.
+func (*Claim) Uploaded(time.Time) {}
+
 // Endpoint implements [place.SpillLease].
 func (c *Claim) Endpoint() regions.Endpoint { return c.endpoint }
 

@@ -25,6 +25,8 @@ type SpillLease interface {
 	// Region and Endpoint identify the destination.
 	Region() regions.ID
 	Endpoint() regions.Endpoint
+	// Uploaded records that the region has confirmed the receipt of the whole body, which shows the speed of its link.
+	Uploaded(now time.Time)
 	// Done releases the lease and is called exactly once. [regions.EndNotStarted] means that the
 	// region was full.
 	Done(now time.Time, out regions.Outcome)

@@ -72,6 +72,8 @@ func (e *elsewhere) Forward(now time.Time, req regions.Request) (*place.QueueLea
 type region regions.ID
 
 func (r region) Region() regions.ID { return regions.ID(r) }
+func (region) Uploaded(time.Time)   {}
+
 func (r region) Endpoint() regions.Endpoint {
 	return regions.Endpoint{Scheme: "https", Host: string(r), Port: 443}
 }

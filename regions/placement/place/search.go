@@ -59,8 +59,6 @@ type Search struct {
 	Rest time.Duration
 	// BusyWait, if not zero, is how long the request may wait in all while its pods are working.
 	BusyWait time.Duration
-	// BodyBytes is the size of the request's body, which another region would have to be sent, or 0 if it is unknown.
-	BodyBytes int
 
 	spills    int           // spillover attempts so far
 	lastSpill time.Time     // time of the latest one

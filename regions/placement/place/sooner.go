@@ -68,7 +68,7 @@ func (s *Search) leaveIfSooner(now time.Time, wait time.Duration, mayQueue bool)
 		s.countOnce(now, false)
 		return false
 	}
-	req := soonest.Request{PromptBytes: s.Request.PromptBytes, BodyBytes: s.BodyBytes, MayQueue: mayQueue}
+	req := soonest.Request{PromptBytes: s.Request.PromptBytes, BodyBytes: s.Request.BodyBytes, MayQueue: mayQueue}
 	var home soonest.Region
 	s.describeCaches(now, &req, &home)
 	s.countOnce(now, soonest.ReliesOnCache(&home, targets))
@@ -89,7 +89,7 @@ func (s *Search) countOnce(now time.Time, reliesOnCache bool) {
 		return
 	}
 	s.counted = true
-	isPortable := s.mayChooseRegion() && s.BodyBytes <= soonest.MaxPortableBytes
+	isPortable := s.mayChooseRegion() && s.Request.BodyBytes <= soonest.MaxPortableBytes
 	peers.CountRequest(now, req, soonest.Sample{IsPortable: isPortable, ReliesOnCache: reliesOnCache})
 }
 

@@ -70,10 +70,10 @@ func TestOnlyAPortableRequestLeavesForAFasterBatch(t *testing.T) {
 		"from another region": {regions.Request{Replayable: true, From: "ap"}, 0, room, "pod a", nil},
 	} {
 		c.req.Model = llama
-		c.req.PromptBytes = 80_000
+		c.req.PromptBytes, c.req.BodyBytes = 80_000, c.bodyBytes
 		peer := idleEU(c.room...)
 		places := &place.Places{Pool: crowdedPods{podsOf(8, "a")}, Spill: peer, Guests: new(place.Guests)}
-		s := &place.Search{Places: places, Request: &c.req, BodyBytes: c.bodyBytes}
+		s := &place.Search{Places: places, Request: &c.req}
 		for i, want := range []string{c.want, "pod a"} { // a retry stays here
 			s.Begin(epoch)
 			if got := word(s.Try(epoch, admit.Line{}), s); got != want || (s.Reason() == "faster-batch") != (want == "region eu") {

@@ -25,7 +25,7 @@ func (s *Spiller) Targets(now time.Time, req *regions.Request, into []soonest.Re
 			continue
 		}
 		target := s.describeLoadLocked(now, req, &t, i)
-		target.Helps = t.Helps && areCurrent && target.Pods > 0 && req.Class >= regions.ClassNormal && s.links[t.Region].works(now)
+		target.Helps = t.Helps && areCurrent && target.Pods > 0 && req.Class >= regions.ClassNormal && s.linkLocked(t.Region).works()
 		target.MayQueue = target.MayQueue && scope.holders.IsAble(t.Region)
 		target.OtherWeights = s.hasOtherWeightsLocked(t.Region, req)
 		if len(req.Prefix) > 0 {
@@ -48,6 +48,7 @@ func (s *Spiller) describeLoadLocked(now time.Time, req *regions.Request, t *reg
 		return float64(load) / float64(regions.Slots(1)) * float64(max(1, s.agents))
 	}
 	target := soonest.Region{ID: t.Region, RTT: s.rttOf(t), Sent: inRegion(used.inFlight)}
+	target.Upload = s.linkLocked(t.Region).consider(now, req.BodyBytes)
 	target.HasSlot = used.mayAsk(now, req.Class, false) && used.withOneMore() <= partOf(t.Budget, s.index+position, s.agents)
 	m := s.statusOf(t, req)
 	if m == nil {
@@ -114,7 +115,7 @@ func (s *Spiller) CountRequest(now time.Time, req *regions.Request, sample soone
 func (s *Spiller) isLinkedLocked(now time.Time, scope scope) bool {
 	row, _ := s.rowLocked(now, nameOf(scope.req))
 	for _, t := range scope.targets(&row) {
-		if s.links[t.Region].works(now) && !s.hasOtherWeightsLocked(t.Region, scope.req) {
+		if s.linkLocked(t.Region).works() && !s.hasOtherWeightsLocked(t.Region, scope.req) {
 			return true
 		}
 	}

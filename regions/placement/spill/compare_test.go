@@ -7,7 +7,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 // helper is a target that helps, and has ten requests on two pods.
@@ -83,37 +82,11 @@ func TestOnlyACurrentTargetHelpsRequestsOfNormalPriority(t *testing.T) {
 	}
 }
 
-func TestBrokenLinkIsAvoidedForLongerEachTime(t *testing.T) {
-	s, req, now := usAgent("us/a", known(nil)), regions.Request{Model: "llama"}, epoch
-	pauseAfter := func(ends ...regions.End) time.Duration {
-		now = now.Add(time.Second)
-		describeEU(s, now, req)
-		var leases []place.SpillLease
-		for range ends {
-			lease, _ := s.Spill(now, req, true)
-			leases = append(leases, lease)
-		}
-		for i, end := range ends {
-			leases[i].Done(now, regions.Outcome{End: end})
-		}
-		ended := now
-		for !describeEU(s, now, req).Helps {
-			now = now.Add(time.Second)
-		}
-		return now.Sub(ended)
-	}
-	const lost = regions.EndPodLost
-	got := fmt.Sprint(pauseAfter(lost, lost, lost), pauseAfter(lost), pauseAfter(lost), pauseAfter(lost), pauseAfter(regions.EndServed), pauseAfter(lost))
-	if want := "5s 20s 1m20s 5m0s 0s 5s"; got != want {
-		t.Errorf("got the pauses %s, want %s", got, want)
-	}
-}
-
 func TestModelWithoutAWorkingLinkIsNotPortable(t *testing.T) {
 	for _, isBroken := range []bool{false, true} {
 		s := usAgent("us/a", known(nil))
 		if isBroken {
-			s.links["eu"] = link{failed: epoch, pause: time.Minute}
+			s.links["eu"] = &link{failed: epoch}
 		}
 		s.Heard(epoch, rowFrom("us", "llama", helper("eu")))
 		models := []regions.ModelStatus{{Name: "llama"}}

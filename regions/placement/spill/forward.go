@@ -197,7 +197,7 @@ func (s *Spiller) Expects(now time.Time, req regions.Request) bool {
 	defer s.mu.Unlock()
 	for peer := range s.holdersOf(now, scope) {
 		isLeaving := peer.Stopping || peer.Draining
-		hasClosed := now.Sub(s.failed[peer.ID]) < RelayedFor // unlike one that is up, and refuses the request
+		hasClosed := now.Sub(s.linkLocked(peer.ID).failed) < RelayedFor // unlike one that is up, and refuses the request
 		if isLeaving && hasClosed && s.hasPods(peer.ID, &req) {
 			return true
 		}

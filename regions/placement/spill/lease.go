@@ -21,6 +21,8 @@ func (s *Spiller) claimLocked(now time.Time, t *regions.SpillTarget, scope scope
 	l := &Lease{spiller: s, target: *t, budget: s.budgetOf(t.Region, nameOf(req)), low: req.Class < regions.ClassNormal, sent: now}
 	l.foreign = scope.holders.IsUnable(s.opts.Region)
 	l.hasResort = req.LastResort != nil
+	l.link = s.linkLocked(t.Region)
+	l.link.begin(now, &l.upload, req.BodyBytes)
 	l.countLocked(now, regions.Slots(1))
 	l.recordPromptLocked(now, req)
 	return l
@@ -55,7 +57,12 @@ type Lease struct {
 	hasResort bool
 	mayWait   bool // in the region's queue
 	sent      time.Time
-	released  bool // guarded by the spiller's lock
+
+	// The spiller's lock guards these.
+	link       *link
+	upload     upload
+	isUploaded bool
+	released   bool
 
 	// These are set only if the request has prompt hashes.
 	forecast  prefix.Forecast
@@ -68,6 +75,19 @@ func (l *Lease) Region() regions.ID { return l.target.Region }
 // Endpoint returns the address of its gateway.
 func (l *Lease) Endpoint() regions.Endpoint { return l.target.Endpoint }
 
+// Uploaded records that the region has confirmed the receipt of the whole body. Only the first call has an effect.
+func (l *Lease) Uploaded(now time.Time) {
+	l.spiller.mu.Lock()
+	defer l.spiller.mu.Unlock()
+	if l.released || l.isUploaded {
+		return
+	}
+	l.isUploaded = true
+	l.link.remove(&l.upload)
+	l.link.succeed(l.sent)
+	l.link.finish(now, l.upload, l.link.rtt)
+}
+
 // Done releases the lease. Only the first call has an effect. [regions.EndNotStarted] means
 // that the region was full.
 func (l *Lease) Done(now time.Time, out regions.Outcome) {
@@ -79,11 +99,11 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 	}
 	l.released = true
 	used := l.countLocked(now, -regions.Slots(1))
+	l.dropUploadLocked(now, out.End)
 	switch {
 	case out.End == regions.EndPodLost && !out.SawBytes:
 		// A response that breaks off later may be the fault of one pod, not of the region.
-		s.failed[l.target.Region] = now
-		s.links[l.target.Region] = s.links[l.target.Region].afterFailure(now, l.sent)
+		l.link.failed = now
 	case out.End == regions.EndNotStarted && l.mayWait && now.Sub(l.sent) >= place.MinStay: // it was not refused
 	case out.End == regions.EndNotStarted && l.low:
 		used.fullForLow = used.fullForLow.after(now, l.sent, used.lowInFlight)
@@ -97,20 +117,20 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 	}
 }
 
-func (l *Lease) recordSuccessLocked(now time.Time, out regions.Outcome) {
-	if links := l.spiller.links; l.sent.After(links[l.target.Region].failed) {
-		delete(links, l.target.Region)
-	}
-	if l.retention != nil {
-		l.retention.Learn(now, l.forecast, out)
+// dropUploadLocked ends an upload that the region has not confirmed.
+func (l *Lease) dropUploadLocked(now time.Time, end regions.End) {
+	switch took := now.Sub(l.sent) - l.link.rtt; {
+	case !l.link.remove(&l.upload):
+	case end == regions.EndServed:
+		l.link.confirms = false
+	case end != regions.EndPodLost && took > max(slowUpload, l.link.usual(l.upload.bytes)): // it would have taken at least that long
+		l.link.alone.Add(float64(l.upload.bytes), took)
 	}
 }
 
-// lostPause is how long a region is skipped after a connection failure. In that time the directors
-// notice too, and stop listing it as a spillover target.
-const lostPause = 3 * time.Second
-
-func (s *Spiller) failedLocked(region regions.ID, now time.Time) bool {
-	at, ok := s.failed[region]
-	return ok && now.Sub(at) < lostPause
+func (l *Lease) recordSuccessLocked(now time.Time, out regions.Outcome) {
+	l.link.succeed(l.sent)
+	if l.retention != nil {
+		l.retention.Learn(now, l.forecast, out)
+	}
 }

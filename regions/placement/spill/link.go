@@ -1,29 +1,170 @@
 package spill
 
-import "time"
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
 
-// After a connection to a region has failed, that region is sent no request merely to make the request faster. Directors do not
-// notice a link that is broken only between two regions. The pause begins at firstLinkPause, and grows by linkPauseFactor with
-// each further failure, up to longestLinkPause.
-const (
-	firstLinkPause   = 5 * time.Second
-	linkPauseFactor  = 4
-	longestLinkPause = 5 * time.Minute
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// link holds the failures of connections to one region since it last served a request. The zero value has none.
+// This file keeps what is known about the link to each region. Directors do not notice a link that is broken or slow only
+// between two regions, so requests and probes from this gateway are the only evidence.
+
+const (
+	// lostPause is how long a region is skipped after a connection failure. In that time the directors notice a lost region too.
+	lostPause = 3 * time.Second
+
+	// A link is blocked once blockedAfter probes in a row have failed. That lapses after blockedFor without another failure, since
+	// only the links to targets are probed.
+	blockedAfter = 2
+	blockedFor   = 30 * time.Second
+
+	// An unused link is checked every checkEvery, and one that has failed every recheckEvery.
+	checkEvery   = 30 * time.Second
+	recheckEvery = time.Second
+
+	// ProbeBytes is the size of a probe that times a link. It is that of a coding agent's usual request.
+	ProbeBytes = 256 << 10
+
+	// A link is slow if it takes over slowUpload for ProbeBytes. It is timed again after retimeFactor times as long as that takes, so
+	// that probes use little of it. While no request has a use for it, it is timed every retimeUnused.
+	slowUpload   = time.Second
+	retimeFactor = 10
+	retimeUnused = 5 * time.Minute
+)
+
+// link describes the way to one region. The zero value works, and has not been timed.
 type link struct {
-	failed time.Time
-	pause  time.Duration
+	uploads
+	rtt time.Duration
+
+	worked, failed time.Time // the latest success and failure
+	failedProbes   int       // in a row
+	probed         time.Time // when the latest probe began
+	isProbing      bool
+	isWanted       bool // a request with a large body has considered the link since it was timed
 }
 
-func (l link) works(now time.Time) bool { return l.pause == 0 || now.Sub(l.failed) >= l.pause }
-
-// afterFailure returns the link after the failure of a request that was sent at the given time.
-func (l link) afterFailure(now, sent time.Time) link {
-	if sent.After(l.failed) { // a request that was already on its way shows nothing new
-		l.pause = min(max(firstLinkPause, linkPauseFactor*l.pause), longestLinkPause)
+func (s *Spiller) linkLocked(to regions.ID) *link {
+	if s.links[to] == nil {
+		s.links[to] = new(link)
 	}
-	l.failed = now
-	return l
+	return s.links[to]
+}
+
+// works reports whether the link has carried a request or a probe since it last failed.
+func (l *link) works() bool { return l.failed.IsZero() || l.worked.After(l.failed) }
+
+func (l *link) isBlocked(now time.Time) bool {
+	return l.failedProbes >= blockedAfter && now.Sub(l.failed) < blockedFor
+}
+
+// succeed records that something got through which was sent at the given time.
+func (l *link) succeed(sent time.Time) {
+	if sent.After(l.failed) && sent.After(l.worked) {
+		l.worked = sent
+		l.failedProbes = 0
+	}
+}
+
+// consider returns how long a body would take to upload, beyond a round trip.
+func (l *link) consider(now time.Time, bytes int) time.Duration {
+	l.isWanted = l.isWanted || bytes >= leastTimedBytes
+	return l.expected(now, bytes, l.rtt)
+}
+
+// failedLocked reports whether no request should try a region.
+func (s *Spiller) failedLocked(region regions.ID, now time.Time) bool {
+	l := s.linkLocked(region)
+	return now.Sub(l.failed) < lostPause || l.isBlocked(now)
+}
+
+// Probe is a request that tests the link to a region.
+type Probe struct {
+	Region   regions.ID
+	Endpoint regions.Endpoint
+	// Bytes is the size of the body, or 0 for a mere check. Set it to 0 if the region has answered without receiving the body.
+	Bytes int
+	// Sent is when the body began to be sent. Advance it by the time that a new connection took.
+	Sent time.Time
+}
+
+// DueProbes returns the probes to send now. Call it every second or so, and pass each result to [Spiller.Probed].
+func (s *Spiller) DueProbes(now time.Time) (due []Probe) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, model := range slices.Sorted(maps.Keys(s.rows)) {
+		row, isValid := s.receivedLocked(now, model)
+		for i := 0; isValid && i < len(row.Targets); i++ {
+			t := &row.Targets[i]
+			l := s.linkLocked(t.Region)
+			l.rtt = s.rttOf(t)
+			if bytes, isDue := l.nextProbe(now); isDue {
+				l.probed, l.isProbing = now, true
+				due = append(due, Probe{Region: t.Region, Endpoint: t.Endpoint, Bytes: bytes, Sent: now})
+			}
+		}
+	}
+	return due
+}
+
+// nextProbe returns the size of the link's next probe, and whether that is due.
+func (l *link) nextProbe(now time.Time) (bytes int, isDue bool) {
+	took, sinceTimed := l.usual(ProbeBytes), now.Sub(l.timed)
+	switch {
+	case l.isProbing, now.Sub(l.probed) < recheckEvery:
+		return 0, false
+	case !l.works(): // some links lose only large packets
+		return ProbeBytes, true
+	case l.probed.IsZero(), l.alone.IsInDoubt() && (l.isWanted || took > slowUpload):
+		return ProbeBytes, len(l.pending) == 0
+	case l.isWanted && sinceTimed > retimeFactor*max(took, slowUpload) && took > slowUpload/2, sinceTimed > retimeUnused && took > slowUpload:
+		return ProbeBytes, len(l.pending) == 0
+	default:
+		return 0, now.Sub(l.worked) >= checkEvery
+	}
+}
+
+// Probed records the end of a probe. ok means that the region's gateway has answered.
+func (s *Spiller) Probed(now time.Time, p Probe, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.linkLocked(p.Region)
+	l.isProbing = false
+	if !ok {
+		l.failed = now
+		l.failedProbes++
+		return
+	}
+	l.succeed(now)
+	if p.Bytes > 0 {
+		l.isWanted = false
+		l.finish(now, upload{bytes: p.Bytes, sent: p.Sent, deliveredBefore: l.delivered}, l.rtt)
+	}
+}
+
+// Trouble describes a link that is blocked or slow.
+type Trouble struct {
+	Region  regions.ID
+	Blocked bool
+	// BytesPerSecond is the speed of one upload, if the link is not blocked.
+	BytesPerSecond float64
+}
+
+// Links returns the links that are blocked or slow, sorted by region.
+func (s *Spiller) Links(now time.Time) (troubles []Trouble) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for region, l := range s.links {
+		switch {
+		case l.isBlocked(now):
+			troubles = append(troubles, Trouble{Region: region, Blocked: true})
+		case l.usual(ProbeBytes) > slowUpload && !l.alone.IsInDoubt() && now.Sub(l.timed) < 2*retimeUnused:
+			troubles = append(troubles, Trouble{Region: region, BytesPerSecond: 1 / l.alone.Pace()})
+		}
+	}
+	slices.SortFunc(troubles, func(a, b Trouble) int { return cmp.Compare(a.Region, b.Region) })
+	return troubles
 }

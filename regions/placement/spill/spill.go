@@ -7,6 +7,7 @@
 //
 //   - targets.go: the targets that a request's geography and key allow.
 //   - compare.go: each target's load and caches, for package soonest.
+//   - link.go and uploads.go: whether the link to each target works, and how fast it is.
 //   - weights.go: the targets that have other weights, and so get only what this region cannot serve.
 //   - forward.go: the region in whose queue a request waits if no local pod can serve it.
 //   - followers.go: the targets of an adapter or an idle model, which follows another model's plan.
@@ -56,8 +57,7 @@ type Spiller struct {
 	heard     time.Time                              // when the latest row arrived, which confirms the others
 	fallback  map[regions.ModelName]regions.SpillRow // fallback rows computed locally
 	planned   time.Time                              // when those were computed
-	failed    map[regions.ID]time.Time               // latest connection failure
-	links     map[regions.ID]link
+	links     map[regions.ID]*link
 	usage     map[target]*usage
 	retention map[target]*prefix.Retention
 	index     int // this agent's index among the region's live agents
@@ -84,8 +84,8 @@ type target struct {
 // New returns a Spiller with no spillover targets. [Spiller.Heard] supplies them.
 func New(o Options) *Spiller {
 	return &Spiller{
-		opts: o, rows: map[regions.ModelName]receivedRow{}, failed: map[regions.ID]time.Time{},
-		usage: map[target]*usage{}, retention: map[target]*prefix.Retention{}, links: map[regions.ID]link{},
+		opts: o, rows: map[regions.ModelName]receivedRow{},
+		usage: map[target]*usage{}, retention: map[target]*prefix.Retention{}, links: map[regions.ID]*link{},
 		otherWeights: map[target]bool{},
 	}
 }
