@@ -213,4 +213,8 @@ type Outcome struct {
 	// PromptTokens is the size of the prompt, and CachedTokens the part of it that the engine found in
 	// its prefix cache. Each is 0 unless the engine reported it.
 	PromptTokens, CachedTokens int
+	// OutputTokens is the size of the response, or 0 if its tokens were not counted.
+	OutputTokens int
+	// Resumed means that the response came from several attempts, so the sizes do not show this pod's work.
+	Resumed bool
 }

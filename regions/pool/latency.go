@@ -64,6 +64,7 @@ func (t *latency) addResponse(now time.Time, out *regions.Outcome, service, runn
 func (l *Lease) recordStreamLatency(now time.Time, ttft regions.Micros, prompt int) {
 	m := l.backend.model
 	o := &l.pool.options
+	l.stream.ttft = ttft
 	if l.arrival.ahead == 0 && l.isTypical() {
 		m.latency.ttft.Add(now, ttft, o.HalfLife)
 	}

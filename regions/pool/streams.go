@@ -24,6 +24,8 @@ type stream struct {
 	mostWork  int  // the same, if all of those prompts are on this stream's data-parallel rank
 	sampled   bool // the wait for the first token was added to the model's speed
 	producing bool // counted in streams.producing
+
+	ttft regions.Micros // 0 until the first token
 }
 
 // ownShare returns the part of ttft, the stream's time to first token, that the pod spent on the stream's own uncached

@@ -37,7 +37,7 @@ func (a *attempt) settle(end regions.End) {
 		}
 	}
 	x.account.Queue += usage.Duration(a.remoteWait.waited.Load())
-	a.addCacheReport(&outcome)
+	a.addTokens(&outcome)
 	a.handler.finish(now, outcome)
 }
 

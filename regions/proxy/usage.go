@@ -230,16 +230,23 @@ func withoutEstimate(t usage.Tokens) usage.Tokens {
 	return t
 }
 
-// addCacheReport adds the engine's counts of prompt tokens to the outcome, from which the pool
-// corrects its estimates of caches. The counts of a resumed stream span several pods, and are left out.
-func (a *attempt) addCacheReport(out *regions.Outcome) {
+// addTokens adds the counts of tokens to the outcome, from which the pool corrects its estimates of caches and of
+// speed. The counts of a resumed stream span several pods, and are left out.
+func (a *attempt) addTokens(out *regions.Outcome) {
 	x := a.x
-	if len(x.req.Prefix) == 0 && x.req.Frontend != regions.OpenAI || out.End != regions.EndServed || a.resuming || a != x.current {
+	out.Resumed = a.resuming || a != x.current
+	if len(x.req.Prefix) == 0 && x.req.Frontend != regions.OpenAI || out.End != regions.EndServed || out.Resumed {
 		return
 	}
 	t := x.reportedTokens()
 	out.PromptTokens = int(t.Input)
 	out.CachedTokens = int(t.Cached)
+	if t.Estimated {
+		t = x.tokens()
+	}
+	if t.Total() > 0 {
+		out.OutputTokens = max(1, int(t.Output)) // an embedding is large, but costs no more than a token
+	}
 }
 
 // reportProgress passes on the tokens of the inferences that have finished on an open gRPC stream.

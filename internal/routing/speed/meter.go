@@ -79,6 +79,9 @@ func (m *Meter) Slowdown(other *Meter) float64 {
 	return math.Exp(max(0, m.mean-other.mean-chance))
 }
 
+// Margin returns the factor, at least 1, by which chance may have moved the pace. It is infinite without samples.
+func (m *Meter) Margin() float64 { return math.Exp(sigmas * math.Sqrt(m.scatter()/m.samples)) }
+
 // scatter returns the variance to expect of one sample.
 func (m *Meter) scatter() float64 {
 	return (priorSamples*priorDeviation*priorDeviation + m.samples*m.variance) / (priorSamples + m.samples)

@@ -47,6 +47,18 @@ func TestEqualSpeedsDoNotDiffer(t *testing.T) {
 	}
 }
 
+func TestMarginCoversThePaceAndNarrows(t *testing.T) {
+	var m Meter
+	r, last := rand.New(rand.NewPCG(5, 6)), math.Inf(1)
+	for _, n := range []int{2, 6, 24} {
+		feed(&m, r, n, 1)
+		if margin := m.Margin(); margin >= last || margin < max(m.Pace(), 1/m.Pace()) {
+			t.Errorf("a pace of %.2f has the margin %.2f, after %.2f", m.Pace(), margin, last)
+		}
+		last = m.Margin()
+	}
+}
+
 func TestTwoSurprisesReplaceThePace(t *testing.T) {
 	var m Meter
 	for range 100 {

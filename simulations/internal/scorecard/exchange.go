@@ -241,6 +241,7 @@ func (a *attempt) release(end regions.End) {
 			out.CachedTokens = a.job.cached
 		}
 		if g.run.Engine.generates() {
+			out.OutputTokens = a.job.tokens
 			g.queues.Served(a.now(), &a.request, &out, int64(a.job.tokens))
 		}
 	}
