@@ -8,7 +8,7 @@ import (
 
 // Request describes the request to place.
 type Request struct {
-	PromptBytes, BodyBytes int
+	PromptBytes int
 	// Tokens is the size of a long prompt that needs room in a cache, and otherwise 0.
 	Tokens float64
 	// BytesPerSecond is the rate at which a pod reads prompts, or 0 if caches do not count.
@@ -45,6 +45,8 @@ type Region struct {
 
 	// HasSlot means that the home region may use a free slot there. MayQueue means that the request may wait there instead.
 	HasSlot, MayQueue bool
+	// Holds means that the request's conversation has moved there, and that the request may wait for a slot to follow it.
+	Holds bool
 	// Helps is explained in the package comment.
 	Helps bool
 	// Relieves means that the request has no room in the home region's caches, and has room in this region's.
@@ -110,18 +112,19 @@ type gains struct {
 	wait, reading float64 // in this turn
 	travel, batch float64 // in each turn
 	room          float64 // in all later turns
+	margin        float64 // in each turn, by which the home region must be faster before a conversation returns
 }
 
 // total returns what the target saves if the conversation stays there, or if only this turn goes there, whichever is more.
 func (g gains) total(turns float64) float64 {
-	staying := g.wait + g.reading + turns*(g.travel+g.batch) + g.room
+	staying := g.wait + g.reading + turns*(g.travel+g.batch+g.margin) + g.room
 	visiting := g.wait + min(0, g.reading) + g.travel + min(0, g.batch)
 	return max(staying, visiting)
 }
 
 func (g gains) reason(turns float64) Reason {
 	switch most := max(g.wait, turns*g.batch, g.room); {
-	case g.reading > max(0, -turns*g.travel): // that alone takes the request there
+	case g.margin > 0, g.reading > max(0, -turns*g.travel): // that alone takes the request there
 		return CachedThere
 	case g.wait == most:
 		return ShorterWait

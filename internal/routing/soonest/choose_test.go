@@ -15,7 +15,7 @@ type scene struct {
 
 func newScene() scene {
 	return scene{
-		req:    Request{PromptBytes: 80_000, BodyBytes: 80_000, BytesPerSecond: 64_000},
+		req:    Request{PromptBytes: 80_000, BytesPerSecond: 64_000},
 		home:   Region{Pods: 4, Requests: 48, Service: 10 * time.Second},
 		target: Region{ID: "us", RTT: 70 * ms, Pods: 4, Requests: 8, Service: 7 * time.Second, HasSlot: true, MayQueue: true, Helps: true},
 	}
@@ -56,7 +56,7 @@ func (s *scene) setRequests(home, target float64) { s.home.Requests, s.target.Re
 
 // setConversation makes the request a long conversation, whose history the given region has. That may be nil.
 func (s *scene) setConversation(holder *Region) {
-	s.req.PromptBytes, s.req.BodyBytes, s.req.Tokens = 300_000, 300_000, 75_000
+	s.req.PromptBytes, s.req.Tokens = 300_000, 75_000
 	if holder != nil {
 		holder.Cached, holder.Continues = 290_000, true
 	}
@@ -98,7 +98,7 @@ func TestChoose(t *testing.T) {
 		"a barred target":                {func(s *scene) { s.target.Barred = true }, stays},
 		"a target with slow pods":        {func(s *scene) { s.target.Service = 20 * time.Second }, stays},
 		"a fast model":                   {func(s *scene) { s.home.Service, s.target.Service = 150*ms, 100*ms }, stays},
-		"a large body":                   {func(s *scene) { s.req.BodyBytes = 60 << 20 }, stays},
+		"a long upload":                  {func(s *scene) { s.target.Upload = 5 * time.Second }, stays},
 		"an unknown service time":        {func(s *scene) { s.home.Service = 0 }, stays},
 		"no slot there, and one at home": {func(s *scene) { s.target.HasSlot = false }, stays},
 

@@ -12,9 +12,6 @@ import (
 const Turns = 8
 
 const (
-	// uploadBytesPerSecond is the assumed speed of one upload between regions: 100 Mbit/s.
-	uploadBytesPerSecond = 12_500_000
-
 	// Each halvingBytes of prompts in a batch slow it down by the time that a request takes alone. The figure is that of an 8B model
 	// on an H100. Larger models slow down more, so the gain is rarely overestimated.
 	halvingBytes = 1_000_000
@@ -25,6 +22,7 @@ const (
 
 	// A faster batch must save worthwhile of a request's time, because leaving costs traffic and adds a region that can fail.
 	// It must also save extraTrips round trips, because users notice a later first token more than a slower stream.
+	// A conversation that has moved returns only for as much, so that it does not move back and forth.
 	worthwhile = 0.03
 	extraTrips = 2
 
@@ -86,8 +84,8 @@ func (c *comparison) accepts(target *Region) bool {
 	case target.Barred:
 		return false
 	case target.OtherWeights: // full slots need no rule here, because the queue overflows to any region
-		return target.HasSlot && target.Relieves && c.req.IsHeld
-	case target.HasSlot:
+		return target.Relieves && (target.Holds || target.HasSlot && c.req.IsHeld)
+	case target.Holds, target.HasSlot:
 		return true
 	case !target.Helps, !target.MayQueue, !c.req.MayQueue, home.Wait == 0:
 		return false
@@ -98,10 +96,13 @@ func (c *comparison) accepts(target *Region) bool {
 
 func (c *comparison) gainsIn(target *Region) gains {
 	g := gains{
-		travel: -target.RTT.Seconds() - float64(c.req.BodyBytes)/uploadBytesPerSecond,
+		travel: -(target.RTT + target.Upload).Seconds(),
 		wait:   c.waitGain(target),
 		batch:  c.batchGain(target),
 		room:   c.roomGain(target),
+	}
+	if c.isResident(target) {
+		g.margin = c.margin(target)
 	}
 	if c.req.BytesPerSecond == 0 {
 		return g
@@ -120,6 +121,16 @@ func (c *comparison) gainsIn(target *Region) gains {
 		g.reading /= 1 + c.req.SharedUses // the other questions on the document gain from the target's copy too
 	}
 	return g
+}
+
+// isResident reports whether the request continues a conversation whose latest turn the target has served.
+func (c *comparison) isResident(target *Region) bool {
+	return target.Holds || c.turns > 1 && target.Continues && target.Cached > c.home.Cached && c.req.PromptBytes >= shortBytes
+}
+
+// margin returns the seconds that a turn must save by a change of region.
+func (c *comparison) margin(target *Region) float64 {
+	return worthwhile*c.home.Service.Seconds() + extraTrips*target.RTT.Seconds()
 }
 
 func (c *comparison) waitGain(target *Region) float64 {
@@ -143,6 +154,9 @@ func (c *comparison) batchGain(target *Region) float64 {
 	}
 	here := home.Requests / home.Pods
 	fewer := here - target.Requests/target.Pods
+	if c.isResident(target) { // chance must not bring it home
+		fewer += requestSigmas * deviation(share{home.Requests, home.Pods}, share{target.Requests, target.Pods})
+	}
 	if fewer > 0 {
 		fewer = min(fewer, c.excessDemand(target))
 	}
@@ -152,7 +166,7 @@ func (c *comparison) batchGain(target *Region) float64 {
 	if gain <= 0 {
 		return gain
 	}
-	return max(0, gain-worthwhile*service-extraTrips*target.RTT.Seconds())
+	return max(0, gain-c.margin(target))
 }
 
 // excessDemand returns by how many requests for each pod the home region's own clients exceed the target's, beyond chance.
@@ -187,6 +201,9 @@ func (c *comparison) roomGain(target *Region) float64 {
 	switch {
 	case target.Relieves:
 		readings = overflowReadings - readingsPerTurn(fillThere)
+	case c.isResident(target):
+		excess := beyondChance(share{there.Used / tokens, there.Size / tokens}, share{here.Used / tokens, here.Size / tokens}, requestSigmas)
+		readings = readingsPerTurn(fillHere) - readingsPerTurn(min(fillThere, fillHere+excess))
 	case target.Helps:
 		ownHere := share{(here.Used + here.Away) / tokens, here.Size / tokens}
 		allThere := share{there.Used / tokens, there.Size / tokens}
@@ -208,6 +225,10 @@ type share struct{ count, capacity float64 }
 // beyondChance returns by how much a exceeds b for each unit of capacity, less sigmas standard deviations. It is never negative.
 // The counts must be those without the home region's moves, or the first moves would hide the need for more.
 func beyondChance(a, b share, sigmas float64) float64 {
-	deviation := math.Sqrt(a.count/(a.capacity*a.capacity) + b.count/(b.capacity*b.capacity))
-	return max(0, a.count/a.capacity-b.count/b.capacity-sigmas*deviation)
+	return max(0, a.count/a.capacity-b.count/b.capacity-sigmas*deviation(a, b))
+}
+
+// deviation returns the standard deviation of the difference between two shares, for each unit of capacity.
+func deviation(a, b share) float64 {
+	return math.Sqrt(a.count/(a.capacity*a.capacity) + b.count/(b.capacity*b.capacity))
 }

@@ -8,9 +8,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// MaxPortableBytes is the size of the largest body that is portable. It holds a context of a million tokens.
-const MaxPortableBytes = 4 << 20
-
 const (
 	// A model stops being portable when over stuckAbove of its requests are not, and is portable again below stuckBelow. At
 	// stuckAbove, those requests alone fill a region whose demand is three times its capacity.

@@ -82,6 +82,9 @@ func (l *Ledger) Advise(now time.Time, t *Turn, targets []Target) Advice {
 		switch {
 		case name == t.Region && (isTight || !to.OtherWeights):
 			advice.Moved = to.Region
+			if isTight {
+				advice.Roomy = append(advice.Roomy, to.Region)
+			}
 		case to.CacheTokens == 0:
 		case keepsPlace, to.HeldBack > 0, needed > roomyShare*float64(to.CacheTokens):
 			advice.Avoided = append(advice.Avoided, to.Region)

@@ -40,19 +40,16 @@ func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
 	}
 	advice := s.advice(now)
 	s.known = true
-	if advice.Moved != "" {
-		s.countOnce(now, true)
-	}
 	isDue := s.spills == 0 || now.Sub(s.lastSpill) >= spillRetryInterval
-	// Half of the request's wait is left for the local pods.
-	awaitsMoved := advice.Moved != "" && now.Sub(s.announced) <= min(conversations.SlotPatience, s.limit/2)
+	var choice soonest.Choice
+	if s.mayFollow(now, &advice) || isDue && len(advice.Roomy) > 0 {
+		choice = s.compare(now, 0, false)
+	}
 	switch {
-	case awaitsMoved && isDue && s.leaseAt(now, advice.Moved, true, soonest.CachedThere):
+	case choice.Region != nil && isDue && s.leaseChoice(now, choice):
 		return admit.Done
-	case awaitsMoved && line.MayHold:
+	case choice.Region != nil && choice.Region.Holds && line.MayHold:
 		return admit.Hold
-	case isDue && len(advice.Roomy) > 0 && s.leaveIfSooner(now, 0, false):
-		return admit.Done
 	case advice.Held && line.Overflow && s.resort(now):
 		return admit.Done
 	case advice.Held && !s.mustLeave(now):
@@ -61,6 +58,12 @@ func (s *Search) TryRoom(now time.Time, line admit.Line) admit.Verdict {
 		s.begun = now
 		return admit.Done
 	}
+}
+
+// mayFollow reports whether the request's conversation has moved, and the request may still wait for a slot in that region.
+// Half of its wait is left for the local pods.
+func (s *Search) mayFollow(now time.Time, advice *conversations.Advice) bool {
+	return advice.Moved != "" && now.Sub(s.announced) <= min(conversations.SlotPatience, s.limit/2)
 }
 
 // mustLeave reports whether a request should not wait for the local pods, because they fail or are about to stop.

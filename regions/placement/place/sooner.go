@@ -51,13 +51,19 @@ func (s *Search) leaveQueueIfSooner(now time.Time, line admit.Line) bool {
 
 // leaveIfSooner tries to lease the region in which the request would finish soonest, given its wait for a local slot.
 // It returns false if that is this region.
+func (s *Search) leaveIfSooner(now time.Time, wait time.Duration, mayQueue bool) bool {
+	choice := s.compare(now, wait, mayQueue)
+	return choice.Region != nil && s.leaseChoice(now, choice)
+}
+
+// compare returns the region in which the request would finish soonest.
 //
 // Inlined, its variables would add to the deepest stack of a request.
 //
 //go:noinline
-func (s *Search) leaveIfSooner(now time.Time, wait time.Duration, mayQueue bool) bool {
+func (s *Search) compare(now time.Time, wait time.Duration, mayQueue bool) soonest.Choice {
 	if s.Places.Spill == nil || s.Places.Basic {
-		return false
+		return soonest.Choice{}
 	}
 	var targets []soonest.Region
 	var areCurrent bool
@@ -66,20 +72,19 @@ func (s *Search) leaveIfSooner(now time.Time, wait time.Duration, mayQueue bool)
 	}
 	if len(targets) == 0 {
 		s.countOnce(now, false)
-		return false
+		return soonest.Choice{}
 	}
-	req := soonest.Request{PromptBytes: s.Request.PromptBytes, BodyBytes: s.Request.BodyBytes, MayQueue: mayQueue}
+	req := soonest.Request{PromptBytes: s.Request.PromptBytes, MayQueue: mayQueue}
 	var home soonest.Region
 	s.describeCaches(now, &req, &home)
+	s.describeRoom(now, &req, &home, targets)
 	s.countOnce(now, soonest.ReliesOnCache(&home, targets))
 	if areCurrent { // trying a region that is lost would cost more than a wait
-		s.describeLoad(now, &home, targets)
 		home.Wait = wait
+		s.describeLoad(now, &home, targets)
 	}
-	s.describeRoom(now, &req, &home, targets)
 	s.barSenders(now, targets)
-	choice := soonest.Choose(&req, &home, targets)
-	return choice.Region != nil && s.leaseChoice(now, choice)
+	return soonest.Choose(&req, &home, targets)
 }
 
 // countOnce records a request of the region's own clients. Requests of low priority move no clients, so they do not count.
@@ -89,8 +94,7 @@ func (s *Search) countOnce(now time.Time, reliesOnCache bool) {
 		return
 	}
 	s.counted = true
-	isPortable := s.mayChooseRegion() && s.Request.BodyBytes <= soonest.MaxPortableBytes
-	peers.CountRequest(now, req, soonest.Sample{IsPortable: isPortable, ReliesOnCache: reliesOnCache})
+	peers.CountRequest(now, req, soonest.Sample{IsPortable: s.mayChooseRegion(), ReliesOnCache: reliesOnCache})
 }
 
 func (s *Search) describeCaches(now time.Time, req *soonest.Request, home *soonest.Region) {
@@ -108,9 +112,10 @@ func (s *Search) describeCaches(now time.Time, req *soonest.Request, home *soone
 func (s *Search) describeLoad(now time.Time, home *soonest.Region, targets []soonest.Region) {
 	req := s.Request
 	if req.Streams && !home.Continues {
-		home.Backlog = s.Places.Pool.Backlog(now, req.Model, 0)
+		home.Backlog = max(home.Backlog, s.Places.Pool.Backlog(now, req.Model, 0))
 	}
-	if slices.ContainsFunc(targets, func(target soonest.Region) bool { return target.Helps }) {
+	mayGain := func(t soonest.Region) bool { return t.Helps || t.Relieves || t.Cached > home.Cached }
+	if home.Wait > 0 || home.Backlog > 0 || slices.ContainsFunc(targets, mayGain) {
 		requests, count, service := s.Places.Pool.Occupancy(now, req.Model)
 		home.Requests = float64(requests)
 		home.Pods = float64(count)
@@ -134,6 +139,10 @@ func (s *Search) describeRoom(now time.Time, req *soonest.Request, home *soonest
 		}
 		target.Relieves = slices.Contains(advice.Roomy, target.ID)
 		target.Barred = slices.Contains(advice.Avoided, target.ID)
+		if target.ID == advice.Moved && !target.Continues { // another agent has sent the latest turn
+			target.Cached, target.Continues = req.PromptBytes, true
+		}
+		target.Holds = target.ID == advice.Moved && s.mayFollow(now, &advice)
 	}
 	if advice.Held {
 		req.IsHeld = true
@@ -146,15 +155,15 @@ func (s *Search) barSenders(now time.Time, targets []soonest.Region) {
 	senders := s.Places.Guests.From(now, s.Request.Model)
 	for i := range targets {
 		target := &targets[i]
-		if !target.Helps && !target.Relieves && slices.Contains(senders, target.ID) {
+		if !target.Helps && !target.Relieves && !target.Holds && slices.Contains(senders, target.ID) {
 			target.Barred = true
 		}
 	}
 }
 
 func (s *Search) leaseChoice(now time.Time, choice soonest.Choice) bool {
-	if choice.Region.HasSlot {
-		return s.leaseAt(now, choice.Region.ID, false, choice.Reason)
+	if to := choice.Region; to.HasSlot || to.Holds {
+		return s.leaseAt(now, to.ID, to.Holds, choice.Reason)
 	}
 	lease, ok := s.Places.Spill.Join(now, *s.Request, choice.Region.ID)
 	if ok {

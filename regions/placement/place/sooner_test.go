@@ -55,22 +55,20 @@ func TestOnlyAPortableRequestLeavesForAFasterBatch(t *testing.T) {
 	room := []regions.ID{"eu", "eu"}
 	stored := regions.State{Kind: regions.StateResponse, Creates: true}
 	for name, c := range map[string]struct {
-		req       regions.Request
-		bodyBytes int
-		room      []regions.ID
-		want      string
-		portable  []bool
+		req      regions.Request
+		room     []regions.ID
+		want     string
+		portable []bool
 	}{
-		"a chat":              {regions.Request{Replayable: true}, 0, room, "region eu", []bool{true}},
-		"the region is full":  {regions.Request{Replayable: true}, 0, nil, "pod a", []bool{true}},
-		"a huge body":         {regions.Request{Replayable: true}, 100 << 20, room, "pod a", []bool{false}},
-		"a stored response":   {regions.Request{Replayable: true, State: stored}, 0, room, "pod a", []bool{false}},
-		"not repeatable":      {regions.Request{}, 0, room, "pod a", []bool{false}},
-		"without a target":    {regions.Request{Replayable: true, Not: room}, 0, room, "pod a", []bool{false}},
-		"from another region": {regions.Request{Replayable: true, From: "ap"}, 0, room, "pod a", nil},
+		"a chat":              {regions.Request{Replayable: true}, room, "region eu", []bool{true}},
+		"the region is full":  {regions.Request{Replayable: true}, nil, "pod a", []bool{true}},
+		"a stored response":   {regions.Request{Replayable: true, State: stored}, room, "pod a", []bool{false}},
+		"not repeatable":      {regions.Request{}, room, "pod a", []bool{false}},
+		"without a target":    {regions.Request{Replayable: true, Not: room}, room, "pod a", []bool{false}},
+		"from another region": {regions.Request{Replayable: true, From: "ap"}, room, "pod a", nil},
 	} {
 		c.req.Model = llama
-		c.req.PromptBytes, c.req.BodyBytes = 80_000, c.bodyBytes
+		c.req.PromptBytes = 80_000
 		peer := idleEU(c.room...)
 		places := &place.Places{Pool: crowdedPods{podsOf(8, "a")}, Spill: peer, Guests: new(place.Guests)}
 		s := &place.Search{Places: places, Request: &c.req}

@@ -99,7 +99,7 @@ func (s *Spiller) Join(now time.Time, req regions.Request, region regions.ID) (*
 	return nil, false
 }
 
-// CountRequest records a request of the region's own clients. It is not portable unless one of its targets has a working link.
+// CountRequest records a request of the region's own clients. It is not portable unless it can reach one of its targets cheaply.
 func (s *Spiller) CountRequest(now time.Time, req *regions.Request, sample soonest.Sample) {
 	scope := s.scopeOf(req)
 	s.mu.Lock()
@@ -110,12 +110,19 @@ func (s *Spiller) CountRequest(now time.Time, req *regions.Request, sample soone
 	}
 }
 
-// isLinkedLocked reports whether one of a request's targets has a working link and the same weights. Without one, directors
-// must move the region's excess load by DNS.
+// cheapPart is the share of a service time, as a divisor, that an upload may take and still be cheap. So is any of up to [slowUpload].
+const cheapPart = 10
+
+// isLinkedLocked reports whether one of a request's targets has the same weights, and a working link on which its upload is cheap.
+// Without one, directors must move the region's excess load by DNS.
 func (s *Spiller) isLinkedLocked(now time.Time, scope scope) bool {
 	row, _ := s.rowLocked(now, nameOf(scope.req))
 	for _, t := range scope.targets(&row) {
-		if s.linkLocked(t.Region).works() && !s.hasOtherWeightsLocked(t.Region, scope.req) {
+		cheap, l := slowUpload, s.linkLocked(t.Region)
+		if t.Status != nil {
+			cheap = max(cheap, t.Status.Residence.Duration()/cheapPart)
+		}
+		if l.works() && l.expected(now, scope.req.BodyBytes, l.rtt) <= cheap && !s.hasOtherWeightsLocked(t.Region, scope.req) {
 			return true
 		}
 	}

@@ -82,24 +82,6 @@ func TestOnlyACurrentTargetHelpsRequestsOfNormalPriority(t *testing.T) {
 	}
 }
 
-func TestModelWithoutAWorkingLinkIsNotPortable(t *testing.T) {
-	for _, isBroken := range []bool{false, true} {
-		s := usAgent("us/a", known(nil))
-		if isBroken {
-			s.links["eu"] = &link{failed: epoch}
-		}
-		s.Heard(epoch, rowFrom("us", "llama", helper("eu")))
-		models := []regions.ModelStatus{{Name: "llama"}}
-		s.DescribeTraffic(epoch, models)
-		for range 20 {
-			s.CountRequest(epoch, &regions.Request{Model: "llama"}, soonest.Sample{IsPortable: true})
-		}
-		if s.DescribeTraffic(at(500), models); models[0].Portable == isBroken {
-			t.Errorf("broken link %t: portable is %t", isBroken, models[0].Portable)
-		}
-	}
-}
-
 // BenchmarkTargets shows whether a request's cost grows with the fleet.
 func BenchmarkTargets(b *testing.B) {
 	for _, size := range []int32{20, 200} {

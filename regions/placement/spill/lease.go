@@ -22,7 +22,9 @@ func (s *Spiller) claimLocked(now time.Time, t *regions.SpillTarget, scope scope
 	l.foreign = scope.holders.IsUnable(s.opts.Region)
 	l.hasResort = req.LastResort != nil
 	l.link = s.linkLocked(t.Region)
-	l.link.begin(now, &l.upload, req.BodyBytes)
+	if l.link.begin(now, &l.upload, req.BodyBytes) {
+		s.usageLocked(l.budget).uploading += regions.Slots(1)
+	}
 	l.countLocked(now, regions.Slots(1))
 	l.recordPromptLocked(now, req)
 	return l
@@ -83,7 +85,7 @@ func (l *Lease) Uploaded(now time.Time) {
 		return
 	}
 	l.isUploaded = true
-	l.link.remove(&l.upload)
+	l.endUploadLocked(now)
 	l.link.succeed(l.sent)
 	l.link.finish(now, l.upload, l.link.rtt)
 }
@@ -98,8 +100,8 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 		return
 	}
 	l.released = true
-	used := l.countLocked(now, -regions.Slots(1))
 	l.dropUploadLocked(now, out.End)
+	used := l.countLocked(now, -regions.Slots(1))
 	switch {
 	case out.End == regions.EndPodLost && !out.SawBytes:
 		// A response that breaks off later may be the fault of one pod, not of the region.
@@ -117,10 +119,21 @@ func (l *Lease) Done(now time.Time, out regions.Outcome) {
 	}
 }
 
+// endUploadLocked reports whether the lease's upload was pending.
+func (l *Lease) endUploadLocked(now time.Time) bool {
+	if !l.link.remove(&l.upload) {
+		return false
+	}
+	used := l.spiller.usageLocked(l.budget)
+	used.uploading -= regions.Slots(1)
+	used.change(now, 0)
+	return true
+}
+
 // dropUploadLocked ends an upload that the region has not confirmed.
 func (l *Lease) dropUploadLocked(now time.Time, end regions.End) {
 	switch took := now.Sub(l.sent) - l.link.rtt; {
-	case !l.link.remove(&l.upload):
+	case !l.endUploadLocked(now):
 	case end == regions.EndServed:
 		l.link.confirms = false
 	case end != regions.EndPodLost && took > max(slowUpload, l.link.usual(l.upload.bytes)): // it would have taken at least that long

@@ -28,11 +28,13 @@ const (
 	// ProbeBytes is the size of a probe that times a link. It is that of a coding agent's usual request.
 	ProbeBytes = 256 << 10
 
-	// A link is slow if it takes over slowUpload for ProbeBytes. It is timed again after retimeFactor times as long as that takes, so
-	// that probes use little of it. While no request has a use for it, it is timed every retimeUnused.
-	slowUpload   = time.Second
-	retimeFactor = 10
-	retimeUnused = 5 * time.Minute
+	// A link is slow if it takes over slowUpload for ProbeBytes, and over the slowStartTrips that a new connection needs on any link.
+	// It is timed again after retimeFactor times as long as that takes, so that probes use little of it. While no request has a use
+	// for it, it is timed every retimeUnused.
+	slowUpload     = time.Second
+	slowStartTrips = 6
+	retimeFactor   = 10
+	retimeUnused   = 5 * time.Minute
 )
 
 // link describes the way to one region. The zero value works, and has not been timed.
@@ -60,6 +62,8 @@ func (l *link) works() bool { return l.failed.IsZero() || l.worked.After(l.faile
 func (l *link) isBlocked(now time.Time) bool {
 	return l.failedProbes >= blockedAfter && now.Sub(l.failed) < blockedFor
 }
+
+func (l *link) isSlow() bool { return l.usual(ProbeBytes) > max(slowUpload, slowStartTrips*l.rtt) }
 
 // succeed records that something got through which was sent at the given time.
 func (l *link) succeed(sent time.Time) {
@@ -118,9 +122,9 @@ func (l *link) nextProbe(now time.Time) (bytes int, isDue bool) {
 		return 0, false
 	case !l.works(): // some links lose only large packets
 		return ProbeBytes, true
-	case l.probed.IsZero(), l.alone.IsInDoubt() && (l.isWanted || took > slowUpload):
+	case l.probed.IsZero(), l.alone.IsInDoubt() && (l.isWanted || l.isSlow()):
 		return ProbeBytes, len(l.pending) == 0
-	case l.isWanted && sinceTimed > retimeFactor*max(took, slowUpload) && took > slowUpload/2, sinceTimed > retimeUnused && took > slowUpload:
+	case l.isWanted && sinceTimed > retimeFactor*max(took, slowUpload) && took > slowUpload/2, sinceTimed > retimeUnused && l.isSlow():
 		return ProbeBytes, len(l.pending) == 0
 	default:
 		return 0, now.Sub(l.worked) >= checkEvery
@@ -161,7 +165,7 @@ func (s *Spiller) Links(now time.Time) (troubles []Trouble) {
 		switch {
 		case l.isBlocked(now):
 			troubles = append(troubles, Trouble{Region: region, Blocked: true})
-		case l.usual(ProbeBytes) > slowUpload && !l.alone.IsInDoubt() && now.Sub(l.timed) < 2*retimeUnused:
+		case l.isSlow() && !l.alone.IsInDoubt() && now.Sub(l.timed) < 2*retimeUnused:
 			troubles = append(troubles, Trouble{Region: region, BytesPerSecond: 1 / l.alone.Pace()})
 		}
 	}

@@ -26,12 +26,14 @@ type uploads struct {
 	confirms        bool // the region says when it has a body, which release 0.8.0 does not
 }
 
-// begin records the start of an upload.
-func (u *uploads) begin(now time.Time, up *upload, bytes int) {
+// begin records the start of an upload, and reports whether that is pending until the region confirms it.
+func (u *uploads) begin(now time.Time, up *upload, bytes int) bool {
 	*up = upload{bytes: bytes, sent: now, deliveredBefore: u.delivered}
-	if bytes >= leastTimedBytes && u.confirms {
-		u.pending = append(u.pending, up)
+	if bytes < leastTimedBytes || !u.confirms {
+		return false
 	}
+	u.pending = append(u.pending, up)
+	return true
 }
 
 // remove reports whether an upload was pending.

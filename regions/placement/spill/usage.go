@@ -18,9 +18,10 @@ const (
 
 // usage tracks this agent's recent requests in flight to one region and model.
 type usage struct {
-	inFlight regions.MilliSlots
-	counted  regions.MilliSlots // load that the latest row accounts for
-	levels   []level            // oldest first, at most one per millisecond; the first predates the averaging window
+	inFlight  regions.MilliSlots
+	uploading regions.MilliSlots // the part of inFlight that the region has not received, and so cannot report
+	counted   regions.MilliSlots // load that the latest row accounts for
+	levels    []level            // oldest first, at most one per millisecond; the first predates the averaging window
 
 	lowInFlight      regions.MilliSlots // the part of inFlight that has low priority
 	out, lowOut      regions.MilliSlots // the parts of those that more local pods could serve
@@ -29,7 +30,7 @@ type usage struct {
 	queueFull        backoff            // after refusals of a place in the queue
 }
 
-// level is the load in flight from a time onward.
+// level is the load that the region has from a time onward.
 type level struct {
 	from time.Time
 	load regions.MilliSlots
@@ -41,7 +42,7 @@ func (s *usage) change(now time.Time, by regions.MilliSlots) {
 	if n := len(s.levels); n == 0 || now.Sub(s.levels[n-1].from) >= time.Millisecond {
 		s.levels = append(s.levels, level{from: now})
 	}
-	s.levels[len(s.levels)-1].load = s.inFlight
+	s.levels[len(s.levels)-1].load = s.inFlight - s.uploading
 	for len(s.levels) > 1 && now.Sub(s.levels[1].from) >= unseenFor+seenFor {
 		s.levels = s.levels[1:]
 	}

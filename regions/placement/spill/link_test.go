@@ -1,0 +1,154 @@
+package spill
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// linkToEU runs the probes of a link with a round trip of 70 ms, in virtual time.
+type linkToEU struct {
+	*Spiller
+	now            time.Time
+	bytesPerSecond float64 // 0 blocks the link
+	probedBytes    int
+}
+
+func newLinkToEU(bytesPerSecond float64) *linkToEU {
+	l := &linkToEU{Spiller: usAgent("us/a", known(nil)), now: epoch, bytesPerSecond: bytesPerSecond}
+	l.run(10*time.Second, 0)
+	return l
+}
+
+func (l *linkToEU) took(bytes int) time.Duration {
+	return 70*time.Millisecond + seconds(float64(bytes)/l.bytesPerSecond)
+}
+
+// run lets time pass, while a request with a body of that size considers the link every second.
+func (l *linkToEU) run(d time.Duration, bodyBytes int) {
+	for end := l.now.Add(d); l.now.Before(end); l.now = l.now.Add(time.Second) {
+		l.describe(bodyBytes)
+		for _, p := range l.DueProbes(l.now) {
+			l.probedBytes += p.Bytes
+			if l.bytesPerSecond > 0 {
+				l.now = l.now.Add(l.took(p.Bytes))
+			}
+			l.Probed(l.now, p, l.bytesPerSecond > 0)
+		}
+	}
+}
+
+func withBody(bytes int) regions.Request { return regions.Request{Model: "llama", BodyBytes: bytes} }
+
+func (l *linkToEU) describe(bodyBytes int) soonest.Region {
+	return describeEU(l.Spiller, l.now, withBody(bodyBytes))
+}
+
+func (l *linkToEU) wantUpload(t *testing.T, when string, bodyBytes int, want time.Duration) {
+	t.Helper()
+	if got := l.describe(bodyBytes).Upload; (got - want).Abs() > want/10 {
+		t.Errorf("%s: an upload of %d bytes takes %v, want %v", when, bodyBytes, got, want)
+	}
+}
+
+func TestLinkIsTimedBeforeARequestNeedsIt(t *testing.T) {
+	for rate, isSlow := range map[float64]bool{100e3: true, 1e6: false, 100e6: false} {
+		l := newLinkToEU(rate)
+		l.wantUpload(t, "idle", 1e6, seconds(1e6/rate))
+		if got := l.Links(l.now); (len(got) == 1) != isSlow {
+			t.Errorf("%v bytes a second: reported %+v", rate, got)
+		}
+	}
+}
+
+func TestAnIdleFastLinkIsTimedOnce(t *testing.T) {
+	l := newLinkToEU(100e6)
+	if l.run(time.Hour, 0); l.probedBytes > 2*ProbeBytes {
+		t.Errorf("probes sent %d bytes", l.probedBytes)
+	}
+}
+
+func TestUnfinishedUploadsCount(t *testing.T) {
+	l := newLinkToEU(10e6)
+	lease, _ := l.Spill(l.now, withBody(1e6), false)
+	l.wantUpload(t, "beside another", 1e6, 200*time.Millisecond)
+	l.now = l.now.Add(5 * time.Second)
+	l.wantUpload(t, "behind a late one", 1e6, 5*time.Second)
+	if got := l.describe(0).Requests; got != 11 {
+		t.Errorf("the region has %v requests, although its report cannot include the upload", got)
+	}
+	lease.Uploaded(l.now)
+	l.now = l.now.Add(5 * time.Second)
+	if got := l.describe(0).Requests; got != 10 {
+		t.Errorf("the region has %v requests, although its report includes the upload", got)
+	}
+}
+
+func TestASlowLinkIsFoundAgainWithoutUsers(t *testing.T) {
+	l := newLinkToEU(10e6)
+	l.bytesPerSecond = 100e3
+	for range 2 {
+		lease, _ := l.Spill(l.now, withBody(400e3), false)
+		l.now = l.now.Add(l.took(400e3))
+		lease.Uploaded(l.now)
+		lease.Done(l.now, regions.Outcome{End: regions.EndServed})
+	}
+	l.wantUpload(t, "after two slow uploads", 400e3, 4*time.Second)
+	l.probedBytes = 0
+	if l.run(10*time.Minute, 400e3); float64(l.probedBytes) > 600*l.bytesPerSecond/retimeFactor {
+		t.Errorf("probes sent %d bytes", l.probedBytes)
+	}
+	l.bytesPerSecond = 10e6
+	l.run(40*time.Second, 400e3)
+	l.wantUpload(t, "after the repair", 400e3, 40*time.Millisecond)
+	if got := l.Links(l.now); got != nil {
+		t.Errorf("reported %+v", got)
+	}
+}
+
+func TestAnAnswerWithoutAConfirmationIsNoUploadTime(t *testing.T) {
+	l := newLinkToEU(10e6)
+	for range 3 {
+		lease, _ := l.Spill(l.now, withBody(1e6), false)
+		l.now = l.now.Add(time.Minute)
+		lease.Done(l.now, regions.Outcome{End: regions.EndServed})
+		l.describe(0) // renews the row
+	}
+	l.Spill(l.now, withBody(1e6), false)
+	l.now = l.now.Add(time.Minute)
+	l.wantUpload(t, "a peer that no longer confirms", 1e6, 100*time.Millisecond)
+}
+
+func TestABlockedLinkIsAvoidedUntilAProbeGetsThrough(t *testing.T) {
+	l := newLinkToEU(10e6)
+	l.bytesPerSecond = 0
+	l.run(10*time.Minute, 0)
+	if got := l.Links(l.now); len(got) != 1 || !got[0].Blocked || l.describe(0).ID != "" {
+		t.Errorf("reported %+v, and offered %+v", got, l.describe(0))
+	}
+	l.bytesPerSecond = 10e6
+	l.run(lostPause+2*time.Second, 0)
+	if got := l.Links(l.now); got != nil || !l.describe(0).Helps {
+		t.Errorf("after the repair: reported %+v, and offered %+v", got, l.describe(0))
+	}
+}
+
+func TestOnlyACheapUploadIsPortable(t *testing.T) {
+	for _, c := range []struct {
+		bytesPerSecond float64
+		bodyBytes      int
+		want           bool
+	}{{100e6, 20e6, true}, {1e6, 3e6, false}, {100e3, 400e3, false}, {100e3, 2000, true}, {0, 2000, false}} {
+		l := newLinkToEU(c.bytesPerSecond)
+		models, req := []regions.ModelStatus{{Name: "llama"}}, withBody(c.bodyBytes)
+		l.DescribeTraffic(l.now, models)
+		for range 20 {
+			l.CountRequest(l.now, &req, soonest.Sample{IsPortable: true})
+		}
+		if l.DescribeTraffic(l.now, models); models[0].Portable != c.want {
+			t.Errorf("%+v: portable is %t", c, models[0].Portable)
+		}
+	}
+}
