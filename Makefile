@@ -119,8 +119,9 @@ drill-zone: ## compare the zone's own name with the models' names in every drill
 
 .PHONY: drill-regions
 drill-regions: SEEDS = 5
-drill-regions: ## compare a fleet with one pool of all its pods under skewed demand, in virtual time; SEEDS=5 ARGS="-first 100"
-	go test -count=1 -timeout 60m -v -run TestFleetAgainstOnePool ./simulations/internal/onepool -args -seeds $(SEEDS) $(ARGS)
+drill-regions: ## compare a fleet with one pool of all its pods under skewed demand, in virtual time; SEEDS=5 ARGS="-first 100"; FLEETS=200 compares generated fleets with spillover: full instead
+	go test -count=1 -timeout 60m -v -run '$(if $(FLEETS),TestGeneratedFleets$$,TestFleetAgainstOnePool)' ./simulations/internal/onepool \
+		-args -seeds $(SEEDS) -fleets $(or $(FLEETS),0) $(ARGS)
 
 # DATA names a folder of real data: traces/azure-llm-2023-conv.csv and latency/azure-rtt.csv.
 DATA ?=

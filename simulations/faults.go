@@ -50,6 +50,7 @@ var Faults = []Takes{
 	{Stall, []string{"region"}, []string{"model", "pods", "for"}},
 	{Invalid, []string{"region", "every"}, []string{"model", "for"}},
 	{Fatal, []string{"region"}, []string{"model"}},
+	{Link, nil, []string{"region", "to", "mbit", "loss", "for"}},
 }
 
 // Dos returns the names of all kinds of fault.
@@ -164,6 +165,9 @@ func (c *checker) references(path string, f *Fault) {
 	case f.Do == Scale:
 		n, err := strconv.Atoi(f.To)
 		c.require(err == nil && n >= 0 && n <= maxPods, path+".to", fmt.Sprintf("%q is not a valid pod count", f.To), fmt.Sprintf("write a number from 0 to %d", maxPods))
+	case f.Do == Link:
+		c.regionNamed(path+".to", f.To)
+		c.require(f.To != string(f.Region), path+".to", fmt.Sprintf("%q is at both ends of the link", f.To), "name a different region")
 	case f.Do == Partition:
 		c.named(path+".to", f.To, "region or director", slices.Concat(c.regionNames(), c.directors()))
 		c.require(f.To != string(f.Region) && f.To != f.Director, path+".to", fmt.Sprintf("%q is on both sides of the partition", f.To), "name a different region or director")
@@ -180,6 +184,9 @@ func (c *checker) ranges(path string, f *Fault) {
 		if c.given(path+"."+n.key, n.value != 0) {
 			c.require(n.value > 0 && n.value <= n.most, path+"."+n.key, fmt.Sprintf("is %g", n.value), fmt.Sprintf("use a value above 0 and at most %g", n.most))
 		}
+	}
+	if c.given(path+".mbit", f.Mbit != 0) {
+		c.require(f.Mbit >= 0.1 && f.Mbit <= 1e6, path+".mbit", fmt.Sprintf("is %g", f.Mbit), "use 0.1 to 1000000 Mbit/s, or remove the key for no limit")
 	}
 	c.duration(path+".grace", f.Grace)
 	shift := max(f.Shift, -f.Shift)

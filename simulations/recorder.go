@@ -34,6 +34,9 @@ type Request struct {
 	Sent int
 	// Model may be empty unless an expectation names it.
 	Model regions.ModelName
+	// Load and Place are the request's load and its client's location. Only virtual time sets them.
+	Load  *Load
+	Place regions.CellID
 }
 
 // Recorder collects the events of a run and produces a [Result]. It is not safe for concurrent

@@ -31,6 +31,7 @@ const (
 	Partition    Do = "partition"     // Region or Director is partitioned from To
 	Silence      Do = "silence"       // a region or director is cut off from gossip but keeps serving
 	Weather      Do = "weather"       // packet Loss and Delay are added to a region's paths, or to all
+	Link         Do = "link"          // the path between the gateways of Region and To gets a rate of Mbit, and packet Loss
 	LoseDirector Do = "lose-director" // a director and its name server are killed
 	LoseResolver Do = "lose-resolver" // all resolvers of one kind are down
 	Skew         Do = "skew"          // the clock of a region or director jumps by Shift
@@ -52,13 +53,14 @@ type Fault struct {
 	Model    regions.ModelName `yaml:"model"`
 	// Pods is the number of pods affected, starting with the first. Zero means all.
 	Pods int `yaml:"pods"`
-	// To is the other side of a partition (a region's or director's name), or the number of pods
+	// To is the other side of a partition (a region's or director's name) or of a link, or the number of pods
 	// to scale to.
 	To       string           `yaml:"to"`
 	Resolver int              `yaml:"resolver"` // index into [Clients.Resolvers]
 	Near     string           `yaml:"near"`     // a location, as in [Region.At]
 	By       float64          `yaml:"by"`
 	Share    regions.Permille `yaml:"share"`
+	Mbit     float64          `yaml:"mbit"`
 	Loss     regions.Permille `yaml:"loss"`
 	Delay    time.Duration    `yaml:"delay"`
 	Shift    time.Duration    `yaml:"shift"`

@@ -59,7 +59,7 @@ func TestDrills(t *testing.T) {
 		}
 	}
 	// These faults need no built-in drill of their own.
-	exempt := []simulations.Do{simulations.LoseResolver}
+	exempt := []simulations.Do{simulations.LoseResolver, simulations.Link}
 	for _, do := range simulations.Dos() {
 		if !used[simulations.Do(do)] && !slices.Contains(exempt, simulations.Do(do)) {
 			t.Errorf("no drill has %s", do)

@@ -201,7 +201,7 @@ func (a *agent) status(now time.Time) *regions.Status {
 	a.pool.AddLowQueued(models, a.queues.WaitingLow())
 	a.pool.ShareReserves(now, a.view.Region(a.region.spec.Name))
 	a.shareSuspicions(models)
-	if a.places.Spill != nil {
+	if a.places.Spill != nil && !a.w.rhumb().OnlyWhenFull {
 		a.spill.DescribeTraffic(now, models)
 		soonest.ExemptSessions(models, a.region.balance)
 	}

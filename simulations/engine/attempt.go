@@ -187,18 +187,15 @@ func (s *exchange) spillTo(lease place.SpillLease) {
 	w := s.agent.w
 	s.spillLease, s.began, s.hold = lease, s.now(), 0
 	to := w.byName[lease.Region()]
-	s.after(w.net.Peer(s.agent.region.index, to.index)/2, func() {
-		if s.spillLease == lease {
-			s.arrive(to)
-		}
-	})
+	bytes := (s.work.prompt + s.delivered) * bytesPerToken
+	w.upload(s.agent.region, to, bytes, func() bool { return !s.over && s.spillLease == lease }, func() { s.arrive(to) })
 }
 
 // arrive delivers a spilled request to the other region's gateway.
 func (s *exchange) arrive(to *region) {
 	w, from := s.agent.w, s.agent.region
 	switch {
-	case w.net.Weather[to.index].Hidden || w.net.Weather[from.index].Hidden:
+	case !w.connects(from, to):
 		s.after(proxy.DefaultLimits().Dial, func() { s.spillFailed(retry.Unreached) })
 	case to.down:
 		s.after(w.net.Peer(from.index, to.index)/2, func() { s.spillFailed(retry.Lost) })
@@ -234,21 +231,32 @@ func (s *exchange) spillFailed(cause retry.Cause) {
 
 // spillCaller relays events of a spilled request back to the agent that forwarded it.
 type spillCaller struct {
-	origin *exchange
-	at     *region
-	lease  place.SpillLease
-	remote *exchange // the request at the remote agent
+	origin  *exchange
+	at      *region
+	lease   place.SpillLease
+	remote  *exchange     // the request at the remote agent
+	arrives time.Duration // when the latest part of the response does
 }
 
 // later schedules the callback to run after the one-way network delay from the remote region, unless the request
 // has left that by then.
 func (h *spillCaller) later(do func()) {
-	w := h.origin.agent.w
-	h.origin.after(w.net.Peer(h.origin.agent.region.index, h.at.index)/2, func() {
+	h.origin.after(h.delay(), func() {
 		if h.origin.spillLease == h.lease {
 			do()
 		}
 	})
+}
+
+// delay samples the time in which the next part of the response arrives. It does not overtake one that was sent again.
+func (h *spillCaller) delay() time.Duration {
+	w, home := h.origin.agent.w, h.origin.agent.region.index
+	delay := w.net.Reply(h.at.index, home)
+	if w.net.Link(h.at.index, home) != nil {
+		delay = max(delay, h.arrives-w.clock.Now())
+	}
+	h.arrives = w.clock.Now() + delay
+	return delay
 }
 
 func (h *spillCaller) first() {

@@ -425,6 +425,7 @@ func (q *request) finish(failed bool) {
 	out := simulations.Request{
 		Arrived: q.arrived, Region: q.server, Failed: failed, Cut: failed && q.begun, Resumed: q.resumed,
 		Forwarded: q.forwarded, Away: q.server != q.w.nearest[q.client.cell], Sent: q.sent, Model: q.model,
+		Load: q.load.spec, Place: q.w.population.cells[q.client.cell].ID,
 	}
 	if q.begun {
 		out.First = q.firstAt - q.arrived

@@ -281,6 +281,8 @@ type Rhumb struct {
 	Alone bool
 	// Connect sends every client through rhumb connect, whatever the drill says.
 	Connect bool
+	// OnlyWhenFull stands for agent.spillover: full in every region.
+	OnlyWhenFull bool
 
 	w *World
 }

@@ -41,6 +41,7 @@ var injectors = map[simulations.Do]func(*World, *simulations.Fault) func(){
 	simulations.Stall:        (*World).injectPodFault,
 	simulations.Invalid:      (*World).sendInvalid,
 	simulations.Fatal:        (*World).sendFatal,
+	simulations.Link:         (*World).limitLink,
 	simulations.Freeze:       (*World).freeze,
 	simulations.Surge:        (*World).surge,
 	simulations.Upgrade:      (*World).upgrade,

@@ -46,8 +46,8 @@ func TestDraw(t *testing.T) {
 			t.Errorf("seed %d: drill changed after a YAML round trip or regeneration: %v", seed, err)
 		}
 	}
-	if want := len(simulations.Faults) - 2; len(kinds) != want || kinds[simulations.Freeze] || kinds[simulations.Fatal] {
-		t.Errorf("%d kinds of fault, want %d (all but freeze and fatal): %v", len(kinds), want, kinds)
+	if want := len(simulations.Faults) - 3; len(kinds) != want || kinds[simulations.Freeze] || kinds[simulations.Fatal] || kinds[simulations.Link] {
+		t.Errorf("%d kinds of fault, want %d (all but freeze, fatal and link): %v", len(kinds), want, kinds)
 	}
 }
 

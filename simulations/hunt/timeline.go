@@ -14,10 +14,10 @@ import (
 
 // timeline generates overlapping faults that end within faultWindow. It never freezes the
 // directors' plans, because most invariants assume that plans follow load. It sends no fatal request, whose
-// damage has no end.
+// damage has no end, and leaves links to the fleets that make drill-regions generates.
 func (g *generator) timeline() {
 	kinds := slices.DeleteFunc(slices.Clone(simulations.Faults), func(t simulations.Takes) bool {
-		return t.Do == simulations.Freeze || t.Do == simulations.Stall || t.Do == simulations.Invalid || t.Do == simulations.Fatal
+		return slices.Contains([]simulations.Do{simulations.Freeze, simulations.Stall, simulations.Invalid, simulations.Fatal, simulations.Link}, t.Do)
 	})
 	for range g.IntN(9) {
 		if f, ok := g.fault(kinds[g.IntN(len(kinds))]); ok {

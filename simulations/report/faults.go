@@ -31,6 +31,7 @@ var faultPhrases = map[simulations.Do]string{
 	simulations.Partition:    "No connection between {target} and {to}",
 	simulations.Silence:      "No status messages to or from {target}",
 	simulations.Weather:      "Packet loss of {loss} and added delay of {delay} for {target}",
+	simulations.Link:         "Link from {target} to {peer} with {rate} and packet loss of {loss}",
 	simulations.LoseDirector: "Loss of the director {target}",
 	simulations.LoseResolver: "Loss of the DNS resolvers of group {resolver}",
 	simulations.Skew:         "Clock of {target} shifted by {shift}",
@@ -52,6 +53,10 @@ func faultText(f *simulations.Fault) string {
 	case 1:
 		pods = "1 pod"
 	}
+	rate := "no limit on its rate"
+	if f.Mbit > 0 {
+		rate = fmt.Sprintf("%g Mbit/s", f.Mbit)
+	}
 	share := func(p regions.Permille) string { return fmt.Sprintf("%g%%", float64(p)/10) }
 	return strings.NewReplacer(
 		"{target}", target,
@@ -59,6 +64,8 @@ func faultText(f *simulations.Fault) string {
 		"{pods}", pods+model+" in "+target,
 		"{near}", optional(" near ", f.Near),
 		"{to}", f.To,
+		"{peer}", cmp.Or(f.To, "all regions"),
+		"{rate}", rate,
 		"{resolver}", fmt.Sprint(f.Resolver),
 		"{by}", fmt.Sprint(f.By),
 		"{share}", share(f.Share),

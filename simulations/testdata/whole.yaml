@@ -73,6 +73,7 @@ timeline:
   - {at: 1s, do: stall, region: eu, pods: 1, for: 5s}
   - {at: 1s, do: invalid, region: eu, every: 100ms, for: 5s}
   - {at: 1s, do: fatal, region: eu}
+  - {at: 1s, do: link, region: eu, to: us, mbit: 20, loss: 1%, for: 5s}
 want:
   - from: 33s
     to: 60s

@@ -1,4 +1,4 @@
-// Package network models latency, packet loss and partitions in a simulation.
+// Package network models latency, packet loss, partitions and the links between regions in a simulation.
 package network
 
 import (
@@ -45,6 +45,7 @@ type Network struct {
 	// Weather holds the current impairment of each region.
 	Weather []Weather
 	cut     map[[2]Node]bool
+	links   []*Link // oldest first
 }
 
 // Weather is a network impairment on all paths to and from a region.
@@ -129,8 +130,11 @@ func (n *Network) Lost(region int) bool {
 // Chance returns true with probability p.
 func (n *Network) Chance(p float64) bool { return p > 0 && n.rng.Float64() < p }
 
+// minTimeout is the shortest retransmission timeout of TCP on Linux.
+const minTimeout = 200 * time.Millisecond
+
 // Resent samples the TCP retransmission delay for an exchange of packets with a region. The
-// timeout starts at 1 s for a SYN (RFC 6298) and otherwise at the Linux minimum of 200 ms.
+// timeout starts at 1 s for a SYN (RFC 6298) and otherwise at minTimeout.
 func (n *Network) Resent(region, packets int, syn bool) time.Duration {
 	p := 1 - (1-n.loss)*(1-n.Weather[region].Loss)
 	if p == 0 {
@@ -138,7 +142,7 @@ func (n *Network) Resent(region, packets int, syn bool) time.Duration {
 	}
 	var sum time.Duration
 	for i := range packets {
-		timeout := 200 * time.Millisecond
+		timeout := minTimeout
 		if syn && i == 0 {
 			timeout = time.Second
 		}

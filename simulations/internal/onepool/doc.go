@@ -1,2 +1,3 @@
-// Package onepool compares a fleet with one pool of all its pods in virtual time, for make drill-regions.
+// Package onepool compares a fleet with one pool of all its pods, and with spillover: full, in virtual time, for
+// make drill-regions.
 package onepool

@@ -1,0 +1,207 @@
+package onepool
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/simulations"
+)
+
+// The times of a generated fleet. Changes begin between firstChange and lastChange.
+const (
+	fleetWarm   = 60 * time.Second
+	firstChange = 150 * time.Second
+	lastChange  = 240 * time.Second
+	fleetFor    = 7 * time.Minute
+)
+
+var sites = []simulations.Region{
+	{Name: "virginia", At: "aws/us-east-1"}, {Name: "oregon", At: "aws/us-west-2"}, {Name: "dublin", At: "aws/eu-west-1"},
+	{Name: "frankfurt", At: "aws/eu-central-1"}, {Name: "tokyo", At: "aws/ap-northeast-1"}, {Name: "mumbai", At: "aws/ap-south-1"},
+}
+
+// podSpeed is that of a generated fleet's fastest pods, and podSlots is the size of their batch.
+var podSpeed = simulations.Speed{
+	First: 50 * time.Millisecond, Prompt: 10 * time.Microsecond, FirstCrowd: 0.06, Token: 10 * time.Millisecond, Crowd: 1200 * time.Microsecond,
+}
+
+const podSlots = 16
+
+// kindOf names the kind of users that a generated load stands for.
+func kindOf(load *simulations.Load) string {
+	switch {
+	case load.Streams == 0:
+		return "calls"
+	case load.Shared.Turns > 0:
+		return "agents"
+	default:
+		return "chats"
+	}
+}
+
+type generator struct {
+	*rand.Rand
+	drill *simulations.Drill
+}
+
+// generateFleet returns a fleet of two to four regions with unlike pods, links and demand, which change midway.
+func generateFleet(seed uint64) simulations.Drill {
+	g := generator{rand.New(rand.NewPCG(seed, 0)), simulations.DefaultDrill()}
+	d := g.drill
+	d.Name, d.Seed, d.Warm, d.For = fmt.Sprintf("fleet-%d", seed), seed, fleetWarm, fleetFor
+	g.addRegions()
+	g.addClients()
+	g.addLinks()
+	for range g.IntN(3) {
+		g.addChange()
+	}
+	slices.SortStableFunc(d.Timeline, func(a, b simulations.Fault) int { return int(a.At - b.At) })
+	g.addLoads()
+	return *d
+}
+
+// between draws a number whose logarithm is uniform, and rounds it to tenths.
+func (g generator) between(low, high float64) float64 {
+	return math.Round(10*low*math.Pow(high/low, g.Float64())) / 10
+}
+
+func (g generator) addRegions() {
+	w := &g.drill.World
+	model := w.Regions[0].Models[0]
+	model.Slots, model.Speed, model.Balance = podSlots, &podSpeed, "cache-aware"
+	w.Regions, w.Directors = nil, nil
+	for i, site := range g.Perm(len(sites))[:2+g.IntN(3)] {
+		r := sites[site]
+		model.Pods = 2 + g.IntN(3)
+		r.Agents, r.Models = 1, []simulations.Model{model}
+		w.Regions = append(w.Regions, r)
+		if i < 3 {
+			w.Directors = append(w.Directors, simulations.Director{Name: fmt.Sprintf("ns%d", i+1), At: r.At})
+		}
+		if g.IntN(3) == 0 {
+			g.drill.Timeline = append(g.drill.Timeline, simulations.Fault{Do: simulations.Slow, Region: r.Name, By: g.between(1.2, 3)})
+		}
+	}
+}
+
+func (g generator) addClients() {
+	c := &g.drill.Clients
+	c.Places, c.Prefixes = nil, 400
+	for _, r := range g.drill.World.Regions {
+		c.Places = append(c.Places, simulations.Place{At: r.At, Weight: int64(10 * g.between(1, 5))})
+	}
+	c.SDK.Name, c.SDK.Reuse, c.SDK.Retries = "zone", 5*time.Second, 2
+	c.Resolvers = []simulations.Resolver{{Share: regions.Whole, ECS: true}}
+	if g.IntN(4) == 0 {
+		*g.drill = withOneServer(*g.drill)
+	}
+}
+
+// addLinks limits each pair of regions, or else gives the whole fleet uplinks of one kind.
+func (g generator) addLinks() {
+	d := g.drill
+	if g.IntN(4) == 0 {
+		d.Timeline = append(d.Timeline, g.link("", ""))
+		return
+	}
+	for i, a := range d.World.Regions {
+		for _, b := range d.World.Regions[:i] {
+			d.Timeline = append(d.Timeline, g.link(a.Name, b.Name))
+		}
+	}
+}
+
+// link draws a link of 5 to 1,000 Mbit/s. Half of the links lose up to 2% of their packets.
+func (g generator) link(a, b regions.ID) simulations.Fault {
+	return simulations.Fault{
+		Do: simulations.Link, Region: a, To: string(b), Mbit: g.between(5, 1000), Loss: regions.Permille(g.IntN(2) * (1 + g.IntN(20))),
+	}
+}
+
+// addChange gives one region's pods, or one link, another speed.
+func (g generator) addChange() {
+	all := g.drill.World.Regions
+	order := g.Perm(len(all))
+	change := g.link(all[order[0]].Name, all[order[1]].Name)
+	if g.IntN(2) == 0 {
+		change = simulations.Fault{Do: simulations.Slow, Region: change.Region, By: max(1, g.between(0.7, 6))}
+	}
+	change.At = (firstChange + time.Duration(g.Int64N(int64(lastChange-firstChange)))).Truncate(time.Second)
+	g.drill.Timeline = append(g.drill.Timeline, change)
+}
+
+// addLoads adds one to three kinds of load, which together take 40 to 85% of what the fleet can serve when it is slowest.
+func (g generator) addLoads() {
+	d := g.drill
+	base := d.Load[0]
+	base.Fill, base.Answer = 0, simulations.Lengths{Median: 150, Sigma: 0.5}
+	chats, agents, calls := base, base, base
+	chats.Prompt = simulations.Lengths{Median: 500, Sigma: 0.7}
+	agents.Prompt = simulations.Lengths{Median: 1500, Sigma: 0.5}
+	agents.Shared = simulations.Shared{Prompts: 1 + g.IntN(8), Tokens: 1000 * int(g.between(10, 100)), Turns: 6}
+	calls.Prompt, calls.Streams = simulations.Lengths{Median: 1000 * g.between(1, 20), Sigma: 0.5}, 0
+	d.Load = []simulations.Load{chats, agents, calls}
+	g.Shuffle(len(d.Load), func(i, j int) { d.Load[i], d.Load[j] = d.Load[j], d.Load[i] })
+	d.Load = d.Load[:min(3, 1+g.IntN(4))]
+	slots := (0.4 + 0.45*g.Float64()) * podSlots * leastCapacity(d)
+	seconds := 0.0
+	for _, load := range d.Load {
+		seconds += secondsInFullBatch(load)
+	}
+	for i := range d.Load {
+		d.Load[i].Rate = math.Round(10*slots/seconds) / 10
+	}
+}
+
+// secondsInFullBatch returns the mean time that a request takes on a full pod which has cached its shared prefix.
+func secondsInFullBatch(load simulations.Load) float64 {
+	mean := func(l simulations.Lengths) float64 { return l.Median * math.Exp(l.Sigma*l.Sigma/2) }
+	first := (podSpeed.First.Seconds() + mean(load.Prompt)*podSpeed.Prompt.Seconds()) * (1 + (podSlots-1)*podSpeed.FirstCrowd)
+	return first + mean(load.Answer)*(podSpeed.Token+(podSlots-1)*podSpeed.Crowd).Seconds()
+}
+
+// leastCapacity returns the number of fastest pods that the fleet equals when it is slowest.
+func leastCapacity(d *simulations.Drill) float64 {
+	least := math.Inf(1)
+	for _, f := range d.Timeline {
+		sum := 0.0
+		for _, r := range d.World.Regions {
+			sum += float64(r.Models[0].Pods) / slowdownAt(d, r.Name, f.At)
+		}
+		least = min(least, sum)
+	}
+	return least
+}
+
+// slowdownAt returns how many times slower than podSpeed a region's pods are at the given time.
+func slowdownAt(d *simulations.Drill, region regions.ID, at time.Duration) float64 {
+	for _, f := range slices.Backward(d.Timeline) {
+		if f.Do == simulations.Slow && f.Region == region && f.At <= at {
+			return f.By
+		}
+	}
+	return 1
+}
+
+// withOnePoolAt moves all pods to one region, where each keeps its speed and its changes of speed.
+func withOnePoolAt(fleet simulations.Drill, at string) simulations.Drill {
+	pool := withOnePool(fleet)
+	site := &pool.World.Regions[0]
+	site.At, pool.World.Directors[0].At, pool.Timeline = at, at, nil
+	for _, f := range fleet.Timeline {
+		if f.Do != simulations.Slow {
+			continue
+		}
+		// A fault affects the first so many pods, so the last region's pods are set first.
+		pods := site.Models[0].Pods
+		for _, r := range slices.Backward(fleet.World.Regions) {
+			pool.Timeline = append(pool.Timeline, simulations.Fault{At: f.At, Do: f.Do, Region: site.Name, Pods: pods, By: slowdownAt(&fleet, r.Name, f.At)})
+			pods -= r.Models[0].Pods
+		}
+	}
+	return pool
+}
