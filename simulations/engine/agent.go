@@ -186,6 +186,9 @@ func (a *agent) publish() {
 	now := a.w.clock.Time()
 	a.spill.Divide(now)
 	a.spill.Replan(now)
+	if a.places.Spill != nil {
+		a.probeLinks()
+	}
 	if at := a.w.clock.Now(); at-a.directedAt >= director.SpillLifetime { // the agent has replanned locally
 		a.budgetedAt = at
 	}

@@ -188,7 +188,8 @@ func (s *exchange) spillTo(lease place.SpillLease) {
 	s.spillLease, s.began, s.hold = lease, s.now(), 0
 	to := w.byName[lease.Region()]
 	bytes := (s.work.prompt + s.delivered) * bytesPerToken
-	w.upload(s.agent.region, to, bytes, func() bool { return !s.over && s.spillLease == lease }, func() { s.arrive(to) })
+	rtt := w.net.Peer(s.agent.region.index, to.index)
+	w.upload(s.agent.region, to, bytes, rtt, func() bool { return !s.over && s.spillLease == lease }, func() { s.arrive(to) })
 }
 
 // arrive delivers a spilled request to the other region's gateway.
@@ -207,6 +208,7 @@ func (s *exchange) arrive(to *region) {
 		rest.prompt, rest.answer = rest.prompt+s.delivered, max(1, rest.answer-s.delivered)
 		rest.killed = s.policy.Wary()
 		h := &spillCaller{origin: s, at: to, lease: s.spillLease}
+		s.after(w.net.SteadyPeer(from.index, to.index)/2, func() { h.lease.Uploaded(s.now()) })
 		h.remote = to.nextAgent().enter(req, rest, h, s.askForTurn())
 		if !h.remote.over {
 			s.remote = h.remote

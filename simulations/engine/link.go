@@ -1,7 +1,11 @@
 package engine
 
 import (
+	"time"
+
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/spill"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
 )
@@ -24,8 +28,8 @@ func (w *World) connects(from, to *region) bool {
 
 // upload sends a body to another region's gateway for as long as it is wanted, and then calls arrived. It calls that also
 // once the link is blocked.
-func (w *World) upload(from, to *region, bytes int, wanted func() bool, arrived func()) {
-	upload := w.net.NewUpload(from.index, to.index, bytes)
+func (w *World) upload(from, to *region, bytes int, rtt time.Duration, wanted func() bool, arrived func()) {
+	upload := w.net.NewUpload(from.index, to.index, bytes, rtt)
 	var send func()
 	send = func() {
 		wait, complete := upload.Send(w.clock.Now())
@@ -40,4 +44,24 @@ func (w *World) upload(from, to *region, bytes int, wanted func() bool, arrived 
 		})
 	}
 	send()
+}
+
+// probeLinks sends the probes of links that are due. Their round trips have no jitter, so that they leave the random draws
+// of requests alone.
+func (a *agent) probeLinks() {
+	for _, probe := range a.spill.DueProbes(a.w.clock.Time()) {
+		a.probeLink(probe)
+	}
+}
+
+func (a *agent) probeLink(probe spill.Probe) {
+	w, to := a.w, a.w.byName[probe.Region]
+	rtt := w.net.SteadyPeer(a.region.index, to.index)
+	w.upload(a.region, to, probe.Bytes, rtt, func() bool { return !a.ended }, func() {
+		wait, ok := rtt/2, !to.down
+		if !w.connects(a.region, to) {
+			wait, ok = proxy.DefaultLimits().Dial, false
+		}
+		w.clock.After(wait, func() { a.spill.Probed(w.clock.Time(), probe, ok) })
+	})
 }

@@ -83,6 +83,7 @@ func (n *Network) Reply(from, to int) time.Duration {
 type Upload struct {
 	net      *Network
 	from, to int
+	rtt      time.Duration
 	left     float64 // packets
 	window   float64
 	// peak is the window at the latest loss, or 0 in slow start. lostAt is the time of that loss.
@@ -92,15 +93,14 @@ type Upload struct {
 }
 
 // NewUpload returns an upload of so many bytes that has sent nothing yet.
-func (n *Network) NewUpload(from, to, bytes int) *Upload {
-	return &Upload{net: n, from: from, to: to, left: float64(bytes/payloadBytes + 1), window: initialWindow}
+func (n *Network) NewUpload(from, to, bytes int, rtt time.Duration) *Upload {
+	return &Upload{net: n, from: from, to: to, rtt: rtt, left: float64(bytes/payloadBytes + 1), window: initialWindow}
 }
 
 // Send sends one window of packets. If that completes the body, it returns the time until the body has arrived. Otherwise
 // it returns the time until Send is to be called again.
 func (u *Upload) Send(now time.Duration) (wait time.Duration, complete bool) {
-	rtt := u.net.Peer(u.from, u.to)
-	link := u.net.Link(u.from, u.to)
+	rtt, link := u.rtt, u.net.Link(u.from, u.to)
 	switch {
 	case link == nil:
 		return rtt / 2, true

@@ -20,7 +20,7 @@ func threeRegions() *Network {
 func uploadAll(n *Network, bytes int, targets ...int) (last time.Duration) {
 	var c clock.Clock
 	for _, to := range targets {
-		upload := n.NewUpload(0, to, bytes)
+		upload := n.NewUpload(0, to, bytes, testRTT)
 		var send func()
 		send = func() {
 			wait, complete := upload.Send(c.Now())

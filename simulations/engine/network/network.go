@@ -104,6 +104,11 @@ func (n *Network) Peer(a, b int) time.Duration {
 	return n.addJitter(n.Peers[a][b]) + 2*(n.Weather[a].Delay+n.Weather[b].Delay)
 }
 
+// SteadyPeer returns the RTT between two regions without jitter.
+func (n *Network) SteadyPeer(a, b int) time.Duration {
+	return n.Peers[a][b] + 2*(n.Weather[a].Delay+n.Weather[b].Delay)
+}
+
 // Watcher samples the RTT between a director and a region.
 func (n *Network) Watcher(director, region int) time.Duration {
 	return n.addJitter(n.Watchers[director][region]) + 2*n.Weather[region].Delay
