@@ -79,6 +79,25 @@ func (f *Files) watch(ctx context.Context, d *simulations.Drill, p Policy, o Obs
 	if err != nil {
 		return nil, err
 	}
+	return w.run(ctx, o)
+}
+
+// WatchPaired is like [Watch], for runs that are compared with each other. Whatever the policy, the drill's seed gives
+// them the same clients, and requests of the same times and sizes. variant changes the draws of the running fleet.
+func WatchPaired(ctx context.Context, d *simulations.Drill, p Policy, o Observer, variant uint64) (*simulations.Result, error) {
+	w, err := new(Files).newWorld(d, p)
+	if err != nil {
+		return nil, err
+	}
+	w.rng = rand.New(rand.NewPCG(w.rng.Uint64(), variant))
+	for _, l := range w.loads {
+		l.talkDraws = rand.New(rand.NewPCG(l.rng.Uint64(), variant))
+	}
+	return w.run(ctx, o)
+}
+
+func (w *World) run(ctx context.Context, o Observer) (*simulations.Result, error) {
+	d := w.drill
 	if w.observer = o; o.Begin != nil {
 		o.Begin(w)
 	}
@@ -97,7 +116,7 @@ func (f *Files) watch(ctx context.Context, d *simulations.Drill, p Policy, o Obs
 			o.Second(w)
 		}
 	}
-	result := w.recorder.Result(p.Name(), false)
+	result := w.recorder.Result(w.policy.Name(), false)
 	result.Steps = w.clock.Done()
 	if o.End != nil {
 		w.clock.Run(w.clock.Now() + settleTime)

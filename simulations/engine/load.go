@@ -24,6 +24,7 @@ type load struct {
 	rate          float64 // mean requests per second
 	maxFactor     float64 // upper bound on the result of the factor method
 	rng           *rand.Rand
+	talkDraws     *rand.Rand // for the draws that depend on when responses end; rng, except in paired runs
 	surges        []surge
 	conversations []conversation // paused conversations, oldest first
 	// If trace is set, it is replayed with its gaps multiplied by stretch.
@@ -41,6 +42,7 @@ type surge struct {
 func (w *World) newLoad(f *Files, i int) (*load, error) {
 	spec := &w.drill.Load[i]
 	l := &load{w: w, spec: spec, rng: LoadDraws(w.drill, i), maxFactor: workload.MaxFactor(w.drill, spec)}
+	l.talkDraws = l.rng
 	l.class, _ = regions.ParseClass(spec.Priority) // normal if empty
 	l.name = slices.IndexFunc(w.drill.Load, func(x simulations.Load) bool { return w.nameOf(&x) == w.nameOf(spec) })
 	prompt, answer := workload.Mean(spec.Prompt), workload.Mean(spec.Answer)
@@ -256,14 +258,14 @@ func (l *load) pickPrefix(c *client) (*client, []gpu.Prefix) {
 		return t.client, t.prefixes
 	}
 	if n := l.spec.Shared.Prompts; n > 0 {
-		return c, []gpu.Prefix{{Name: 1 + l.rng.Uint64N(uint64(n)), Tokens: l.spec.Shared.Tokens}}
+		return c, []gpu.Prefix{{Name: 1 + l.talkDraws.Uint64N(uint64(n)), Tokens: l.spec.Shared.Tokens}}
 	}
 	return c, nil
 }
 
 // maybeContinue decides at random whether the conversation has another turn after q.
 func (l *load) maybeContinue(q *request) {
-	if q.work.conversation == 0 || l.rng.Float64()*l.spec.Shared.Turns < 1 {
+	if q.work.conversation == 0 || l.talkDraws.Float64()*l.spec.Shared.Turns < 1 {
 		return
 	}
 	prefixes := gpu.Continue(q.work.prefixes, q.work.conversation, q.work.prompt+q.work.answer)

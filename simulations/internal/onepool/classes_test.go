@@ -30,9 +30,9 @@ type outcome struct {
 // outcomes holds the requests of each class that arrived after the warm-up.
 type outcomes map[class][]outcome
 
-func runClasses(t *testing.T, drill simulations.Drill, policy engine.Rhumb) outcomes {
+// addRun adds the requests of a run. See [engine.WatchPaired] for variant.
+func (o outcomes) addRun(t *testing.T, drill simulations.Drill, policy engine.Rhumb, variant uint64) outcomes {
 	t.Helper()
-	all := outcomes{}
 	var world *engine.World
 	observer := engine.Observer{
 		Begin: func(w *engine.World) { world = w },
@@ -42,14 +42,14 @@ func runClasses(t *testing.T, drill simulations.Drill, policy engine.Rhumb) outc
 				took += drill.Clients.SDK.First
 			}
 			if c := (class{request.Place, kindOf(request.Load)}); request.Arrived >= drill.Warm {
-				all[c] = append(all[c], outcome{request, took.Seconds()})
+				o[c] = append(o[c], outcome{request, took.Seconds()})
 			}
 		},
 	}
-	if _, err := engine.Watch(t.Context(), &drill, &policy, observer); err != nil {
+	if _, err := engine.WatchPaired(t.Context(), &drill, &policy, observer, variant); err != nil {
 		t.Fatal(err)
 	}
-	return all
+	return o
 }
 
 func (o outcomes) classes() []class {

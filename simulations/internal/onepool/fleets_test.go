@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
@@ -17,7 +18,7 @@ import (
 var (
 	fleets = flag.Uint64("fleets", 0, "compare this number of generated fleets with spillover: full")
 	show   = flag.String("show", "", "print each generated fleet: drill for its file, classes for its users, or minutes for them over time")
-	chance = flag.Bool("chance", false, "compare spillover: full with itself on another seed")
+	chance = flag.Bool("chance", false, "compare spillover: full with itself")
 )
 
 const (
@@ -25,6 +26,10 @@ const (
 	usualRatio = 1.15
 	worstRatio = 1.5
 	rareFleets = 50
+
+	// A fleet with a class over doubtfulRatio is run up to mostRuns times.
+	doubtfulRatio = 1.12
+	mostRuns      = 4
 )
 
 var onlyWhenFull = engine.Rhumb{OnlyWhenFull: true}
@@ -38,32 +43,68 @@ type verdict struct {
 
 func (v verdict) ratio() float64 { return v.fleet.over(v.full, v.pool) }
 
-// judge returns the verdict on the class of a generated fleet that fares worst.
-func judge(t *testing.T, seed uint64) verdict {
+// A trial holds the runs of one fleet so far.
+type trial struct {
+	drills      []simulations.Drill // the same fleet with each seed of its requests
+	fleet, full outcomes
+	pools       map[regions.CellID]*poolRuns
+}
+
+// judge returns the verdict on the class of a fleet that fares worst. While that is in doubt, the fleet gets other
+// requests, and all its runs count together.
+func judge(t *testing.T, drill simulations.Drill) verdict {
 	t.Helper()
-	drill := generateFleet(seed)
-	tried, policy := drill, engine.Rhumb{}
+	policy := engine.Rhumb{}
 	if *chance {
-		tried.Seed, policy = ^seed, onlyWhenFull
+		policy = onlyWhenFull
 	}
-	fleet, full := runClasses(t, tried, policy), runClasses(t, drill, onlyWhenFull)
-	overall := fleet.mean() / full.mean()
-	pools := map[int]outcomes{}
+	tried := trial{fleet: outcomes{}, full: outcomes{}, pools: map[regions.CellID]*poolRuns{}}
 	var verdicts []verdict
-	for _, c := range fleet.classes() {
-		v := verdict{class: c, fleet: summarize(fleet[c]), full: summarize(full[c]), overall: overall}
-		home := slices.IndexFunc(drill.World.Regions, func(r simulations.Region) bool { return r.At == string(c.place) })
-		if v.ratio() > usualRatio && fleet.helps(home, c.place) {
-			if pools[home] == nil {
-				pools[home] = runClasses(t, withOnePoolAt(drill, string(c.place)), engine.Rhumb{})
-			}
-			v.pool = summarize(pools[home][c])
-		}
-		verdicts = append(verdicts, v)
-		printClass(t, v, fleet[c], full[c])
+	for len(verdicts) == 0 || verdicts[0].ratio() > doubtfulRatio && len(tried.drills) < mostRuns {
+		tried.drills = append(tried.drills, drill)
+		tried.fleet.addRun(t, drill, policy, 0)
+		tried.full.addRun(t, drill, onlyWhenFull, 1)
+		verdicts = tried.verdicts(t)
+		drill.Seed += 1 << 32
 	}
-	slices.SortFunc(verdicts, func(a, b verdict) int { return cmp.Compare(b.ratio(), a.ratio()) })
+	for _, v := range verdicts {
+		printClass(t, v, tried.fleet[v.class], tried.full[v.class])
+	}
 	return verdicts[0]
+}
+
+// verdicts returns the verdict on each class, the worst first.
+func (r *trial) verdicts(t *testing.T) (all []verdict) {
+	t.Helper()
+	overall := r.fleet.mean() / r.full.mean()
+	for _, c := range r.fleet.classes() {
+		v := verdict{class: c, fleet: summarize(r.fleet[c]), full: summarize(r.full[c]), overall: overall}
+		home := slices.IndexFunc(r.drills[0].World.Regions, func(site simulations.Region) bool { return site.At == string(c.place) })
+		if v.ratio() > doubtfulRatio && r.fleet.helps(home, c.place) {
+			v.pool = summarize(r.poolAt(t, c.place)[c])
+		}
+		all = append(all, v)
+	}
+	slices.SortStableFunc(all, func(a, b verdict) int { return cmp.Compare(b.ratio(), a.ratio()) })
+	return all
+}
+
+type poolRuns struct {
+	outcomes
+	count int
+}
+
+// poolAt returns the outcomes of the trial's requests in one pool at the given place.
+func (r *trial) poolAt(t *testing.T, place regions.CellID) outcomes {
+	t.Helper()
+	if r.pools[place] == nil {
+		r.pools[place] = &poolRuns{outcomes: outcomes{}}
+	}
+	pool := r.pools[place]
+	for ; pool.count < len(r.drills); pool.count++ {
+		pool.addRun(t, withOnePoolAt(r.drills[pool.count], string(place)), engine.Rhumb{}, 0)
+	}
+	return pool.outcomes
 }
 
 func printClass(t *testing.T, v verdict, fleet, full []outcome) {
@@ -114,7 +155,7 @@ func TestGeneratedFleets(t *testing.T) {
 			fmt.Fprintf(t.Output(), "%s", text)
 			continue
 		}
-		v := judge(t, seed)
+		v := judge(t, drill)
 		worst, gain = max(worst, v.ratio()), gain+v.overall/float64(*fleets)
 		if v.ratio() > usualRatio {
 			slow++

@@ -73,19 +73,17 @@ func (g generator) addRegions() {
 	w := &g.drill.World
 	model := w.Regions[0].Models[0]
 	model.Slots, model.Speed, model.Balance = podSlots, &podSpeed, "cache-aware"
-	w.Regions, w.Directors = nil, nil
-	for i, site := range g.Perm(len(sites))[:2+g.IntN(3)] {
+	w.Regions = nil
+	for _, site := range g.Perm(len(sites))[:2+g.IntN(3)] {
 		r := sites[site]
 		model.Pods = 2 + g.IntN(3)
 		r.Agents, r.Models = 1, []simulations.Model{model}
 		w.Regions = append(w.Regions, r)
-		if i < 3 {
-			w.Directors = append(w.Directors, simulations.Director{Name: fmt.Sprintf("ns%d", i+1), At: r.At})
-		}
 		if g.IntN(3) == 0 {
 			g.drill.Timeline = append(g.drill.Timeline, simulations.Fault{Do: simulations.Slow, Region: r.Name, By: g.between(1.2, 3)})
 		}
 	}
+	w.Directors = []simulations.Director{{Name: "ns1", At: w.Regions[0].At}}
 }
 
 func (g generator) addClients() {
@@ -134,7 +132,7 @@ func (g generator) addChange() {
 	g.drill.Timeline = append(g.drill.Timeline, change)
 }
 
-// addLoads adds one to three kinds of load, which together take 40 to 85% of what the fleet can serve when it is slowest.
+// addLoads adds one to three kinds of load, which together take 35 to 75% of what the fleet can serve when it is slowest.
 func (g generator) addLoads() {
 	d := g.drill
 	base := d.Load[0]
@@ -147,7 +145,7 @@ func (g generator) addLoads() {
 	d.Load = []simulations.Load{chats, agents, calls}
 	g.Shuffle(len(d.Load), func(i, j int) { d.Load[i], d.Load[j] = d.Load[j], d.Load[i] })
 	d.Load = d.Load[:min(3, 1+g.IntN(4))]
-	slots := (0.4 + 0.45*g.Float64()) * podSlots * leastCapacity(d)
+	slots := (0.35 + 0.4*g.Float64()) * podSlots * leastCapacity(d)
 	seconds := 0.0
 	for _, load := range d.Load {
 		seconds += secondsInFullBatch(load)
