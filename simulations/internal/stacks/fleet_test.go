@@ -46,7 +46,7 @@ zone:
   name: inference.test
   serial: 1
   ns: [{name: ns1, addresses: [%[2]s]}]
-  names: [{name: llama, model: llama}, {name: eu, model: llama, geographies: [eu]}]
+  names: [{name: llama, model: llama, cnames: [%[3]s]}, {name: eu, model: llama, geographies: [eu]}]
 director:
   dns: {listen: ["%[2]s:5300"]}
   redirect: {listen: ["%[2]s:8090"], location: endpoint, scheme: http}
@@ -126,12 +126,14 @@ func startFleet(t *testing.T, regions ...*region) *fleet {
 	f.run("keygen", "operator", "operator")
 	f.tokens["any"] = f.run("keys", "create", "any", "--keys", "keys.yaml")
 	f.tokens["eu"] = f.run("keys", "create", "eu", "--keys", "keys.yaml", "--geography", "eu")
-	f.write("ns1.yaml", directorConfig, "ns1", directorIP)
 	f.all = append(f.all, f.cluster.Daemon("director", "ns1"))
+	var gateways []string // clients call them by address, which would otherwise be bound like the name eu
 	for i, r := range regions {
 		r.addr = netip.AddrFrom4([4]byte{127, 78, byte(1 + i), 1})
+		gateways = append(gateways, r.addr.String())
 		f.addRegion(r)
 	}
+	f.write("ns1.yaml", directorConfig, "ns1", directorIP, strings.Join(gateways, ", "))
 	t.Cleanup(func() {
 		cluster.KillAll(f.all)
 		if t.Failed() {
