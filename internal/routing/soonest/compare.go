@@ -51,9 +51,12 @@ const (
 	// A request changes queues only if that shortens its wait by queueMargin of a service time.
 	queueMargin = 0.15
 
-	// Two regions even out their queues only while the result is a wait of at most sharedRounds service times. A larger backlog
-	// is a flood, which stays in its own region and gets only the slots that the other region's clients leave free.
+	// Two regions even out their queues while the result is a wait of at most sharedRounds service times. They go on beyond that if
+	// both are overloaded, which shows in two ways: the home region has under guestShare of the target's requests, and that much help
+	// keeps its wait within floodRatio of the target's. Otherwise it has a flood, which gets only the slots that others leave free.
 	sharedRounds = 3
+	guestShare   = 1.0 / 3
+	floodRatio   = 2
 )
 
 // comparison holds what the targets for one request have in common.
@@ -91,7 +94,8 @@ func (c *comparison) accepts(target *Region) bool {
 		return false
 	}
 	evenWait := (home.Wait.Seconds()*home.Pods + target.Wait.Seconds()*target.Pods) / (home.Pods + target.Pods)
-	return evenWait <= sharedRounds*home.Service.Seconds()
+	areBothOverloaded := target.Sent < guestShare*target.Requests && home.Wait <= floodRatio*target.Wait
+	return areBothOverloaded || evenWait <= sharedRounds*home.Service.Seconds()
 }
 
 func (c *comparison) gainsIn(target *Region) gains {

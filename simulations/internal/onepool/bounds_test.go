@@ -86,3 +86,17 @@ func TestOwnClientsAreProtectedFromAnotherRegionsFlood(t *testing.T) {
 		t.Errorf("the places wait %v, want a long wait only in the second", waits)
 	}
 }
+
+func TestLongBacklogsEvenOutWhenAllRegionsAreOverloaded(t *testing.T) {
+	slowtest.SkipSlow(t, "each drill runs in one goroutine")
+	drill := readDrill(t, "overload")
+	longestWait := func(drill simulations.Drill) (longest time.Duration) {
+		watch(t, drill, func(request simulations.Request, _ int, _ time.Duration) { longest = max(longest, request.First) })
+		return longest
+	}
+	for drill.Seed = 1; drill.Seed <= 2; drill.Seed++ {
+		if fleet, pool := longestWait(drill), longestWait(withOnePool(drill)); pool < 45*time.Second || fleet > pool+pool/10 {
+			t.Errorf("seed %d: the longest wait is %v in the fleet, and %v in one pool", drill.Seed, fleet, pool)
+		}
+	}
+}
