@@ -25,7 +25,7 @@ func (p *planner) planExploration(s *Service, f *flow) {
 	for c := range s.rows {
 		r := &s.rows[c]
 		home := r.buckets[0]
-		if p.bounds[c] == nil || !r.pure || !able[home] || p.bounds[c][home] < r.rtt[home] {
+		if p.bounds[c] == nil || !r.pure && !isTie(f.x[c], r.rtt) || !able[home] || p.bounds[c][home] < r.rtt[home] {
 			continue
 		}
 		best, more := home, f.demand[c]/(regions.Scouts/2)

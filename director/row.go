@@ -56,6 +56,11 @@ func shares(amounts []microSlots) counts {
 	return out
 }
 
+// isTie reports whether all regions of a cell's split have the same cost.
+func isTie(parts []part, cost []regions.Micros) bool {
+	return !slices.ContainsFunc(parts, func(x part) bool { return cost[x.Region] != cost[parts[0].Region] })
+}
+
 // rowMaker fills buckets from counts. It caches scores and rows, because most cells share a few rows.
 type rowMaker struct {
 	ids  []regions.ID

@@ -6,6 +6,8 @@ const (
 	// priorBlocks is the minimum weight, in address blocks, that the distance estimate gets when it
 	// is blended with a higher measured RTT.
 	priorBlocks = 10
+	// maxBlocks caps the weight of a measurement.
+	maxBlocks = 1000
 	// maxAboveEstimate caps how far a measurement can exceed the estimate; more indicates queueing or a false report.
 	// The cap is generous: a tenth of real region pairs are 53 ms or more above their estimate, and a client's last
 	// mile can add as much again.
@@ -38,10 +40,11 @@ func plausibleFloor(metres int64) regions.Micros { return Floor(metres) * 4 / 3 
 func (m *Matrix) Reached(reaches []regions.Reach) {
 	all := m.samples(reaches)
 	m.refuse(all)
+	twins := m.compareTwins(all)
 	floors := make([]regions.Micros, len(m.at)*len(m.at)) // lazily computed Floor between regions
 	for k := range all {
 		s := &all[k]
-		if m.refused[s.place] || s.impossible && (s.country || s.Blocks <= s.Others) {
+		if !m.isUsable(s) {
 			continue
 		}
 		p, rtt := &m.pairs[s.cell*len(m.at)+s.place], s.RTT
@@ -52,13 +55,16 @@ func (m *Matrix) Reached(reaches []regions.Reach) {
 		default:
 			rtt = min(p.rtt, max(rtt, m.triangleBound(all, k, floors)))
 		}
-		n, others := regions.Micros(min(s.Blocks, 1000)), regions.Micros(min(s.Others, 1000))
+		n, others := regions.Micros(min(s.Blocks+s.twinBlocks, maxBlocks)), regions.Micros(min(max(0, s.Others-s.twinBlocks), maxBlocks))
 		if rtt > p.rtt && s.Cell.Nearer() == "" { // cells of rerouted networks have no unmeasured members
 			others = max(others, priorBlocks)
 		}
 		p.rtt = (p.rtt*others + min(rtt, p.rtt+maxAboveEstimate)*n) / (others + n)
 		m.rows[s.cell][s.place] = p.rtt
 		p.confidence += (regions.Whole - p.confidence) * regions.Permille(n) / regions.Permille(others+n)
+	}
+	for _, t := range twins {
+		m.equateMeasured(t)
 	}
 	m.preferMeasured()
 	m.computeBounds(reaches)
@@ -71,6 +77,11 @@ type sample struct {
 	pathEstimate     // from cell to region
 	country      bool
 	impossible   bool // the RTT is too low for the cell's location
+	twinBlocks   int  // those of Others that have measured the same RTT to the region's twins
+}
+
+func (m *Matrix) isUsable(s *sample) bool {
+	return !m.refused[s.place] && (!s.impossible || !s.country && s.Blocks > s.Others)
 }
 
 // samples returns the measurements that apply to the matrix.
@@ -85,7 +96,7 @@ func (m *Matrix) samples(reaches []regions.Reach) []sample {
 		}
 		path := m.paths[i][j]
 		impossible := r.RTT < least(path.metres) && r.Cell.Nearer() == "" // the location of rerouted networks is only a guess
-		out = append(out, sample{r, i, j, path, r.Cell.Country(), impossible})
+		out = append(out, sample{Reach: r, cell: i, place: j, pathEstimate: path, country: r.Cell.Country(), impossible: impossible})
 	}
 	return out
 }

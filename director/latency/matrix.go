@@ -39,6 +39,7 @@ type geometry struct {
 	ids    []regions.ID // ids, at and spots are indexed by region
 	at     []regions.Location
 	spots  []spot
+	twins  [][]int        // see twins.go
 	of     []regions.Cell // this field, paths and towns are indexed by cell and exclude [regions.CellAt] cells
 	paths  [][]pathEstimate
 	towns  [][]town
@@ -63,6 +64,7 @@ func Estimates(cells []regions.Cell, places []Place, trips []regions.Trip) *Matr
 		m.places[p.ID] = j
 		m.ids, m.at, m.spots = append(m.ids, p.ID), append(m.at, p.Location), append(m.spots, spotOf(p.Location))
 	}
+	m.twins = twinsOf(m.spots)
 	for i, c := range cells {
 		m.cells[c.ID] = i
 		m.paths[i], m.towns[i] = cellPaths(c, m.spots)
@@ -81,6 +83,7 @@ func (m *Matrix) Renewed(trips []regions.Trip) *Matrix {
 	for i := range m.of {
 		if m.of[i].Known {
 			out.pairs = mesh.from(m.paths[i], out.pairs)
+			m.equateEstimates(out.pairs[i*n:])
 			continue
 		}
 		for range n {

@@ -178,6 +178,9 @@ func (s *Service) Answer(c Client) (answer *dnsserver.Answer, scope int, ok bool
 		scope = unit.Bits()
 	default:
 		region, scope = split.Draw[director.Bucket(s.key.Model, unit)], unit.Bits()
+		if to, _, explore := split.Scout(unit); explore && c.Turn == 0 {
+			region = to
+		}
 	}
 	key := cacheKey{service: s.number, ttl: s.split.AnswerTTL(turns), stale: s.split.AllLost, srv: c.SRV}
 	if several {

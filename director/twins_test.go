@@ -1,0 +1,26 @@
+package director
+
+import (
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// twinWorld has the regions a and b in one place, and all clients beside them.
+func twinWorld(each regions.ModelStatus) *world {
+	w := newWorld().region("a", 0, each).region("b", 0, each).region("c", 9, each)
+	w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 1_000_000}}
+	return w
+}
+
+func TestClientsOfTwinsStillExploreOtherRegions(t *testing.T) {
+	w := twinWorld(model("llama", 100, 5, 0))
+	w.in.Latency = boundedLatency{w.in.Latency.(line), map[regions.ID]regions.Micros{"a": 1_000, "b": 1_000, "c": 800}}
+	table := w.plan(epoch)
+	for n := range 1 << 10 {
+		scout, _ := regions.Scout(client(0, n).Unit)
+		if got := first(table, "llama", client(0, n)); scout != (got == "c") {
+			t.Fatalf("%v goes to %s", client(0, n).Unit, got)
+		}
+	}
+}
