@@ -56,8 +56,8 @@ func (o outcomes) classes() []class {
 	return slices.SortedFunc(maps.Keys(o), func(a, b class) int { return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.kind, b.kind)) })
 }
 
-func (o outcomes) mean() float64 {
-	return summarize(slices.Concat(slices.Collect(maps.Values(o))...)).mean
+func (o outcomes) all() summary {
+	return summarize(slices.Concat(slices.Collect(maps.Values(o))...))
 }
 
 // helps reports whether at least a twentieth of the requests that a region served came from other places.

@@ -76,7 +76,7 @@ func judge(t *testing.T, drill simulations.Drill) verdict {
 // verdicts returns the verdict on each class, the worst first.
 func (r *trial) verdicts(t *testing.T) (all []verdict) {
 	t.Helper()
-	overall := r.fleet.mean() / r.full.mean()
+	overall := r.fleet.all().mean / r.full.all().mean
 	for _, c := range r.fleet.classes() {
 		v := verdict{class: c, fleet: summarize(r.fleet[c]), full: summarize(r.full[c]), overall: overall}
 		home := slices.IndexFunc(r.drills[0].World.Regions, func(site simulations.Region) bool { return site.At == string(c.place) })

@@ -1,0 +1,35 @@
+package onepool
+
+import (
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
+	"github.com/rhumb-lb/rhumb/simulations/engine"
+)
+
+// runSeeds returns the requests of a drill in testdata, on several seeds together.
+func runSeeds(t *testing.T, name string, policy engine.Rhumb, seeds uint64) outcomes {
+	t.Helper()
+	slowtest.SkipSlow(t, "each drill runs in one goroutine")
+	drill, all := readDrill(t, name), outcomes{}
+	for drill.Seed = 1; drill.Seed <= seeds; drill.Seed++ {
+		all.addRun(t, drill, policy, 0)
+	}
+	return all
+}
+
+func TestSlowRegionsAndLinksCostNoMoreThanStayingHome(t *testing.T) {
+	for _, name := range []string{"slow-helper", "lossy-link", "thin-uplink"} {
+		t.Run(name, func(t *testing.T) {
+			fleet, full := runSeeds(t, name, engine.Rhumb{}, 4), runSeeds(t, name, onlyWhenFull, 4)
+			for _, c := range fleet.classes() {
+				if v := (verdict{class: c, fleet: summarize(fleet[c]), full: summarize(full[c])}); v.ratio() > usualRatio {
+					t.Errorf("%s take %.2f times as long as under spillover: full\nfleet %s\nfull  %s", c, v.ratio(), v.fleet, v.full)
+				}
+			}
+			if s := fleet.all(); s.firstP95 > 5 {
+				t.Errorf("over a twentieth of the requests wait 5 s for a token: %s", s)
+			}
+		})
+	}
+}
