@@ -1,4 +1,4 @@
-// Command racereplay sends the same streamed chats to several routers at once, for make bench-routing and bench-regions.
+// Command racereplay sends the same chats to several routers at once, for make bench-routing and bench-regions.
 // It reads a plan from one JSON file, and writes each router's results to another.
 package main
 

@@ -44,8 +44,9 @@ type call struct {
 	Parts []int `json:"parts"`
 	// Source is the client's address, in a plan with routes.
 	Source string `json:"source"`
-	// Conversation is copied to the result.
+	// Conversation and Kind are copied to the result.
 	Conversation string `json:"conversation"`
+	Kind         string `json:"kind"`
 }
 
 func (p *plan) body(c call) []byte {
@@ -94,7 +95,7 @@ func (p *plan) replayLane(ctx context.Context, client *http.Client, lane int, st
 				due = max(due, since(start)+c.Pause)
 			}
 			if due <= p.Length {
-				results[i] = &result{Due: due, Conversation: c.Conversation}
+				results[i] = &result{Due: due, Conversation: c.Conversation, Kind: c.Kind}
 				sendAt := start.Add(due.duration())
 				time.Sleep(time.Until(sendAt))
 				results[i].measure(ctx, cmp.Or(routed[c.Source], client), url, p.body(c), sendAt)

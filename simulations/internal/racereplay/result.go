@@ -24,6 +24,7 @@ type result struct {
 	Unfinished   bool    `json:"unfinished"`
 	Error        string  `json:"error"`
 	Conversation string  `json:"conversation"`
+	Kind         string  `json:"kind"`
 	Region       string  `json:"region"` // of the pod, if its usage names one
 }
 
@@ -61,6 +62,7 @@ func (r *result) exchange(ctx context.Context, client *http.Client, url string, 
 	return r.readStream(response.Body, sent)
 }
 
+// readStream also reads an unstreamed response, which is one line.
 func (r *result) readStream(stream io.Reader, sent time.Time) error {
 	var usageEvent []byte
 	lines := bufio.NewScanner(stream)

@@ -109,6 +109,13 @@ async def stream(response: Any, generation: Generation, options: dict[str, bool]
     await response.write_eof(total + b"data: [DONE]\n\n")
 
 
+async def complete(generation: Generation) -> Any:
+    while (tokens := await generation.progress.get()) < generation.limit:
+        pass
+    fields = {"choices": choices("message", tokens, True), "usage": generation.usage(tokens)}
+    return web.json_response(completion("chat.completion", **fields))
+
+
 class Server:
     def __init__(self, scheduler: Scheduler) -> None:
         self.scheduler = scheduler
@@ -139,10 +146,7 @@ class Server:
                     await response.prepare(request)
                     await stream(response, generation, body.get("stream_options") or {})
                 return response
-            while (tokens := await generation.progress.get()) < generation.limit:
-                pass
-            fields = {"choices": choices("message", tokens, True), "usage": generation.usage(tokens)}
-            return web.json_response(completion("chat.completion", **fields))
+            return await complete(generation)
         finally:
             self.scheduler.remove(generation)
 

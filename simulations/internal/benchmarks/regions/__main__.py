@@ -8,6 +8,7 @@ from pathlib import Path
 
 from benchmarks.arguments import list_of, positive
 from benchmarks.regions import report, verdict
+from benchmarks.regions.conditions import Link, Slowdown, parse_share
 from benchmarks.regions.loads import LOADS
 from benchmarks.regions.race import LANES, Race
 from benchmarks.regions.results import PREVIOUS, Run
@@ -31,6 +32,10 @@ def parse_options() -> argparse.Namespace:
     add("--situations", type=list_of(SITUATIONS), default=",".join(SITUATIONS), help="the situations to run")
     add("--loads", type=list_of(LOADS), default=",".join(LOADS), help="the loads to run")
     add("--routers", type=list_of(LANES), default="fleet,geo,smg,serve", help="the routers to run")
+    add("--link", type=Link.parse, metavar="RATE,LOSS", help="limits the links between regions, and selects CUBIC")
+    add("--later-link", type=Link.parse, metavar="RATE,LOSS", help="the same from the end of the warm-up")
+    add("--slowdown", type=Slowdown.parse, metavar="REGION,FACTOR", help="slows pods from the end of the warm-up")
+    add("--unstreamed", type=parse_share, default=0, metavar="SHARE", help="of the sessions, which do not stream")
     add("--seeds", type=int, nargs="+", default=[1], help="each selects the requests of one run")
     add("--seconds", type=positive, default=270, help="length of a load")
     add("--together", type=positive, default=2, help="how many loads run at once")

@@ -19,6 +19,7 @@ AGENT_GOSSIP_PORT = 7947
 class FleetLane(Lane):
     url = f"https://{ZONE}"
     binary: Path
+    settings: tuple[str, ...] = ()  # environment variables
 
     @property
     def operator(self) -> Machine:
@@ -33,7 +34,7 @@ class FleetLane(Lane):
 
     def command(self, machine: Machine, *args: str) -> list[str]:
         home = self.home(machine)
-        environment = ("env", f"--chdir={home}", f"RHUMB_HOME={home}")
+        environment = ("env", f"--chdir={home}", f"RHUMB_HOME={home}", *self.settings)
         return ["ip", "netns", "exec", machine.name, *environment, str(self.binary), *args]
 
     def run(self, machine: Machine, *args: str) -> None:
@@ -99,3 +100,9 @@ class FleetLane(Lane):
             "key": (self.keys / "api.token").read_text().strip(),
             "name_servers": [f"{self.machines[region][0].address}:53" for region in nearest_regions(home)],
         }
+
+
+class FullLane(FleetLane):
+    """A fleet whose gateways forward a request only when their region is full."""
+
+    settings = ("RHUMB_AGENT_SPILLOVER=full",)

@@ -2,6 +2,7 @@
 
 import os
 import sys
+import urllib.request
 from abc import ABC, abstractmethod
 
 from benchmarks.regions.loads import CACHE_TOKENS, CHAT_SEQUENCES
@@ -53,6 +54,11 @@ class Lane(ABC):
         with inside(self.machines[region][0].name):
             for url in self.pod_urls(region):
                 self.fleet.wait_for(url + "/health")
+
+    def slow_pods(self, region: str, factor: int) -> None:
+        with inside(self.machines[region][0].name):
+            for url in self.pod_urls(region):
+                urllib.request.urlopen(url + "/slowdown", str(factor).encode(), timeout=10).close()
 
     def kill(self, region: str) -> None:
         self.fleet.kill(*(name for name in self.fleet.processes if name.startswith(f"{self.name}-{region}-")))

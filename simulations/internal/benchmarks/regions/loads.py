@@ -4,7 +4,7 @@ Prompts have their real size, because Rhumb has thresholds in bytes: a word of a
 """
 
 import itertools
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from random import Random
 from statistics import mean
@@ -17,6 +17,7 @@ from benchmarks.routing.prompts import Call, Message, make_text, reply_words
 from suites.caches.conversations import SYSTEM_TOKENS, Conversation, choose_openings, write_prompts
 
 CACHE_TOKENS = engine.CACHE_WORDS * engine.TOKENS_PER_WORD
+UNSTREAMED = "unstreamed"  # a kind of session
 CLIENTS_PER_POD = 10
 SHORTEST_CONVERSATION = 10  # turns
 QUESTION_TOKENS = 2000
@@ -49,6 +50,7 @@ class Session(NamedTuple):
 
     client: int
     turns: list[Turn]
+    kind: str
 
 
 def fit_context(conversations: list[Conversation]) -> list[Conversation]:
@@ -74,7 +76,7 @@ def sample_agents(random: Random, demand: Demand) -> Iterator[Session]:
     for user, opening in enumerate(choose_openings(demand.conversations, users, random)):
         turns = list(itertools.islice(converse(random, demand, *opening), count))
         turns[0].call.at = RAMP_END * demand.seconds * user / users
-        yield Session(user, turns)
+        yield Session(user, turns, "agents")
 
 
 def sample_questions(random: Random, demand: Demand, tokens: int, pod_rate: float) -> Iterator[Call]:
@@ -86,26 +88,31 @@ def sample_questions(random: Random, demand: Demand, tokens: int, pod_rate: floa
             yield call
 
 
-def assign_client(random: Random, demand: Demand, call: Call) -> Session:
-    return Session(random.randrange(round(CLIENTS_PER_POD * demand.pods)), [Turn(call)])
+def assign_client(random: Random, demand: Demand, call: Call, kind: str) -> Session:
+    return Session(random.randrange(round(CLIENTS_PER_POD * demand.pods)), [Turn(call)], kind)
 
 
 def sample_documents(random: Random, demand: Demand) -> Iterator[Session]:
     for call in sample_questions(random, demand, QUESTION_TOKENS, DOCUMENT_RATE):
         call.messages.insert(0, random.choice(DOCUMENTS))
-        yield assign_client(random, demand, call)
+        yield assign_client(random, demand, call, "documents")
 
 
 def sample_chats(random: Random, demand: Demand) -> Iterator[Session]:
     for call in sample_questions(random, demand, CHAT_TOKENS, CHAT_RATE):
         call.reply_words *= CHAT_REPLY_FACTOR
-        yield assign_client(random, demand, call)
+        yield assign_client(random, demand, call, "chats")
 
 
 def sample_mixed(random: Random, demand: Demand) -> Iterator[Session]:
     """Halves each load, because chats take almost nothing from pods that have all their sequences."""
     for sample in (sample_agents, sample_documents, sample_chats):
         yield from sample(random, replace(demand, pods=demand.pods / 2))
+
+
+def unstream(random: Random, sessions: Iterable[Session], share: float) -> Iterator[Session]:
+    for session in sessions:
+        yield session._replace(kind=UNSTREAMED) if random.random() < share else session
 
 
 LOADS = {"agents": sample_agents, "documents": sample_documents, "chats": sample_chats, "mixed": sample_mixed}

@@ -3,8 +3,10 @@
 import itertools
 import json
 import subprocess
+from collections.abc import Iterable
 from dataclasses import dataclass
 
+from benchmarks.regions.conditions import Link
 from benchmarks.regions.situations import REGIONS
 from harness.fleet import STARTUP_SECONDS, Fleet
 from harness.machines import mount_system_files, shell
@@ -14,7 +16,7 @@ ROUND_TRIPS = {("eu", "us"): 0.07, ("tokyo", "us"): 0.15, ("eu", "tokyo"): 0.2}
 CLIENT_ROUND_TRIP = 0.032
 # The built-in GeoIP data places these /16 networks in the United States, Britain and Japan.
 CLIENT_NETWORKS = {"us": "12.10", "eu": "86.130", "tokyo": "133.242"}
-# TCP's first window holds a whole prompt, which favors the routers that send prompts far.
+# On unlimited links, TCP's first window holds a whole prompt, which favors the routers that send prompts far.
 WINDOW_PACKETS = 400
 
 
@@ -58,7 +60,15 @@ class Network:
         self.machines.append(Machine(name, region, subnet, last_mile))
         return self.machines[-1]
 
-    def start(self, fleet: Fleet) -> None:
+    def limit(self, fleet: Fleet, machines: Iterable[Machine], link: Link) -> None:
+        """Limits the links of these machines to other regions. Clients have the same loss, but any rate."""
+        for one, other in itertools.combinations([*self.clients.values(), *machines], 2):
+            if one.region != other.region and not other.last_mile:
+                rate = "0bit" if one.last_mile else link.rate
+                shell(f"{fleet.rhumb} wan shape {one.name} {other.name} --rate {rate} --loss {link.loss} >/dev/null")
+
+    def start(self, fleet: Fleet, *, limited: bool) -> None:
+        tcp = "congctl cubic" if limited else f"initcwnd {WINDOW_PACKETS}"
         mount_system_files(fleet, "127.0.0.1")
         fleet.cleanups.callback(shell, "umount --lazy /etc/resolv.conf /run")
         config = {
@@ -79,5 +89,5 @@ class Network:
             shell(f"""
                 install -D /dev/null /run/netns/{name}
                 mount --bind {site["namespace"]} /run/netns/{name}
-                ip -n {name} route replace 198.18.0.0/16 dev wan0 initcwnd {WINDOW_PACKETS}
+                ip -n {name} route replace 198.18.0.0/16 dev wan0 {tcp}
                 ip netns exec {name} sh -c 'echo 4096 2000000 6000000 >/proc/sys/net/ipv4/tcp_rmem'""")

@@ -2,6 +2,7 @@
 
 import asyncio
 import sys
+from functools import partial
 from typing import Any
 
 from aiohttp import web
@@ -21,12 +22,18 @@ async def render(request: Any) -> Any:
     return web.json_response({"token_ids": words[::TOKENS_PER_WORD].tolist()})
 
 
+async def slow_down(pod: Pod, request: Any) -> Any:
+    pod.scheduler.slowdown = int(await request.text())
+    return web.Response()
+
+
 async def serve(region: str, sequences: str, *hosts: str) -> None:
     async with asyncio.TaskGroup() as tasks:
         for host in hosts:
             pod = Pod(Size(CACHE_TOKENS // BLOCK_TOKENS, int(sequences)))
             pod.labels["region"] = region
             pod.application.router.add_post("/v1/chat/completions/render", render)
+            pod.application.router.add_post("/slowdown", partial(slow_down, pod))
             tasks.create_task(pod.serve(host))
 
 

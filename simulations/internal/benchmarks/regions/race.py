@@ -6,12 +6,13 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
-from benchmarks.regions.fleet_lane import FleetLane
+from benchmarks.regions.conditions import Conditions, Link
+from benchmarks.regions.fleet_lane import FleetLane, FullLane
 from benchmarks.regions.lane import Lane
-from benchmarks.regions.loads import LOADS, Demand, fit_context
+from benchmarks.regions.loads import LOADS, Demand, fit_context, unstream
 from benchmarks.regions.network import Network
 from benchmarks.regions.replay import Replay
-from benchmarks.regions.results import FLEET, GEO, PREVIOUS, SERVE, SMG, Run, summarize
+from benchmarks.regions.results import FLEET, FULL, GEO, PREVIOUS, SERVE, SMG, Run, summarize
 from benchmarks.regions.rivals import GeoLane, ServeLane, SMGLane
 from benchmarks.regions.situations import DRAIN, FAULT_END, LOSS, REGIONS, SITUATIONS, TROUBLED_REGION, WARM_UP_END
 from benchmarks.routing.machine import idle_seconds
@@ -24,6 +25,7 @@ from suites.caches import conversations
 LANES: dict[str, Callable[..., Lane]] = {
     FLEET: FleetLane,
     PREVIOUS: FleetLane,
+    FULL: FullLane,
     GEO: GeoLane,
     SMG: SMGLane,
     SERVE: ServeLane,
@@ -41,6 +43,7 @@ class Race:
         self.situation = SITUATIONS[situation]
         self.seed = seed
         self.options = options
+        self.conditions = Conditions.from_options(options)
         self.network = Network()
         routers = [router for router in LANES if router in options.routers]
         self.lanes_by_load = {load: [self.new_lane(router, load) for router in routers] for load in loads}
@@ -64,8 +67,20 @@ class Race:
             for home, pods in zip(REGIONS, self.situation.demand, strict=True):
                 demand = Demand(pods, self.options.seconds, shapes)
                 replay = Replay(self.network.clients[home], lanes)
-                replay.prepare(LOADS[load](Random(f"{self.seed} {home}"), demand), demand.seconds)
+                sessions = LOADS[load](Random(f"{self.seed} {home}"), demand)
+                replay.prepare(unstream(Random(self.seed), sessions, self.conditions.unstreamed), demand.seconds)
                 yield replay
+
+    def limit_links(self, link: Link | None) -> None:
+        if link:
+            for lane in self.lanes:
+                self.network.limit(self.fleet, itertools.chain.from_iterable(lane.machines.values()), link)
+
+    def change_speeds(self) -> None:
+        self.limit_links(self.conditions.later_link)
+        if self.conditions.slowdown:
+            for lane in self.lanes:
+                lane.slow_pods(*self.conditions.slowdown)
 
     def begin_fault(self) -> None:
         for lane in self.lanes:
@@ -88,6 +103,7 @@ class Race:
         began = time.monotonic()
         idle_before = idle_seconds()
         sleep_until(began + WARM_UP_END * self.options.seconds)
+        self.change_speeds()
         self.begin_fault()
         sleep_until(began + FAULT_END * self.options.seconds)
         self.end_fault()
@@ -95,7 +111,8 @@ class Race:
         return 1 - (idle_seconds() - idle_before) / (time.monotonic() - began)
 
     def run(self) -> list[Run]:
-        self.network.start(self.fleet)
+        self.network.start(self.fleet, limited=bool(self.conditions.link or self.conditions.later_link))
+        self.limit_links(self.conditions.link)
         self.start_pods(REGIONS)
         for lane in self.lanes:
             lane.start()
@@ -118,6 +135,7 @@ class Race:
             load=load,
             seed=self.seed,
             routers={lane.router: summarize(lane.name, requests[lane], warm_up) for lane in lanes},
+            conditions=str(self.conditions),
             cpu_busy=cpu_busy,
             late_p99=p99([request["late"] for lane in lanes for request in requests[lane]]),
             missing_tokens=sum(lane.count_missing_tokens() for lane in lanes if isinstance(lane, GeoLane)),

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from benchmarks.parity.vllm_standin import MODEL
 from benchmarks.regions.fleet_lane import FleetLane
 from benchmarks.regions.lane import Lane
-from benchmarks.regions.loads import Session
+from benchmarks.regions.loads import UNSTREAMED, Session
 from benchmarks.regions.network import CLIENT_NETWORKS, Machine
 from benchmarks.regions.situations import TROUBLED_REGION
 from benchmarks.routing.prompts import Call
@@ -17,9 +17,11 @@ from harness.fleet import ROOT, Failure, die_with_parent
 from harness.machines import inside
 
 
-def split_body(call: Call) -> list[str]:
+def split_body(call: Call, kind: str) -> list[str]:
     """Returns a call's JSON in pieces, most of which other calls have too."""
     body = call.body() | {"model": MODEL}
+    if kind == UNSTREAMED:
+        del body["stream"], body["stream_options"]
     first, *others = map(json.dumps, body.pop("messages"))
     opening = json.dumps(body).removesuffix("}") + ', "messages": ['
     return [opening, first, *("," + message for message in others), "]}"]
@@ -28,16 +30,17 @@ def split_body(call: Call) -> list[str]:
 def describe_calls(sessions: Iterable[Session], network: str, *, one_server: bool) -> dict[str, object]:
     parts: dict[str, int] = {}
     calls: list[dict[str, object]] = []
-    for client, turns in sessions:
+    for client, turns, kind in sessions:
         for number, (call, conversation) in enumerate(turns):
             calls.append(
                 {
                     "at": call.at,
                     "after": len(calls) - 1 if number else None,
                     "pause": call.pause,
-                    "parts": [parts.setdefault(part, len(parts)) for part in split_body(call)],
+                    "parts": [parts.setdefault(part, len(parts)) for part in split_body(call, kind)],
                     "source": f"{network}.{0 if one_server else client}.1",
                     "conversation": conversation,
+                    "kind": kind,
                 }
             )
     return {"calls": calls, "parts": list(parts)}

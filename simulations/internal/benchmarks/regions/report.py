@@ -1,6 +1,6 @@
 """Formats the results of a race as Markdown."""
 
-from benchmarks.regions.results import Figures, Run
+from benchmarks.regions.results import Figures, Run, Users
 from benchmarks.routing.report import table
 
 
@@ -19,7 +19,31 @@ def format_cells(router: str, figures: Figures) -> dict[str, str]:
     }
 
 
+def format_class_cells(name: str, router: str, users: Users) -> dict[str, str]:
+    return {
+        "Users": name,
+        "Router": router,
+        "Mean duration, s": f"{users.duration:.2f}",
+        "Duration p95, s": f"{users.duration_p95:.2f}",
+        "TTFT p95, s": f"{users.ttft_p95:.2f}",
+        "Away": f"{users.away:.1%}",
+        "Requests": str(users.requests),
+        "Errors": str(users.errors),
+    }
+
+
+def format_table(rows: list[dict[str, str]]) -> str:
+    return table(list(rows[0]), [list(row.values()) for row in rows])
+
+
 def format_run(run: Run) -> str:
-    rows = [format_cells(router, figures) for router, figures in run.routers.items()]
-    title = f"### {run.situation}, {run.load}, seed {run.seed} (CPUs {run.cpu_busy:.0%} busy)"
-    return f"{title}\n\n{table(list(rows[0]), [list(row.values()) for row in rows])}\n"
+    routers = [format_cells(router, figures) for router, figures in run.routers.items()]
+    classes = [
+        format_class_cells(name, router, users)
+        for router, figures in run.routers.items()
+        for name, users in figures.classes.items()
+    ]
+    classes.sort(key=lambda row: row["Users"])
+    subject = ", ".join(filter(None, (run.situation, run.load, run.conditions)))
+    title = f"### {subject}, seed {run.seed} (CPUs {run.cpu_busy:.0%} busy)"
+    return "\n\n".join([title, *map(format_table, filter(None, (routers, classes)))]) + "\n"

@@ -1,19 +1,33 @@
 """Reduces the requests of a race to figures, and stores them."""
 
 import json
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from statistics import mean, median
-from typing import Self
+from typing import NamedTuple, Self
 
 from benchmarks.routing.results import Request, p99
 from harness.fleet import Failure
 
 FLEET = "fleet"
 PREVIOUS = "previous"
+FULL = "full"
 GEO = "geo"
 SMG = "smg"
 SERVE = "serve"
+
+FAILURE_SECONDS = 30  # what a failed request costs its class, on top of its duration
+
+
+class Users(NamedTuple):
+    """One router's results for a class of users: those of one kind in one region."""
+
+    requests: int
+    errors: int
+    duration: float
+    duration_p95: float
+    ttft_p95: float
+    away: float
 
 
 @dataclass(frozen=True)
@@ -29,6 +43,7 @@ class Figures:
     requests: int
     errors: int
     unfinished: int
+    classes: dict[str, Users] = field(default_factory=dict)
 
 
 def share_moved(requests: list[Request], warm_up: float) -> float:
@@ -49,6 +64,29 @@ def count_errors(requests: list[Request]) -> int:
     return sum(bool(request["error"]) for request in requests)
 
 
+def p95(values: list[float]) -> float:
+    return sorted(values)[len(values) * 95 // 100]
+
+
+def summarize_users(requests: list[Request]) -> Users:
+    durations = [request["duration"] + FAILURE_SECONDS * bool(request["error"]) for request in requests]
+    return Users(
+        requests=len(requests),
+        errors=count_errors(requests),
+        duration=mean(durations),
+        duration_p95=p95(durations),
+        ttft_p95=p95([request["ttft"] for request in requests]),
+        away=mean(request["region"] not in ("", request["home"]) for request in requests),
+    )
+
+
+def summarize_classes(requests: list[Request]) -> dict[str, Users]:
+    classes: dict[str, list[Request]] = {}
+    for request in requests:
+        classes.setdefault(f"{request['kind']} in {request['home']}", []).append(request)
+    return {name: summarize_users(own) for name, own in sorted(classes.items())}
+
+
 def summarize(lane: str, requests: list[Request], warm_up: float) -> Figures:
     measured = [request for request in requests if request["due"] >= warm_up]
     served = [request for request in measured if not request["error"]]
@@ -66,6 +104,7 @@ def summarize(lane: str, requests: list[Request], warm_up: float) -> Figures:
         requests=len(measured),
         errors=count_errors(requests),
         unfinished=len(served) - len(finished),
+        classes=summarize_classes(measured),
     )
 
 
@@ -75,13 +114,14 @@ class Run:
     load: str
     seed: int
     routers: dict[str, Figures]
+    conditions: str = ""
     cpu_busy: float = 0
     late_p99: float = 0  # how late the clients sent their requests
     missing_tokens: int = 0  # requests that vllm-router routed by load alone
 
     @property
     def name(self) -> str:
-        return f"{self.situation}-{self.load}-{self.seed}"
+        return "-".join([self.situation, self.load, str(self.seed), *self.conditions.split()])
 
     def save(self, folder: Path) -> None:
         (folder / f"{self.name}.json").write_text(json.dumps(asdict(self), indent=2))
@@ -89,5 +129,7 @@ class Run:
     @classmethod
     def read(cls, path: Path) -> Self:
         fields = json.loads(path.read_text())
+        for figures in fields["routers"].values():
+            figures["classes"] = {name: Users(*users) for name, users in figures.get("classes", {}).items()}
         fields["routers"] = {name: Figures(**figures) for name, figures in fields["routers"].items()}
         return cls(**fields)

@@ -6,7 +6,7 @@ from typing import Any
 
 from benchmarks.regions import verdict
 from benchmarks.regions.loads import LOADS
-from benchmarks.regions.results import FLEET, GEO, PREVIOUS, SERVE, SMG, Figures, Run, share_moved
+from benchmarks.regions.results import FLEET, FULL, GEO, PREVIOUS, SERVE, SMG, Figures, Run, share_moved, summarize
 from benchmarks.regions.situations import SITUATIONS
 
 USUAL = Figures(duration=10, ttft_p50=1, ttft_p99=5, hit_rate=1, away=0, moved=0, requests=900, errors=0, unfinished=0)
@@ -61,7 +61,20 @@ class VerdictTest(unittest.TestCase):
     def test_overall_bounds(self) -> None:
         self.assertEqual(shortfalls(*make_all_runs(duration=9.6)), "")
         self.assertIn("overall: duration", shortfalls(*make_all_runs(duration=9.8)))
+        self.assertIn("overall: duration against previous", shortfalls(*make_all_runs(duration=10.4)))
         self.assertIn("overall: ttft_p99", shortfalls(*make_all_runs(duration=9.6, ttft_p99=5.1)))
+
+    def test_a_few_users_count_against_full(self) -> None:
+        def figures(slow: int, **change: Any) -> Figures:
+            usual = {"due": 0, "duration": 100, "ttft": 1, "error": "", "unfinished": False, "conversation": ""}
+            usual |= {"prompt_tokens": 1, "cached_tokens": 0, "kind": "chats", "home": "eu", "region": "eu"}
+            others = [usual | {"home": "us"}] * 2000
+            return summarize("", [usual | change] * slow + [usual] * (200 - slow) + others, warm_up=0)
+
+        cases = [(figures(9, duration=120), False), (figures(11, duration=120), True), (figures(11, error="503"), True)]
+        for fleet, fails in cases:
+            run = Run("skew", "chats", 1, {FLEET: fleet, FULL: figures(0)}, conditions="link=5Mbit,1%")
+            self.assertEqual("duration_p95 of chats in eu against full" in shortfalls(run), fails)
 
     def test_missing_runs_are_named(self) -> None:
         runs = make_all_runs()

@@ -6,12 +6,15 @@ from dataclasses import dataclass
 from statistics import fmean, geometric_mean
 
 from benchmarks.regions.loads import LOADS
-from benchmarks.regions.results import FLEET, GEO, PREVIOUS, SERVE, SMG, Run
+from benchmarks.regions.results import FLEET, FULL, GEO, PREVIOUS, SERVE, SMG, Run
 from benchmarks.regions.situations import LOSS, SITUATIONS
 
 SEEDS = 3
 MAX_DURATION_RATIO = 1.10
 MAX_OVERALL_RATIOS = {"duration": 0.97, "ttft_p99": 1.0}  # to SMG
+MAX_PREVIOUS_RATIO = 1.03
+MAX_CLASS_RATIO = 1.15
+MIN_CLASS_REQUESTS = 200
 MAX_EVEN_AWAY = 0.05
 MAX_EVEN_TTFT_RATIO = 1.05
 MAX_MOVED = 0.06
@@ -30,10 +33,11 @@ class Bound:
 
 @dataclass(frozen=True)
 class Case:
-    """The runs of one situation and load."""
+    """The runs of one situation and load, under the same conditions."""
 
     situation: str
     load: str
+    conditions: str
     runs: list[Run]
 
     def shared_with(self, router: str) -> list[Run]:
@@ -58,14 +62,33 @@ def average(runs: list[Run], router: str, figure: str) -> float:
 
 
 def group(runs: list[Run]) -> list[Case]:
-    groups: dict[tuple[str, str], list[Run]] = {}
+    groups: dict[tuple[str, str, str], list[Run]] = {}
     for run in runs:
         if FLEET in run.routers:
-            groups.setdefault((run.situation, run.load), []).append(run)
-    return [Case(situation, load, own) for (situation, load), own in groups.items()]
+            groups.setdefault((run.situation, run.load, run.conditions), []).append(run)
+    return [Case(*key, own) for key, own in groups.items()]
+
+
+def list_class_bounds(case: Case) -> Iterator[Bound]:
+    """Compares each class of users with the slower of full and serve, because helping another region has a cost."""
+    runs = case.shared_with(FULL)
+    yardsticks = [router for router in (FULL, SERVE) if all(router in run.routers for run in runs)]
+    for name in sorted({name for run in runs for name in run.routers[FLEET].classes}):
+        own, *others = (
+            [run.routers[router].classes[name] for run in runs if name in run.routers[router].classes]
+            for router in (FLEET, *yardsticks)
+        )
+        if sum(users.requests for users in own) < MIN_CLASS_REQUESTS:
+            continue
+        for figure in ("duration", "duration_p95"):
+            mine, *theirs = (fmean(getattr(users, figure) for users in seeds) for seeds in (own, *others))
+            yield Bound(f"{figure} of {name} against full", mine / max(theirs), MAX_CLASS_RATIO)
 
 
 def list_bounds(case: Case) -> Iterator[Bound]:
+    yield from list_class_bounds(case)
+    if case.conditions:
+        return
     fault = SITUATIONS[case.situation].fault
     for rival in filter(case.shared_with, (SMG, SERVE)):
         yield Bound(f"duration against {rival}", case.ratio("duration", rival), MAX_DURATION_RATIO)
@@ -86,10 +109,14 @@ def list_bounds(case: Case) -> Iterator[Bound]:
 
 
 def is_complete(cases: list[Case]) -> bool:
-    return sum(bool(case.shared_with(SMG)) for case in cases) == len(SITUATIONS) * len(LOADS)
+    clean = [case for case in cases if case.shared_with(SMG) and not case.conditions]
+    return len(clean) == len(SITUATIONS) * len(LOADS)
 
 
 def list_overall_bounds(cases: list[Case]) -> Iterator[Bound]:
+    cases = [case for case in cases if not case.conditions]
+    if ratios := [case.ratio("duration", PREVIOUS) for case in cases if case.shared_with(PREVIOUS)]:
+        yield Bound("duration against previous", geometric_mean(ratios), MAX_PREVIOUS_RATIO)
     for figure, limit in MAX_OVERALL_RATIOS.items():
         if ratios := [case.ratio(figure, SMG) for case in cases if case.shared_with(SMG)]:
             yield Bound(f"{figure} against smg", geometric_mean(ratios), limit)
@@ -97,7 +124,7 @@ def list_overall_bounds(cases: list[Case]) -> Iterator[Bound]:
 
 def find_shortfalls(runs: list[Run]) -> Iterator[str]:
     cases = group(runs)
-    scopes = {f"{case.situation}, {case.load}": list_bounds(case) for case in cases}
+    scopes = {f"{case.situation}, {case.load} {case.conditions}".strip(): list_bounds(case) for case in cases}
     if is_complete(cases):
         scopes["overall"] = list_overall_bounds(cases)
     for scope, bounds in scopes.items():

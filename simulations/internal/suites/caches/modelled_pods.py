@@ -1,4 +1,4 @@
-"""Serves streamed chats from the model of scheduler.py, with vLLM's metrics. The arguments are the pods' hosts."""
+"""Serves chats from the model of scheduler.py, with vLLM's metrics. The arguments are the pods' hosts."""
 
 import asyncio
 import contextlib
@@ -8,7 +8,7 @@ from typing import Any
 
 from aiohttp import web
 
-from benchmarks.parity.vllm_standin import MODEL, stream
+from benchmarks.parity.vllm_standin import MODEL, complete, stream
 from benchmarks.routing.engine import WORD_BYTES
 from harness.fleet import POD_PORT
 from plaincpu.pace import Pace
@@ -63,6 +63,8 @@ class Pod:
         response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
         self.scheduler.add(request)
         try:
+            if not body.get("stream"):
+                return await complete(request)
             with contextlib.suppress(ConnectionError):
                 await response.prepare(http_request)
                 await stream(response, request, body.get("stream_options") or {})

@@ -84,6 +84,7 @@ class Scheduler:
         self.memory = Memory(size.blocks)
         self.waiting: list[Request] = []
         self.running: list[Request] = []
+        self.slowdown = 1
         self.arrived = asyncio.Event()
         self.totals = dict.fromkeys(("generation_tokens", "prefix_cache_queries", "prefix_cache_hits"), 0)
 
@@ -139,7 +140,7 @@ class Scheduler:
         while await self.arrived.wait():
             clock = time.monotonic()
             while spans := self.schedule():
-                clock += pace.seconds(spans.values())
+                clock += self.slowdown * pace.seconds(spans.values())
                 await asyncio.sleep(clock - time.monotonic())
                 for request, span in spans.items():
                     self.advance(request, span)
