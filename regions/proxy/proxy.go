@@ -18,7 +18,7 @@
 //   - to_pod.go: a pod, or another router's frontend.
 //   - to_peer.go, to_region.go, to_provider.go: a region to which the request spills over, a region as rhumb connect sees it,
 //     and a hosted provider. They share to_remote.go.
-//   - remotewait.go: the protocol by which a forwarded request waits in another region.
+//   - remotewait.go, receipt.go: the protocols by which a forwarded request waits in another region, and its upload is timed.
 //   - lostorigin.go: freeing the slots of a lost region's spilled requests.
 //   - serveas.go, rank.go: renaming the model, and naming a data-parallel server's rank.
 //   - grpc_load.go, grpc_prompts.go: counting a gRPC stream's requests, and recording their prompts.
@@ -223,6 +223,7 @@ func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req regions.Reques
 		x.fail(err)
 		return
 	}
+	x.sendReceipt()
 	x.begun = p.opts.Now()
 	if fleet != nil || !req.Aside && x.countArrival(req.Model) {
 		// Count the request in the model's retry budget now, since it may queue for a long time

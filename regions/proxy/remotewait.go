@@ -120,10 +120,9 @@ func (x *exchange) allowQueueing() {
 	}
 }
 
-// reportWaitState tells the request's region whether a pod has it, so that a client that leaves is billed only for work. It needs
-// a connection that is known to be direct, because some load balancers take a 103 for the final response.
+// reportWaitState tells the request's region whether a pod has it, so that a client that leaves is billed only for work.
 func (x *exchange) reportWaitState(state string) {
-	if x.forwardedWait.granted && x.in.TLS != nil && len(x.in.TLS.PeerCertificates) > 0 && !x.duplex() {
+	if x.forwardedWait.granted && x.mayInformOrigin() {
 		x.relay1xx(http.StatusEarlyHints, http.Header{queueingHeader: {state}})
 	}
 }

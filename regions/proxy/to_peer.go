@@ -47,6 +47,7 @@ func (a *peerAttempt) prepare(out *http.Request) {
 	if choice != "" { // the peer can then generate a cut call again by itself
 		out.Header.Set(toolCallsHeader, choice)
 	}
+	askForReceipt(out.Header)
 	a.requestQueueing(out.Header)
 	x.shareCopy(out.Header)
 	a.askPeerForUsage(out.Header)

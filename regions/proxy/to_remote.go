@@ -46,12 +46,11 @@ func (a *remoteAttempt) askGatewayForUsage() {
 // sendToGateway sends the request to another region, over HTTP/2 if possible.
 func (a *remoteAttempt) sendToGateway(target link.Target, out *http.Request, trace http1.Trace) (*http.Response, error) {
 	links := a.x.proxy.links
-	target.Region = true
 	a.allowResend(out)
-	res, err := a.roundTrip(links.To(target), out, trace)
+	res, err := a.roundTrip(links.ToRegion(target), out, trace)
 	if errors.Is(err, link.ErrNotHTTP2) && !target.GRPC {
 		out.Body = a.openBody() // nothing was written, so the body can be reopened
-		res, err = a.roundTrip(links.To(target), out, trace)
+		res, err = a.roundTrip(links.ToRegion(target), out, trace)
 	}
 	if err == nil {
 		a.readHead(res.Header)
@@ -78,9 +77,11 @@ type remoteTrace struct{ attemptTrace }
 
 func (a *remoteAttempt) trace() remoteTrace { return remoteTrace{attemptTrace{&a.attempt}} }
 
-// Got1xx notes a region's report on the request's wait or its demand for a copy, and relays any other informational response.
+// Got1xx notes a region's receipt, its report on the request's wait or its demand for a copy, and relays any other informational response.
 func (t remoteTrace) Got1xx(status int, h http.Header) {
 	switch {
+	case h[receiptHeader] != nil:
+		t.a.place.Region.Uploaded(t.a.x.proxy.opts.Now())
 	case h[queueingHeader] != nil:
 		t.a.recordWaitState(h.Get(queueingHeader))
 	case h[copyHeader] != nil:

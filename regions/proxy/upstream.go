@@ -109,7 +109,7 @@ func (t attemptTrace) GotFirstByte() {
 
 // Got1xx relays an informational response, except for those that only gateways may send.
 func (t attemptTrace) Got1xx(status int, h http.Header) {
-	if h[copyHeader] == nil && h[queueingHeader] == nil {
+	if h[copyHeader] == nil && h[queueingHeader] == nil && h[receiptHeader] == nil {
 		t.a.x.relay1xx(status, h)
 	}
 }

@@ -273,10 +273,11 @@ func ForModel(ctx context.Context, m regions.ModelName) {
 	}
 }
 
-// ForPeer records that a connection belongs to an authenticated peer region.
+// ForPeer records that a connection belongs to an authenticated peer region, and tunes it for the distance.
 func ForPeer(ctx context.Context) {
 	if c := connFrom(ctx); c != nil && !c.isPeer() {
 		c.guard.setUse(c, &use{peer: true})
+		sock.TuneForDistance(c.Conn)
 	}
 }
 

@@ -61,10 +61,10 @@ type Options struct {
 // DialFunc opens a connection.
 type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Links holds the transports to pods and peer regions. Large bodies go to
-// regions over HTTP/1.1, so that a blocked upload does not delay other
-// requests. A burst of requests that finds no open HTTP/2 connection opens
-// several.
+// Links holds the transports to pods and peer regions. Requests to a region
+// share an HTTP/2 connection, as outbox.go describes, unless their body is too
+// large for memory. A burst of requests that finds no open HTTP/2 connection
+// opens several.
 //
 // gRPC connections to pods send no pings, because Triton closes a connection
 // after more than two pings in five minutes without data. TCP keep-alive
@@ -87,6 +87,7 @@ func New(o Options) *Links {
 	if o.DialPod == nil {
 		o.DialPod = o.Dial
 	}
+	o.Dial = forDistance(o.Dial)
 	l := &Links{pods: &http1.Transport{
 		Dial: countingDialer(o, o.DialPod), IdleConns: idleConns, IdleTimeout: idleFor, MaxHead: maxResponseHeaders,
 	}}
@@ -111,7 +112,7 @@ func New(o Options) *Links {
 	for _, t := range []*http.Transport{l.secure, l.grpcTLS, l.plain} {
 		t.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingWait}
 		t.IdleConnTimeout = idlePeer
-		t.DialContext = recordingSilence(t.DialContext)
+		t.DialContext = recordingSilence(withOutbox(t.DialContext))
 	}
 	for _, t := range []*http.Transport{l.grpc, l.grpcFresh, l.grpcTLS, l.plain} {
 		t.MaxResponseHeaderBytes = maxCallHeaders
@@ -137,6 +138,12 @@ func (l *Links) Pods() *http1.Transport { return l.pods }
 
 // Calls returns the transport for unary gRPC calls to pods, if their body is in memory.
 func (l *Links) Calls() *grpcunary.Transport { return l.calls }
+
+// ToRegion is like [Links.To] for a region's gateway. Its uploads do not hold up other requests.
+func (l *Links) ToRegion(t Target) http.RoundTripper {
+	t.Region = true
+	return pacing{l.To(t)}
+}
 
 // To returns the transport for a target. For HTTP/1.1 to a pod, prefer [Links.Pods], which is faster and
 // uses Options.DialPod.
@@ -204,6 +211,15 @@ func countingDialer(o Options, dial DialFunc) DialFunc {
 			return nil, err
 		}
 		return &Conn{Conn: sock.Wrap(c)}, nil
+	}
+}
+
+// forDistance wraps dial for connections to other regions.
+func forDistance(dial DialFunc) DialFunc {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		c, err := dial(ctx, network, addr)
+		sock.TuneForDistance(c)
+		return c, err
 	}
 }
 
