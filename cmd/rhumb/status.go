@@ -127,7 +127,7 @@ func formatLeftOut(pods []backends.LeftOut) string {
 // detailedKinds are the findings whose cause and remedy the table of regions does not show.
 var detailedKinds = []string{
 	"overloaded", "fleet-overloaded", "cache-overflow", "pod-errors",
-	diagnostics.Config, diagnostics.Discovery, diagnostics.Output, diagnostics.Billing, diagnostics.Other,
+	diagnostics.Config, diagnostics.Discovery, diagnostics.Link, diagnostics.Output, diagnostics.Billing, diagnostics.Other,
 }
 
 // formatFindings returns the critical findings and warnings, followed by the other warnings that are not among them.

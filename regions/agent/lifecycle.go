@@ -45,6 +45,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 		g.Go(func() error { return a.followChanges(parts) })
 		g.Go(func() error { return a.serveClientStats(parts) })
 		g.Go(func() error { return a.sightPeers(parts) })
+		g.Go(func() error { return a.watchLinks(parts) })
 	}
 	g.Go(func() error { return a.runner.Run(parts) })
 	g.Go(func() error { return a.checkSuspicions(parts) })

@@ -179,6 +179,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 		})
 		to.Spill = spillover{a.spill, a}
 		to.Vouch = a.issueVoucher
+		to.BlockedHolders = a.spill.BlockedHolders
 		to.SpillTLS = a.spillTLS()
 		a.peerLinks = link.New(link.Options{Dial: to.Dial, Timeout: to.Limits.Dial, TLS: to.SpillTLS, Now: o.Now})
 	}

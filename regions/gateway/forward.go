@@ -329,7 +329,7 @@ func isStateless(state regions.State) bool {
 
 // unavailable reports whether the reason for a refusal is that no pod could take the request.
 func unavailable(reason string) bool {
-	return reason == "no-pod" || reason == "unknown-model" || reason == "connect-timeout" || strings.HasPrefix(reason, "queue-")
+	return reason == "no-pod" || reason == "no-link" || reason == "unknown-model" || reason == "connect-timeout" || strings.HasPrefix(reason, "queue-")
 }
 
 // forwardRewritten forwards a copy of the request that names the serving model and the engine's response ID. It

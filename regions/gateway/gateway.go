@@ -21,6 +21,7 @@
 //   - ollama.go, ollama_lists.go: Ollama's own API.
 //   - grpc_prompt.go: placing a gRPC request by its prompt. Package lanes splits a gRPC stream by model.
 //   - uses.go: counting the adapters, versions, context sizes and geographies that requests need.
+//   - probe.go: the probes with which other regions test their links.
 //   - subjects.go: the models and keys whose metric series still exist.
 //
 // Package fields decides which fields and headers of a request are read, refused or dropped.
@@ -402,6 +403,9 @@ func (g *Gateway) handle(policy *accessPolicy, inbound *requestState, r *http.Re
 	}
 	if path == statusPath && g.status(inbound, r) {
 		return nil
+	}
+	if path == proxy.ProbePath && r.Method == http.MethodPost {
+		return g.serveProbe(inbound, r)
 	}
 	if path == termsPath && r.Method == http.MethodGet {
 		return g.serveTerms(policy, inbound, r)

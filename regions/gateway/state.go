@@ -186,7 +186,7 @@ func (g *Gateway) mayHoldResponse(inbound *requestState, model regions.ModelName
 
 // discardNotFound discards the response of a model that does not have a stored response.
 func discardNotFound(status int, reason string) fate {
-	if status == http.StatusNotFound || reason == "no-pod" || reason == "no-port" {
+	if status == http.StatusNotFound || reason == "no-pod" || reason == "no-link" || reason == "no-port" {
 		return discard
 	}
 	return deliver

@@ -47,7 +47,7 @@ func gatewayCause(h http.Header) retry.Cause {
 	switch reason := h.Get(ReasonHeader); {
 	case h.Get(killsHeader) == "0": // healthy pods have dropped a request that spilled over
 		return retry.Aborted
-	case reason == "no-pod", reason == "connect-timeout":
+	case reason == "no-pod", reason == "no-link", reason == "connect-timeout":
 		return retry.Unserved
 	case reason == "pod-lost" && parseKills(h.Get(killsHeader)) > 0: // without that count, two pods may have died
 		return retry.Unserved

@@ -65,7 +65,7 @@ func (x *exchange) leaveQueue(arrived time.Time, err error) (place.Place, error)
 		return place.Place{}, refusedError(pool.Full, x.req.Model)
 	case isRefusal:
 		x.forwardedWait.over = x.forwardedWait.granted
-		return place.Place{}, queueError(refused, x.search.Podless(), x.req.Model)
+		return place.Place{}, x.blameLinks(queueError(refused, x.search.Podless(), x.req.Model))
 	default:
 		return place.Place{}, x.cause()
 	}
@@ -91,6 +91,9 @@ func (x *exchange) try(now time.Time, line admit.Line) admit.Verdict {
 	verdict := x.search.Try(now, line)
 	if x.search.Known() {
 		x.markKnown()
+	}
+	if verdict == admit.Pass && x.lacksLink(now) {
+		return admit.Done
 	}
 	return verdict
 }
@@ -133,7 +136,7 @@ func (x *exchange) found() (place.Place, error) {
 	case refusal == pool.UnknownModel && x.proxy.opts.Loading(): // SDKs do not retry a 404
 		return to, refusedError(pool.NoPod, x.req.Model)
 	case to.None():
-		return to, refusedError(refusal, x.req.Model)
+		return to, x.blameLinks(refusedError(refusal, x.req.Model))
 	}
 	x.countSpill(to)
 	return to, nil

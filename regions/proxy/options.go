@@ -31,6 +31,9 @@ type Options struct {
 	// Vouch returns the signed token with which a spillover request authenticates itself to the
 	// region that it is sent to. The default returns the region's name, which no gateway accepts.
 	Vouch func(to regions.ID, req regions.Request) string
+	// BlockedHolders returns the other regions that could serve a request, if the links to all of them are blocked, and
+	// whether this region could serve it if it had a pod. It may be nil.
+	BlockedHolders func(time.Time, regions.Request) (blocked []regions.ID, isHeldHere bool)
 	// Admit configures the queue.
 	Admit admit.Options
 	// Observe receives passive health observations. It runs on the request path and must not

@@ -19,6 +19,7 @@
 //   - to_peer.go, to_region.go, to_provider.go: a region to which the request spills over, a region as rhumb connect sees it,
 //     and a hosted provider. They share to_remote.go.
 //   - remotewait.go, receipt.go: the protocols by which a forwarded request waits in another region, and its upload is timed.
+//   - probe.go, nolink.go: testing the link to a region, and refusing a request for lack of one.
 //   - lostorigin.go: freeing the slots of a lost region's spilled requests.
 //   - serveas.go, rank.go: renaming the model, and naming a data-parallel server's rank.
 //   - grpc_load.go, grpc_prompts.go: counting a gRPC stream's requests, and recording their prompts.

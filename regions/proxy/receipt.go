@@ -17,8 +17,9 @@ func (x *exchange) sendReceipt() {
 	}
 }
 
-// mayInformOrigin reports whether the region that sent the request may get a 103 response. That needs a connection which is
-// known to be direct, because some load balancers take a 103 for the final response.
-func (x *exchange) mayInformOrigin() bool {
-	return x.in.TLS != nil && len(x.in.TLS.PeerCertificates) > 0 && !x.duplex()
-}
+// mayInformOrigin reports whether the region that sent the request may get a 103 response. Some load balancers would take it
+// for the final one.
+func (x *exchange) mayInformOrigin() bool { return isDirect(x.in) && !x.duplex() }
+
+// isDirect reports whether a request from another region is known to have passed no proxy.
+func isDirect(r *http.Request) bool { return r.TLS != nil && len(r.TLS.PeerCertificates) > 0 }

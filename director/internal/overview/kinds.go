@@ -40,7 +40,8 @@ const (
 	ZoneMistake
 	LookupFailing
 	CertificateDue
-	outputFailing // the first kind that members report about themselves
+	linkFailing // the first kind that members report about themselves
+	outputFailing
 	discoveryFailing
 	configRejected
 	billingProblem
@@ -93,6 +94,7 @@ var kinds = [...]struct {
 	ZoneMistake:      {"zone", otherFindings, true},
 	LookupFailing:    {"lookup", otherFindings, true},
 	CertificateDue:   {"certificate", "rhumbcertificateexpiring", true},
+	linkFailing:      {diagnostics.Link, otherFindings, true},
 	outputFailing:    {diagnostics.Output, "rhumboutputfailing", true},
 	discoveryFailing: {diagnostics.Discovery, "rhumbdiscoveryfailing", true},
 	configRejected:   {diagnostics.Config, "rhumbreloadrefused", true},

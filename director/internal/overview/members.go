@@ -40,7 +40,7 @@ func Members(all []diagnostics.Member) (out []adminapi.Finding) {
 func Reported(r diagnostics.Report) (out []adminapi.Finding) {
 	for _, p := range r.Problems {
 		kind := kindByName[p.Kind]
-		if kind < outputFailing || kind > memberProblem {
+		if kind < linkFailing || kind > memberProblem {
 			kind = memberProblem
 		}
 		out = append(out, kind.Finding(adminapi.Warning, p.Title, strings.TrimSpace(p.Cause+"\n"+p.Remedy)))

@@ -72,7 +72,7 @@ func Blame(r *usage.Request) Party {
 		return Client
 	case r.Status == http.StatusNotImplemented:
 		return Either
-	case r.Reason == "pod-error", r.Reason == "deadline", r.GRPCStatus != "" && r.Outcome == usage.Refused && r.Reason != "no-pod":
+	case r.Reason == "pod-error", r.Reason == "deadline", r.GRPCStatus != "" && r.Outcome == usage.Refused && r.Reason != "no-pod" && r.Reason != "no-link":
 		return Either
 	default:
 		return Fleet

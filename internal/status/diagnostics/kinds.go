@@ -12,6 +12,7 @@ import (
 const (
 	Config    = "config"
 	Discovery = "discovery"
+	Link      = "link"
 	Output    = "output"
 	Other     = "member"
 )

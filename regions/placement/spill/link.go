@@ -16,13 +16,15 @@ const (
 	// lostPause is how long a region is skipped after a connection failure. In that time the directors notice a lost region too.
 	lostPause = 3 * time.Second
 
-	// A link is blocked once blockedAfter probes in a row have failed. That lapses after blockedFor without another failure, since
-	// only the links to targets are probed.
-	blockedAfter = 2
+	// A link is blocked if it has failed for blockedAfter, and directors still name its region as a target. They drop a region that
+	// is down much sooner. That lapses after blockedFor without another failure, since only the links to targets are probed.
+	blockedAfter = 8 * time.Second
 	blockedFor   = 30 * time.Second
 
-	// An unused link is checked every checkEvery, and one that has failed every recheckEvery.
-	checkEvery   = 30 * time.Second
+	// An unused link is checked every checkEvery, and one that has failed every recheckEvery. A check opens a connection, so a
+	// gateway with many links averages no more than one in checkSpacing.
+	checkEvery   = 20 * time.Second
+	checkSpacing = 10 * time.Second
 	recheckEvery = time.Second
 
 	// ProbeBytes is the size of a probe that times a link. It is that of a coding agent's usual request.
@@ -43,7 +45,8 @@ type link struct {
 	rtt time.Duration
 
 	worked, failed time.Time // the latest success and failure
-	failedProbes   int       // in a row
+	failingSince   time.Time // zero unless a probe has failed since the latest success
+	blockedUntil   time.Time
 	probed         time.Time // when the latest probe began
 	isProbing      bool
 	isWanted       bool // a request with a large body has considered the link since it was timed
@@ -59,9 +62,7 @@ func (s *Spiller) linkLocked(to regions.ID) *link {
 // works reports whether the link has carried a request or a probe since it last failed.
 func (l *link) works() bool { return l.failed.IsZero() || l.worked.After(l.failed) }
 
-func (l *link) isBlocked(now time.Time) bool {
-	return l.failedProbes >= blockedAfter && now.Sub(l.failed) < blockedFor
-}
+func (l *link) isBlocked(now time.Time) bool { return now.Before(l.blockedUntil) }
 
 func (l *link) isSlow() bool { return l.usual(ProbeBytes) > max(slowUpload, slowStartTrips*l.rtt) }
 
@@ -69,7 +70,21 @@ func (l *link) isSlow() bool { return l.usual(ProbeBytes) > max(slowUpload, slow
 func (l *link) succeed(sent time.Time) {
 	if sent.After(l.failed) && sent.After(l.worked) {
 		l.worked = sent
-		l.failedProbes = 0
+		l.failingSince, l.blockedUntil = time.Time{}, time.Time{}
+	}
+}
+
+// failProbe records the failure of the latest probe. directed is when a director was last heard.
+func (l *link) failProbe(now, directed time.Time) {
+	switch {
+	case l.works(), now.Sub(l.failed) >= blockedFor:
+		l.failingSince = now
+	case l.failingSince.IsZero(): // a request has failed first
+		l.failingSince = l.failed
+	}
+	l.failed = now
+	if min(l.probed.Sub(l.failingSince), directed.Sub(l.failingSince)) >= blockedAfter {
+		l.blockedUntil = now.Add(blockedFor)
 	}
 }
 
@@ -93,6 +108,8 @@ type Probe struct {
 	Bytes int
 	// Sent is when the body began to be sent. Advance it by the time that a new connection took.
 	Sent time.Time
+	// LacksReceipts is to be set if the region will not confirm the bodies of requests, as behind a load balancer.
+	LacksReceipts bool
 }
 
 // DueProbes returns the probes to send now. Call it every second or so, and pass each result to [Spiller.Probed].
@@ -105,7 +122,7 @@ func (s *Spiller) DueProbes(now time.Time) (due []Probe) {
 			t := &row.Targets[i]
 			l := s.linkLocked(t.Region)
 			l.rtt = s.rttOf(t)
-			if bytes, isDue := l.nextProbe(now); isDue {
+			if bytes, isDue := l.nextProbe(now, len(s.links)); isDue {
 				l.probed, l.isProbing = now, true
 				due = append(due, Probe{Region: t.Region, Endpoint: t.Endpoint, Bytes: bytes, Sent: now})
 			}
@@ -114,8 +131,8 @@ func (s *Spiller) DueProbes(now time.Time) (due []Probe) {
 	return due
 }
 
-// nextProbe returns the size of the link's next probe, and whether that is due.
-func (l *link) nextProbe(now time.Time) (bytes int, isDue bool) {
+// nextProbe returns the size of the link's next probe, and whether that is due. links is how many the gateway has.
+func (l *link) nextProbe(now time.Time, links int) (bytes int, isDue bool) {
 	took, sinceTimed := l.usual(ProbeBytes), now.Sub(l.timed)
 	switch {
 	case l.isProbing, now.Sub(l.probed) < recheckEvery:
@@ -127,7 +144,7 @@ func (l *link) nextProbe(now time.Time) (bytes int, isDue bool) {
 	case l.isWanted && sinceTimed > retimeFactor*max(took, slowUpload) && took > slowUpload/2, sinceTimed > retimeUnused && l.isSlow():
 		return ProbeBytes, len(l.pending) == 0
 	default:
-		return 0, now.Sub(l.worked) >= checkEvery
+		return 0, now.Sub(l.worked) >= max(checkEvery, time.Duration(links)*checkSpacing)
 	}
 }
 
@@ -138,8 +155,7 @@ func (s *Spiller) Probed(now time.Time, p Probe, ok bool) {
 	l := s.linkLocked(p.Region)
 	l.isProbing = false
 	if !ok {
-		l.failed = now
-		l.failedProbes++
+		l.failProbe(now, s.heard)
 		return
 	}
 	l.succeed(now)
@@ -147,6 +163,7 @@ func (s *Spiller) Probed(now time.Time, p Probe, ok bool) {
 		l.isWanted = false
 		l.finish(now, upload{bytes: p.Bytes, sent: p.Sent, deliveredBefore: l.delivered}, l.rtt)
 	}
+	l.confirms = !p.LacksReceipts
 }
 
 // Trouble describes a link that is blocked or slow.
@@ -171,4 +188,20 @@ func (s *Spiller) Links(now time.Time) (troubles []Trouble) {
 	}
 	slices.SortFunc(troubles, func(a, b Trouble) int { return cmp.Compare(a.Region, b.Region) })
 	return troubles
+}
+
+// BlockedHolders returns the regions that could serve a request, if the links to all of them are blocked. Otherwise it returns
+// nil. isHeldHere reports whether this region could serve the request too, once it has a pod.
+func (s *Spiller) BlockedHolders(now time.Time, req regions.Request) (blocked []regions.ID, isHeldHere bool) {
+	req.Not = nil // it holds the regions that the request has failed to reach
+	scope := s.scopeOf(&req)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for peer := range s.holdersOf(now, scope) {
+		if !s.linkLocked(peer.ID).isBlocked(now) {
+			return nil, false
+		}
+		blocked = append(blocked, peer.ID)
+	}
+	return blocked, scope.holders.IsAble(s.opts.Region)
 }

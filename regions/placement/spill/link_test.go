@@ -152,3 +152,38 @@ func TestOnlyACheapUploadIsPortable(t *testing.T) {
 		}
 	}
 }
+
+func TestAShortFailureBlocksNoLink(t *testing.T) {
+	l := newLinkToEU(10e6)
+	for range 3 {
+		lease, _ := l.Spill(l.now, withBody(0), false)
+		lease.Done(l.now, regions.Outcome{End: regions.EndPodLost})
+		l.bytesPerSecond = 0
+		if l.run(blockedAfter-time.Second, 0); l.Links(l.now) != nil {
+			t.Errorf("reported %+v", l.Links(l.now))
+		}
+		l.bytesPerSecond = 10e6
+		l.run(5*time.Second, 0)
+	}
+}
+
+func TestChecksDoNotGrowWithTheNumberOfLinks(t *testing.T) {
+	for _, links := range []int{4, 19} {
+		s, row, checks := usAgent("us/a", known(nil)), rowFrom("us", "llama"), map[regions.ID]int{}
+		for i := range links {
+			row.Targets = append(row.Targets, room(regions.ID(rune('a'+i)), 8))
+		}
+		for now := epoch; now.Before(epoch.Add(time.Hour)); now = now.Add(time.Second) {
+			s.Heard(now, row)
+			for _, p := range s.DueProbes(now) {
+				checks[p.Region]++
+				s.Probed(now, p, true)
+			}
+		}
+		for _, to := range row.Targets {
+			if got, want := checks[to.Region], int(time.Hour/checkSpacing)/links; got < want || got > want+1 {
+				t.Errorf("with %d links, %s was probed %d times in an hour, want %d", links, to.Region, got, want)
+			}
+		}
+	}
+}
