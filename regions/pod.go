@@ -101,7 +101,7 @@ const (
 	PodGone     PodState = iota // down, or never seen ready
 	PodWarming                  // ready, but still in slow start
 	PodReady                    // serving
-	PodEjected                  // temporarily removed for errors or latency
+	PodEjected                  // temporarily removed for errors
 	PodDraining                 // finishing in-flight requests
 )
 

@@ -2,11 +2,15 @@ package agent
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
@@ -41,6 +45,7 @@ func standingOf(p *pool.PodInfo) standing {
 // update follows the changes to all pods.
 func (v *verdicts) update(now time.Time) {
 	pods := v.pool.Pods()
+	v.reportSlowPods(pods)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	known := 0
@@ -62,6 +67,20 @@ func (v *verdicts) update(now time.Time) {
 		current[regions.Seat{Pod: pods[i].ID, Model: pods[i].Model}] = true
 	}
 	maps.DeleteFunc(v.last, func(at regions.Seat, _ standing) bool { return !current[at] })
+}
+
+// reportSlowPods names the slow pods among the agent's problems, which rhumb status shows.
+func (v *verdicts) reportSlowPods(pods []pool.PodInfo) {
+	var slow []error
+	for i := range pods {
+		if why, isSlow := strings.CutPrefix(pods[i].Why, pool.SlowPrefix); isSlow {
+			slow = append(slow, fmt.Errorf("%s for %s: %s", pods[i].ID, pods[i].Model, why))
+		}
+	}
+	diagnostics.Set(v.log, "slow pods", diagnostics.Problem{
+		Kind: diagnostics.Other, Title: "A pod is slow",
+		Remedy: "It gets only the requests that it would finish sooner. Check that it uses its GPU, and does not share it.",
+	}, errors.Join(slow...))
 }
 
 // follow follows a change to one pod at once.

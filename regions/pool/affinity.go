@@ -121,21 +121,6 @@ func (choice *podChoice) discountCrowdedCaches(now time.Time, req *regions.Reque
 	}
 }
 
-// exclusiveBytes returns how many more bytes of the prompt the candidate at index chosen has cached than the candidate with
-// the fewest. If there is no other candidate, all its cached bytes count. A miss of those bytes must not make the chosen pod
-// look slow.
-func (choice *podChoice) exclusiveBytes(chosen int) int {
-	cached := choice.candidates[chosen].Cached
-	if cached == 0 || len(choice.candidates) == 1 {
-		return cached
-	}
-	common := cached
-	for i := range choice.candidates {
-		common = min(common, choice.candidates[i].Cached)
-	}
-	return cached - common
-}
-
 // CachedPrefix returns how much of req's prompt the model's pods in rotation are expected to have cached, for comparing this
 // region with others. The result is zero if the caches of all the pods are off. Other regions probably run the same engine,
 // so their caches then attract no requests either.

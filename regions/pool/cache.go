@@ -56,13 +56,12 @@ type modelCaches struct {
 
 // prompt is the part of a lease that relates the request's prompt to the pod's cache.
 type prompt struct {
-	size      requestSize
-	unseen    int                 // bytes that the pod probably has not cached, with any selector; 0 if unsure
-	exclusive int                 // bytes that this pod has cached, but some other candidate has not
-	forecast  *prefix.Forecast    // the expected cache hit; nil unless the request has prompt hashes
-	turn      *conversations.Turn // nil unless the model's ledger counts the request
-	quote     cachedtokens.Quote
-	entry     cachedtokens.Ticket
+	size     requestSize
+	unseen   int                 // bytes that the pod probably has not cached, with any selector; 0 if unsure
+	forecast *prefix.Forecast    // the expected cache hit; nil unless the request has prompt hashes
+	turn     *conversations.Turn // nil unless the model's ledger counts the request
+	quote    cachedtokens.Quote
+	entry    cachedtokens.Ticket
 }
 
 func (b *backend) mayCache() bool { return !b.cache.isOff }
@@ -167,16 +166,6 @@ func (l *Lease) mayMiss() bool {
 	}
 	fresh := l.prompt.forecast.PromptBytes - l.prompt.forecast.Whole.Bytes
 	return l.stream.uncached > 2*max(1, fresh)
-}
-
-// paceDespiteMiss returns a stream's pace, less the slowness that a cache miss could explain if the pod has evicted the
-// stream's text. Misses must not make a pod look slow: ejecting it would move all its conversations, and overflow the next
-// pod's cache.
-func (l *Lease) paceDespiteMiss(pace regions.Permille) regions.Permille {
-	if pace <= regions.Whole || l.prompt.exclusive == 0 {
-		return pace
-	}
-	return max(regions.Whole, regions.Permille(int64(pace)*int64(l.stream.uncached)/int64(l.stream.uncached+l.prompt.exclusive)))
 }
 
 // mayHaveOvertaken reports whether the pod may have read this request's prompt before that of the earlier request which was

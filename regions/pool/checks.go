@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -100,7 +101,8 @@ func (b *backend) admit(now time.Time, recovered bool, o *Options) {
 	b.stepOutlier(now, verdict.EventUp, o)
 	if !wasWarming && b.ejection.state.Pod() == regions.PodWarming {
 		// A recovered pod is a new process, so earlier failures do not count against it.
-		b.ejection.forgetLatencies()
+		b.ejection.record.Forget()
+		b.pace = pace{}
 		b.cache.forget()
 		b.forgetLimits()
 		b.updateSlots(now, o)
@@ -150,7 +152,11 @@ func (b *backend) fenced() bool { return b.stall.stalled && b.healthState(false)
 
 // verdict returns whether the pod is serving, full, paused, failing or dead, and why. It takes the pod's load into account.
 func (b *backend) verdict(now time.Time) verdict.Verdict {
-	return b.healthState(b.load(now) >= b.admits(b.open()) || b.refusals.isPaused(now))
+	v := b.healthState(b.load(now) >= b.admits(b.open()) || b.refusals.isPaused(now))
+	if v.Why == "" && b.pace.isPassedOver {
+		v.Why = fmt.Sprintf("%sit takes about %.0f times as long as the fast pods for like requests", SlowPrefix, b.pace.factor())
+	}
+	return v
 }
 
 // Verdict returns the current condition of the lease's pod: serving, full, paused, failing or dead, whether the pod is in
@@ -257,10 +263,14 @@ func (choice *podChoice) dropStandbys(now time.Time) {
 }
 
 // offered returns the slots of a pod in rotation on which directors may plan. A pod that stands by offers only those in use.
+// A pod that is passed over offers those in use, or as many as a fast pod would need for the same work.
 func (b *backend) offered(now time.Time) int {
 	open, shared := b.open(), b.sharedLoad(now)
 	if b.standsBy() {
 		return max(0, min(open, b.load(now))-shared)
+	}
+	if b.pace.isPassedOver {
+		open = min(open, max(1, b.load(now), int(float64(open)/b.pace.factor())))
 	}
 	return max(min(1, open), open-shared)
 }

@@ -17,6 +17,7 @@ type podChoice struct {
 	candidates []balance.Candidate // the selector's view of each backend
 	backends   []*backend          // parallel to candidates
 	full       []*backend          // pods without a free slot
+	slow       []*backend          // pods with a free slot that are passed over as slow
 	awaited    []*backend          // candidates for which the request would have to wait in the gateway
 }
 
@@ -55,7 +56,7 @@ func (choice *podChoice) prefer(suits func(*backend) bool) {
 func (b *backend) candidate(now time.Time, open int) (c balance.Candidate, room bool) {
 	c = balance.Candidate{
 		Pod: b.pod.id, LastClaim: b.pod.lastClaim, Draw: b.pod.draw,
-		ModelInFlight: b.expectedLoad(now), ModelSlots: b.weight(open), Pace: b.ejection.pace, Record: &b.ejection.record,
+		ModelInFlight: b.expectedLoad(now), ModelSlots: b.weight(open), Pace: b.pace.slowdown, Record: &b.ejection.record,
 	}
 	c.InFlight = c.ModelInFlight
 	c.Slots = c.ModelSlots
@@ -75,7 +76,7 @@ func (b *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 		}
 	}
 	c.Slots += others
-	if isIdleBatcher := b.facts.Batch > 0 && c.InFlight == 0; isIdleBatcher && open == b.size.Slots && b.ejection.pace <= regions.Whole {
+	if isIdleBatcher := b.facts.Batch > 0 && c.InFlight == 0; isIdleBatcher && open == b.size.Slots && b.pace.slowdown <= regions.Whole {
 		c.ModelSlots *= idleBatcherWeight
 	}
 	isBelowLimit := c.ModelInFlight < admits

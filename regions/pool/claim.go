@@ -85,7 +85,7 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 	choice.preferLargeContexts(m, req)
 	choice.preferRoomyCaches(m, req)
 	longest := p.describeSharingLocked(now, choice, req)
-	i := choice.trialPod(req)
+	i := choice.trialPod(now, req)
 	if i < 0 {
 		i = m.selector.Select(now, *req, choice.candidates)
 	}
@@ -102,7 +102,6 @@ func (p *Pool) claim(now time.Time, req *regions.Request) (*Lease, Refusal) {
 		l.backend.peers.recordTakeover(l, l.backend.load(now))
 	}
 	l.slot.reuses = reuses
-	l.prompt.exclusive = choice.exclusiveBytes(i)
 	return l, Claimed
 }
 
@@ -163,11 +162,12 @@ func (p *Pool) findCandidatesLocked(now time.Time, choice *podChoice, m *model, 
 // examineLocked fills choice with the backends in among that may get req, and with those that are full. refusal applies if
 // there is no candidate. Pods that have a free slot and are free of suspicion are preferred: if there are any, they are the
 // only candidates, and the result trusted is true. Otherwise the candidates are the pods that are suspect, or that have all
-// their slots in use but are not known to be full.
+// their slots in use but are not known to be full. A pod that is passed over as slow is a candidate only if it would be sooner.
 func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *regions.Request, among []*backend) (refusal Refusal, trusted bool) {
 	refusal = NoPod
 	choice.truncate(0)
 	choice.full = choice.full[:0]
+	choice.slow = choice.slow[:0]
 	for _, b := range among {
 		open := b.open()
 		if open == 0 || !b.fits(req) {
@@ -186,9 +186,13 @@ func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *regions.Requ
 		if fenced := b.fenced() && !Pinned(*req) || b.refuses(now, b.model.traffic.senders.Latest()); (!room || fenced) && !req.Aside {
 			p.wantLocked(now, b)
 			refusal = Full
-			if !fenced {
+			if !fenced && !b.pace.isPassedOver {
 				choice.full = append(choice.full, b)
 			}
+			continue
+		}
+		if b.pace.isPassedOver && !b.isDueForTrial(now, req) {
+			choice.slow = append(choice.slow, b)
 			continue
 		}
 		switch isFree := b.trusted() && c.ModelInFlight < open; {
@@ -203,6 +207,7 @@ func (p *Pool) examineLocked(now time.Time, choice *podChoice, req *regions.Requ
 		p.describeCacheLocked(now, b, req, &c)
 		choice.add(b, &c)
 	}
+	p.addSlowPodsLocked(now, choice, req)
 	if !trusted {
 		choice.dropStandbys(now)
 	}
@@ -215,14 +220,16 @@ func (b *backend) holdsSlotFor(req *regions.Request) bool {
 	return b.facts.Sequences && req.State.Kind == regions.StateSequence && !req.State.Creates
 }
 
-// trialPod returns the index of a candidate that is idle and newly readmitted after an ejection, so that req can test that pod.
-// It returns -1 if there is none, or if req could not be retried on another pod after a failed test. The choice bypasses the
-// selector, which would use a readmitted pod only when all others are full, and so greatly delay the pod's recovery.
-func (choice *podChoice) trialPod(req *regions.Request) int {
-	if !req.Replayable || len(req.Tried) > 0 || len(choice.backends) == 1 {
+// trialPod returns the index of a candidate that req should test, or -1: a slow pod that is due for a trial, or an idle pod
+// that is newly readmitted after an ejection. The latter needs a request that could be retried on another pod. The choice
+// bypasses the selector, which would use such a pod only when all others are full, and so greatly delay the pod's recovery.
+func (choice *podChoice) trialPod(now time.Time, req *regions.Request) int {
+	if len(req.Tried) > 0 || len(choice.backends) == 1 {
 		return -1
 	}
-	return slices.IndexFunc(choice.backends, func(b *backend) bool { return b.ejection.state.Trial() && b.requests.inFlight == 0 })
+	return slices.IndexFunc(choice.backends, func(b *backend) bool {
+		return req.Replayable && b.ejection.state.Trial() && b.requests.inFlight == 0 || b.isDueForTrial(now, req)
+	})
 }
 
 // claimSlotlessLocked spreads requests that take no slot round-robin over the

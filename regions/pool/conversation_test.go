@@ -88,6 +88,7 @@ func TestConversationLeavesASlowPod(t *testing.T) {
 	for atHome, wantStay := range map[time.Duration]bool{usual: true, usual * 5 / 4: true, usual * 3: false} {
 		p := following(new(prefix.Index), "a=llama:8 b=llama:8 c=llama:8")
 		now := epoch
+		complete(t, p, now, turn(1, 1), 0, "a")
 		for range 200 {
 			now = now.Add(100 * time.Millisecond)
 			for _, pod := range []regions.PodID{"a", "b", "c"} {
@@ -103,7 +104,6 @@ func TestConversationLeavesASlowPod(t *testing.T) {
 				l.Done(now, out)
 			}
 		}
-		complete(t, p, now, turn(1, 1), 0, "a")
 		if got := complete(t, p, now, turn(1, 2), 0); (got == "a") != wantStay {
 			t.Errorf("pod a takes %v and the others %v: its conversation went to %s", atHome, usual, got)
 		}

@@ -13,7 +13,7 @@
 //     software. A fingerprint identifies the version and configuration of the model that a pod has loaded.
 //   - A slot is a pod's capacity for one request. Each backend's estimator learns the number of slots (see package
 //     capacity).
-//   - A pod is in rotation while it takes requests. Outlier detection ejects a failing or slow pod from rotation for a
+//   - A pod is in rotation while it takes requests. Outlier detection ejects a failing pod from rotation for a
 //     time. After a pod returns, slow start gradually raises its open slots, which are those that may be used.
 //   - An agent is a gateway process with its own pool. A peer is another agent of the region, which uses the same pods. A
 //     pod's load is the requests that it has from all agents. Directors divide clients among regions, by the regions'
@@ -25,7 +25,7 @@
 //   - A proof is the number of requests that a pod is known to run at once.
 //   - A stream is a request whose response is sent token by token. It is starting until its first token arrives, and
 //     overdue if that takes much longer than the usual time to first token (TTFT).
-//   - A pace is a latency as a multiple of the usual latency for requests of that size, so a higher pace is slower.
+//   - A pace is the time that a pod takes for a unit of work, so a higher pace is slower. A much slower pod is passed over.
 //   - A pod is silent while it holds requests but sends no output, and stalled once no normal work explains the silence. A
 //     model is silent if it seems stalled as a whole. A canary is a request for one token, with which the agent tests a pod
 //     or a model.
@@ -50,7 +50,8 @@
 //  3. A pod's load: load.go counts this agent's requests, and streams.go follows their first tokens. peers.go adds the
 //     requests of other agents, and facts.go the pod's own reports.
 //  4. A pod's size: sizing.go passes the evidence to package capacity, and refusal.go handles a pod that says it is full.
-//  5. A pod's health: checks.go applies health checks, ejection.go detects outliers, and stall.go watches output.
+//  5. A pod's health: checks.go applies health checks, ejection.go ejects failing pods, and stall.go watches output.
+//     work.go measures each finished request, from which pace.go finds slow pods.
 //  6. A model's health: health.go opens the breaker, canary.go tests suspicions, and deaths.go records crashes.
 //  7. Caches: cache.go tracks what each pod has cached, affinity.go sends requests there, and conversations.go keeps
 //     conversations from overfilling the caches.

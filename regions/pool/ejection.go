@@ -1,7 +1,6 @@
 package pool
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -10,67 +9,17 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
-const (
-	// compareEvery is how often pod latencies are compared, which takes 50 µs
-	// for 100 pods.
-	compareEvery = 500 * time.Millisecond
-
-	// saturatedAfter is how long a pool must stay full before pods ejected for latency are
-	// readmitted. By then, waiting in the queue takes longer than a slow pod's time to first byte.
-	// Being full for shorter periods is normal at 90% load.
-	saturatedAfter = 30 * time.Second
-)
-
 // ejection is a backend's state for outlier detection and slow start, which derives from the results of its requests.
 type ejection struct {
-	pace          regions.Permille // how much slower than the other pods it serves, for balancing; zero until known
-	state         verdict.OutlierState
-	record        balance.Record
-	plausiblePace regions.Permille // the highest median pace at which the pod may be ejected as slow; see confirmPace
-	why           string           // the reason for the last ejection
-	slow          bool             // the last ejection was for latency
-}
-
-// forgetLatencies discards the pod's latencies, because they no longer describe the pod.
-func (e *ejection) forgetLatencies() {
-	e.record.Forget()
-	e.pace = 0
+	state  verdict.OutlierState
+	record balance.Record
+	why    string // the reason for the last ejection
 }
 
 // reset returns to the state of a pod that has never been in rotation.
 func (e *ejection) reset() {
 	e.state = verdict.OutlierState{}
-	e.forgetLatencies()
-}
-
-// confirmPace sets the highest pace at which a request with the given pace makes it credible that the pod is slow. A higher
-// median may come from requests that waited inside the pod, and so ejects no pod. showsSpeed means that this request has not
-// waited. A stream confirms any median, because its pace already leaves out the wait for other prompts.
-func (e *ejection) confirmPace(pace regions.Permille, showsSpeed, isStream bool) {
-	switch {
-	case !showsSpeed:
-		if e.plausiblePace == slowestPace {
-			e.plausiblePace = 0 // an earlier stream's confirmation does not extend to requests that have waited
-		}
-	case isStream:
-		e.plausiblePace = slowestPace
-	case pace > regions.Whole:
-		e.plausiblePace = 2 * pace
-	default:
-		e.plausiblePace = 0
-	}
-}
-
-// comparison is the state from which a model's pods are found to be slow.
-type comparison struct {
-	median    regions.Permille // the median of the pods' paces when they were last compared
-	pods      int              // the number of pods whose paces were last compared
-	fullSince time.Time        // when the pool became full; zero while a slot is free
-}
-
-// saturated reports whether the pool has been full so long that it needs even its slow pods.
-func (c *comparison) saturated(now time.Time) bool {
-	return !c.fullSince.IsZero() && now.Sub(c.fullSince) >= saturatedAfter
+	e.record.Forget()
 }
 
 // stepOutlier passes an event of the given kind to the backend's outlier detection, which tracks its ejection and slow start.
@@ -83,121 +32,24 @@ func (b *backend) stepOutlier(now time.Time, kind verdict.EventKind, o *Options)
 	b.ejection.state = o.Outlier.Step(b.ejection.state, verdict.Event{Kind: kind, Slots: b.size.Slots, Waited: waited}, now)
 }
 
-// checkSaturationLocked tracks how long a model's pool has been full, and after saturatedAfter returns the pods that were
-// ejected as slow to rotation. It reports whether it readmitted any.
-func (p *Pool) checkSaturationLocked(now time.Time, m *model) bool {
-	full := false
-	for _, b := range m.backends {
-		if open := b.open(); open > 0 {
-			if b.hasFreeSlot(now, open) {
-				m.comparison.fullSince = time.Time{}
-				return false
-			}
-			full = true
-		}
-	}
-	if full && m.comparison.fullSince.IsZero() {
-		m.comparison.fullSince = now
-	}
-	readmitted := false
-	for _, b := range m.backends {
-		if m.comparison.saturated(now) && b.ejection.slow && b.state() == regions.PodEjected {
-			b.stepOutlier(now, verdict.EventPardoned, &p.options)
-			readmitted = true
-		}
-	}
-	return readmitted
-}
-
-// hasFreeSlot reports whether a backend in rotation could start a request at once.
-func (b *backend) hasFreeSlot(now time.Time, open int) bool {
-	if b.pod.isCrowded() { // candidate sums over all the pod's models, which for each model would take quadratic time
-		return b.load(now) < min(open, b.admits(open))
-	}
-	c, room := b.candidate(now, open)
-	return room && c.ModelInFlight < open
-}
-
-// compareLocked compares the paces of a model's pods. It records how much slower than the median each pod is, so that slower
-// pods get fewer requests, and ejects the pods that are failing or much too slow.
-func (p *Pool) compareLocked(now time.Time, m *model) {
-	p.scratch.paces = p.scratch.paces[:0]
-	p.scratch.serviceTimes = p.scratch.serviceTimes[:0]
-	for _, b := range m.backends {
-		if pace, n := b.ejection.record.Pace(now); b.state().Takes() && n >= p.options.Outlier.Samples {
-			p.scratch.paces = append(p.scratch.paces, pace)
-		}
-		if b.ejection.record.Residence.Samples(now, p.options.HalfLife) > 0 {
-			p.scratch.serviceTimes = append(p.scratch.serviceTimes, b.ejection.record.Residence.Value())
-		}
-	}
-	m.comparison.median = verdict.Median(p.scratch.paces)
-	m.comparison.pods = len(p.scratch.paces)
-	service := verdict.Median(p.scratch.serviceTimes)
-	for _, b := range m.backends {
-		own := &b.ejection.record.Residence
-		b.ejection.pace = verdict.ResidencePace(own.Value(), own.Samples(now, p.options.HalfLife), service)
-	}
-	for _, b := range m.backends {
-		p.maybeEjectLocked(now, b)
-	}
-}
-
-// maybeEjectLocked ejects a failing or slow backend, unless more than half of
-// the pool would then be ejected.
+// maybeEjectLocked ejects a backend that has failed too many requests in a row.
 func (p *Pool) maybeEjectLocked(now time.Time, b *backend) {
-	if !b.state().Takes() {
-		return
+	if b.state().Takes() && p.options.Outlier.Errs(&b.ejection.state) {
+		p.ejectLocked(now, b, "consecutive requests failed")
 	}
-	policy := &p.options.Outlier
-	m, c := b.model, &b.model.comparison
-	pace, n := b.ejection.record.Pace(now)
-	isConfirmed := pace <= b.ejection.plausiblePace
-	evidence := n
-	if b.ejection.slow && b.ejection.state.Trial() {
-		evidence = policy.Samples // a trial only has to confirm the samples that ejected the pod
-	}
-	var reason, why string
-	switch {
-	case policy.Errs(&b.ejection.state):
-		reason = "errors"
-		why = "consecutive requests failed"
-	case isConfirmed && !c.saturated(now) && policy.Slow(&b.ejection.state, pace, n, c.median, c.pods, m.latency.firstByte.Value()) &&
-		(policy.Clearly(pace, evidence, c.median) || m.canSpare(now, b)):
-		reason = "slow"
-		why = fmt.Sprintf("time to first byte is %.1f times the pool's median", float64(pace)/float64(c.median))
-	default:
-		return
-	}
-	p.ejectLocked(now, b, reason, why)
-}
-
-// showsSpeed reports whether the request's latency reflects the speed of its pod. It does not if the request waited behind
-// other requests or ran in one batch with them, since the latency then shows only how long those requests were. Nor does it
-// if the pod had to load the model.
-func (l *Lease) showsSpeed() bool {
-	runsBesideOthers := l.stream.producing || l.backend.facts.Generated > 0
-	endedMeanwhile := l.backend.requests.ended - l.arrival.ended
-	if l.state.done {
-		endedMeanwhile--
-	}
-	waitedForNone := l.arrival.onlyOwn && (l.arrival.inFlight == 0 || endedMeanwhile == 0)
-	startedAtOnce := waitedForNone || runsBesideOthers && !l.mayBeQueued()
-	return startedAtOnce && !l.arrival.loads
 }
 
 // ejectLocked ejects b and reports whether it did. It does not if more than half of the model's pods would then be ejected.
-// reason is the label for the metric, and why is the explanation for operators.
-func (p *Pool) ejectLocked(now time.Time, b *backend, reason, why string) bool {
+// why is the explanation for operators.
+func (p *Pool) ejectLocked(now time.Time, b *backend, why string) bool {
 	if !verdict.MayEject(b.model.countEjected()) {
 		return false
 	}
 	p.wakeLocked(b)
 	b.stepOutlier(now, verdict.EventEjected, &p.options)
-	b.ejection.forgetLatencies()
+	b.ejection.record.Forget()
 	b.ejection.why = why
-	b.ejection.slow = reason == "slow"
-	p.metrics.ejections.WithLabelValues(string(b.model.name), reason).Inc()
+	p.metrics.ejections.WithLabelValues(string(b.model.name), "errors").Inc()
 	p.notify()
 	return true
 }
@@ -220,30 +72,11 @@ func (l *Lease) EjectBroken(now time.Time, senders, errors, contrasts int) bool 
 	if p.options.Outlier.Errors == 0 || !b.state().Takes() || !hasQuorum || mayBeSlow {
 		return false
 	}
-	ejected := p.ejectLocked(now, b, "errors", "it fails requests like those that other pods serve")
+	ejected := p.ejectLocked(now, b, "it fails requests like those that other pods serve")
 	if ejected {
 		b.requests.failed += uint64(max(0, errors))
 	}
 	return ejected
-}
-
-// maxLoadAfterEjection limits the ejection of a moderately slow pod: it is ejected only if the
-// other pods would then have at most 85% of their slots in use.
-const maxLoadAfterEjection regions.Permille = 850
-
-// canSpare reports whether the other pods can absorb a slow pod's load. If they cannot, a
-// moderately slow pod is better kept: it already gets fewer requests, ejecting it would make every
-// client queue, and in a full pool a pod can look slow by chance.
-func (m *model) canSpare(now time.Time, slow *backend) bool {
-	held := 0
-	room := 0
-	for _, b := range m.backends {
-		held += b.load(now)
-		if b != slow {
-			room += b.open()
-		}
-	}
-	return held*int(regions.Whole) <= room*int(maxLoadAfterEjection)
 }
 
 // countEjected returns how many of a model's pods pass their health checks, and how many of those are ejected. At most half

@@ -15,7 +15,6 @@ type clinic struct {
 	*pool.Pool
 	t    *testing.T
 	now  time.Time
-	ttft map[regions.PodID]time.Duration
 	ends map[regions.PodID]regions.End
 	got  map[regions.PodID]int
 }
@@ -23,7 +22,7 @@ type clinic struct {
 func newClinic(t *testing.T, text string) *clinic {
 	return &clinic{
 		Pool: ready(text), t: t, now: epoch,
-		ttft: map[regions.PodID]time.Duration{}, ends: map[regions.PodID]regions.End{}, got: map[regions.PodID]int{},
+		ends: map[regions.PodID]regions.End{}, got: map[regions.PodID]int{},
 	}
 }
 
@@ -38,10 +37,7 @@ func (c *clinic) serve(n int) {
 		}
 		id := l.Pod().ID
 		c.got[id]++
-		ttft, end := c.ttft[id], c.ends[id]
-		if ttft == 0 {
-			ttft = 200 * time.Millisecond
-		}
+		ttft, end := 200*time.Millisecond, c.ends[id]
 		if end == 0 {
 			end = regions.EndServed
 		}
@@ -160,112 +156,6 @@ func TestClientsDoNotEject(t *testing.T) {
 	}
 }
 
-func TestSlowIsEjected(t *testing.T) {
-	c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8 d=llama:8 e=llama:8")
-	c.serve(100)
-	c.ttft["c"] = 2 * time.Second
-	c.serve(200)
-	if got := c.states(regions.PodEjected); got != "c" {
-		t.Fatalf("ejected are %q, want c", got)
-	}
-	for _, i := range c.Pods() {
-		if i.ID == "c" && !strings.Contains(i.Why, "times the pool's median") {
-			t.Errorf("why: %q", i.Why)
-		}
-	}
-	before := c.got["c"]
-	c.serve(200) // within its 5 s
-	if c.got["c"] != before {
-		t.Errorf("an ejected pod was given %d requests", c.got["c"]-before)
-	}
-	// One request is enough to see that it is slow still.
-	c.now = c.now.Add(5 * time.Second)
-	c.serve(200)
-	if got := c.states(regions.PodEjected); got != "c" || c.got["c"] != before+1 {
-		t.Errorf("after its trial %q is ejected, %d requests", got, c.got["c"]-before)
-	}
-	c.ttft["c"] = 0
-	c.now = c.now.Add(10 * time.Second)
-	c.serve(200)
-	c.now = c.now.Add(10 * time.Second)
-	c.serve(200)
-	if got := c.states(regions.PodReady); got != "a b c d e" {
-		t.Errorf("fast again, yet ready are only %q", got)
-	}
-}
-
-// TestSlowPodStaysWhenNeeded checks that a slow pod stays if the others cannot absorb its
-// load, unless it is extremely slow.
-func TestSlowPodStaysWhenNeeded(t *testing.T) {
-	for _, x := range []struct {
-		ttft       time.Duration // the others' is 200 ms
-		full, room string        // ejected pods while the others are nearly full, and afterwards
-	}{
-		{time.Second, "", "c"},
-		{2 * time.Second, "c", "c"},
-	} {
-		c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8 d=llama:8 e=llama:8")
-		c.serve(100)
-		var held []*pool.Lease
-		for range 30 { // of 40 slots; the others have 32
-			l, refusal := c.Claim(c.now, regions.Request{Model: "llama"})
-			if refusal != pool.Claimed {
-				t.Fatal(refusal)
-			}
-			held = append(held, l)
-		}
-		c.ttft["c"] = x.ttft
-		c.serve(200)
-		if got := c.states(regions.PodEjected); got != x.full {
-			t.Errorf("%v, and the others nearly full: ejected are %q, want %q", x.ttft, got, x.full)
-		}
-		for _, l := range held {
-			l.Done(c.now, regions.Outcome{End: regions.EndClientGone})
-		}
-		c.serve(200)
-		if got := c.states(regions.PodEjected); got != x.room {
-			t.Errorf("%v, and there is room: ejected are %q, want %q", x.ttft, got, x.room)
-		}
-	}
-}
-
-// TestLongPromptsAreNotSlow checks that long prompts do not make a pod look
-// slow.
-func TestLongPromptsAreNotSlow(t *testing.T) {
-	p := ready("a=llama:8 b=llama:8 c=llama:8 d=llama:8")
-	now := epoch
-	for i := range 400 {
-		now = now.Add(20 * time.Millisecond)
-		l, _ := p.Claim(now, regions.Request{Model: "llama"})
-		out := regions.Outcome{End: regions.EndServed, TTFT: 100 * time.Millisecond, Took: time.Second, Prompt: 500}
-		// From the second round on the pod b has nearly all of the long ones.
-		if l.Pod().ID == "b" && i > 3 || i%97 == 0 {
-			out.TTFT, out.Prompt = 2*time.Second, 50_000
-		}
-		l.Done(now, out)
-	}
-	for _, i := range p.Pods() {
-		if i.State != regions.PodReady {
-			t.Errorf("%s is %v: %s", i.ID, i.State, i.Why)
-		}
-	}
-}
-
-// TestUniformlySlowPoolEjectsNone checks that a uniformly slow pool ejects no pod.
-func TestUniformlySlowPoolEjectsNone(t *testing.T) {
-	c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8 d=llama:8 e=llama:8")
-	c.serve(200)
-	for _, id := range []regions.PodID{"a", "b", "c", "d", "e"} {
-		c.ttft[id] = 5 * time.Second
-	}
-	for range 50 {
-		c.serve(20)
-		if got := c.states(regions.PodEjected); got != "" {
-			t.Fatalf("ejected are %q", got)
-		}
-	}
-}
-
 // TestAtMostHalfAreEjected: all pods fail all requests, and yet half of them stay.
 func TestAtMostHalfAreEjected(t *testing.T) {
 	for n := 1; n <= 6; n++ {
@@ -313,58 +203,6 @@ func TestReadmissionWhenOtherPodsFail(t *testing.T) {
 			t.Errorf("%s: warming are %q, want b", name, got)
 		}
 	}
-}
-
-// TestFullPoolReadmitsSlowPods: a pool that has been full for half a minute takes slow
-// pods back, and keeps them until it has room.
-func TestFullPoolReadmitsSlowPods(t *testing.T) {
-	c := newClinic(t, "a=llama:2 b=llama:2 c=llama:2 d=llama:2")
-	c.serve(60)
-	c.ttft["d"] = 2 * time.Second
-	c.serve(60)
-	if got := c.states(regions.PodEjected); got != "d" {
-		t.Fatalf("ejected are %q", got)
-	}
-	// After seven trials the ejection outlasts the rest of the test.
-	clear(c.got)
-	for c.states(regions.PodEjected) == "" || c.got["d"] < 7 {
-		c.now = c.now.Add(time.Second)
-		c.serve(8)
-		if c.now.Sub(epoch) > time.Hour {
-			t.Fatalf("d has had %d requests", c.got["d"])
-		}
-	}
-	var held []*pool.Lease
-	for range 6 {
-		l, refusal := c.Claim(c.now, regions.Request{Model: "llama"})
-		if refusal != pool.Claimed {
-			t.Fatal(refusal)
-		}
-		held = append(held, l)
-	}
-	full := c.now
-	for c.states(regions.PodEjected) == "d" {
-		c.now = c.now.Add(100 * time.Millisecond)
-		c.Tick(c.now)
-		if c.now.Sub(full) > time.Minute {
-			t.Fatal("slow pod was not readmitted")
-		}
-	}
-	if took := c.now.Sub(full); took < 29*time.Second || took > 31*time.Second {
-		t.Errorf("taken back after %v", took)
-	}
-	for range 2 {
-		l, refusal := c.Claim(c.now, regions.Request{Model: "llama"})
-		if refusal != pool.Claimed || l.Pod().ID != "d" {
-			t.Fatal(refusal)
-		}
-		l.RecordFirstToken(c.now, 2*time.Second, 1000)
-		if got := c.states(regions.PodEjected); got != "" {
-			t.Fatal("slow pod was ejected from a saturated pool")
-		}
-		held = append(held, l)
-	}
-	_ = held
 }
 
 // TestTrialOfOneSlot checks that a readmitted pod gets one request at a time.

@@ -58,7 +58,7 @@ func (t *latency) addResponse(now time.Time, out *regions.Outcome, service, runn
 // recordStreamLatency records a stream's time to first byte. The model's mean TTFT excludes requests that queued inside the
 // pod.
 //
-// To compare pods, it uses only the part of that time that was spent on the request's own uncached prompt bytes,
+// For selectors, it uses only the part of that time that was spent on the request's own uncached prompt bytes,
 // relative to the usual time for prompts of that size. Otherwise a pod would look slow because of a cache miss, or because
 // it read other prompts first.
 func (l *Lease) recordStreamLatency(now time.Time, ttft regions.Micros, prompt int) {
@@ -69,17 +69,18 @@ func (l *Lease) recordStreamLatency(now time.Time, ttft regions.Micros, prompt i
 		m.latency.ttft.Add(now, ttft, o.HalfLife)
 	}
 	if l.mayMiss() {
-		l.recordFirstByte(now, ttft, regions.Whole)
+		l.recordFirstByte(now, ttft, 1)
 		return
 	}
 	l.sampleSpeed(now, ttft)
-	pace := o.pace(now, m.latency.baseline.ttftFor(cmp.Or(l.stream.uncached, prompt)), l.stream.ownShare(ttft))
-	l.recordFirstByte(now, ttft, l.paceDespiteMiss(pace))
+	own, usual := l.stream.ownShare(ttft), &m.latency.baseline.ttft[sizeBucket(cmp.Or(l.stream.uncached, prompt))]
+	l.recordFirstByte(now, ttft, float64(own)/float64(cmp.Or(usual.Value(), own, 1)))
+	usual.Add(now, own, o.HalfLife)
 }
 
-// recordFirstByte records the latency of a response's first byte, for balancing and for outlier detection. took is that
-// latency, and pace is the latency relative to that of similar requests.
-func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions.Permille) {
+// recordFirstByte records the latency of a response's first byte, for balancing and for slow start. took is that
+// latency, and relative is its ratio to that of similar requests.
+func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, relative float64) {
 	l.state.began = true
 	p := l.pool
 	b := l.backend
@@ -90,12 +91,8 @@ func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, pace regions
 		b.recordOvertaking(l.arrival.inFlight, l.arrival.ended)
 	}
 	b.model.latency.firstByte.Add(now, took, p.options.HalfLife)
-	b.ejection.record.Answered(now, pace, l.arrival.inFlight)
-	b.ejection.confirmPace(pace, l.showsSpeed(), l.stream.producing)
+	b.ejection.record.Answered(now, permilleOf(relative), l.arrival.inFlight)
 	b.stepOutlier(now, verdict.EventAnswered, &p.options)
-	if b.ejection.state.Trial() {
-		p.maybeEjectLocked(now, b)
-	}
 }
 
 // measure adds a completed request to the latency means. An outcome without a TTFT was not a generation and is ignored.
@@ -108,10 +105,6 @@ func (l *Lease) measure(now time.Time, out regions.Outcome) {
 		l.recordStreamLatency(now, regions.MicrosOf(out.TTFT), out.Prompt)
 	}
 	service := l.arrival.serviceTime(out.Took)
-	pace := o.pace(now, m.latency.baseline.serviceTimeFor(out), service)
-	if !l.state.began {
-		l.recordFirstByte(now, regions.MicrosOf(out.TTFT), pace)
-	}
 	running := service
 	if !l.state.timed {
 		sample := l.arrival.ticket.Sample(b.requests.ended-1, out.Took)
@@ -120,7 +113,14 @@ func (l *Lease) measure(now time.Time, out regions.Outcome) {
 	}
 	m.latency.addResponse(now, &out, service, running, o.HalfLife)
 	m.loading.measure(now, &out, running, &l.arrival)
-	b.ejection.record.Residence.Add(now, pace, o.HalfLife)
+	relative := 1.0
+	if s, ok := l.sampleWork(&out, running.Duration()); ok {
+		relative = m.relativePace(&s)
+		l.recordPace(now, &s)
+	}
+	if !l.state.began {
+		l.recordFirstByte(now, regions.MicrosOf(out.TTFT), relative)
+	}
 }
 
 // firstTokenDue returns the longest normal time to first token for a prompt of which uncached bytes must be read. It
@@ -174,65 +174,29 @@ func (t *latency) serviceBytes() int {
 }
 
 const (
-	// sizeBuckets is the number of power-of-two buckets by which latencies are grouped, by the size of the prompt or the
-	// response. Bucket 0 is for unknown sizes, and the last for 4 MiB and more.
+	// sizeBuckets is the number of power-of-two buckets by which latencies are grouped, by the size of the prompt. Bucket 0
+	// is for unknown sizes, and the last for 4 MiB and more.
 	sizeBuckets = 24
 
-	// promptBuckets is the number of power-of-four prompt buckets for
-	// non-streamed responses. They are coarser because each is subdivided by
-	// response size.
+	// promptBuckets is the number of power-of-four prompt buckets for non-streamed responses.
 	promptBuckets = sizeBuckets / 2
-
-	// slowestPace is the highest pace that is recorded for one request.
-	slowestPace = 1000 * regions.Whole
 )
 
-// baseline holds a model's mean latencies by request size. Pods are compared
-// only on similar requests; otherwise one that happened to get short requests
-// would look fast and attract more traffic.
+// baseline holds a model's mean latencies by the size of the prompt.
 type baseline struct {
-	// ttft is the time to first byte of streamed responses, by prompt size.
+	// ttft is the time to first byte of streamed responses.
 	ttft [sizeBuckets]balance.Mean[regions.Micros]
-	// streamed and whole are service times by response size. Non-streamed ones
-	// are also indexed by prompt size, since their time may depend on the input
-	// alone.
-	streamed [sizeBuckets]balance.Mean[regions.Micros]
-	whole    [promptBuckets][sizeBuckets]balance.Mean[regions.Micros]
 	// running is the duration of non-streamed responses by prompt size, less any wait behind other requests inside the pod.
 	running [promptBuckets]balance.Mean[regions.Micros]
 }
 
-// sizeBucket returns the index under which the baseline keeps the mean latency for a prompt or response of n bytes. Each
+// sizeBucket returns the index under which the baseline keeps the mean latency for a prompt of n bytes. Each
 // bucket covers sizes up to twice those of the previous bucket.
 func sizeBucket(n int) int { return min(bits.Len(uint(max(0, n))), sizeBuckets-1) }
 
 // promptBucket returns the index under which the baseline keeps the mean duration of responses that are not streamed, for a
 // prompt of n bytes. Each bucket covers sizes up to four times those of the previous bucket.
 func promptBucket(n int) int { return sizeBucket(n) / 2 }
-
-// ttftFor returns the mean time to first byte for a prompt size.
-func (u *baseline) ttftFor(prompt int) *balance.Mean[regions.Micros] {
-	return &u.ttft[sizeBucket(prompt)]
-}
-
-// serviceTimeFor returns the mean service time of requests similar to out.
-func (u *baseline) serviceTimeFor(out regions.Outcome) *balance.Mean[regions.Micros] {
-	if out.Parts {
-		return &u.streamed[sizeBucket(out.Answer)]
-	}
-	return &u.whole[promptBucket(out.Prompt)][sizeBucket(out.Answer)]
-}
-
-// pace returns the pace of a request with the latency took. The parameter of is the mean latency of similar requests, to
-// which pace then adds took. If the mean has no samples, the pace is 1.
-func (o *Options) pace(now time.Time, of *balance.Mean[regions.Micros], took regions.Micros) regions.Permille {
-	expected := of.Value()
-	of.Add(now, took, o.HalfLife)
-	if expected <= 0 {
-		return regions.Whole
-	}
-	return regions.Permille(min(int64(took)*int64(regions.Whole)/int64(expected), int64(slowestPace)))
-}
 
 const (
 	// slowPrefill is the speed, in prompt bytes per second, at which a pod is assumed to read if no speed has been

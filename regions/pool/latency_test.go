@@ -26,50 +26,6 @@ func shares(t *testing.T, p *pool.Pool, now time.Time, n int) map[regions.PodID]
 	return got
 }
 
-// TestLongResponsesAreNotSlow checks that long responses, streamed or not, do not
-// make a pod look slow, and that a pod four times slower is filled to a
-// quarter.
-func TestLongResponsesAreNotSlow(t *testing.T) {
-	for _, c := range []struct {
-		name  string
-		parts bool
-		long  int // bytes of the answers of b
-		of16  int // requests on b
-	}{
-		{"long ones, in parts", true, 8000, 4},
-		{"long ones, in one piece", false, 8000, 4},
-		{"a slow pod's, in parts", true, 500, 1},
-		{"a slow pod's, in one piece", false, 500, 1},
-	} {
-		p := ready("a=llama:8 b=llama:8 c=llama:8 d=llama:8")
-		now := epoch
-		for i := range 400 {
-			now = now.Add(20 * time.Millisecond)
-			l, _ := p.Claim(now, regions.Request{Model: "llama"})
-			out := regions.Outcome{
-				End: regions.EndServed, TTFT: 100 * time.Millisecond, Took: 500 * time.Millisecond,
-				Prompt: 500, Answer: 500, Parts: c.parts,
-			}
-			if l.Pod().ID == "b" && i > 3 || c.long > 500 && i%97 == 0 {
-				out.Took, out.Answer = 2*time.Second, c.long
-			}
-			if !c.parts {
-				out.TTFT = out.Took
-			}
-			l.Done(now, out)
-		}
-		p.Tick(now.Add(time.Second))
-		for _, i := range p.Pods() {
-			if i.State != regions.PodReady && c.of16 == 4 {
-				t.Errorf("%s: %s is %v: %s", c.name, i.ID, i.State, i.Why)
-			}
-		}
-		if got := shares(t, p, now.Add(time.Second), 16)["b"]; got > c.of16 || got < c.of16 && c.of16 == 4 {
-			t.Errorf("%s: b has %d of 16 requests, want %d", c.name, got, c.of16)
-		}
-	}
-}
-
 // TestRestartClearsPodFailures checks that a restarted pod does not inherit
 // earlier failures.
 func TestRestartClearsPodFailures(t *testing.T) {

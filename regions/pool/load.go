@@ -48,6 +48,7 @@ type traffic struct {
 	senders               sender.Recent
 	arrivals, completions uint64
 	held                  time.Time // when a request last found no pod with room
+	heldSince             time.Time // when requests began to wait in the gateway without a break
 	lastBusy              time.Time // when a tick last found a pod at work; see Pool.LastBusy
 }
 
@@ -60,12 +61,23 @@ func (t *traffic) hold(now time.Time) bool {
 	if now.Sub(t.held) < capacity.HoldEvery {
 		return false
 	}
+	if !t.isHeld(now) {
+		t.heldSince = now
+	}
 	t.held = now
 	return true
 }
 
 // isHeld reports whether requests are waiting in the gateway.
 func (t *traffic) isHeld(now time.Time) bool { return now.Sub(t.held) < 2*TickEvery }
+
+// heldFor returns how long requests have been waiting in the gateway without a break.
+func (t *traffic) heldFor(now time.Time) time.Duration {
+	if !t.isHeld(now) {
+		return 0
+	}
+	return now.Sub(t.heldSince)
+}
 
 // arrival describes a pod at the time when a request took one of its slots.
 type arrival struct {
@@ -90,6 +102,9 @@ func (b *backend) arrive(now time.Time) arrival {
 	a.order = r.claimed
 	a.onlyOwn = b.pod.groups.load(now) == r.inFlight
 	a.loads = b.expectLoad(now)
+	if !a.loads {
+		b.recordUse(now)
+	}
 	return a
 }
 

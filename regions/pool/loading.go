@@ -26,6 +26,9 @@ const (
 	// displaceLoads is the cost of displacing a model that is in use, as a multiple of the time that loading a model takes.
 	// The displaced model may have to be loaded again.
 	displaceLoads = 2
+
+	// trialLoads is how long a model's only pod works before a second is tried, as a multiple of the time that loading takes.
+	trialLoads = 10
 )
 
 // podMemory is what the pool knows about the models in a pod's memory. In addition, each backend's field loaded is set if a
@@ -181,12 +184,17 @@ func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, r
 			cold = append(cold, b)
 		default:
 			warm = append(warm, b)
-			wait = min(wait, b.expectedDelay(now, &p.options))
+			wait = min(wait, b.expectedDelay(now, &p.options)+b.pace.lossAt(b.pace.factor()))
 		}
 	}
 	if len(cold) == 0 {
 		refusal, _ := p.examineLocked(now, choice, req, all)
 		return refusal
+	}
+	if i := slices.IndexFunc(cold, func(b *backend) bool { return b.isWorthLoadingForTrial(now, req) }); i >= 0 {
+		if p.examineLocked(now, choice, req, cold[i:i+1]); len(choice.backends) > 0 {
+			return Claimed
+		}
 	}
 	wait += p.rereadDelayLocked(now, warm, req)
 	if !m.traffic.isHeld(now) {
@@ -263,6 +271,19 @@ func (b *backend) expectedDelay(now time.Time, o *Options) (delay time.Duration)
 	return delay
 }
 
+// isWorthLoadingForTrial reports whether req should load the model on a pod that has nothing in memory, to show the pod's
+// pace. That is so for a slow pod that is due for a trial, and for a second pod once the first has worked for a while: one
+// user would otherwise stay on the pod that happened to load the model, however slow it is.
+func (b *backend) isWorthLoadingForTrial(now time.Time, req *regions.Request) bool {
+	m, memory := b.model, &b.pod.memory
+	if !memory.lists || len(memory.listed) > 0 || memory.loading != nil {
+		return false
+	}
+	worked := time.Duration(m.traffic.completions) * m.latency.serviceTime()
+	isSecond := m.comparison.pods == 1 && m.loadedCopies() == 1 && b.requests.claimed == 0 && worked >= trialLoads*m.loading.loadTime()
+	return isSecond && req.PromptBytes < m.latency.serviceBytes() || b.isDueForTrial(now, req)
+}
+
 // never is an infinite cost or wait. As a cost, it marks a load of a model that must not happen now.
 const never = time.Duration(math.MaxInt64)
 
@@ -289,7 +310,7 @@ func (p *Pool) loadCostLocked(now time.Time, b *backend, warm int) time.Duration
 			cost = max(cost, 2*displaceLoads*l.loadTime())
 		}
 	}
-	return cost + delay
+	return cost + delay + b.pace.lossAt(b.pace.factor())
 }
 
 // awaitsTurn reports whether b must leave its pod to the model of other for now. That is so if the other model was loaded

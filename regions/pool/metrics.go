@@ -52,7 +52,7 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 		}, []string{"model", "end"})),
 		ejections: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_ejections_total",
-			Help: "Pods ejected by outlier detection, by reason: errors or slow.",
+			Help: "Pods ejected by outlier detection, by reason: errors.",
 		}, []string{"model", "reason"}),
 		trips: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_failing_total",

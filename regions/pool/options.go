@@ -36,6 +36,9 @@ type Options struct {
 	ReuseWithin time.Duration
 	// Outlier configures slow start and ejection.
 	Outlier verdict.OutlierPolicy
+	// PassOver is the slowdown from which a pod gets only the requests that it would finish sooner than the others. With
+	// zero, no pod is passed over.
+	PassOver regions.Permille
 	// HalfLife is the half-life of the pool's mean service time and TTFT.
 	HalfLife time.Duration
 	// Selector is called once per model to create its selector. Nil means [balance.CacheAware], which prefers a pod that has
@@ -62,6 +65,7 @@ func DefaultOptions() Options {
 	return Options{
 		DefaultSlots: 8,
 		Outlier:      verdict.DefaultOutlierPolicy(),
+		PassOver:     3 * regions.Whole,
 		HalfLife:     10 * time.Second,
 	}
 }

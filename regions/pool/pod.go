@@ -48,6 +48,7 @@ type backend struct {
 	refusals  refusals     // refusal.go: the requests that the pod has refused as full
 	facts     facts        // facts.go: what the pod reports about itself
 	ejection  ejection     // ejection.go: outlier detection and slow start
+	pace      pace         // pace.go: whether it is slow
 	size      sizing       // sizing.go: how many requests it gets
 	stall     stall        // stall.go: whether it makes progress
 	failures  failures     // health.go: its failures, as evidence about the model
@@ -70,7 +71,7 @@ type model struct {
 	podSize    podSize     // podsize.go: the size of a pod for autoscalers
 	latency    latency     // latency.go: mean latencies
 	speed      speed       // speed.go: the curve by which directors compare regions
-	comparison comparison  // ejection.go: the latest comparison of the pods
+	comparison comparison  // pace.go: the latest comparison of the pods
 	health     health      // health.go: whether the model is failing in this region
 	caches     modelCaches // cache.go: what the pods' caches have in common
 	ledger     ledger      // conversations.go: the cache memory that conversations need
@@ -144,6 +145,7 @@ func (b *backend) list(now time.Time) {
 	b.discovery.listed = true
 	b.checks.forget()
 	b.ejection.reset()
+	b.pace = pace{}
 	b.facts = facts{incarnation: new(incarnation)}
 	b.peers.forgetAll()
 	b.workers = nil

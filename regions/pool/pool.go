@@ -48,11 +48,11 @@ type Pool struct {
 
 // scratch holds buffers that a pool reuses to avoid allocations. Their contents mean nothing once the lock is released.
 type scratch struct {
-	shortlist           []*backend   // the backends to examine for a request
-	hints               prefix.Hints // the pods that may have a request's prompt cached
-	choice              podChoice
-	rankCandidates      []balance.Candidate
-	paces, serviceTimes []regions.Permille // of the pods that compareLocked compares
+	shortlist      []*backend   // the backends to examine for a request
+	hints          prefix.Hints // the pods that may have a request's prompt cached
+	choice         podChoice
+	rankCandidates []balance.Candidate
+	paces          []float64 // of the pods that comparePacesLocked compares
 }
 
 // New returns a pool without pods.
@@ -283,11 +283,10 @@ func (p *Pool) tickLocked(now time.Time) {
 			changed = changed || b.state() != old
 		}
 		changed = m.divideWorkers(now, &p.options) || changed
-		changed = p.checkSaturationLocked(now, m) || changed
 		p.tickHealthLocked(now, m, passed)
 		m.noteBusy(now)
 		if compare {
-			p.compareLocked(now, m)
+			changed = p.comparePacesLocked(now, m) || changed
 			m.sampleLateStreams(now)
 			m.speed.update(now)
 		}

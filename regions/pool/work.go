@@ -80,5 +80,5 @@ func (l *Lease) mayHaveWaited() bool {
 		return false
 	}
 	hasOtherModels := !l.arrival.onlyOwn && b.pod.memory.onDemand
-	return l.arrival.ahead > 0 || l.arrival.inFlight >= b.parallel() || hasOtherModels
+	return l.mayBeQueued() || l.arrival.inFlight >= b.parallel() || hasOtherModels
 }

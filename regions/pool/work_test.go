@@ -33,6 +33,7 @@ func TestSampleLeavesOutWhatIsNotSpeed(t *testing.T) {
 	} {
 		for first, want := range map[time.Duration]workSample{ttft: c.stream, 0: c.other} {
 			l := &Lease{
+				pool:    &Pool{},
 				backend: &backend{pod: &pod{}, model: &model{}, requests: requests{ended: 1}},
 				arrival: arrival{at: time.Unix(1, 0), onlyOwn: true},
 				prompt:  prompt{size: requestSize{prompt: 120_000}, unseen: 120_000},

@@ -64,7 +64,7 @@ func (s *Search) leaveBeforeClaim(now time.Time) (verdict admit.Verdict, decided
 
 // claimLocalPod tries to lease a local pod, and records what a refusal shows about the model and its pods.
 func (s *Search) claimLocalPod(now time.Time, line admit.Line) pool.Refusal {
-	s.Request.Overtakes = line.Ahead > 0
+	s.Request.Overtakes, s.Request.Queued = line.Ahead > 0, line.Waiting
 	refusal := s.claim(now, line.MayHold)
 	if refusal == pool.Claimed {
 		return refusal

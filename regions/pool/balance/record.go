@@ -8,14 +8,9 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Record is the fixed-size latency history of one model on one pod. It stores
-// latency as pace: a ratio to the pool's mean for requests of similar size. The
-// zero value has no samples.
+// Record is the recent times to first byte of one model on one pod, by which [Lanes] and [PeakEWMA] choose. It stores each
+// as a ratio to the pool's time for requests of similar size. The zero value has no samples.
 type Record struct {
-	// Residence is the mean service time relative to the pool's for responses of
-	// the same size.
-	Residence Mean[regions.Permille]
-
 	recent  [recentSamples]sample // ring buffer
 	count   int                   // total samples added
 	pending int                   // requests awaiting their first byte
@@ -24,19 +19,6 @@ type Record struct {
 	stamp time.Time
 
 	cached cachedPace
-	median median
-}
-
-// median caches the result of [Record.Pace] until a sample is added or expires.
-type median struct {
-	count       int
-	from, until time.Time
-	pace        regions.Permille
-	n           int
-}
-
-func (m *median) valid(count int, now time.Time) bool {
-	return m.count == count && !now.Before(m.from) && (m.n == 0 || !now.After(m.until))
 }
 
 // cachedPace caches the result of paceAt, since most pods do not change between
@@ -68,10 +50,6 @@ const (
 	// sampleAge is how long a sample is used for balancing. A slow pod is avoided only until its
 	// samples expire. It then gets one request, which reveals whether it has recovered.
 	sampleAge = 30 * time.Second
-
-	// paceAge is how long a sample is used for outlier detection. It is longer than sampleAge
-	// because a very slow pod holds each slot for minutes, and so produces few samples.
-	paceAge = 2 * time.Minute
 
 	// failurePace is the relative latency recorded for a failed request, so that
 	// a pod that fails immediately does not look fast. Ten times the mean ranks
@@ -137,42 +115,6 @@ func (r *Record) peak(now time.Time) float64 {
 	return r.cost * math.Exp(-float64(max(0, now.Sub(r.stamp)))/float64(decay))
 }
 
-// fresh copies the samples no older than age into out and returns their count.
-func (r *Record) fresh(now time.Time, age time.Duration, out *[recentSamples]sample) int {
-	if r == nil {
-		return 0
-	}
-	n := 0
-	for i := range min(r.count, recentSamples) {
-		if s := r.recent[i]; now.Sub(s.at) <= age {
-			out[n] = s
-			n++
-		}
-	}
-	return n
-}
-
-// Pace returns the median relative latency of recent requests and the sample
-// count. The result is cached, because pods are compared more often than
-// requests finish.
-func (r *Record) Pace(now time.Time) (regions.Permille, int) {
-	if r == nil {
-		return 0, 0
-	}
-	if m := &r.median; !m.valid(r.count, now) {
-		var buf [recentSamples]sample
-		n := r.fresh(now, paceAge, &buf)
-		*m = median{count: r.count, from: now, n: n}
-		for i, s := range buf[:n] {
-			if end := s.at.Add(paceAge); i == 0 || end.Before(m.until) {
-				m.until = end
-			}
-		}
-		m.pace = medianPace(buf[:n])
-	}
-	return r.median.pace, r.median.n
-}
-
 // nearestSamples is how many samples are used to estimate a pod's latency at a given load. The
 // samples taken at the most similar loads are chosen. A median of five tolerates two outliers.
 const nearestSamples = 5
@@ -193,22 +135,19 @@ func (r *Record) paceAt(now time.Time, inFlight int) (regions.Permille, bool) {
 
 func (r *Record) nearest(now time.Time, inFlight int) (regions.Permille, bool) {
 	var buf [recentSamples]sample
-	n := r.fresh(now, sampleAge, &buf)
-	if n == 0 {
+	fresh := buf[:0]
+	for _, s := range r.recent[:min(r.count, recentSamples)] {
+		if now.Sub(s.at) <= sampleAge {
+			fresh = append(fresh, s)
+		}
+	}
+	if len(fresh) == 0 {
 		return 0, false
 	}
-	all := buf[:n]
-	slices.SortFunc(all, func(a, b sample) int { return distance(a.inFlight, inFlight) - distance(b.inFlight, inFlight) })
-	return medianPace(all[:min(n, nearestSamples)]), true
+	slices.SortFunc(fresh, func(a, b sample) int { return distance(a.inFlight, inFlight) - distance(b.inFlight, inFlight) })
+	near := fresh[:min(len(fresh), nearestSamples)]
+	slices.SortFunc(near, func(a, b sample) int { return int(a.pace) - int(b.pace) })
+	return near[len(near)/2].pace, true
 }
 
 func distance(a, b int) int { return max(a-b, b-a) }
-
-// medianPace sorts s and returns its median, or zero if s is empty.
-func medianPace(s []sample) regions.Permille {
-	if len(s) == 0 {
-		return 0
-	}
-	slices.SortFunc(s, func(a, b sample) int { return int(a.pace) - int(b.pace) })
-	return s[len(s)/2].pace
-}

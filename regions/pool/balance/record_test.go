@@ -2,7 +2,6 @@ package balance
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"net/netip"
 	"testing"
 	"time"
@@ -236,11 +235,8 @@ func TestRecordIsAMedianOfTheRecent(t *testing.T) {
 		r.Claimed()
 		r.Answered(at(time.Duration(i)*time.Second), pace, i)
 	}
-	if pace, n := r.Pace(at(5 * time.Second)); pace != 1000 || n != 5 {
-		t.Errorf("pace %d of %d, want 1000 of 5", pace, n)
-	}
-	if pace, n := r.Pace(at(122500 * time.Millisecond)); pace != 9000 || n != 2 {
-		t.Errorf("two minutes later pace %d of %d, want 9000 of 2", pace, n)
+	if pace, _ := r.paceAt(at(5*time.Second), 0); pace != 1000 {
+		t.Errorf("pace %d, want 1000", pace)
 	}
 	if _, known := r.paceAt(at(35*time.Second), 0); known {
 		t.Error("samples did not expire after 30 s")
@@ -248,9 +244,6 @@ func TestRecordIsAMedianOfTheRecent(t *testing.T) {
 	for i := range 100 {
 		r.Claimed()
 		r.Answered(at(time.Minute), regions.Permille(500+10*i), i)
-	}
-	if pace, n := r.Pace(at(time.Minute)); n != recentSamples || pace != 1420 {
-		t.Errorf("pace %d of %d", pace, n)
 	}
 	if pace, _ := r.paceAt(at(time.Minute), 85); pace != 1360 {
 		t.Errorf("at 85 in flight pace %d, want that of 84 to 88", pace)
@@ -260,8 +253,8 @@ func TestRecordIsAMedianOfTheRecent(t *testing.T) {
 	}
 	r.Claimed()
 	r.Forget()
-	if _, n := r.Pace(at(time.Minute)); n != 0 || r.Waited() != 1 {
-		t.Errorf("%d samples, %d waited for", n, r.Waited())
+	if _, known := r.paceAt(at(time.Minute), 0); known || r.Waited() != 1 {
+		t.Errorf("known: %t, %d waited for", known, r.Waited())
 	}
 	r.Dropped()
 	r.Dropped()
@@ -326,26 +319,5 @@ func TestClientAddressHashing(t *testing.T) {
 	}
 	if got := s.Select(epoch, regions.Request{}, all); got != 0 {
 		t.Errorf("an unknown client went to pod %d, not the least loaded", got)
-	}
-}
-
-// TestCachedMedianIsCurrent compares the cached median with a recomputed
-// one as samples arrive and expire.
-func TestCachedMedianIsCurrent(t *testing.T) {
-	now := time.Unix(1_000_000, 0)
-	rng := rand.New(rand.NewPCG(1, 2))
-	var r Record
-	for range 3000 {
-		now = now.Add(time.Duration(rng.Int64N(int64(20 * time.Second))))
-		if rng.IntN(4) == 0 {
-			r.Answered(now, regions.Permille(rng.IntN(3000)), 0)
-		}
-		at := now.Add(-time.Duration(rng.Int64N(int64(time.Second)))) // a caller may be late
-		fresh := r
-		fresh.median = median{count: -1}
-		pace, n := r.Pace(at)
-		if want, of := fresh.Pace(at); pace != want || n != of {
-			t.Fatalf("%d of %d samples, want %d of %d", pace, n, want, of)
-		}
 	}
 }

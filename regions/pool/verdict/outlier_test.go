@@ -208,42 +208,6 @@ func TestErrs(t *testing.T) {
 	}
 }
 
-func TestSlow(t *testing.T) {
-	p := verdict.DefaultOutlierPolicy()
-	ready := p.Step(verdict.OutlierState{}, verdict.Event{Kind: verdict.EventKnown, Slots: slots}, epoch)
-	out := p.Step(ready, verdict.Event{Kind: verdict.EventEjected, Slots: slots}, epoch)
-	trial := p.Step(out, verdict.Event{Kind: verdict.EventTick, Slots: slots}, out.Until())
-	const half = regions.Micros(500_000)
-	for _, c := range []struct {
-		name    string
-		state   verdict.OutlierState
-		pace    regions.Permille
-		samples int
-		median  regions.Permille
-		pods    int
-		typical regions.Micros
-		want    bool
-	}{
-		{"four times as slow", ready, 4000, 8, 1000, 16, half, true},
-		{"three times", ready, 3000, 8, 1000, 16, half, false},
-		{"in a pool whose others are slow too", ready, 4000, 8, 1500, 16, half, false},
-		{"by seven requests", ready, 4000, 7, 1000, 16, half, false},
-		{"seven times as slow by three", ready, 7000, 3, 1000, 16, half, true},
-		{"seven times as slow by two", ready, 7000, 2, 1000, 16, half, false},
-		{"on trial by one", trial, 4000, 1, 1000, 16, half, true},
-		{"on trial and fast", trial, 2000, 8, 1000, 16, half, false},
-		{"of two pods", ready, 4000, 8, 1000, 2, half, false},
-		{"of three", ready, 4000, 8, 1000, 3, half, true},
-		{"by milliseconds", ready, 4000, 8, 1000, 16, 80_000, false},
-		{"nothing known of the pool", ready, 4000, 8, 0, 16, half, false},
-		{"already out", out, 4000, 8, 1000, 16, half, false},
-	} {
-		if got := p.Slow(&c.state, c.pace, c.samples, c.median, c.pods, c.typical); got != c.want {
-			t.Errorf("%s: %v, want %v", c.name, got, c.want)
-		}
-	}
-}
-
 func TestEjectionLimit(t *testing.T) {
 	for taking := range 20 {
 		ejected := 0
@@ -256,25 +220,6 @@ func TestEjectionLimit(t *testing.T) {
 		if !verdict.TooManyEjected(taking, ejected+1) {
 			t.Errorf("%d of %d out is too much", ejected+1, taking)
 		}
-	}
-}
-
-func TestRelativeServiceTimes(t *testing.T) {
-	for _, c := range []struct {
-		own     regions.Permille
-		samples int
-		median  regions.Permille
-		want    regions.Permille
-	}{
-		{2000, 8, 1000, 2000}, {3000, 8, 1000, 3000}, {3000, 7, 1000, 1000}, {1999, 16, 1000, 1000},
-		{500, 16, 1000, 1000}, {2000, 16, 0, 1000}, {1_000_000, 16, 100, 100_000},
-	} {
-		if got := verdict.ResidencePace(c.own, c.samples, c.median); got != c.want {
-			t.Errorf("%+v: %d", c, got)
-		}
-	}
-	if got := verdict.Median([]int{4, 1, 3, 2}); got != 2 {
-		t.Errorf("median %d, want the lower of the two in the middle", got)
 	}
 }
 

@@ -1,7 +1,7 @@
 about: >-
   One pod runs four times slower than the others, like a throttled or shared GPU. It passes its
-  probes and fails no requests, but its queue grows. Outlier detection finds it by comparing time to
-  first token across pods.
+  probes and fails no requests, but its queue grows. The gateways find it by comparing the time
+  that requests of like size take on each pod.
 rival: >-
   Round robin gives the pod a full share, and least-connections reacts late. In an independent
   measurement with two slow pods of sixteen, both had a p99 of 800 ms, against 80 ms for Prequal.

@@ -137,7 +137,7 @@ func TestAlgorithmsWithSlowPods(t *testing.T) {
 			}
 			t.Log("without outlier detection:")
 			c.prepare = func(r *run, _ *script) {
-				r.tune = append(r.tune, func(o *pool.Options) { o.Outlier.Slower, o.Outlier.Errors = 0, 0 })
+				r.tune = append(r.tune, func(o *pool.Options) { o.PassOver, o.Outlier.Errors = 0, 0 })
 			}
 			if blind := c.measure(t, "round-robin"); blind.p999 < got.p999*3/2 {
 				t.Error("the slow pods do not dominate that tail, so the trial shows nothing")
