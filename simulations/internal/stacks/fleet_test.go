@@ -126,14 +126,10 @@ func startFleet(t *testing.T, regions ...*region) *fleet {
 	f.run("keygen", "operator", "operator")
 	f.tokens["any"] = f.run("keys", "create", "any", "--keys", "keys.yaml")
 	f.tokens["eu"] = f.run("keys", "create", "eu", "--keys", "keys.yaml", "--geography", "eu")
-	f.all = append(f.all, f.cluster.Daemon("director", "ns1"))
-	var gateways []string // clients call them by address, which would otherwise be bound like the name eu
-	for i, r := range regions {
-		r.addr = netip.AddrFrom4([4]byte{127, 78, byte(1 + i), 1})
-		gateways = append(gateways, r.addr.String())
+	f.addDirector()
+	for _, r := range regions {
 		f.addRegion(r)
 	}
-	f.write("ns1.yaml", directorConfig, "ns1", directorIP, strings.Join(gateways, ", "))
 	t.Cleanup(func() {
 		cluster.KillAll(f.all)
 		if t.Failed() {
@@ -144,6 +140,17 @@ func startFleet(t *testing.T, regions ...*region) *fleet {
 	})
 	f.must(cluster.StartAll(f.all))
 	return f
+}
+
+// addDirector gives each region its address, and lists those in the zone. An unlisted one would be bound like the name eu.
+func (f *fleet) addDirector() {
+	var gateways []string
+	for i, r := range f.regions {
+		r.addr = netip.AddrFrom4([4]byte{127, 78, byte(1 + i), 1})
+		gateways = append(gateways, r.addr.String())
+	}
+	f.write("ns1.yaml", directorConfig, "ns1", directorIP, strings.Join(gateways, ", "))
+	f.all = append(f.all, f.cluster.Daemon("director", "ns1"))
 }
 
 func (f *fleet) addRegion(r *region) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/netip"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -88,11 +87,9 @@ func startFleetWithProvider(t *testing.T, providers string, regions ...*region) 
 	f.tokens["free"] = f.run("keys", "create", "free", "--keys", "keys.yaml")
 	f.tokens["paid"] = f.run("keys", "create", "paid", "--keys", "keys.yaml", "--provider", "acme")
 	f.tokens["eu"] = f.run("keys", "create", "eu", "--keys", "keys.yaml", "--provider", "acme", "--geography", "eu")
-	f.write("ns1.yaml", directorConfig, "ns1", directorIP)
-	f.all = append(f.all, f.cluster.Daemon("director", "ns1"))
+	f.addDirector()
 	f.addProvider()
-	for i, r := range regions {
-		r.addr = netip.AddrFrom4([4]byte{127, 78, byte(1 + i), 1})
+	for _, r := range regions {
 		f.run("keygen", "region", r.name, "--endpoint", r.url(), "--geography", "eu")
 		config := strings.Replace(agentConfig, "name: p, http:", `name: p, openai: "%[2]s:9000", http:`, 1)
 		f.write(r.name+".yaml", "%s%s", fmt.Sprintf(config, r.name, r.addr, r.location, podSlots, "keys.yaml"), providers)
