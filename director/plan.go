@@ -162,7 +162,7 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 	return Supply{
 		Tier: tier(v, ms.Pods.Taking() > 0), Capacity: scale(have.Capacity), Load: have.Load, Lasting: have.Lasting,
 		Now: now, Free: max(0, scale(can)-now-slotsOf(ms.LowInFlight)), Wait: have.Wait, Residence: have.Residence,
-		Failing: ms.Failing, TTFT: ms.Curve.Mean(), Slowdown: have.Slowdown, lull: have.Lasting - have.Mean,
+		Failing: ms.Failing, TTFT: ms.StartSpeed.Took, Slowdown: have.Slowdown, lull: have.Lasting - have.Mean,
 		Aside: crashes.aside(p.now, p.in.Hold), Crashes: crashes.Count,
 		status: ms, pods: int64(ms.Pods.Taking()), hasLearnedSlots: ms.SlotsSource == regions.SlotsLearned,
 		backlog:     ms.LowQueued > 0,

@@ -36,7 +36,7 @@ func helpers(w *world, t *Table, source regions.ID) (ids string) {
 
 func TestConversingClientsStayWhileTheirRegionHasHelpers(t *testing.T) {
 	slowTokens := func(w *world) {
-		llamaIn(w, "a").Curve, llamaIn(w, "b").Curve = taking(4000, 2000).Curve, taking(4000, 200).Curve
+		llamaIn(w, "a").StartSpeed, llamaIn(w, "b").StartSpeed = speedOf(2000), speedOf(200)
 	}
 	failover := tree(t, policy.Failover, policy.Choice{Region: "a"}, policy.Choice{Region: "b"})
 	for name, c := range map[string]struct {

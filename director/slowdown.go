@@ -2,53 +2,47 @@ package director
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// slowdowns returns, by region, how much later the first token of a model comes than in the fastest region
-// that serves like prompts. Agents publish a new curve only after a clear change, so the result is steady.
+// slowdowns returns, by region, the delay that plans add to its RTT because its pods are slower than another region's. Agents
+// publish a new speed only after a clear change, so the result is steady.
 func (p *planner) slowdowns(m regions.ModelName) []regions.Micros {
-	statuses := make([]*regions.ModelStatus, len(p.regions))
 	var references []*regions.ModelStatus
 	for i := range p.regions {
 		ms := p.regions[i].Model(m)
-		if ms == nil || ms.Curve == (regions.TTFTCurve{}) {
-			continue
-		}
-		statuses[i] = ms
-		if tier(p.places[i].Verdict, ms.Pods.Taking() > 0) == Fit && ms.Failing < regions.Whole {
+		if ms != nil && tier(p.places[i].Verdict, ms.Pods.Taking() > 0) == Fit && ms.Failing < regions.Whole {
 			references = append(references, ms)
 		}
 	}
 	out := make([]regions.Micros, len(p.regions))
-	for i, ms := range statuses {
-		if ms != nil {
-			out[i] = min(slowdown(ms, references), maxWait)
+	for i := range p.regions {
+		if ms := p.regions[i].Model(m); ms != nil {
+			first := slowdown(ms, references, func(s *regions.ModelStatus) regions.Speed { return s.StartSpeed }, firstTokenDelay)
+			whole := slowdown(ms, references, func(s *regions.ModelStatus) regions.Speed { return s.Speed }, durationDelay)
+			out[i] = min(max(first, whole), maxWait)
 		}
 	}
 	return out
 }
 
-// slowdown compares one region's status with those of the healthy regions, which may include it.
-func slowdown(ms *regions.ModelStatus, references []*regions.ModelStatus) regions.Micros {
+// slowdown compares one of a region's speeds with those of the healthy regions, which may include it.
+func slowdown(ms *regions.ModelStatus, references []*regions.ModelStatus, speedOf func(*regions.ModelStatus) regions.Speed, delay delayRule) regions.Micros {
+	own := speedOf(ms)
 	var most, second regions.Micros
 	compared := 0
 	for _, other := range references {
-		own, theirs := ms.Curve.Versus(&other.Curve)
-		if other == ms || own == 0 {
-			continue
+		if theirs := speedOf(other); other != ms && theirs.IsKnown() {
+			compared++
+			extra := delay(own.Took, own.Slowdown(theirs), ignoredSlowdown)
+			most, second = max(most, extra), max(second, min(most, extra))
 		}
-		compared++
-		extra := excessTTFT(own, theirs, ignoredSlowdown)
-		most, second = max(most, extra), max(second, min(most, extra))
 	}
 	// A region's own past confirms a slowdown as well as a third region does.
-	var sincePast regions.Micros
-	if ms.UsualTTFT > 0 {
-		sincePast = excessTTFT(ms.Curve.Mean(), ms.UsualTTFT, ignoredChange)
-	}
+	sincePast := delay(own.Took, own.SinceUsual(), ignoredChange)
 	switch compared {
 	case 0:
 		return sincePast
@@ -59,14 +53,22 @@ func slowdown(ms *regions.ModelStatus, references []*regions.ModelStatus) region
 	}
 }
 
-// excessTTFT returns the part of the difference between two TTFTs that routing takes into account.
-func excessTTFT(own, reference, ignored regions.Micros) regions.Micros {
-	if own <= reference+ignored {
+// delayRule returns what routing counts of a time that is factor times as long as elsewhere. A delay of up to ignored is 0.
+type delayRule func(took regions.Micros, factor float64, ignored regions.Micros) regions.Micros
+
+func firstTokenDelay(took regions.Micros, factor float64, ignored regions.Micros) regions.Micros {
+	extra := float64(took) * (1 - 1/factor)
+	if extra <= float64(ignored) || factor <= equalTTFT {
 		return 0
 	}
-	ratio := mulDiv(int64(own), int64(regions.Whole), int64(max(1, reference)))
-	counted := min(max(ratio, equalTTFT), slowTTFT) - equalTTFT
-	return regions.Micros(mulDiv(int64(own-reference), counted, slowTTFT-equalTTFT))
+	return regions.Micros(math.Round(extra * min(1, (factor-equalTTFT)/(slowTTFT-equalTTFT))))
+}
+
+func durationDelay(took regions.Micros, factor float64, ignored regions.Micros) regions.Micros {
+	if extra := regions.Micros(float64(took)*(1-olderGPUs/factor)) / durationPart; extra > ignored {
+		return extra
+	}
+	return 0
 }
 
 // slowdownsOf returns each region's slowdown, or nil if no region has one.

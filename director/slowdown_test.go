@@ -8,38 +8,51 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// taking returns an idle model whose prompts of the given size take that many milliseconds.
-func taking(bytes uint32, ms regions.Micros) regions.ModelStatus {
+// speedOf returns the speed of pods whose requests take exactly that many milliseconds.
+func speedOf(ms regions.Micros) regions.Speed {
+	p := regions.Pace{Time: ms.Duration()}
+	return regions.Speed{Paces: [...]regions.Pace{p, p, p, p}, Took: ms * 1000}
+}
+
+// taking returns an idle model whose first tokens take that many milliseconds.
+func taking(ms regions.Micros) regions.ModelStatus {
 	m := model("llama", 100, 5, 0)
-	if ms > 0 {
-		m.Curve = regions.TTFTCurve{{Bytes: bytes, TTFT: ms * 1000}}
-	}
+	m.StartSpeed = speedOf(ms)
+	return m
+}
+
+// finishing returns an idle model whose calls, which are not streamed, take that many milliseconds.
+func finishing(ms regions.Micros) regions.ModelStatus {
+	m := model("llama", 100, 5, 0)
+	m.Speed = speedOf(ms)
 	return m
 }
 
 func usually(m regions.ModelStatus, ms regions.Micros) regions.ModelStatus {
-	m.UsualTTFT = ms * 1000
+	m.StartSpeed.Usual, m.Speed.Usual = ms*1000, ms*1000
 	return m
 }
 
 func TestSlowdown(t *testing.T) {
-	unknown := taking(0, 0)
+	unknown := taking(0)
 	for _, c := range []struct {
 		name    string
 		a, b, c regions.ModelStatus
 		want    regions.Micros // of a, in milliseconds
 	}{
-		{"slower", taking(4000, 900), taking(4000, 150), taking(4000, 150), 750},
-		{"slower than the only other", taking(4000, 900), taking(4000, 150), unknown, 750},
-		{"busier", taking(4000, 220), taking(4000, 150), unknown, 0},
-		{"between busier and slower", taking(4000, 700), taking(4000, 400), unknown, 150},
-		{"one decoding step slower", taking(100, 60), taking(100, 15), unknown, 0},
-		{"longer prompts", taking(16_000, 600), taking(4000, 150), unknown, 0},
-		{"much longer prompts", taking(400_000, 30_000), taking(4000, 150), unknown, 0},
-		{"slower than before, beside idle regions", usually(taking(4000, 900), 150), unknown, unknown, 750},
-		{"slower than before, like all", usually(taking(4000, 900), 150), taking(4000, 900), unknown, 0},
-		{"one region claims to be instant", taking(4000, 900), taking(4000, 1), taking(4000, 900), 100},
-		{"two regions have slowed down", usually(taking(4000, 900), 150), taking(4000, 150), taking(4000, 900), 750},
+		{"slower", taking(900), taking(150), taking(150), 750},
+		{"slower than the only other", taking(900), taking(150), unknown, 750},
+		{"busier", taking(180), taking(150), unknown, 0},
+		{"between busier and slower", taking(570), taking(400), unknown, 85},
+		{"one decoding step slower", taking(60), taking(15), unknown, 0},
+		{"slower calls", finishing(32_000), finishing(4000), unknown, 2400},
+		{"calls on older GPUs", finishing(8000), finishing(4000), unknown, 0},
+		{"slower calls than before, beside idle regions", usually(finishing(32_000), 4000), unknown, unknown, 2400},
+		{"slower than before, beside a region without streams", usually(taking(900), 150), finishing(4000), unknown, 750},
+		{"slower than before, beside idle regions", usually(taking(900), 150), unknown, unknown, 750},
+		{"slower than before, like all", usually(taking(900), 150), taking(900), unknown, 0},
+		{"one region claims to be instant", taking(900), taking(1), taking(900), 100},
+		{"two regions have slowed down", usually(taking(900), 150), taking(150), taking(900), 750},
 	} {
 		table := newWorld().region("a", 0, c.a).region("b", 5, c.b).region("c", 9, c.c).plan(epoch)
 		if got := table.Supply("a", "llama").Slowdown / 1000; got != c.want {
@@ -49,7 +62,7 @@ func TestSlowdown(t *testing.T) {
 }
 
 func TestSlowRegionKeepsTrialsAndFarClients(t *testing.T) {
-	table := newWorld().region("a", 0, taking(4000, 120)).region("b", 9, taking(4000, 55)).plan(epoch)
+	table := newWorld().region("a", 0, taking(120)).region("b", 9, taking(55)).plan(epoch)
 	for cell, want := range map[int]int{0: 256, 1: 256, 2: 4, 4: 4, 5: 0} { // a is 65 ms slower, and a step is 10 ms
 		if got := share(table, "llama", cell, "a"); got != want {
 			t.Errorf("cell %d: a has %d buckets, want %d", cell, got, want)
@@ -62,7 +75,7 @@ func TestSlowRegionKeepsTrialsAndFarClients(t *testing.T) {
 }
 
 func TestFastRegionTakesOnlyWhatFits(t *testing.T) {
-	slow, fast := taking(4000, 900), taking(4000, 150)
+	slow, fast := taking(900), taking(150)
 	slow.InFlight, fast.InFlight = 60, 60
 	table := newWorld().region("a", 0, slow).region("b", 9, fast).plan(epoch)
 	if got := table.Supply("b", "llama"); got.Given > got.Target() || got.Given < regions.Slots(80) {
@@ -80,7 +93,7 @@ func TestOnlyLatencyPoliciesFollowSlowdowns(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := newWorld().region("a", 0, taking(4000, 900)).region("b", 9, taking(4000, 150))
+		w := newWorld().region("a", 0, taking(900)).region("b", 9, taking(150))
 		w.in.Hosts = []Host{{Label: "chat", Model: "llama", Policy: tree}}
 		if got := share(w.plan(epoch).At("chat"), "llama", 0, "a"); got != want {
 			t.Errorf("%s: the slow region has %d buckets, want %d", kind, got, want)
@@ -89,7 +102,7 @@ func TestOnlyLatencyPoliciesFollowSlowdowns(t *testing.T) {
 }
 
 func TestApexFollowsItsModels(t *testing.T) {
-	w := newWorld().region("a", 0, taking(4000, 900)).region("b", 9, taking(4000, 150))
+	w := newWorld().region("a", 0, taking(900)).region("b", 9, taking(150))
 	w.in.Demand.Mix = map[regions.ModelName]int64{"llama": 100}
 	if got := share(w.plan(epoch), regions.Apex, 0, "a"); got != 4 {
 		t.Errorf("the slow region has %d buckets of the apex, want 4", got)

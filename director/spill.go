@@ -61,7 +61,7 @@ func (t *Table) describeTargets(s *Service, from int, rtt []regions.Micros, targ
 			Name: m.Name, Pods: regions.PodCounts{Ready: m.Pods.Ready, Warming: m.Pods.Warming},
 			Slots: m.Slots - s.doubtfulSlots(from, to), Failing: m.Failing,
 			InFlight: min(m.InFlight, maxSequences), Queued: min(m.Queued-min(m.Queued, m.LowQueued), maxSequences),
-			Wait: m.Wait, TTFT: m.TTFT, Residence: m.Residence,
+			Wait: m.Wait, TTFT: m.TTFT, Residence: m.Residence, Speed: m.Speed,
 			CacheTokens: m.CacheTokens, ContextTokens: m.ContextTokens, NewcomerTokens: m.NewcomerTokens, HeldBack: m.HeldBack,
 		}
 	}

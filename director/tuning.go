@@ -92,10 +92,13 @@ const (
 	// maxSpeedRatio caps the ratio. The fastest GPU in use for a model is about ten times as fast as the slowest.
 	maxSpeedRatio = 10
 
-	// A region's time to first token (TTFT) counts as equal to another's up to equalTTFT times as much, and
-	// in full from slowTTFT times, in thousandths. A full batch alone adds up to half, and moving clients
-	// because of load would make them oscillate.
-	equalTTFT, slowTTFT = 1500, 2000
+	// A region's time to first token (TTFT) counts as equal to another's up to equalTTFT times as much, beyond chance, and in
+	// full from slowTTFT times. A full batch alone adds up to half, and moving clients because of load would make them oscillate.
+	equalTTFT, slowTTFT = 1.25, 1.6
+
+	// Whole requests may take olderGPUs times as long as elsewhere before clients move. Of any further time, one part in
+	// durationPart counts, because users notice a later first token more than a slower stream.
+	olderGPUs, durationPart = 2, 10
 
 	// ignoredSlowdown is the largest difference in TTFT that is ignored. The first token of a short prompt
 	// waits for one decoding step, which takes that much longer on a busy pod.

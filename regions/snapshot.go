@@ -169,9 +169,8 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	a.Residence = max(a.Residence, b.Residence)
 	a.Failing = max(a.Failing, b.Failing)
 	a.Crashed = (a.Crashed || b.Crashed) && a.Pods.Taking() == 0
-	if b.Curve.faster(&a.Curve) { // a region is slow only if all its agents find it so
-		a.Curve, a.UsualTTFT = b.Curve, b.UsualTTFT
-	}
+	a.Speed = a.Speed.faster(b.Speed) // a region is slow only if all its agents find it so
+	a.StartSpeed = a.StartSpeed.faster(b.StartSpeed)
 	return a
 }
 

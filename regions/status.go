@@ -173,11 +173,10 @@ type ModelStatus struct {
 	Failing Permille `json:"Failing,omitempty"`
 	// Crashed means that no pod takes requests, and that one has just died without notice. Agents up to 0.8.0 never set it.
 	Crashed bool `json:"Crashed,omitempty"`
-	// Curve is the TTFT by prompt size. It changes only when the pods' speed clearly has.
-	Curve TTFTCurve `json:"Curve,omitzero"`
-	// UsualTTFT is set while the pods are slower than they used to be. It is the mean TTFT that the prompts of
-	// Curve had before.
-	UsualTTFT Micros `json:"UsualTTFT,omitempty"`
+	// Speed is measured on whole requests, streamed or not, and StartSpeed on the first tokens of streams. Agents up to 0.8.0
+	// set neither.
+	Speed      Speed `json:"Speed,omitzero"`
+	StartSpeed Speed `json:"StartSpeed,omitzero"`
 	// AliasOf is the model whose pods the status of a route describes.
 	AliasOf ModelName `json:"AliasOf,omitempty"`
 	// LowInFlight and LowQueued are the parts of InFlight and Queued that have low priority, and move no clients.

@@ -241,7 +241,7 @@ func encodeModel(s *regions.ModelStatus) *Model {
 		CacheTokens: s.CacheTokens, ContextTokens: s.ContextTokens, HeldBack: s.HeldBack, HoldsBack: s.HoldsBack,
 		CacheUnproven: s.CacheUnproven, ProvenCache: s.ProvenCache, NewcomerTokens: s.NewcomerTokens,
 		Portable: s.Portable, Converses: s.Converses, Crashed: s.Crashed,
-		Host: s.Host, Failing: uint32(s.Failing), Curve: encodeCurve(&s.Curve), UsualTtft: uint64(max(0, s.UsualTTFT)),
+		Host: s.Host, Failing: uint32(s.Failing), Speed: encodeSpeed(&s.Speed), StartSpeed: encodeSpeed(&s.StartSpeed),
 	}
 }
 
@@ -270,7 +270,7 @@ func decodeModel(m *Model) regions.ModelStatus {
 		LowContextTokens: min(m.GetLowContextTokens(), m.GetContextTokens(), maxTokens),
 		NewcomerTokens:   min(m.GetNewcomerTokens(), maxTokens),
 		KV:               regions.Permille(m.GetKv()), HasKV: m.Kv != nil,
-		Failing: regions.Permille(m.GetFailing()), Curve: decodeCurve(m.GetCurve()), UsualTTFT: regions.Micros(min(m.GetUsualTtft(), uint64(maxTime))),
+		Failing: regions.Permille(m.GetFailing()), Speed: decodeSpeed(m.GetSpeed()), StartSpeed: decodeSpeed(m.GetStartSpeed()),
 		Pods: regions.PodCounts{
 			Ready: uint16(m.GetPodsReady()), Warming: uint16(m.GetPodsWarming()), Ejected: uint16(m.GetPodsEjected()),
 			Draining: uint16(m.GetPodsDraining()), Gone: uint16(m.GetPodsGone()),

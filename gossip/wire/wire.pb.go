@@ -780,10 +780,8 @@ type Model struct {
 	Host              string                 `protobuf:"bytes,18,opt,name=host,proto3" json:"host,omitempty"` // DNS label, if configured
 	Residence         uint64                 `protobuf:"varint,19,opt,name=residence,proto3" json:"residence,omitempty"`
 	Failures          uint64                 `protobuf:"varint,20,opt,name=failures,proto3" json:"failures,omitempty"`
-	Kv                *uint32                `protobuf:"varint,21,opt,name=kv,proto3,oneof" json:"kv,omitempty"`        // mean KV cache utilization in thousandths; absent if no pod reports it
-	Failing           uint32                 `protobuf:"varint,22,opt,name=failing,proto3" json:"failing,omitempty"`    // share of new requests sent elsewhere because pods fail them, in thousandths
-	Curve             []uint32               `protobuf:"varint,23,rep,packed,name=curve,proto3" json:"curve,omitempty"` // pairs of prompt bytes and time to first token in milliseconds
-	UsualTtft         uint64                 `protobuf:"varint,24,opt,name=usual_ttft,json=usualTtft,proto3" json:"usual_ttft,omitempty"`
+	Kv                *uint32                `protobuf:"varint,21,opt,name=kv,proto3,oneof" json:"kv,omitempty"`                                                    // mean KV cache utilization in thousandths; absent if no pod reports it
+	Failing           uint32                 `protobuf:"varint,22,opt,name=failing,proto3" json:"failing,omitempty"`                                                // share of new requests sent elsewhere because pods fail them, in thousandths
 	AliasOf           uint32                 `protobuf:"varint,25,opt,name=alias_of,json=aliasOf,proto3" json:"alias_of,omitempty"`                                 // position of an alias's model in Status.models, from 1
 	LowInFlight       uint32                 `protobuf:"varint,26,opt,name=low_in_flight,json=lowInFlight,proto3" json:"low_in_flight,omitempty"`                   // the part of in_flight that has low priority
 	LowQueued         uint32                 `protobuf:"varint,27,opt,name=low_queued,json=lowQueued,proto3" json:"low_queued,omitempty"`                           // the part of queued that has low priority
@@ -805,6 +803,8 @@ type Model struct {
 	LowContextTokens  uint64                 `protobuf:"varint,43,opt,name=low_context_tokens,json=lowContextTokens,proto3" json:"low_context_tokens,omitempty"`    // the part of context_tokens that has low priority
 	NewcomerTokens    uint64                 `protobuf:"varint,44,opt,name=newcomer_tokens,json=newcomerTokens,proto3" json:"newcomer_tokens,omitempty"`            // what long prompts that may begin a conversation need; not part of context_tokens
 	Crashed           bool                   `protobuf:"varint,45,opt,name=crashed,proto3" json:"crashed,omitempty"`                                                // no pod takes requests, and one has just died without notice
+	Speed             []uint64               `protobuf:"varint,46,rep,packed,name=speed,proto3" json:"speed,omitempty"`                                             // of whole requests: the typical and the usual time, then four pairs of nanoseconds and chance
+	StartSpeed        []uint64               `protobuf:"varint,47,rep,packed,name=start_speed,json=startSpeed,proto3" json:"start_speed,omitempty"`                 // the same for first tokens
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -993,20 +993,6 @@ func (x *Model) GetFailing() uint32 {
 	return 0
 }
 
-func (x *Model) GetCurve() []uint32 {
-	if x != nil {
-		return x.Curve
-	}
-	return nil
-}
-
-func (x *Model) GetUsualTtft() uint64 {
-	if x != nil {
-		return x.UsualTtft
-	}
-	return 0
-}
-
 func (x *Model) GetAliasOf() uint32 {
 	if x != nil {
 		return x.AliasOf
@@ -1152,6 +1138,20 @@ func (x *Model) GetCrashed() bool {
 		return x.Crashed
 	}
 	return false
+}
+
+func (x *Model) GetSpeed() []uint64 {
+	if x != nil {
+		return x.Speed
+	}
+	return nil
+}
+
+func (x *Model) GetStartSpeed() []uint64 {
+	if x != nil {
+		return x.StartSpeed
+	}
+	return nil
 }
 
 // Digest is the payload of DIGEST: a summary that lets members detect a missed status. Its
@@ -2469,7 +2469,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xea\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xf8\n" +
 	"\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
@@ -2496,10 +2496,7 @@ const file_wire_proto_rawDesc = "" +
 	"\tresidence\x18\x13 \x01(\x04R\tresidence\x12\x1a\n" +
 	"\bfailures\x18\x14 \x01(\x04R\bfailures\x12\x13\n" +
 	"\x02kv\x18\x15 \x01(\rH\x00R\x02kv\x88\x01\x01\x12\x18\n" +
-	"\afailing\x18\x16 \x01(\rR\afailing\x12\x14\n" +
-	"\x05curve\x18\x17 \x03(\rR\x05curve\x12\x1d\n" +
-	"\n" +
-	"usual_ttft\x18\x18 \x01(\x04R\tusualTtft\x12\x19\n" +
+	"\afailing\x18\x16 \x01(\rR\afailing\x12\x19\n" +
 	"\balias_of\x18\x19 \x01(\rR\aaliasOf\x12\"\n" +
 	"\rlow_in_flight\x18\x1a \x01(\rR\vlowInFlight\x12\x1d\n" +
 	"\n" +
@@ -2524,8 +2521,11 @@ const file_wire_proto_rawDesc = "" +
 	"\x13spilled_in_failures\x18* \x01(\x04R\x11spilledInFailures\x12,\n" +
 	"\x12low_context_tokens\x18+ \x01(\x04R\x10lowContextTokens\x12'\n" +
 	"\x0fnewcomer_tokens\x18, \x01(\x04R\x0enewcomerTokens\x12\x18\n" +
-	"\acrashed\x18- \x01(\bR\acrashedB\x05\n" +
-	"\x03_kv\"\xd0\x01\n" +
+	"\acrashed\x18- \x01(\bR\acrashed\x12\x14\n" +
+	"\x05speed\x18. \x03(\x04R\x05speed\x12\x1f\n" +
+	"\vstart_speed\x18/ \x03(\x04R\n" +
+	"startSpeedB\x05\n" +
+	"\x03_kvJ\x04\b\x17\x10\x18J\x04\b\x18\x10\x19\"\xd0\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +
 	"\bdraining\x18\x02 \x01(\bR\bdraining\x12\x1a\n" +

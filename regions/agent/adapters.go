@@ -95,7 +95,7 @@ func (a *Agent) describeAdapters(groups []adapterGroup, models []regions.ModelSt
 			status: regions.ModelStatus{
 				Fingerprint: part.Fingerprint, Pods: part.Pods, Slots: part.Slots, SlotsSource: part.SlotsSource,
 				PoolID: base.PoolID, Wait: base.Wait, TTFT: base.TTFT, Residence: base.Residence,
-				Failing: base.Failing, Curve: base.Curve, UsualTTFT: base.UsualTTFT, Follows: g.Leader,
+				Failing: base.Failing, Speed: base.Speed, StartSpeed: base.StartSpeed, Follows: g.Leader,
 			},
 			available: part.Pods.Taking() > 0 || base.Pods.Taking() == 0,
 		})

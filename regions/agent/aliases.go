@@ -42,7 +42,7 @@ func withAliases(table *names.Table, own *listing.Listing, models []regions.Mode
 		status := regions.ModelStatus{
 			Name: name, Fingerprint: base.Fingerprint, Pods: base.Pods, Slots: base.Slots, SlotsSource: base.SlotsSource,
 			PoolID: base.PoolID, Wait: base.Wait, TTFT: base.TTFT, Residence: base.Residence,
-			Failing: base.Failing, Curve: base.Curve, UsualTTFT: base.UsualTTFT, AliasOf: base.Name,
+			Failing: base.Failing, Speed: base.Speed, StartSpeed: base.StartSpeed, AliasOf: base.Name,
 			Portable: base.Portable, Converses: base.Converses,
 		}
 		if route := table.Routes()[name]; route != nil && route.Name == name {

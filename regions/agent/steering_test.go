@@ -101,7 +101,7 @@ func testSteering(m *members) {
 				}
 			}
 			// Directors choose a region by these figures.
-			if s := us.pool.Models(time.Now(), nil)[0]; s.Slots != regions.Slots(32) || s.Failing != 0 || s.UsualTTFT != 0 || s.Curve[0].TTFT > 130_000 {
+			if s := us.pool.Models(time.Now(), nil)[0]; s.Slots != regions.Slots(32) || s.Failing != 0 || s.Speed.Usual != 0 || s.StartSpeed.Usual != 0 || s.StartSpeed.Took > 130_000 {
 				m.t.Errorf("beside %.60s: the region reports %+v", beside, s)
 			}
 			<-time.After(250 * time.Millisecond)

@@ -170,14 +170,14 @@ func TestEvictionsDoNotMakeAPodLookSlow(t *testing.T) {
 	p := caching("a=llama:64")
 	for id := range uint64(20) {
 		complete(t, p, at(time.Duration(id)*time.Second), conversation(id, 72), 0)
+		p.Models(at(time.Duration(id)*time.Second), nil)
 	}
+	usual := p.Models(at(time.Minute), nil)[0]
 	for id := range uint64(20) {
 		now := at(time.Minute + time.Duration(id)*time.Second)
 		complete(t, p, now, conversation(id, 73), 1)
-		for _, point := range p.Models(now, nil)[0].Curve {
-			if point.Bytes > 0 && int(point.Bytes) != prefix.Bytes(72) {
-				t.Fatalf("the pod seems to need %v for %d bytes", point.TTFT.Duration(), point.Bytes)
-			}
+		if got := p.Models(now, nil)[0]; !usual.StartSpeed.IsKnown() || got.StartSpeed != usual.StartSpeed || got.Speed.Slowdown(usual.Speed) != 1 {
+			t.Fatalf("the status is %+v, and was %+v", got, usual)
 		}
 	}
 }

@@ -69,6 +69,8 @@ func (p *Pool) occupyLocked(now time.Time, b *backend, req *regions.Request, cac
 	l.recordPrompt(now, req, cached)
 	if req.Streams {
 		l.awaitFirstToken(now, max(0, req.PromptBytes-cached))
+	} else {
+		l.watchCall()
 	}
 	b.stepOutlier(now, verdict.EventTick, &p.options)
 	b.stall.expectPrompt(now, max(l.stream.mostWork, req.PromptBytes), &b.model.latency)
@@ -177,6 +179,7 @@ func (l *Lease) release(now time.Time, out regions.Outcome) bool {
 			b.requests.release()
 		}
 		l.endStream()
+		l.endCall(out.End)
 		l.endPrompt(now, &out)
 		l.rank.release()
 		p.notifyLoaded()
@@ -210,6 +213,7 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 		b.model.traffic.completions++
 		b.model.latency.largest.include(l.prompt.size)
 		l.measure(now, out)
+		l.sampleFinished(now, &out)
 		l.learnRetention(now, out)
 		l.recordConnection(now)
 		b.stepOutlier(now, verdict.EventServed, &l.pool.options)

@@ -283,7 +283,7 @@ func (b *backend) checkGauges(now time.Time, f *regions.Facts, streams capacity.
 	}
 	all := b.streamLoadOf(now, func(*Lease) bool { return true })
 	overdueOf := func(by sender.ID) int { return b.streamLoadOf(now, func(l *Lease) bool { return l.by == by }).Waiting }
-	senders, limit := s.gauges.BackloggedSenders(now, gauges, all, m.traffic.recentSenders(now), m.speed.atypical, overdueOf)
+	senders, limit := s.gauges.BackloggedSenders(now, gauges, all, m.traffic.recentSenders(now), m.speed.start.atypical, overdueOf)
 	for _, by := range senders {
 		b.recordRefusal(now, by, limit, o)
 	}

@@ -13,64 +13,144 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// streamFor serves four streams a second with noisy times to first token, and returns how often the published
-// curve changed. Prompt sizes are lognormal around median, and slower multiplies the time per byte.
-func (r *region) streamFor(d time.Duration, rng *rand.Rand, median, slower float64) (changes int) {
+// workload describes requests, whose sizes in tokens are lognormal around the medians, and the pod that serves them.
+type workload struct {
+	prompt, output float64
+	read           float64 // the tokens that the pod reads while it generates one
+	slower         float64
+	streams        bool
+}
+
+var chats = workload{prompt: 1000, output: 250, read: 200, slower: 1, streams: true}
+
+func (w workload) slowerBy(factor float64) workload {
+	w.slower = factor
+	return w
+}
+
+// serveOne serves a request with noisy times, without advancing the clock.
+func (r *region) serveOne(rng *rand.Rand, key string, w workload) {
+	prompt, output := 1+int(w.prompt*math.Exp(0.7*rng.NormFloat64())), 1+int(w.output*math.Exp(0.8*rng.NormFloat64()))
+	token := w.slower * math.Exp(0.15*rng.NormFloat64()) * float64(20*time.Millisecond)
+	ttft := time.Duration(token * (1 + float64(prompt)/w.read))
+	took := ttft + time.Duration(token*float64(output))
+	l := r.start(regions.Request{Key: key, Streams: w.streams, PromptBytes: 4 * prompt})
+	if w.streams {
+		l.RecordFirstToken(r.now, ttft, 4*prompt)
+	} else {
+		ttft = took
+	}
+	l.Done(r.now, regions.Outcome{End: regions.EndServed, TTFT: ttft, Took: took, Parts: w.streams, PromptTokens: prompt, OutputTokens: output})
+}
+
+// serveFor serves four requests a second, and returns how often a published speed changed.
+func (r *region) serveFor(d time.Duration, rng *rand.Rand, w workload) (changes int) {
 	for end := r.now.Add(d); r.now.Before(end); {
-		before, bytes := r.status().Curve, median*math.Exp(rng.NormFloat64())
-		r.serve(int(bytes), time.Duration(slower*(bytes*25+20_000)*math.Exp(0.2*rng.NormFloat64()))*time.Microsecond)
+		before := r.status()
+		r.serveOne(rng, "", w)
 		r.wait(250 * time.Millisecond)
-		if r.status().Curve != before {
+		if s := r.status(); s.Speed != before.Speed || s.StartSpeed != before.StartSpeed {
 			changes++
 		}
 	}
 	return changes
 }
 
-func ratio(a, b regions.TTFTCurve) float64 {
-	own, theirs := a.Versus(&b)
-	return float64(own) / float64(theirs)
+// settledRegion returns a region that has served a workload for long enough to know its usual speed.
+func settledRegion(t *testing.T, w workload) (*region, *rand.Rand) {
+	t.Helper()
+	r, rng := newRegion(t, "a=llama:64"), rand.New(rand.NewPCG(1, 2))
+	r.serveFor(2*time.Minute, rng, w)
+	if s := r.status(); !s.Speed.IsKnown() || s.StartSpeed.IsKnown() != w.streams {
+		t.Fatalf("the speeds are %+v and %+v", s.Speed, s.StartSpeed)
+	}
+	return r, rng
 }
 
-func TestCurveIsSteadyAndFollowsASlowdown(t *testing.T) {
-	r, rng := newRegion(t, "a=llama:8"), rand.New(rand.NewPCG(1, 2))
-	r.streamFor(time.Minute, rng, 4000, 1)
-	if changes := r.streamFor(10*time.Minute, rng, 4000, 1); changes > 3 {
-		t.Errorf("the curve changed %d times at a steady speed", changes)
-	}
-	usual := r.status()
-	r.streamFor(10*time.Second, rng, 4000, 4)
-	slow := r.status()
-	if got := ratio(slow.Curve, usual.Curve); got < 2 || got > 6 {
-		t.Errorf("the curve is %.1f times slower after 10 s, want 4 within the noise and the hysteresis", got)
-	}
-	if usual.UsualTTFT != 0 || slow.UsualTTFT == 0 || 2*slow.UsualTTFT > slow.Curve.Mean() {
-		t.Errorf("the usual TTFT is %d before and %d during the slowdown to %d", usual.UsualTTFT, slow.UsualTTFT, slow.Curve.Mean())
-	}
-	r.wait(2*time.Minute + time.Second)
-	if got := r.status().Curve; got != (regions.TTFTCurve{}) {
-		t.Errorf("a brief slowdown is still reported after two minutes without requests: %v", got)
+func TestSpeedIsSteadyAndFollowsASlowdown(t *testing.T) {
+	for _, streams := range []bool{true, false} {
+		w := chats
+		w.streams = streams
+		r, rng := settledRegion(t, w)
+		if changes := r.serveFor(10*time.Minute, rng, w); changes > 3 {
+			t.Errorf("the published speeds changed %d times on steady pods", changes)
+		}
+		usual := r.status()
+		r.serveFor(10*time.Second, rng, w.slowerBy(6))
+		slow := r.status()
+		if got := slow.Speed.Slowdown(usual.Speed); got < 3 || got > 6 || slow.Speed.SinceUsual() < 3 || usual.Speed.Usual != 0 {
+			t.Errorf("streams %t: a slowdown of %.1f after 10 s, want 6 less chance; %+v, and before %+v", streams, got, slow.Speed, usual.Speed)
+		}
+		if got := slow.StartSpeed.Slowdown(usual.StartSpeed); streams && (got < 2.5 || got > 6) {
+			t.Errorf("first tokens show a slowdown of %.1f", got)
+		}
+		if got := r.pool.Speed("llama"); got != slow.Speed {
+			t.Errorf("the gateway goes by %+v, and directors by %+v", got, slow.Speed)
+		}
+		r.wait(2*time.Minute + 2*time.Second)
+		if s := r.status(); s.Speed.IsKnown() || s.StartSpeed.IsKnown() {
+			t.Errorf("a brief slowdown is still reported after two minutes without requests: %+v", s)
+		}
 	}
 }
 
-func TestTwoTrialsEndASlowdown(t *testing.T) {
-	r, rng := newRegion(t, "a=llama:8"), rand.New(rand.NewPCG(9, 10))
-	r.streamFor(2*time.Minute, rng, 4000, 1)
-	usual := r.status().Curve
-	r.streamFor(time.Minute, rng, 4000, 6)
-	for _, want := range []bool{false, true} {
+func TestThreeTrialsEndASlowdown(t *testing.T) {
+	r, rng := settledRegion(t, chats)
+	r.serveFor(time.Minute, rng, chats.slowerBy(6))
+	for i := range 3 {
 		r.wait(20 * time.Second)
-		r.serve(4000, 120*time.Millisecond)
+		r.serveOne(rng, "", chats)
 		r.wait(time.Second)
-		if got := r.status().Curve; (got == usual) != want {
-			t.Errorf("the curve is %v, and usually %v; want equal: %v", got, usual, want)
+		if i == 0 && r.status().Speed.Usual == 0 {
+			t.Error("one fast request ended the slowdown")
+		}
+	}
+	if s := r.status(); s.Speed.Usual != 0 || s.StartSpeed.Usual != 0 {
+		t.Errorf("the speeds are still %+v and %+v", s.Speed, s.StartSpeed)
+	}
+}
+
+func TestOtherRequestsAreNoSlowdown(t *testing.T) {
+	for _, read := range []float64{20, 200, 800} {
+		var all []regions.ModelStatus
+		for _, w := range []workload{
+			{prompt: 1000, output: 250, streams: true}, {prompt: 1000, output: 250}, {prompt: 30, output: 4000, streams: true},
+			{prompt: 50_000, output: 20, streams: true}, {prompt: 30, output: 1},
+		} {
+			w.read, w.slower = read, 1
+			r, _ := settledRegion(t, w)
+			all = append(all, r.status())
+		}
+		for i, a := range all {
+			for j, b := range all {
+				if got := max(a.Speed.Slowdown(b.Speed), a.StartSpeed.Slowdown(b.StartSpeed)); got > 1.2 {
+					t.Errorf("reading %v times as fast: with workload %d, an equal pod seems %.1f times slower than with %d", read, i, got, j)
+				}
+			}
+		}
+	}
+}
+
+func TestFullerBatchIsNoSlowdown(t *testing.T) {
+	for _, c := range []struct {
+		factor float64
+		isSlow bool
+	}{{3, false}, {18, true}} {
+		r, rng := settledRegion(t, chats)
+		usual := r.status().Speed
+		for range 50 {
+			r.start(regions.Request{Streams: true}).RecordFirstToken(r.now, time.Millisecond, 0)
+		}
+		r.serveFor(10*time.Second, rng, chats.slowerBy(c.factor))
+		if got := r.status().Speed.Slowdown(usual); got > 1 != c.isSlow {
+			t.Errorf("requests that take %v times as long in a batch of 50 show a slowdown of %.1f", c.factor, got)
 		}
 	}
 }
 
 func TestColdCacheIsNotSlow(t *testing.T) {
-	// curve serves prompts of 40,000 bytes, of which the first 37,000 are one of a number of system prompts.
-	curve := func(systemPrompts int) regions.TTFTCurve {
+	// speed serves prompts of 40,000 bytes, of which the first 37,000 are one of a number of system prompts.
+	speed := func(systemPrompts int) regions.Speed {
 		r := newRegion(t, "a=llama:8")
 		for i := range 100 {
 			var h prefix.Hasher
@@ -84,146 +164,134 @@ func TestColdCacheIsNotSlow(t *testing.T) {
 			l.Done(r.now, regions.Outcome{End: regions.EndServed})
 			r.wait(250 * time.Millisecond)
 		}
-		return r.status().Curve
+		return r.status().StartSpeed
 	}
-	cold, warm := curve(100), curve(1)
-	if own, theirs := cold.Versus(&warm); cold.Mean() != 1_000_000 || warm.Mean() != 75_000 || 2*own > 3*theirs {
-		t.Errorf("the cold region has the curve %v and the warm one %v", cold, warm)
+	if cold, warm := speed(100), speed(1); cold.Took < 10*warm.Took || !warm.IsKnown() || cold.Slowdown(warm) > 1.25 {
+		t.Errorf("the cold region has the speed %v and the warm one %v", cold, warm)
 	}
 }
 
 // A cache hit that the agent does not know of looks like a very fast response to a long prompt.
 func TestCacheHitsAreNoChangeOfSpeed(t *testing.T) {
 	r, rng := newRegion(t, "a=llama:8"), rand.New(rand.NewPCG(7, 8))
-	var fastest, slowest regions.Micros = math.MaxInt64, 0
-	for range 4000 {
+	var published []regions.Speed
+	for i := range 4000 {
 		ttft := 800 * time.Millisecond
 		if rng.IntN(2) == 0 {
 			ttft = 50 * time.Millisecond
 		}
 		r.serve(40_000, ttft)
-		r.wait(500 * time.Millisecond)
-		if curve := r.status().Curve; curve.Mean() > 0 {
-			fastest, slowest = min(fastest, curve.Mean()), max(slowest, curve.Mean())
+		if r.wait(500 * time.Millisecond); i > 120 {
+			published = slices.Compact(append(published, r.status().StartSpeed))
 		}
 	}
-	if slowest == 0 || slowest > 2*fastest {
-		t.Errorf("the curve ranges from %d to %d µs", fastest, slowest)
-	}
-}
-
-func TestLongPromptsDoNotRaiseTheCurve(t *testing.T) {
-	rng := rand.New(rand.NewPCG(3, 4))
-	short := newRegion(t, "a=llama:8")
-	short.streamFor(time.Minute, rng, 2000, 1)
-	for _, median := range []float64{4000, 8000, 16_000, 200_000} {
-		long := newRegion(t, "a=llama:8")
-		long.streamFor(time.Minute, rng, median, 1)
-		if got := ratio(long.status().Curve, short.status().Curve); got > 1.5 {
-			t.Errorf("with prompts of %g bytes, an equal pod seems %.1f times slower", median, got)
+	for _, a := range published {
+		for _, b := range published {
+			if got := a.Slowdown(b); got > 1.25 || !a.IsKnown() {
+				t.Fatalf("the speed %v is %.1f times slower than %v", a, got, b)
+			}
 		}
 	}
 }
 
 func TestLateTokensCountBeforeTheyArrive(t *testing.T) {
-	r := newRegion(t, "a=llama:64")
-	r.streamFor(time.Minute, rand.New(rand.NewPCG(5, 6)), 4000, 1)
-	usual := r.status().Curve
+	r, _ := settledRegion(t, chats)
+	usual := r.status().StartSpeed
 	for range 8 {
 		r.start(regions.Request{Streams: true, PromptBytes: 4000}).Progress().Mark()
 		r.wait(2 * time.Second)
 	}
-	if got := ratio(r.status().Curve, usual); got < 5 {
-		t.Errorf("the curve is %.1f times slower while no first token comes, want at least 5", got)
+	if got := r.status().StartSpeed.Slowdown(usual); got < 5 {
+		t.Errorf("a slowdown of %.1f while no first token comes, want at least 5", got)
+	}
+}
+
+func TestOverdueCallsCountBeforeTheyFinish(t *testing.T) {
+	calls := chats
+	calls.streams = false
+	for _, othersFinish := range []bool{false, true} {
+		r, rng := settledRegion(t, calls)
+		usual := r.status().Speed
+		for i := range 40 {
+			if i < 10 {
+				r.start(regions.Request{PromptBytes: 4000}).Progress().Mark()
+			}
+			if othersFinish {
+				r.serveOne(rng, "", calls)
+			}
+			r.wait(time.Second)
+		}
+		if got := r.status().Speed.Slowdown(usual); othersFinish && got != 1 || !othersFinish && got < 2 {
+			t.Errorf("a slowdown of %.1f while ten calls take six times as long as usual; others finish: %t", got, othersFinish)
+		}
 	}
 }
 
 func TestDelayOfConcurrentStreamsCounts(t *testing.T) {
-	// after returns the change in the curve once streams have started in groups of eight, each waiting for
-	// delay plus the prompts of those before it.
-	after := func(delay time.Duration) float64 {
-		const usualTTFT = 120 * time.Millisecond
-		r := newRegion(t, "a=llama:64")
-		r.streamFor(2*time.Minute, rand.New(rand.NewPCG(7, 8)), 4000, 1)
-		usual := r.status().Curve
+	// after returns the speeds before and after streams have started in groups of eight. ttft gives the wait of each.
+	after := func(ttft func(position time.Duration) time.Duration) (usual, now regions.Speed) {
+		r, _ := settledRegion(t, chats)
+		usual = r.status().StartSpeed
 		for range 20 {
 			var group []*pool.Lease
 			for range 8 {
 				group = append(group, r.start(regions.Request{Streams: true, PromptBytes: 4000}))
 			}
 			for i, l := range group {
-				if i > 3 {
-					r.wait(250 * time.Millisecond) // so that the later streams are the ones sampled
-				}
-				l.RecordFirstToken(r.now, delay+time.Duration(i+1)*usualTTFT, 4000)
-				l.Done(r.now, regions.Outcome{End: regions.EndServed, Took: time.Second, Parts: true})
+				l.RecordFirstToken(r.now, ttft(time.Duration(i+1)), 4000)
+				l.Done(r.now, regions.Outcome{End: regions.EndServed})
 			}
-		}
-		return ratio(r.status().Curve, usual)
-	}
-	if got := after(0); got > 1.5 {
-		t.Errorf("a pod that reads prompts in turn seems %.1f times slower", got)
-	}
-	if got := after(3 * time.Second); got < 15 {
-		t.Errorf("with a delay of 25 times the usual TTFT, the pod seems %.1f times slower", got)
-	}
-}
-
-func TestShortPromptsThatStartTogetherAreNoFasterPod(t *testing.T) {
-	const usualTTFT = 120 * time.Millisecond
-	r := newRegion(t, "a=llama:64")
-	r.streamFor(2*time.Minute, rand.New(rand.NewPCG(7, 8)), 4000, 1)
-	usual := r.status().Curve
-	for range 40 {
-		var group []*pool.Lease
-		for range 8 {
-			group = append(group, r.start(regions.Request{Streams: true, PromptBytes: 4000}))
-		}
-		for _, l := range slices.Backward(group) { // so that the last stream is the one sampled
-			l.RecordFirstToken(r.now, usualTTFT, 4000)
-			l.Done(r.now, regions.Outcome{End: regions.EndServed, Took: time.Second, Parts: true})
-		}
-		r.wait(250 * time.Millisecond)
-	}
-	if got := ratio(r.status().Curve, usual); got < 0.7 {
-		t.Errorf("the pod seems to take %.2f of its usual time", got)
-	}
-}
-
-// Two senders flood the region with prompts that take longer or shorter than their size suggests, while the others
-// send a request a second.
-func TestSpeedResistsTwoSenders(t *testing.T) {
-	const usualTTFT, size = 100 * time.Millisecond, 4000
-	for name, c := range map[string]struct {
-		others, bytes int
-		flood, rest   time.Duration
-		want          regions.Micros
-	}{
-		"slow":                 {1, size, time.Second, usualTTFT, 100_000},
-		"slow at another size": {1, size / 10, time.Second, usualTTFT, 100_000},
-		"slow among many":      {8, size, time.Second, usualTTFT, 100_000},
-		"fast":                 {3, size, time.Millisecond, usualTTFT, 100_000},
-		"slow for everyone":    {1, size, time.Second, time.Second, 1_000_000},
-	} {
-		r := newRegion(t, "a=llama:8")
-		serve := func(key string, bytes int, ttft time.Duration) {
-			l := r.start(regions.Request{Key: key, Streams: true, PromptBytes: bytes})
-			l.RecordFirstToken(r.now, ttft, bytes)
-			l.Done(r.now, regions.Outcome{End: regions.EndServed})
-		}
-		for i := range 20 {
-			serve(fmt.Sprint(i%c.others), size, usualTTFT)
 			r.wait(time.Second)
 		}
+		return usual, r.status().StartSpeed
+	}
+	const usualTTFT = 120 * time.Millisecond
+	if usual, now := after(func(i time.Duration) time.Duration { return i * usualTTFT }); now.Slowdown(usual) != 1 {
+		t.Errorf("a pod that reads prompts in turn seems %.1f times slower", now.Slowdown(usual))
+	}
+	if usual, now := after(func(i time.Duration) time.Duration { return 3*time.Second + i*usualTTFT }); now.Slowdown(usual) < 10 {
+		t.Errorf("with a delay of 25 times the usual TTFT, the pod seems %.1f times slower", now.Slowdown(usual))
+	}
+	if usual, now := after(func(time.Duration) time.Duration { return usualTTFT }); usual.Slowdown(now) != 1 {
+		t.Errorf("a pod that starts short prompts together seems %.1f times faster", usual.Slowdown(now))
+	}
+}
+
+// Two senders flood the region with requests that take longer or shorter than their size suggests, while the others
+// send a request a second.
+func TestSpeedResistsTwoSenders(t *testing.T) {
+	short := chats.slowerBy(30)
+	short.prompt /= 10
+	for name, c := range map[string]struct {
+		others      int
+		flood, rest workload
+		isSlow      bool
+	}{
+		"slow":                 {1, chats.slowerBy(10), chats, false},
+		"slow at another size": {1, short, chats, false},
+		"slow among many":      {8, chats.slowerBy(10), chats, false},
+		"fast":                 {3, chats.slowerBy(0.01), chats, false},
+		"slow for everyone":    {1, chats.slowerBy(10), chats.slowerBy(10), true},
+	} {
+		r, rng := newRegion(t, "a=llama:8"), rand.New(rand.NewPCG(3, 4))
+		for i := range 40 {
+			r.serveOne(rng, fmt.Sprint(i%c.others), chats)
+			r.wait(time.Second)
+		}
+		usual := r.status()
 		for i := range 400 {
-			serve("bad", c.bytes, c.flood)
-			serve("worse", c.bytes, c.flood)
+			r.serveOne(rng, "bad", c.flood)
+			r.serveOne(rng, "worse", c.flood)
 			if i%4 == 0 {
-				serve(fmt.Sprint(i/4%c.others), size, c.rest)
+				r.serveOne(rng, fmt.Sprint(i/4%c.others), c.rest)
 			}
 			r.wait(250 * time.Millisecond)
-			if curve := r.status().Curve; i >= 40 && curve.Mean() != c.want {
-				t.Fatalf("%s: after %d s the curve is %v, want %d µs", name, i/4, curve, c.want)
+			s := r.status()
+			for _, pair := range [][2]regions.Speed{{s.Speed, usual.Speed}, {s.StartSpeed, usual.StartSpeed}} {
+				is, was := pair[0], pair[1]
+				if (i >= 40 || !c.isSlow) && (is.Slowdown(was) > 1 != c.isSlow || was.Slowdown(is) > 1) {
+					t.Fatalf("%s: after %d s the speed is %v, and was %v", name, i/4, is, was)
+				}
 			}
 		}
 	}

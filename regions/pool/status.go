@@ -28,8 +28,7 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 		p.ledgerLocked(now, m).Describe(&status)
 		status.Failing = m.health.withheld(now)
 		status.Crashed = m.hasCrashed(now, status.Pods)
-		status.Curve = m.speed.published
-		status.UsualTTFT = m.speed.usualTTFT()
+		status.Speed, status.StartSpeed = m.speed.whole.status(), m.speed.start.status()
 		if r := p.reserves.byModel[m.name]; p.UsesSpareCapacity(regions.ClassLow) {
 			status.LowInFlight = uint32(r.lowInFlight)
 			status.Reserves = now.Before(r.until)

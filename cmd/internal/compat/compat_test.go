@@ -128,14 +128,15 @@ var changedDefaults = map[string]string{
 	`agent.agent.balance = "least-connections"`:        `agent.agent.balance = "cache-aware"`,
 }
 
-// retiredFields begin the lines of fields that releases have stored, and that readers now skip on purpose.
+// retiredFields are parts of the lines of fields that releases have stored, and that readers now skip on purpose.
 var retiredFields = []string{
 	"plan.In.Calm ", "plan.In.LegacyRules ", "plan.In.Undamped ", "plan.In.Control.Shared.Short", "state.Control.Shared.Short", "control.Short",
+	".Curve", ".UsualTTFT ",
 }
 
 // promisedPart returns what must still be observed of a baseline's line, or "".
 func promisedPart(line string) string {
-	if slices.ContainsFunc(retiredFields, func(field string) bool { return strings.HasPrefix(line, field) }) {
+	if slices.ContainsFunc(retiredFields, func(field string) bool { return strings.Contains(line, field) }) {
 		return ""
 	}
 	line, _, _ = strings.Cut(line, ", replayed ") // the planner's choices are not promised

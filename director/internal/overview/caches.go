@@ -24,7 +24,6 @@ const (
 // Caches describes a model's prefix caches. It returns nil if they are another model's, or if their size is unknown and
 // the model shows no sign of generating text.
 func Caches(m *regions.ModelStatus) *adminapi.Caches {
-	hasStreamed := m.Curve != regions.TTFTCurve{}
 	switch {
 	case m.Follows != "", m.AliasOf != "":
 		return nil
@@ -33,7 +32,7 @@ func Caches(m *regions.ModelStatus) *adminapi.Caches {
 			SizeKnown: true, CacheTokens: m.CacheTokens, ContextTokens: m.ContextTokens, Fill: new(round(cacheFill(m))),
 			Unproven: m.CacheUnproven, ProvenTokens: m.ProvenCache, HeldBack: m.HeldBack, HoldsBack: m.HoldsBack,
 		}
-	case hasStreamed, m.CacheQueries > 0, m.KV > 0, m.HeldBack > 0, m.ContextTokens > 0:
+	case m.StartSpeed.IsKnown(), m.CacheQueries > 0, m.KV > 0, m.HeldBack > 0, m.ContextTokens > 0:
 		return &adminapi.Caches{
 			Unproven: m.CacheUnproven, ProvenTokens: m.ProvenCache, ContextTokens: m.ContextTokens, HeldBack: m.HeldBack, HoldsBack: m.HoldsBack,
 		}

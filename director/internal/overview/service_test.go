@@ -9,16 +9,21 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
+func taking(took regions.Micros) regions.Speed {
+	p := regions.Pace{Time: took.Duration()}
+	return regions.Speed{Paces: [...]regions.Pace{p, p, p, p}, Took: took}
+}
+
 func TestFailingAndSlowRegionsAreReported(t *testing.T) {
 	in := fleet(10)
 	for _, r := range in.Snapshot.Reports {
 		llama := &r.Status.Models[0]
-		llama.Curve = regions.TTFTCurve{{Bytes: 4000, TTFT: 100_000}}
+		llama.StartSpeed = taking(100_000)
 		switch r.Status.Region {
 		case "eu":
 			llama.Failing, r.Status.Models[1].Failing = regions.Whole, regions.Whole
 		case "ap":
-			llama.Curve[0].TTFT = 700_000
+			llama.StartSpeed = taking(700_000)
 		}
 	}
 	in.Snapshot = regions.NewSnapshot(in.Snapshot.Reports)

@@ -238,7 +238,7 @@ func (x *Index) derive(h Holder, entries []regions.ModelStatus, name regions.Mod
 	}
 	if h.Adapter {
 		m.Fingerprint, m.Wait, m.Residence = leader.Fingerprint, leader.Wait, leader.Residence
-		m.TTFT, m.Curve, m.UsualTTFT = leader.TTFT, leader.Curve, leader.UsualTTFT
+		m.TTFT, m.Speed, m.StartSpeed = leader.TTFT, leader.Speed, leader.StartSpeed
 		m.CacheTokens, m.ContextTokens, m.HoldsBack = leader.CacheTokens, leader.ContextTokens, leader.HoldsBack
 		m.NewcomerTokens = leader.NewcomerTokens
 		m.CacheUnproven, m.ProvenCache = leader.CacheUnproven, leader.ProvenCache

@@ -97,8 +97,8 @@ func TestQueueInAPodIsNoSlowdown(t *testing.T) {
 		r.Step = 2 * ms // a full batch then hardly delays a first token
 		r.runBatch(batchOf{workers: 2, calls: 30, tokens: 500, streamed: true}, 0)
 		r.runBatch(batchOf{workers: 40, calls: 40, tokens: 5000, sigma: 0.5, streamed: true}, 0)
-		if status := r.gateways[0].pool.Models(r.clock.Time(), nil)[0]; status.UsualTTFT != 0 || status.Curve.Mean() == 0 {
-			t.Errorf("%s: the curve is %v, and was %v before", tells, status.Curve, status.UsualTTFT)
+		if status := r.gateways[0].pool.Models(r.clock.Time(), nil)[0]; status.StartSpeed.Usual != 0 || status.Speed.Usual != 0 || !status.StartSpeed.IsKnown() {
+			t.Errorf("%s: the speeds are %+v and %+v", tells, status.Speed, status.StartSpeed)
 		}
 	}
 }

@@ -1,0 +1,194 @@
+package pool
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	speeds "github.com/rhumb-lb/rhumb/internal/routing/speed"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
+)
+
+const (
+	// samplesPerUpdate limits the samples that count in each second, so that one burst of requests cannot replace them all.
+	samplesPerUpdate = 5
+
+	// A speed is published again once a pace has changed by the factor speedChange beyond chance, or chance has narrowed by that
+	// factor. Directors plan with the published speed, so this hysteresis keeps clients from oscillating.
+	speedChange = 1.1
+
+	// A change is published after confirmations samples in a row. The end of a slowdown needs none, because a slow region gets
+	// few requests.
+	confirmations = 3
+
+	// Pods have slowed down if they take slowerThanUsual times their usual time. A published speed becomes the usual one after
+	// settledAfter, so that several small steps still add up to a slowdown. A slowdown does so after becomesUsual.
+	slowerThanUsual = 1.5
+	settledAfter    = time.Minute
+	becomesUsual    = time.Hour
+
+	// A speed expires after longestSpeedLife without a sample, so that a region that has lost all its clients is tried again.
+	// A slowdown expires after four times as long as it was observed, but no sooner than shortestSpeedLife.
+	shortestSpeedLife = 2 * time.Minute
+	longestSpeedLife  = 10 * time.Minute
+)
+
+// speedSample is the time that a pod took for a request or its first token.
+type speedSample struct {
+	works   [len(regions.Speed{}.Paces)]float64 // see worksOf
+	took    time.Duration
+	counted bool
+}
+
+// speedometer turns samples into the speed that a region publishes.
+type speedometer struct {
+	samples  sender.Log[speedSample]
+	atypical []sender.ID // see atypicalSenders
+	sampled  time.Time   // when the latest sample was counted
+
+	paces, shown [len(regions.Speed{}.Paces)]speeds.Meter // now, and as they were published
+	took         speeds.Meter
+	differing    int // how many of the latest samples have left paces unlike shown
+
+	published, usual regions.Speed
+	changed          time.Time // when published last changed
+	slowSince        time.Time // when the current slowdown began, or zero
+}
+
+// forget discards the samples and the published speed, once they no longer describe the pods. It keeps the usual speed.
+func (s *speedometer) forget() { *s = speedometer{usual: s.usual} }
+
+// update counts the new samples of typical senders, and expires an old speed.
+func (s *speedometer) update(now time.Time) {
+	if s.published.IsKnown() && now.Sub(s.sampled) > s.life() {
+		*s = speedometer{usual: s.usual, samples: s.samples}
+	}
+	s.atypical = atypicalSenders(s.delays(now))
+	left := samplesPerUpdate
+	for i := range s.samples {
+		e := &s.samples[i]
+		if !e.Value.counted && left > 0 && !slices.Contains(s.atypical, e.By) {
+			s.count(now, &e.Value)
+			left--
+		}
+		e.Value.counted = true
+	}
+	s.trackUsual(now)
+}
+
+// count adds a sample to the meters, and publishes their speed if it clearly differs from the published one.
+func (s *speedometer) count(now time.Time, sample *speedSample) {
+	s.sampled = now
+	s.took.Add(1, sample.took)
+	var differs, recovers bool
+	for i := range s.paces {
+		is, was := &s.paces[i], &s.shown[i]
+		is.Add(sample.works[i], sample.took)
+		isFaster := was.Slowdown(is) > speedChange
+		differs = differs || isFaster || is.Slowdown(was) > speedChange || was.Margin() > is.Margin()*speedChange
+		recovers = recovers || isFaster && !s.slowSince.IsZero()
+	}
+	if s.differing++; !differs {
+		s.differing = 0
+	}
+	if s.differing >= confirmations || recovers {
+		s.publish(now)
+	}
+}
+
+func (s *speedometer) publish(now time.Time) {
+	s.shown, s.changed, s.differing = s.paces, now, 0
+	s.published.Took = max(1, regions.MicrosOf(fromSeconds(s.took.Pace())))
+	for i, m := range s.paces {
+		s.published.Paces[i] = regions.Pace{Time: fromSeconds(m.Pace()), Chance: regions.Permille(math.Log(m.Margin()) * float64(regions.Whole))}
+	}
+}
+
+// fromSeconds converts a time, which it keeps between a nanosecond and an hour.
+func fromSeconds(seconds float64) time.Duration {
+	return max(1, time.Duration(min(seconds, time.Hour.Seconds())*float64(time.Second)))
+}
+
+// trackUsual records when a slowdown begins or ends, and keeps the usual speed up to date.
+func (s *speedometer) trackUsual(now time.Time) {
+	if s.published.Slowdown(s.usual) <= slowerThanUsual {
+		s.slowSince = time.Time{}
+	} else if s.slowSince.IsZero() {
+		s.slowSince = now
+	}
+	isSettled := now.Sub(s.changed) > settledAfter && (s.slowSince.IsZero() || now.Sub(s.slowSince) > becomesUsual)
+	isMoreExact := s.published.Paces[0].Chance < s.usual.Paces[0].Chance && s.published.Slowdown(s.usual) == 1
+	if s.published.IsKnown() && (isSettled || isMoreExact || !s.usual.IsKnown()) {
+		s.usual, s.slowSince = s.published, time.Time{}
+	}
+}
+
+// life returns how long the published speed stays valid after its last sample.
+func (s *speedometer) life() time.Duration {
+	if s.slowSince.IsZero() {
+		return longestSpeedLife
+	}
+	return min(max(4*s.sampled.Sub(s.slowSince), shortestSpeedLife), longestSpeedLife)
+}
+
+// status returns the published speed, which during a slowdown includes the usual time.
+func (s *speedometer) status() regions.Speed {
+	out := s.published
+	if !s.slowSince.IsZero() {
+		out.Usual = regions.Micros(float64(out.Took) / out.Slowdown(s.usual))
+	}
+	return out
+}
+
+// usualTime returns the least and the most time that a sample's work takes at the usual speed, or 0 if that is unknown.
+func (s *speedometer) usualTime(sample *speedSample) (least, most time.Duration) {
+	var times [len(sample.works)]time.Duration
+	for i, pace := range s.usual.Paces {
+		times[i] = time.Duration(float64(pace.Time) * sample.works[i])
+	}
+	return slices.Min(times[:]), slices.Max(times[:])
+}
+
+// delays returns each sender's recent times, as multiples of the nearest time that is usual for their work.
+func (s *speedometer) delays(now time.Time) map[sender.ID][]float64 {
+	out := map[sender.ID][]float64{}
+	for i := range s.samples {
+		e := &s.samples[i]
+		if least, most := s.usualTime(&e.Value); least > 0 && now.Sub(e.At) <= evidenceFor {
+			out[e.By] = append(out[e.By], float64(e.Value.took)/float64(min(max(e.Value.took, least), most)))
+		}
+	}
+	return out
+}
+
+// atypicalSenders returns the senders whose delays clearly differ from those of the others. Only the few slowest and the few
+// fastest senders are considered.
+//
+// A request can be slow for reasons that its size does not show, such as a grammar to compile or an image to download. It can
+// also be fast because the engine ignores part of it. The times of such a sender say nothing about the pods.
+func atypicalSenders(delays map[sender.ID][]float64) []sender.ID {
+	ranked := slices.SortedFunc(maps.Keys(delays), func(a, b sender.ID) int {
+		return cmp.Or(cmp.Compare(mean(delays[a]), mean(delays[b])), cmp.Compare(a, b))
+	})
+	slowFrom := len(ranked) - sender.Doubted(len(ranked))
+	fastUntil := sender.Doubted(slowFrom)
+	var rest []float64
+	for _, by := range ranked[fastUntil:slowFrom] {
+		rest = append(rest, delays[by]...)
+	}
+	return slices.DeleteFunc(slices.Delete(ranked, fastUntil, slowFrom), func(by sender.ID) bool {
+		ratio := mean(delays[by]) / mean(rest)
+		return max(ratio, 1/ratio) < slowerThanUsual
+	})
+}
+
+func mean(values []float64) float64 {
+	var sum float64
+	for _, v := range values {
+		sum += v
+	}
+	return sum / float64(len(values))
+}
