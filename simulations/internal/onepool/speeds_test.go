@@ -33,3 +33,16 @@ func TestSlowRegionsAndLinksCostNoMoreThanStayingHome(t *testing.T) {
 		})
 	}
 }
+
+func TestWaitsEvenOutWhenAllRegionsAreOverloaded(t *testing.T) {
+	fleet, full := runSeeds(t, "fleet-overload", engine.Rhumb{}, 2).all(), runSeeds(t, "fleet-overload", onlyWhenFull, 2).all()
+	if fleet.firstP95 > 1.1*full.firstP95 || fleet.failed > full.failed {
+		t.Errorf("requests wait longer than under spillover: full\nfleet %s\nfull  %s", fleet, full)
+	}
+}
+
+func TestUnstreamedCallsLeaveASlowRegion(t *testing.T) {
+	if fleet := runSeeds(t, "slow-calls", engine.Rhumb{}, 1).all(); 20*fleet.failed >= fleet.count {
+		t.Errorf("a twentieth of the calls or more fail: %s", fleet)
+	}
+}
