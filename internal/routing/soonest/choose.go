@@ -32,6 +32,8 @@ type Region struct {
 	Wait, Backlog time.Duration
 	// Service is how long a request holds its slot on average, or 0 if that is unknown.
 	Service time.Duration
+	// Speed is that of the pods, whatever their load.
+	Speed regions.Speed
 	// Pods counts the pods in rotation, and Requests the requests that they have or will get. Sent is how many of those
 	// the home region has sent.
 	Pods, Requests, Sent float64
@@ -109,21 +111,21 @@ func Choose(req *Request, home *Region, targets []Region) (best Choice) {
 
 // gains holds the seconds that a target saves. A loss is negative.
 type gains struct {
-	wait, reading float64 // in this turn
-	travel, batch float64 // in each turn
-	room          float64 // in all later turns
-	margin        float64 // in each turn, by which the home region must be faster before a conversation returns
+	wait, reading       float64 // in this turn
+	travel, batch, pace float64 // in each turn
+	room                float64 // in all later turns
+	margin              float64 // in each turn, by which the home region must be faster before a conversation returns
 }
 
 // total returns what the target saves if the conversation stays there, or if only this turn goes there, whichever is more.
 func (g gains) total(turns float64) float64 {
-	staying := g.wait + g.reading + turns*(g.travel+g.batch+g.margin) + g.room
-	visiting := g.wait + min(0, g.reading) + g.travel + min(0, g.batch)
+	staying := g.wait + g.reading + turns*(g.travel+g.batch+g.pace+g.margin) + g.room
+	visiting := g.wait + min(0, g.reading) + g.travel + min(0, g.batch+g.pace)
 	return max(staying, visiting)
 }
 
 func (g gains) reason(turns float64) Reason {
-	switch most := max(g.wait, turns*g.batch, g.room); {
+	switch most := max(g.wait, turns*(g.batch+g.pace), g.room); {
 	case g.margin > 0, g.reading > max(0, -turns*g.travel): // that alone takes the request there
 		return CachedThere
 	case g.wait == most:

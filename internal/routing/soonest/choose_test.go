@@ -3,6 +3,8 @@ package soonest
 import (
 	"testing"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const ms = time.Millisecond
@@ -68,6 +70,22 @@ func (s *scene) setBusyDocument() {
 	s.home.Cached, s.home.Continues = 72_000, true
 }
 
+// setPaces gives the time that each region's pods take for the same work.
+func (s *scene) setPaces(home, target time.Duration) {
+	speed := func(t time.Duration) regions.Speed {
+		pace := regions.Pace{Time: t * ms}
+		return regions.Speed{Paces: [4]regions.Pace{pace, pace, pace, pace}, Took: 1}
+	}
+	s.home.Speed, s.target.Speed = speed(home), speed(target)
+}
+
+// setMoved makes the request a turn of a conversation that has moved to the target, which is as busy as the home region.
+func (s *scene) setMoved() {
+	s.setConversation(&s.target)
+	s.setRequests(24, 24)
+	s.target.Holds, s.target.Sent = true, 12
+}
+
 func (s *scene) setFills(home, target float64) {
 	const size = 1_280_000
 	s.home.Room, s.target.Room = Room{Size: size, Used: home * size}, Room{Size: size, Used: target * size}
@@ -96,7 +114,7 @@ func TestChoose(t *testing.T) {
 		"a heavy load of short prompts":  {func(s *scene) { s.setRequests(400, 0); s.req.PromptBytes = 20_000 }, stays},
 		"a target that does not help":    {func(s *scene) { s.target.Helps = false }, stays},
 		"a barred target":                {func(s *scene) { s.target.Barred = true }, stays},
-		"a target with slow pods":        {func(s *scene) { s.target.Service = 20 * time.Second }, stays},
+		"a target with slow pods":        {func(s *scene) { s.setPaces(1, 2) }, stays},
 		"a fast model":                   {func(s *scene) { s.home.Service, s.target.Service = 150*ms, 100*ms }, stays},
 		"a long upload":                  {func(s *scene) { s.target.Upload = 5 * time.Second }, stays},
 		"an unknown service time":        {func(s *scene) { s.home.Service = 0 }, stays},
@@ -128,7 +146,22 @@ func TestChoose(t *testing.T) {
 		"evictions move a conversation":   {func(s *scene) { s.setConversation(&s.home); s.home.Evicted = 100_000 }, CacheRoom},
 		"not to a region that is as busy": {func(s *scene) { s.setConversation(&s.home); s.home.Evicted = 100_000; s.setRequests(20, 16) }, stays},
 
+		"a moved conversation stays":            {(*scene).setMoved, CachedThere},
+		"also without a free slot there":        {func(s *scene) { s.setMoved(); s.target.HasSlot = false }, CachedThere},
+		"also if chance has filled that region": {func(s *scene) { s.setMoved(); s.setRequests(14, 30) }, CachedThere},
+		"also if home could read it at once":    {func(s *scene) { s.setMoved(); s.req.BytesPerSecond = 1e6 }, CachedThere},
+		"it returns from a crowd":               {func(s *scene) { s.setMoved(); s.setRequests(8, 80) }, stays},
+		"it returns from slow pods":             {func(s *scene) { s.setMoved(); s.setPaces(2, 3); s.target.Helps = false }, stays},
+		"it returns from a slow link":           {func(s *scene) { s.setMoved(); s.target.Upload = 3 * time.Second }, stays},
+		"it does not return to full caches": {func(s *scene) {
+			s.setMoved()
+			s.setFills(1, 0.5)
+			s.target.Upload, s.target.Relieves = 3*time.Second, true
+		}, CachedThere},
+		"a conversation leaves slow pods": {func(s *scene) { s.setConversation(&s.home); s.setRequests(8, 8); s.setPaces(2, 1) }, FasterBatch},
+
 		"a wait beyond the round trip":       {func(s *scene) { s.target.Helps = false; s.home.Wait = 100 * ms }, ShorterWait},
+		"a wait that slow pods would undo":   {func(s *scene) { s.target.Helps = false; s.home.Wait = 5 * time.Second; s.setPaces(1, 2) }, stays},
 		"a wait below it":                    {func(s *scene) { s.target.Helps = false; s.home.Wait = 50 * ms }, stays},
 		"one turn of a short chat may visit": {func(s *scene) { s.target.Helps = false; s.home.Wait = 100 * ms; s.home.Continues = true }, ShorterWait},
 		"a much shorter queue":               {func(s *scene) { s.setQueues(2, 0.5) }, ShorterWait},

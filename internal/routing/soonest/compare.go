@@ -26,9 +26,6 @@ const (
 	worthwhile = 0.03
 	extraTrips = 2
 
-	// A target's reported service time is taken at face value beyond ignoredRatio. Regions with equal pods differ by that much.
-	ignoredRatio = 1.3
-
 	// Differences of demand up to these many standard deviations are chance, and move nothing. Conversations last much longer than
 	// requests, so a smaller difference between them is worth evening out.
 	requestSigmas = 2.5
@@ -103,6 +100,7 @@ func (c *comparison) gainsIn(target *Region) gains {
 		travel: -(target.RTT + target.Upload).Seconds(),
 		wait:   c.waitGain(target),
 		batch:  c.batchGain(target),
+		pace:   c.paceGain(target),
 		room:   c.roomGain(target),
 	}
 	if c.isResident(target) {
@@ -166,11 +164,20 @@ func (c *comparison) batchGain(target *Region) float64 {
 	}
 	service := home.Service.Seconds()
 	slowing := float64(c.req.PromptBytes) / halvingBytes
-	gain := min(service*slowing*fewer/(1+slowing*here), service-target.Service.Seconds()/ignoredRatio)
+	gain := service * slowing * fewer / (1 + slowing*here)
 	if gain <= 0 {
 		return gain
 	}
 	return max(0, gain-c.margin(target))
+}
+
+// paceGain returns how much sooner the target's pods would finish the request with as full a batch.
+func (c *comparison) paceGain(target *Region) float64 {
+	service := c.home.Service.Seconds()
+	if slowdown := target.Speed.Slowdown(c.home.Speed); slowdown > 1 || !target.Helps || c.req.PromptBytes < shortBytes {
+		return service * (1 - slowdown)
+	}
+	return max(0, service*(1-1/c.home.Speed.Slowdown(target.Speed))-c.margin(target))
 }
 
 // excessDemand returns by how many requests for each pod the home region's own clients exceed the target's, beyond chance.

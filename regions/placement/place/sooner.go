@@ -120,6 +120,7 @@ func (s *Search) describeLoad(now time.Time, home *soonest.Region, targets []soo
 		home.Requests = float64(requests)
 		home.Pods = float64(count)
 		home.Service = service
+		home.Speed = s.Places.Pool.Speed(req.Model)
 	}
 }
 

@@ -32,6 +32,7 @@ type Pool interface {
 	CachedPrefix(now time.Time, req regions.Request) prefix.Outlook
 	Backlog(now time.Time, model regions.ModelName, cached int) time.Duration
 	SlotInterval(model regions.ModelName) time.Duration
+	Speed(model regions.ModelName) regions.Speed
 	Occupancy(now time.Time, model regions.ModelName) (requests, pods int, service time.Duration)
 
 	// Whether their caches have room for a conversation.

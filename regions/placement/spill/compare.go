@@ -58,6 +58,7 @@ func (s *Spiller) describeLoadLocked(now time.Time, req *regions.Request, t *reg
 	target.Pods = float64(m.Pods.Taking())
 	target.Requests = max(0, float64(m.InFlight)+float64(m.Queued)+unreported)
 	target.Service = m.Residence.Duration()
+	target.Speed = m.Speed
 	target.Wait = m.Wait.Duration()
 	target.Backlog = m.TTFT.Duration()
 	if !target.HasSlot && m.Slots > 0 {
