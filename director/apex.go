@@ -56,7 +56,7 @@ func (p *planner) idleFlow(s *Service) flow {
 	for _, have := range s.Supply {
 		idle.Supply = append(idle.Supply, Supply{
 			Tier: have.Tier, Capacity: have.Capacity, Failing: have.Failing, Aside: have.Aside, stillServes: have.stillServes,
-			pooled: have.pooled, anchored: have.anchored, pods: have.pods, hasLearnedSlots: have.hasLearnedSlots,
+			pooled: have.pooled, anchor: have.anchor, pods: have.pods, hasLearnedSlots: have.hasLearnedSlots,
 		})
 	}
 	f := p.flow(&idle, s.best(), nil)
@@ -82,10 +82,14 @@ func (p *planner) apexSupply(t *Table) []Supply {
 				failing, aside = append(failing, have.Failing), append(aside, have.Aside)
 				all.hasTroubledModel = all.hasTroubledModel || !have.untroubled()
 				all.pooled = all.pooled || have.pooled
-				all.anchored = all.anchored || have.anchored
+				all.anchor = max(all.anchor, have.anchor)
+				all.usesCaches = all.usesCaches || have.usesCaches
+				all.conversing = append(all.conversing, have.conversing...)
 			}
 		}
-		all.anchored = all.anchored && !all.hasTroubledModel
+		if all.hasTroubledModel {
+			all.anchor = 0
+		}
 		if len(failing) > 0 {
 			all.Failing, all.Aside = slices.Min(failing), slices.Min(aside)
 		}

@@ -70,6 +70,7 @@ type Drawn struct {
 	first      uint16
 	second     uint16             // index of Beside, or [None]
 	exploring  bool               // the client is sent here to measure the region's RTT
+	isHeld     bool               // the client stays here for its conversations
 	pin        *override.Override // the pin that matches the client, or nil
 	pinApplied bool
 }
@@ -105,10 +106,13 @@ func Draw(t *Table, model regions.ModelName, client regions.Client) (Drawn, bool
 	if len(r.ranked) == 0 {
 		return Drawn{}, false
 	}
-	drawn := Drawn{Client: client, Wide: r.pure, service: s, row: r, first: r.buckets[Bucket(model, client.Unit)], second: None}
+	split := s.Split(c)
+	drawn := Drawn{Client: client, Wide: split.Wide, service: s, row: r, first: r.buckets[Bucket(model, client.Unit)], second: None}
 	if client.Turn > 0 && r.turns != nil {
-		split := s.Split(c)
 		drawn.first, drawn.second = split.Turn(TurnBucket(model, client.Unit, client.Turn))
+	}
+	if holder, ok := split.Holder(client.Unit, drawn.first); ok {
+		drawn.first, drawn.second, drawn.isHeld = holder, None, true
 	}
 	// Some clients of this cell are sent to another region to measure its RTT. A resolver that sends no client subnet
 	// (Turn > 0) stands for too many clients to be used for that.
@@ -140,6 +144,8 @@ type Split struct {
 	Ranked    []uint16
 	Wide      bool // all clients get one region, except those sent elsewhere to measure an RTT; see [Split.Scout]
 	exploreTo uint16
+	holders   map[regions.NetworkTag][]uint16 // nil unless the row holds networks
+	rtt       []regions.Micros
 }
 
 // Split returns the split of a cell, given its index in [Inputs.Cells].
@@ -148,7 +154,11 @@ func (s *Service) Split(cell int) Split {
 	if len(r.ranked) == 0 {
 		return Split{}
 	}
-	return Split{(*[rowEntries]uint16)(r.buckets), (*[rowEntries]uint16)(r.turns), r.ranked, r.pure, r.exploreTo}
+	split := Split{Draw: (*[rowEntries]uint16)(r.buckets), Turns: (*[rowEntries]uint16)(r.turns), Ranked: r.ranked, Wide: r.pure, exploreTo: r.exploreTo}
+	if r.holds {
+		split.Wide, split.holders, split.rtt = false, s.holders, r.rtt
+	}
+	return split
 }
 
 // None is the region index that means no region.

@@ -16,6 +16,9 @@ func (d *Drawn) reason(t *Table) string {
 		return "the client is pinned here " + d.pin.By()
 	}
 	reason := drawReason(t, d.service, d.row, d.first)
+	if d.isHeld {
+		reason = "the client's network holds conversations here"
+	}
 	if d.exploring {
 		reason = "possibly the nearest region: " + explorationReason
 	}
@@ -153,9 +156,9 @@ func Explain(t *Table, model regions.ModelName, client regions.Client) (Explanat
 	}
 	d, s, r := drawn.decision(t, model), drawn.service, drawn.row
 	e := Explanation{Decision: d, Bucket: Bucket(model, client.Unit), Shares: map[regions.ID]int{}, Supply: map[regions.ID]Supply{}}
-	isAnchored := s.Supply[drawn.first].anchored && s.Supply[drawn.first].keepsClients()
+	isAnchored := s.Supply[drawn.first].anchor == regions.Whole && s.Supply[drawn.first].keepsClients()
 	e.Stays = drawn.pinApplied || s.pinned >= 0 || t.Orders.Frozen() != nil || isAnchored
-	if e.Turns = client.Turn > 0 && r.turns != nil && !d.Wide; e.Turns { // a client pin sets Wide, and its answers do not rotate
+	if e.Turns = client.Turn > 0 && r.turns != nil && !d.Wide && !drawn.isHeld; e.Turns { // a client pin sets Wide, and its answers do not rotate
 		e.Bucket = TurnBucket(model, client.Unit, client.Turn)
 	}
 	for _, i := range r.buckets {

@@ -166,6 +166,7 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 		Aside: crashes.aside(p.now, p.in.Hold), Crashes: crashes.Count,
 		status: ms, pods: int64(ms.Pods.Taking()), hasLearnedSlots: ms.SlotsSource == regions.SlotsLearned,
 		backlog:     ms.LowQueued > 0,
+		usesCaches:  ms.Anchor > 0 || ms.Converses || ms.CacheHits > ms.CacheQueries/2,
 		stillServes: v.State == Draining && v.Confidence > 0 && ms.Pods.Taking() > 0,
 	}
 }
@@ -235,7 +236,7 @@ func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Servic
 
 // newService returns a service whose rows are still empty.
 func (p *planner) newService(m regions.ModelName, supply []Supply, h *Host) *Service {
-	s := &Service{Model: m, Supply: supply, pinned: -1, host: h}
+	s := &Service{Model: m, Supply: supply, pinned: -1, host: h, holders: holdersOf(supply)}
 	if h != nil {
 		s.Residency = h.Residency(p.in.Hosts, m)
 	}
@@ -255,14 +256,20 @@ func (p *planner) newService(m regions.ModelName, supply []Supply, h *Host) *Ser
 func (p *planner) newRow(s *Service, c int, parts []part, f *flow, ranked []uint16) row {
 	b := p.divide(parts)
 	r := row{buckets: b.draw, sum: b.sum, ranked: ranked, rtt: p.rtt[c], pure: b.turns == nil}
-	// Let the answers of resolvers without a client subnet rotate among the cell's regions. A cell of unknown location
-	// is split even without cause, because its RTTs tie, so its answers rotate only to keep weights.
-	switch {
-	case p.in.Cells[c].Known:
+	r.holds = s.holders != nil && s.pinned < 0 && !(r.pure && slices.Contains(f.nearest(c), int(r.buckets[0])))
+	if r.pure {
+		return r
+	}
+	// The answers of resolvers without a client subnet rotate among the cell's regions. A split that is only due to equal RTTs is not
+	// worth that if the cell's location is unknown, or if clients would lose their caches.
+	isKnown := p.in.Cells[c].Known
+	usesCaches := slices.ContainsFunc(parts, func(x part) bool { return s.Supply[x.Region].usesCaches })
+	rotates := isKnown && !(usesCaches && isTie(parts, f.cost[c])) || p.isWeighted(s, c, f)
+	if rotates {
 		r.turns = b.turns
-	case !r.pure && p.isWeighted(s, c, f):
-		r.turns = b.turns
-		r.sum = ^b.sum // the answers differ from those of a steady row, so the table's hash must too
+	}
+	if rotates != isKnown {
+		r.sum = ^b.sum // the answers differ from the cell's usual ones for this split, so the table's hash must too
 	}
 	return r
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // A region is pooled for a model if its gateways send each request to the region that finishes it soonest. If its clients hold
-// conversations, it is also anchored: the plan keeps the clients there whatever the load, because only those gateways know where
-// each conversation is cached. Other clients still move from a full region, which spares their requests a hop.
+// conversations, it also has an anchor: the share of their load that the plan leaves to its gateways to forward, because only they know
+// where each conversation is cached. The rest must fit in the region, or clients move, which spares their requests a hop.
 
 // busyPart is the share by which a pooled region's requests per pod must exceed those of all pooled regions, for it to get a larger
 // part of its targets' free slots.
@@ -19,7 +19,7 @@ const busyPart = 4
 // floodLevel is the fleet's utilization, in millionths and with its queues, from which no client leaves a pooled region.
 const floodLevel = 1_500_000
 
-// markPooled marks the pooled and the anchored regions in a model's supply. Pooling takes at least two regions.
+// markPooled marks the pooled regions in a model's supply, their anchors, and the networks that stay. Pooling takes at least two regions.
 func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 	if p.isDirected(m) {
 		return
@@ -29,7 +29,12 @@ func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 	var pods int64
 	speed := relativeSpeeds(supply, Fit)
 	for i := range supply {
-		if have := &supply[i]; p.mayPool(i, have) && !have.isSlow(speed[i]) {
+		have := &supply[i]
+		if !p.isSound(i, have) || have.isSlow(speed[i]) {
+			continue
+		}
+		have.conversing = have.status.Conversing.All()
+		if have.status.Portable {
 			pooled = append(pooled, have)
 			load += have.Now
 			pods += have.pods
@@ -41,7 +46,12 @@ func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 	for _, have := range pooled {
 		evenLoad := regions.MilliSlots(mulDiv(int64(load), have.pods, pods))
 		have.pooled = true
-		have.anchored = have.status.Converses
+		if have.anchor = have.status.Anchor; have.anchor == 0 && have.status.Converses { // an agent of release 0.8.0
+			have.anchor = regions.Whole
+		}
+		if have.anchor == regions.Whole {
+			have.conversing = nil // all stay
+		}
 		have.Slowdown = 0
 		have.isBusy = have.Now > evenLoad+evenLoad/busyPart
 	}
@@ -52,6 +62,16 @@ func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 func (s *Supply) isSlow(speed regions.Permille) bool {
 	reliesOnCaches := s.status.Converses || s.status.CacheHits > s.status.CacheQueries/2
 	return s.Slowdown > 0 && (!reliesOnCaches || speed <= regions.Whole*regions.Whole/fullRatio)
+}
+
+// forwarded returns the most load that the plan leaves to a region's gateways to forward, if its own capacity is as given.
+func (s *Supply) forwarded(capacity microSlots) microSlots {
+	return microSlots(mulDiv(int64(capacity), int64(s.anchor), int64(max(1, regions.Whole-s.anchor))))
+}
+
+// MostKept returns the load beyond which clients leave a region.
+func (s *Supply) MostKept() regions.MilliSlots {
+	return s.Target() + s.forwarded(micro(s.Capacity)).milli()
 }
 
 // keepsClients reports whether the plan gives a region all the clients that are nearest to it.
@@ -68,26 +88,26 @@ func (p *planner) isDirected(m regions.ModelName) bool {
 	return p.overrides.Pinned(m) != nil || slices.ContainsFunc(p.weights, isWeighted) || slices.ContainsFunc(p.in.Hosts, hasRules)
 }
 
-// mayPool reports whether a region's gateways can move its load, and nothing but load would take clients from it.
-func (p *planner) mayPool(region int, have *Supply) bool {
-	if have.Tier != Fit || !have.status.Portable {
+// isSound reports whether nothing but load or speed would take clients from a region.
+func (p *planner) isSound(region int, have *Supply) bool {
+	if have.Tier != Fit {
 		return false
 	}
 	place := &p.places[region]
-	isSound := place.Verdict.State == Ready && place.Verdict.Confidence == regions.Whole && place.Verdict.Aside == 0
+	isReady := place.Verdict.State == Ready && place.Verdict.Confidence == regions.Whole && place.Verdict.Aside == 0
 	hasPinnedClients := slices.ContainsFunc(p.overrides.Clients(), func(pin override.Override) bool { return pin.Region == place.ID })
-	return isSound && have.Failing == 0 && have.Aside == 0 && !hasPinnedClients
+	return isReady && have.Failing == 0 && have.Aside == 0 && !hasPinnedClients
 }
 
 // steadyShares returns the proportions in which equally near regions divide a cell, or nil unless all usable regions are pooled
-// and one is anchored. Unlike capacity after shedding, and unlike learned slots, they do not change with the load.
+// and one has an anchor. Unlike capacity after shedding, and unlike learned slots, they do not change with the load.
 func steadyShares(supply []Supply, usable []bool) []int64 {
 	var anyAnchored, anyLearned bool
 	for i := range supply {
 		if usable[i] && !supply[i].pooled {
 			return nil
 		}
-		anyAnchored = anyAnchored || usable[i] && supply[i].anchored
+		anyAnchored = anyAnchored || usable[i] && supply[i].anchor > 0
 		anyLearned = anyLearned || usable[i] && supply[i].hasLearnedSlots
 	}
 	if !anyAnchored {
@@ -105,8 +125,8 @@ func steadyShares(supply []Supply, usable []bool) []int64 {
 
 // keepClients raises the limits of pooled regions, once f has assigned each cell to its nearest regions.
 //
-// An anchored region keeps all of its load. In a large fleet, it keeps only what it and its nearest targets can serve. Any other
-// pooled region keeps more of its excess as the whole fleet overflows: moving a flood would only make other regions' clients wait.
+// A region keeps the load that its anchor allows: in a large fleet, at most what it and its nearest targets can serve. It also
+// keeps more of its excess as the whole fleet overflows: moving a flood would only make other regions' clients wait.
 func (p *planner) keepClients(s *Service, f *flow, limits []microSlots) {
 	var usable []int
 	var slots microSlots
@@ -121,15 +141,11 @@ func (p *planner) keepClients(s *Service, f *flow, limits []microSlots) {
 		if !ok || !s.Supply[r].pooled || f.load[r] <= limits[r] {
 			continue
 		}
-		kept := limits[r] + (f.load[r] - limits[r]).part(flooding)
-		switch {
-		case !s.Supply[r].anchored:
-		case len(usable)-1 > maxSpillTargets:
-			kept = max(kept, min(f.load[r], f.slots[r]+p.spareNear(r, usable, f)))
-		default:
-			kept = f.load[r]
+		anchored := min(f.load[r], limits[r]+s.Supply[r].forwarded(f.slots[r]))
+		if anchored > limits[r] && len(usable)-1 > maxSpillTargets {
+			anchored = min(anchored, f.slots[r]+p.spareNear(r, usable, f))
 		}
-		limits[r] = kept
+		limits[r] = max(anchored, limits[r]+(f.load[r]-limits[r]).part(flooding))
 	}
 }
 

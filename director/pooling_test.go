@@ -83,6 +83,54 @@ func TestClientsWithoutConversationsLeaveAFullRegion(t *testing.T) {
 	}
 }
 
+func TestAnchorKeepsAShareOfTheExcess(t *testing.T) {
+	kept := func(anchor regions.Permille) int {
+		w := skewedWorld()
+		llamaIn(w, "a").Anchor, llamaIn(w, "a").Converses = anchor, anchor >= 500
+		return share(w.plan(epoch.Add(wellHeard)), "llama", 0, "a")
+	}
+	if none, few, more, most := kept(0), kept(100), kept(400), kept(800); few <= none || few > none+rowEntries/10 || more <= few || more == most || most != rowEntries {
+		t.Errorf("a keeps %d, %d, %d and %d of 256 shares", none, few, more, most)
+	}
+}
+
+func TestConversingNetworksStayWhileOthersMove(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*world)
+		holder regions.ID
+		stays  bool
+	}{
+		"a is full":         {func(*world) {}, "a", true},
+		"a cannot forward":  {func(w *world) { llamaIn(w, "a").Portable = false }, "a", true},
+		"a is failing":      {func(w *world) { llamaIn(w, "a").Failing = regions.Whole }, "a", false},
+		"a is drained":      {func(w *world) { w.orders(override.Override{Do: override.Drain, Region: "a"}) }, "a", false},
+		"c is farther away": {func(*world) {}, "c", false},
+	} {
+		w := skewedWorld()
+		llamaIn(w, "a").Converses = false
+		c.change(w)
+		for n := range len(regions.NetworkTags{}) {
+			llamaIn(w, c.holder).Conversing.Add(regions.TagOf(client(0, n).Unit.Addr()))
+		}
+		table := w.plan(epoch.Add(wellHeard))
+		for _, service := range []regions.ModelName{"llama", regions.Apex} {
+			// count returns how many of 16 networks get the holder. Every other one sends no client subnet.
+			count := func(from int) (held int) {
+				for n := from; n < from+16; n++ {
+					who := client(0, n)
+					if who.Turn = uint64(n % 2); first(table, service, who) == c.holder {
+						held++
+					}
+				}
+				return held
+			}
+			if conversing, others := count(0), count(16); (conversing == 16) != c.stays || others == 16 {
+				t.Errorf("%s: for %q, %d conversing networks and %d others get %s", name, service, conversing, others, c.holder)
+			}
+		}
+	}
+}
+
 func TestFloodStaysInItsPooledRegion(t *testing.T) {
 	w := skewedWorld()
 	llamaIn(w, "a").Converses, llamaIn(w, "a").Queued = false, 400

@@ -140,7 +140,7 @@ func (c *cellHistory) update(t *Table, r *row, from time.Time) {
 }
 
 // canReturn reports whether all of the cell's current regions are nearer than the region old, are past any
-// hold-down, and have room or are anchored. Room is also judged by [Supply.Home], which includes the clients still to return.
+// hold-down, and can keep their load. That is also judged by [Supply.Home], which includes the clients still to return.
 func (c *cellHistory) canReturn(t *Table, s *Service, r *row, old int) bool {
 	for _, u := range c.used {
 		if !u.until.IsZero() {
@@ -149,7 +149,7 @@ func (c *cellHistory) canReturn(t *Table, s *Service, r *row, old int) bool {
 		i := indexOf(t.Regions, u.region)
 		have, v := &s.Supply[i], &t.Regions[i].Verdict
 		if r.rtt[i]+have.Slowdown+rehomeGain > r.rtt[old]+s.Supply[old].Slowdown || have.Tier != Fit || v.State != Ready || max(v.Aside, have.Aside) > 0 || have.Failing > 0 ||
-			!have.anchored && max(have.Home, have.Given, have.Load) > have.Target() {
+			max(have.Home, have.Given, have.Load) > have.MostKept() {
 			return false
 		}
 	}

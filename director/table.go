@@ -61,6 +61,8 @@ type Service struct {
 	host   *Host         // the host whose rules apply, or nil
 	pinned int           // index of the region that the model is pinned to, or -1
 	rows   []row
+	// holders lists the regions in which each client network has conversations.
+	holders map[regions.NetworkTag][]uint16
 	// followed is set if other names follow the model in only some of its regions, which need not be the nearest.
 	followed bool
 }
@@ -115,9 +117,13 @@ type Supply struct {
 	status          *regions.ModelStatus
 	pods            int64
 	hasLearnedSlots bool
-	// pooled and anchored are explained in pooling.go. isBusy means that a pooled region has clearly more requests for each pod
+	// pooled and anchor are explained in pooling.go. isBusy means that a pooled region has clearly more requests for each pod
 	// than the others.
-	pooled, anchored, isBusy bool
+	pooled, isBusy bool
+	anchor         regions.Permille
+	// usesCaches means that the region's clients rely on its caches. conversing is explained in conversing.go.
+	usesCaches bool
+	conversing []regions.NetworkTag
 }
 
 // precedence is the order of the tiers, with room between them. Lower is better.
@@ -137,10 +143,9 @@ func (s *Supply) Target() regions.MilliSlots {
 	return regions.MilliSlots(mulDiv(int64(s.Capacity), supplyTarget, million))
 }
 
-// untroubled reports whether the region has room or is anchored, and is not slow, failing or held down for crashes.
+// untroubled reports whether the region can keep its load, and is not slow, failing or held down for crashes.
 func (s *Supply) untroubled() bool {
-	hasRoom := s.anchored || s.Load < s.Target()
-	return hasRoom && s.Failing == 0 && s.Aside == 0 && s.Slowdown == 0 && !s.hasTroubledModel
+	return s.Load < s.MostKept() && s.Failing == 0 && s.Aside == 0 && s.Slowdown == 0 && !s.hasTroubledModel
 }
 
 // row is one cell's split and failover order.
@@ -151,6 +156,7 @@ type row struct {
 	ranked  []uint16         // regions of the service, best first
 	rtt     []regions.Micros // by index into Table.Regions
 	pure    bool             // every bucket is the same region
+	holds   bool             // networks with conversations may stay in a nearer region than that of their bucket
 	// exploreTo is one more than the index of the region to which a few clients are sent to measure its RTT, or 0
 	// for none.
 	exploreTo uint16
@@ -319,5 +325,12 @@ func (s *Service) digest(d *digest) {
 		}
 		d.num(some)
 		d.num(uint64(r.exploreTo))
+	}
+	if slices.ContainsFunc(s.rows, func(r row) bool { return r.holds }) {
+		for i := range s.Supply {
+			for _, tag := range s.Supply[i].conversing {
+				d.num(uint64(i)<<16 | uint64(tag))
+			}
+		}
 	}
 }

@@ -13,6 +13,24 @@ func twinWorld(each regions.ModelStatus) *world {
 	return w
 }
 
+func TestTwinsShareClientsWithoutMovingConversations(t *testing.T) {
+	for _, anchor := range []regions.Permille{0, 100} {
+		each := model("llama", 100, 5, 0)
+		each.Portable, each.Anchor = true, anchor
+		table := twinWorld(each).plan(epoch.Add(wellHeard))
+		for _, service := range []regions.ModelName{"llama", regions.Apex} {
+			got := map[regions.ID]bool{}
+			resolver := client(0, 0)
+			for resolver.Turn = 1; resolver.Turn < 50; resolver.Turn++ {
+				got[first(table, service, resolver)] = true
+			}
+			if a := share(table, service, 0, "a"); a != rowEntries/2 || (len(got) == 1) != (anchor > 0) {
+				t.Errorf("%q with an anchor of %d: a has %d of 256 shares, and one resolver gets %v", service, anchor, a, got)
+			}
+		}
+	}
+}
+
 func TestClientsOfTwinsStillExploreOtherRegions(t *testing.T) {
 	w := twinWorld(model("llama", 100, 5, 0))
 	w.in.Latency = boundedLatency{w.in.Latency.(line), map[regions.ID]regions.Micros{"a": 1_000, "b": 1_000, "c": 800}}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math/bits"
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -32,6 +33,40 @@ func Unit(addr netip.Addr) netip.Prefix {
 	return p
 }
 
+// NetworkTag is a hash of a client prefix. It is too short to identify one, and is never 0 for a valid prefix.
+type NetworkTag uint16
+
+// TagOf returns the tag of the client prefix that contains addr, or 0 if addr is invalid.
+func TagOf(addr netip.Addr) NetworkTag {
+	if !addr.IsValid() {
+		return 0
+	}
+	b := Unit(addr).Addr().As16()
+	number := binary.BigEndian.Uint64(b[:8])>>(64-UnitBits6) | binary.BigEndian.Uint64(b[8:])>>(32-UnitBits4) // one of them is 0
+	return max(1, NetworkTag(number*goldenRatio>>48))
+}
+
+// NetworkTags is a small set of tags, followed by zeros.
+type NetworkTags [16]NetworkTag
+
+// Add adds a tag if there is room for it.
+func (s *NetworkTags) Add(tag NetworkTag) {
+	if i := slices.IndexFunc(s[:], func(t NetworkTag) bool { return t == tag || t == 0 }); i >= 0 {
+		s[i] = tag
+	}
+}
+
+// All returns the tags in the set.
+func (s *NetworkTags) All() []NetworkTag {
+	if i := slices.Index(s[:], 0); i >= 0 {
+		return s[:i]
+	}
+	return s[:]
+}
+
+// goldenRatio is the multiplier of Fibonacci hashing: the top bits of a product with it are evenly distributed.
+const goldenRatio = 0x9e3779b97f4a7c15
+
 // Scouts is the sampling ratio of exploration traffic, which directors send to a region only to
 // measure the RTT. One client prefix in 64 (1.6%) is used for it; see [Scout]. With fewer, more
 // countries would lack the three prefixes needed to measure their RTT.
@@ -54,9 +89,7 @@ func Scout(unit netip.Prefix) (scout bool, scope int) {
 		b := a.As16()
 		number = binary.BigEndian.Uint64(b[:8]) >> (64 - UnitBits6)
 	}
-	// Choose the block's exploration prefix by Fibonacci hashing: the top bits
-	// of a product with the golden ratio are evenly distributed.
-	drawn := number >> scoutBits * 0x9e3779b97f4a7c15 >> (64 - scoutBits)
+	drawn := number >> scoutBits * goldenRatio >> (64 - scoutBits) // the block's exploration prefix
 	differs := bits.Len64(number%Scouts ^ drawn)
 	return differs == 0, unit.Bits() - max(0, differs-1)
 }

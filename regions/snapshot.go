@@ -162,7 +162,12 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	a.HeldBack = saturatingAdd(a.HeldBack, b.HeldBack)
 	a.HoldsBack = a.HoldsBack && b.HoldsBack
 	a.Portable = a.Portable && b.Portable
-	a.Converses = a.Converses || b.Converses
+	a.Anchor, a.Converses = max(a.Anchor, b.Anchor), a.Converses || b.Converses
+	tags := slices.Concat(a.Conversing.All(), b.Conversing.All())
+	a.Conversing = NetworkTags{}
+	for _, tag := range slices.Sorted(slices.Values(tags)) { // so that the order of agents does not matter
+		a.Conversing.Add(tag)
+	}
 	a.KV, a.HasKV = max(a.KV, b.KV), a.HasKV || b.HasKV
 	a.Wait = max(a.Wait, b.Wait)
 	a.TTFT = max(a.TTFT, b.TTFT)

@@ -188,11 +188,15 @@ type ModelStatus struct {
 	// full, so that the rest is a guess.
 	Proven   MilliSlots `json:"Proven,omitempty"`
 	Unproven bool       `json:"Unproven,omitempty"`
-	// Portable means that the agent sends each request to the region that finishes it soonest, and that most of the model's
-	// requests can go there cheaply. Converses means that the agent's clients hold conversations that rely on the caches.
-	// Directors move no clients because of load from a region that sets both.
-	Portable  bool `json:"Portable,omitempty"`
-	Converses bool `json:"Converses,omitempty"`
+	// Portable means that the agent sends each request to the region that finishes it soonest, and that many of the model's
+	// requests can go there cheaply.
+	Portable bool `json:"Portable,omitempty"`
+	// Anchor is the share of its clients' load that a portable region wants to forward itself, to keep their conversations on
+	// their caches. Converses means that it is at least half. Release 0.8.0 has only Converses, which there stands for all load.
+	Anchor    Permille `json:"Anchor,omitempty"`
+	Converses bool     `json:"Converses,omitempty"`
+	// Conversing names a few client networks that hold conversations. They stay when directors move other clients by load.
+	Conversing NetworkTags `json:"Conversing,omitzero"`
 	// Follows is set if this entry is derived from that of another model, which it names. It is not gossiped.
 	Follows ModelName `json:"Follows,omitempty"`
 }

@@ -184,7 +184,7 @@ func explanationToAPI(e *director.Explanation, t *director.Table, in *director.I
 			TTFT: ms(c.TTFT), Slowdown: ms(c.Slowdown), Failing: fraction(have.Failing),
 		}
 		if !e.Stays {
-			to.Target = slots(have.Target())
+			to.Target = slots(have.MostKept())
 		}
 		out.Candidates = append(out.Candidates, to)
 	}

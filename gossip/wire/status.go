@@ -240,9 +240,23 @@ func encodeModel(s *regions.ModelStatus) *Model {
 		CacheQueries: s.CacheQueries, CacheHits: s.CacheHits,
 		CacheTokens: s.CacheTokens, ContextTokens: s.ContextTokens, HeldBack: s.HeldBack, HoldsBack: s.HoldsBack,
 		CacheUnproven: s.CacheUnproven, ProvenCache: s.ProvenCache, NewcomerTokens: s.NewcomerTokens,
-		Portable: s.Portable, Converses: s.Converses, Crashed: s.Crashed,
+		Portable: s.Portable, Anchor: uint32(s.Anchor), Converses: s.Converses, Conversing: encodeTags(&s.Conversing), Crashed: s.Crashed,
 		Host: s.Host, Failing: uint32(s.Failing), Speed: encodeSpeed(&s.Speed), StartSpeed: encodeSpeed(&s.StartSpeed),
 	}
+}
+
+func encodeTags(tags *regions.NetworkTags) (out []uint32) {
+	for _, tag := range tags.All() {
+		out = append(out, uint32(tag))
+	}
+	return out
+}
+
+func decodeTags(numbers []uint32) (tags regions.NetworkTags) {
+	for _, n := range numbers {
+		tags.Add(regions.NetworkTag(n))
+	}
+	return tags
 }
 
 // maxTokens is far above the size of any pool's caches, and keeps arithmetic on that size from overflowing.
@@ -264,6 +278,7 @@ func decodeModel(m *Model) regions.ModelStatus {
 		HeldBack: min(m.GetHeldBack(), MaxRequests), HoldsBack: m.GetHoldsBack(),
 		CacheUnproven: m.GetCacheUnproven(), ProvenCache: min(m.GetProvenCache(), maxTokens),
 		Portable: m.GetPortable(), Converses: m.GetConverses(), Crashed: m.GetCrashed(),
+		Anchor: regions.Permille(min(m.GetAnchor(), uint32(regions.Whole))), Conversing: decodeTags(m.GetConversing()),
 		Wait: regions.Micros(m.GetWait()), TTFT: regions.Micros(m.GetTtft()), Residence: regions.Micros(m.GetResidence()),
 		Arrivals: m.GetArrivals(), Completions: m.GetCompletions(), Failures: m.GetFailures(),
 		SpilledIn: m.GetSpilledIn(), SpilledInFailures: m.GetSpilledInFailures(),

@@ -795,7 +795,7 @@ type Model struct {
 	HeldBack          uint32                 `protobuf:"varint,35,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`                              // requests that wait for room in a cache; not part of queued
 	HoldsBack         bool                   `protobuf:"varint,36,opt,name=holds_back,json=holdsBack,proto3" json:"holds_back,omitempty"`                           // the model's settings allow such waits
 	Portable          bool                   `protobuf:"varint,37,opt,name=portable,proto3" json:"portable,omitempty"`                                              // the agent sends each request to the region that finishes it soonest
-	Converses         bool                   `protobuf:"varint,38,opt,name=converses,proto3" json:"converses,omitempty"`                                            // the agent's clients hold conversations that rely on the caches
+	Converses         bool                   `protobuf:"varint,38,opt,name=converses,proto3" json:"converses,omitempty"`                                            // anchor is at least half; without anchor, it is whole
 	CacheUnproven     bool                   `protobuf:"varint,39,opt,name=cache_unproven,json=cacheUnproven,proto3" json:"cache_unproven,omitempty"`               // cache_tokens is a guess or unknown
 	ProvenCache       uint64                 `protobuf:"varint,40,opt,name=proven_cache,json=provenCache,proto3" json:"proven_cache,omitempty"`                     // the tokens that the caches are known to hold
 	SpilledIn         uint64                 `protobuf:"varint,41,opt,name=spilled_in,json=spilledIn,proto3" json:"spilled_in,omitempty"`                           // the part of arrivals that other regions sent
@@ -805,6 +805,8 @@ type Model struct {
 	Crashed           bool                   `protobuf:"varint,45,opt,name=crashed,proto3" json:"crashed,omitempty"`                                                // no pod takes requests, and one has just died without notice
 	Speed             []uint64               `protobuf:"varint,46,rep,packed,name=speed,proto3" json:"speed,omitempty"`                                             // of whole requests: the typical and the usual time, then four pairs of nanoseconds and chance
 	StartSpeed        []uint64               `protobuf:"varint,47,rep,packed,name=start_speed,json=startSpeed,proto3" json:"start_speed,omitempty"`                 // the same for first tokens
+	Anchor            uint32                 `protobuf:"varint,48,opt,name=anchor,proto3" json:"anchor,omitempty"`                                                  // share of the load that the agent forwards itself to keep conversations cached, in thousandths
+	Conversing        []uint32               `protobuf:"varint,49,rep,packed,name=conversing,proto3" json:"conversing,omitempty"`                                   // 16-bit hashes of a few client networks that hold conversations
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1150,6 +1152,20 @@ func (x *Model) GetSpeed() []uint64 {
 func (x *Model) GetStartSpeed() []uint64 {
 	if x != nil {
 		return x.StartSpeed
+	}
+	return nil
+}
+
+func (x *Model) GetAnchor() uint32 {
+	if x != nil {
+		return x.Anchor
+	}
+	return 0
+}
+
+func (x *Model) GetConversing() []uint32 {
+	if x != nil {
+		return x.Conversing
 	}
 	return nil
 }
@@ -2469,8 +2485,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xf8\n" +
-	"\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xb0\v\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rmodel_version\x18\x02 \x01(\rR\fmodelVersion\x12\x1f\n" +
@@ -2524,7 +2539,11 @@ const file_wire_proto_rawDesc = "" +
 	"\acrashed\x18- \x01(\bR\acrashed\x12\x14\n" +
 	"\x05speed\x18. \x03(\x04R\x05speed\x12\x1f\n" +
 	"\vstart_speed\x18/ \x03(\x04R\n" +
-	"startSpeedB\x05\n" +
+	"startSpeed\x12\x16\n" +
+	"\x06anchor\x180 \x01(\rR\x06anchor\x12\x1e\n" +
+	"\n" +
+	"conversing\x181 \x03(\rR\n" +
+	"conversingB\x05\n" +
 	"\x03_kvJ\x04\b\x17\x10\x18J\x04\b\x18\x10\x19\"\xd0\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +

@@ -173,11 +173,15 @@ func (s *Service) Answer(c Client) (answer *dnsserver.Answer, scope int, ok bool
 				region = to
 			}
 		}
-	case turns:
-		region, second = split.Turn(director.TurnBucket(s.key.Model, unit, c.Turn))
-		scope = unit.Bits()
 	default:
-		region, scope = split.Draw[director.Bucket(s.key.Model, unit)], unit.Bits()
+		if scope = unit.Bits(); turns {
+			region, second = split.Turn(director.TurnBucket(s.key.Model, unit, c.Turn))
+		} else {
+			region = split.Draw[director.Bucket(s.key.Model, unit)]
+		}
+		if holder, ok := split.Holder(unit, region); ok {
+			region, second = holder, director.None
+		}
 		if to, _, explore := split.Scout(unit); explore && c.Turn == 0 {
 			region = to
 		}

@@ -103,6 +103,11 @@ func TestAnswersMatchDecide(t *testing.T) {
 		Do: override.Pin, Clients: netip.MustParsePrefix("64.0.0.0/4"), Region: "r05", Owner: "a", Reason: "b",
 		At: override.Stamp(epoch.UnixNano()), Expires: epoch.Add(time.Hour),
 	}
+	for _, r := range f.all {
+		for range len(regions.NetworkTags{}) {
+			r.Status.Models[1].Conversing.Add(regions.NetworkTag(random.Uint32()))
+		}
+	}
 	for _, words := range [][]override.Override{nil, {pin}, nil} {
 		idle := f.in.Overrides != nil // the third round is idle, which enables exploration
 		if idle {
@@ -119,6 +124,7 @@ func TestAnswersMatchDecide(t *testing.T) {
 		}
 		table, wide, narrow, scouts := Make(nil, plan, f.earth, keys), 0, 0, 0
 		halved := 0 // answers with two equal regions
+		held := 0
 		for range 20_000 {
 			addr := netip.AddrFrom4([4]byte{byte(1 + random.IntN(220)), byte(random.IntN(256)), byte(random.IntN(256)), 1})
 			turn := uint64(random.IntN(3) * 1000)
@@ -138,6 +144,9 @@ func TestAnswersMatchDecide(t *testing.T) {
 				}
 				if strings.Contains(want.Candidates[0].Reason, "possibly the nearest") {
 					scouts++
+				}
+				if strings.Contains(want.Candidates[0].Reason, "holds conversations") {
+					held++
 				}
 				if want.Wide {
 					wide++
@@ -163,6 +172,9 @@ func TestAnswersMatchDecide(t *testing.T) {
 					}
 				}
 			}
+		}
+		if !idle && held == 0 {
+			t.Error("no network has stayed for its conversations")
 		}
 		if wide == 0 || narrow == 0 || idle != (scouts > 0) || idle == (halved > 0) {
 			t.Errorf("%d cell-wide answers, %d per prefix, %d for exploration, %d with two equal regions; want some of each", wide, narrow, scouts, halved)

@@ -10,17 +10,20 @@ import (
 
 const (
 	// A model stops being portable when over stuckAbove of its requests are not, and is portable again below stuckBelow. At
-	// stuckAbove, those requests alone fill a region whose demand is three times its capacity.
-	stuckAbove, stuckBelow = 0.33, 0.2
+	// stuckAbove, forwarding the others cannot even out a demand of one and a half times a region's capacity.
+	stuckAbove, stuckBelow = 0.67, 0.5
 
 	// A model also stops being portable when its service time falls below fastBelow, which is ten long round trips. It is
 	// portable again from slowFrom.
 	fastBelow, slowFrom = 2 * time.Second, 2500 * time.Millisecond
 
-	// A turn relies on the caches if an earlier turn has left historyBytes there, which take a quarter of a second to read. Clients
-	// hold conversations from when conversingAbove of the requests are such turns, until under conversingBelow are.
-	historyBytes                     = 16_000
-	conversingAbove, conversingBelow = 0.02, 0.002
+	// A turn relies on the caches if an earlier turn has left historyBytes there, which take a quarter of a second to read.
+	historyBytes = 16_000
+
+	// Each such turn anchors turnWeight requests, because reading a history again costs far more than a hop. The anchored share
+	// changes in steps of anchorStep, so that chance does not move clients back and forth.
+	turnWeight = 5
+	anchorStep = 0.1
 
 	// The counts of requests halve in countHalfLife. They include priorRequests that are portable, so that a few others decide nothing.
 	countHalfLife = 30 * time.Second
@@ -28,7 +31,10 @@ const (
 )
 
 // Sample describes a request from one of the region's own clients.
-type Sample struct{ IsPortable, ReliesOnCache bool }
+type Sample struct {
+	Network                   regions.NetworkTag
+	IsPortable, ReliesOnCache bool
+}
 
 // ReliesOnCache reports whether a request continues a conversation whose history would take long to read again.
 func ReliesOnCache(home *Region, targets []Region) bool {
@@ -39,9 +45,11 @@ func ReliesOnCache(home *Region, targets []Region) bool {
 // Traffic describes a model's recent requests at one gateway. The zero value has seen none, and assumes that they are portable.
 type Traffic struct {
 	all, stuck, turns float64
+	networks          conversingNetworks
 	faded             time.Time
 
-	isStuck, isFast, isConversing bool
+	isStuck, isFast bool
+	anchorSteps     float64
 }
 
 // Count records a request.
@@ -53,26 +61,32 @@ func (t *Traffic) Count(sample Sample) {
 	if sample.ReliesOnCache {
 		t.turns++
 	}
+	t.networks.count(sample)
 }
 
-// Describe sets the fields Portable and Converses of the model's status. Call it every few seconds or more often.
+// Describe sets the fields Portable, Anchor, Converses and Conversing of the model's status. Call it every few seconds or more often.
 func (t *Traffic) Describe(now time.Time, status *regions.ModelStatus) {
 	if !t.faded.IsZero() {
 		kept := math.Exp2(-max(0, now.Sub(t.faded).Seconds()) / countHalfLife.Seconds())
 		t.all *= kept
 		t.stuck *= kept
 		t.turns *= kept
+		t.networks.fade(kept)
 	}
 	t.faded = now
 	stuckShare := t.stuck / (t.all + priorRequests)
 	t.isStuck = stuckShare > stuckAbove || t.isStuck && stuckShare >= stuckBelow
 	turnShare := t.turns / (t.all + priorRequests)
-	t.isConversing = turnShare > conversingAbove || t.isConversing && turnShare >= conversingBelow
+	if steps := min(turnWeight*turnShare, 1-stuckShare) / anchorStep; math.Abs(steps-t.anchorSteps) > 0.75 {
+		t.anchorSteps = math.Round(steps)
+	}
 	if service := status.Residence.Duration(); service > 0 {
 		t.isFast = service < fastBelow || t.isFast && service < slowFrom
 	}
 	status.Portable = !t.isStuck && !t.isFast
-	status.Converses = t.isConversing
+	status.Anchor = regions.Permille(math.Round(t.anchorSteps * anchorStep * float64(regions.Whole)))
+	status.Converses = status.Anchor >= regions.Whole/2
+	status.Conversing = t.networks.tags()
 }
 
 // ExemptSessions clears the field Portable of each model whose balancing algorithm keeps sessions on their pods by a hash. Its

@@ -17,9 +17,9 @@ func TestPortabilityFollowsTheRequestsWithoutFlapping(t *testing.T) {
 		want            bool
 	}{
 		{"no requests", 0, 0, 0, true},
-		{"a quarter are stuck", 3, 1, 5 * time.Second, true},
-		{"half are stuck", 2, 2, 5 * time.Second, false},
-		{"a quarter again", 3, 1, 5 * time.Second, false},
+		{"three in five are stuck", 2, 3, 5 * time.Second, true},
+		{"four in five", 1, 4, 5 * time.Second, false},
+		{"three in five again", 2, 3, 5 * time.Second, false},
 		{"a tenth", 9, 1, 5 * time.Second, true},
 		{"all are stuck", 0, 1, 5 * time.Second, false},
 		{"idle again", 0, 0, 5 * time.Second, true},
@@ -47,22 +47,62 @@ func TestPortabilityFollowsTheRequestsWithoutFlapping(t *testing.T) {
 	}
 }
 
-func TestAFewLongTurnsAreConversations(t *testing.T) {
+// feed counts ten requests a second for seven minutes, and returns the last status.
+func feed(traffic *Traffic, sample func(i int) Sample) (status regions.ModelStatus) {
+	for i := range 4200 {
+		traffic.Count(sample(i))
+		traffic.Describe(traffic.faded.Add(100*ms), &status)
+	}
+	return status
+}
+
+func TestAnchorFollowsTheConversationsThatCanBeForwarded(t *testing.T) {
 	var traffic Traffic
-	var status regions.ModelStatus
-	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, phase := range []struct {
 		oneIn, history int // of the requests, and its bytes
-		want           bool
-	}{{1, 2000, false}, {200, 50_000, false}, {20, 50_000, true}, {200, 50_000, true}, {5000, 50_000, false}} {
-		for i := range 4000 {
-			now = now.Add(100 * ms)
+		stuckInTen     int
+		want           regions.Permille
+	}{{1, 2000, 0, 0}, {50, 50_000, 0, 100}, {4, 50_000, 0, 1000}, {4, 50_000, 4, 600}, {1, 50_000, 10, 0}, {12, 50_000, 0, 400}, {5000, 50_000, 0, 0}} {
+		status := feed(&traffic, func(i int) Sample {
 			elsewhere := Region{Continues: i%phase.oneIn == 0, Cached: phase.history}
-			traffic.Count(Sample{IsPortable: true, ReliesOnCache: ReliesOnCache(&Region{}, []Region{elsewhere})})
-			traffic.Describe(now, &status)
+			return Sample{IsPortable: i%10 >= phase.stuckInTen, ReliesOnCache: ReliesOnCache(&Region{}, []Region{elsewhere})}
+		})
+		if status.Anchor != phase.want || status.Converses != (phase.want >= 500) {
+			t.Errorf("%+v: the anchor is %d, and Converses is %t", phase, status.Anchor, status.Converses)
 		}
-		if status.Converses != phase.want {
-			t.Errorf("%+v: got %t", phase, status.Converses)
+	}
+}
+
+func TestBusyNetworkIsNotCalledBackOnceItHasMoved(t *testing.T) {
+	var traffic Traffic
+	status := feed(&traffic, func(int) Sample { return Sample{Network: 1, ReliesOnCache: true} })
+	for second := range 600 {
+		traffic.Count(Sample{Network: 2})
+		if traffic.Describe(traffic.faded.Add(time.Second), &status); len(status.Conversing.All()) > 0 {
+			t.Fatalf("it is held after %d s", second)
+		}
+	}
+}
+
+func TestOnlyAFewConversingNetworksStay(t *testing.T) {
+	var traffic Traffic
+	for _, phase := range []struct {
+		name   string
+		sample func(i int) (network int, isTurn bool)
+		want   int
+	}{
+		{"one of 50", func(i int) (int, bool) { return i % 50, i%50 == 7 }, 1},
+		{"its conversation has ended", func(i int) (int, bool) { return i % 50, false }, 0},
+		{"one that sends most requests", func(i int) (int, bool) { return max(0, i%50-40), i%50 == 0 }, 0},
+		{"all of five", func(i int) (int, bool) { return i % 5, true }, 2},
+		{"all of 50", func(i int) (int, bool) { return i % 50, true }, len(regions.NetworkTags{})},
+	} {
+		status := feed(&traffic, func(i int) Sample {
+			network, isTurn := phase.sample(i)
+			return Sample{Network: regions.NetworkTag(1 + network), ReliesOnCache: isTurn}
+		})
+		if got := status.Conversing.All(); len(got) != phase.want || phase.want == 1 && got[0] != 8 {
+			t.Errorf("%s: the networks %v stay, want %d of them", phase.name, got, phase.want)
 		}
 	}
 }

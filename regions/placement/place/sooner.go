@@ -94,7 +94,7 @@ func (s *Search) countOnce(now time.Time, reliesOnCache bool) {
 		return
 	}
 	s.counted = true
-	peers.CountRequest(now, req, soonest.Sample{IsPortable: s.mayChooseRegion(), ReliesOnCache: reliesOnCache})
+	peers.CountRequest(now, req, soonest.Sample{Network: regions.TagOf(req.Client), IsPortable: s.mayChooseRegion(), ReliesOnCache: reliesOnCache})
 }
 
 func (s *Search) describeCaches(now time.Time, req *soonest.Request, home *soonest.Region) {

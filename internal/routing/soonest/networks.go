@@ -1,0 +1,67 @@
+package soonest
+
+import (
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/regions"
+)
+
+// forgottenTurns is the faded count of turns at which a network's conversations have ended: three half-lives after a single turn.
+const forgottenTurns = 1.0 / 8
+
+// conversingNetworks tracks the first few client networks that hold conversations. Unused entries have no tag.
+type conversingNetworks [len(regions.NetworkTags{})]network
+
+// network counts a network's turns and requests, and the requests of all networks since its first turn.
+type network struct {
+	tag                  regions.NetworkTag
+	turns, requests, all float64
+	// share is its part of all requests as of its latest one. A network that was too busy to stay must not seem quiet once it has moved.
+	share float64
+}
+
+func (c *conversingNetworks) count(sample Sample) {
+	find := func(tag regions.NetworkTag) int {
+		return slices.IndexFunc(c[:], func(n network) bool { return n.tag == tag })
+	}
+	if sample.ReliesOnCache && find(sample.Network) < 0 {
+		if unused := find(0); unused >= 0 {
+			c[unused] = network{tag: sample.Network}
+		}
+	}
+	for i := range c {
+		n := &c[i]
+		if n.tag == 0 {
+			continue
+		}
+		n.all++
+		if n.tag == sample.Network {
+			n.requests++
+			n.share = n.requests / (n.all + priorRequests)
+			if sample.ReliesOnCache {
+				n.turns++
+			}
+		}
+	}
+}
+
+func (c *conversingNetworks) fade(kept float64) {
+	for i, n := range c {
+		if c[i] = (network{n.tag, kept * n.turns, kept * n.requests, kept * n.all, n.share}); c[i].turns < forgottenTurns {
+			c[i] = network{}
+		}
+	}
+}
+
+// tags returns the networks that should stay in the region. They send at most half of its requests, so that directors can still
+// move the load.
+func (c *conversingNetworks) tags() (tags regions.NetworkTags) {
+	var held float64
+	for _, n := range c {
+		if n.tag != 0 && held+n.share <= 0.5 {
+			held += n.share
+			tags.Add(n.tag)
+		}
+	}
+	return tags
+}
