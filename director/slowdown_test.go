@@ -3,6 +3,7 @@ package director
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -10,8 +11,8 @@ import (
 
 // speedOf returns the speed of pods whose requests take exactly that many milliseconds.
 func speedOf(ms regions.Micros) regions.Speed {
-	p := regions.Pace{Time: ms.Duration()}
-	return regions.Speed{Paces: [...]regions.Pace{p, p, p, p}, Took: ms * 1000}
+	p := ms.Duration()
+	return regions.Speed{Paces: [...]time.Duration{p, p, p, p}, Took: ms * 1000}
 }
 
 // taking returns an idle model whose first tokens take that many milliseconds.

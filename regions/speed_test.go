@@ -6,14 +6,13 @@ import (
 )
 
 func speedOf(pace time.Duration, chance Permille) Speed {
-	p := Pace{pace, chance}
-	return Speed{Paces: [...]Pace{p, p, p, p}, Took: 1000}
+	return Speed{Paces: [...]time.Duration{pace, pace, pace, pace}, Chance: chance, Took: 1000}
 }
 
 func TestSlowdownMustHoldForEveryPace(t *testing.T) {
 	fast, slow := speedOf(100, 0), speedOf(600, 0)
 	otherMix := slow
-	otherMix.Paces[2] = Pace{150, 0}
+	otherMix.Paces[2] = 150
 	for name, c := range map[string]struct {
 		own, other Speed
 		want       float64

@@ -4,13 +4,12 @@ import (
 	"math"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-var someSpeed = regions.Speed{
-	Paces: [...]regions.Pace{{Time: 1, Chance: 2}, {Time: 3, Chance: 4}, {Time: 5, Chance: 6}, {Time: 7, Chance: 8}}, Took: 450_000, Usual: 90_000,
-}
+var someSpeed = regions.Speed{Paces: [...]time.Duration{1, 2, 3, 4}, Chance: 150, Took: 450_000, Usual: 90_000}
 
 func TestHealthAndSpeedRoundTrip(t *testing.T) {
 	want := regions.ModelStatus{Name: "llama", Failing: 400, Speed: someSpeed, StartSpeed: someSpeed}

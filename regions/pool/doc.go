@@ -31,8 +31,8 @@
 //     or a model.
 //   - A model's breaker is open while the model is failing in this region. New requests then go to other regions if
 //     possible.
-//   - A speed curve gives a model's TTFT by prompt size. The published curve is the one that directors see. The usual curve
-//     is the model's normal speed, and a slowdown is a time in which the published curve is much slower than that.
+//   - A model's published speed is the one that directors and gateways see. Its usual speed is its normal one, and a slowdown
+//     is a time in which the published speed is much lower than that.
 //   - A model's ledger tracks the cache memory that conversations need. Each request of a conversation is a turn (see
 //     package conversations).
 //   - A router is a pod that passes requests on to workers, and is also called their frontend. A rank is one of the engines

@@ -116,6 +116,7 @@ func (l *Lease) measure(now time.Time, out regions.Outcome) {
 	relative := 1.0
 	if s, ok := l.sampleWork(&out, running.Duration()); ok {
 		relative = m.relativePace(&s)
+		l.sampleFinished(now, s)
 		l.recordPace(now, &s)
 	}
 	if !l.state.began {

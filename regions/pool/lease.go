@@ -213,7 +213,6 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 		b.model.traffic.completions++
 		b.model.latency.largest.include(l.prompt.size)
 		l.measure(now, out)
-		l.sampleFinished(now, &out)
 		l.learnRetention(now, out)
 		l.recordConnection(now)
 		b.stepOutlier(now, verdict.EventServed, &l.pool.options)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	speeds "github.com/rhumb-lb/rhumb/internal/routing/speed"
+	"github.com/rhumb-lb/rhumb/internal/routing/speed"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -49,7 +49,7 @@ type pace struct {
 	isPromising  bool // it is slow, but its latest request was not
 	slowSince    time.Time
 
-	meter    speeds.Meter
+	meter    speed.Meter
 	samples  int
 	duration time.Duration // the mean of the samples
 	batch    float64       // the mean of the requests that the pod ran at once

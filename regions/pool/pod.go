@@ -70,7 +70,7 @@ type model struct {
 	sizing     modelSizing // sizing.go: what one pod's size suggests for the others
 	podSize    podSize     // podsize.go: the size of a pod for autoscalers
 	latency    latency     // latency.go: mean latencies
-	speed      speed       // speed.go: the curve by which directors compare regions
+	speed      modelSpeed  // speed.go: the figures by which regions are compared
 	comparison comparison  // pace.go: the latest comparison of the pods
 	health     health      // health.go: whether the model is failing in this region
 	caches     modelCaches // cache.go: what the pods' caches have in common

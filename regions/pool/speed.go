@@ -40,8 +40,8 @@ const (
 	othersMargin = 2
 )
 
-// speed measures how fast a model's pods are, so that other regions can be compared with this one.
-type speed struct {
+// modelSpeed measures how fast a model's pods are, so that other regions can be compared with this one.
+type modelSpeed struct {
 	whole speedometer // finished requests
 	start speedometer // first tokens, which show a slowdown long before its requests finish
 
@@ -49,13 +49,12 @@ type speed struct {
 	calls  []*Lease            // the first overdueRun calls, which are not streamed, since the latest call that was served
 }
 
-// worksOf returns the work of a request for each of the paces of a [regions.Speed], as the tokens that a pod generates in the
-// same time. overhead is the most work that it may have caused regardless of its size, and crowding the most by which its batch
-// may have slowed it.
-func worksOf(prompt, output, overhead, crowding float64) [4]float64 {
-	fastReader := 1 + prompt/mostRead + output
-	slowReader := 1 + prompt*(1+prompt/doublingTokens)/fewestRead + output
-	return [...]float64{fastReader, slowReader, (fastReader + overhead) * crowding, (slowReader + overhead) * crowding}
+// newSpeedSample counts a request's work in each of the extreme ways, as the tokens that a pod generates in the same time. overhead
+// is the most work that the request may have caused regardless of its size, and crowding the most by which its batch may have slowed it.
+func newSpeedSample(w workSample, overhead, crowding float64) speedSample {
+	fastReader := 1 + w.prompt/mostRead + w.output
+	slowReader := 1 + w.prompt*(1+w.prompt/doublingTokens)/fewestRead + w.output
+	return speedSample{workSample: w, works: extremes{fastReader, slowReader, (fastReader + overhead) * crowding, (slowReader + overhead) * crowding}}
 }
 
 // Speed returns the named model's speed, as its status has it.
@@ -69,22 +68,22 @@ func (p *Pool) Speed(name regions.ModelName) regions.Speed {
 }
 
 // forget discards what was measured, once it no longer describes the pods.
-func (s *speed) forget() {
+func (s *modelSpeed) forget() {
 	s.whole.forget()
 	s.start.forget()
 	s.calls = nil
 }
 
 // update publishes what the latest samples show.
-func (s *speed) update(now time.Time) {
+func (s *modelSpeed) update(now time.Time) {
 	s.sampleOverdueCalls(now)
 	s.whole.update(now)
 	s.start.update(now)
 }
 
-// sampleFinished adds the lease's request, which was served with out, to the samples of the model's speed.
-func (l *Lease) sampleFinished(now time.Time, out *regions.Outcome) {
-	if w, ok := l.sampleWork(out, out.Took); ok && !w.mayIncludeWait && out.TTFT > 0 {
+// sampleFinished adds the lease's request, which was served, to the samples of the model's speed.
+func (l *Lease) sampleFinished(now time.Time, w workSample) {
+	if !w.mayIncludeWait {
 		l.backend.model.speed.output.Add(now, int64(w.output), l.pool.options.HalfLife)
 		l.sampleWhole(now, w)
 	}
@@ -94,7 +93,7 @@ func (l *Lease) sampleWhole(now time.Time, w workSample) {
 	b := l.backend
 	others := float64(max(l.arrival.inFlight, b.load(now))) / float64(max(1, b.workers.scale(1), b.pod.ranks.count()))
 	each := max(fullBatchCost/float64(max(1, l.arrival.slots)), 1.0/doublingBatch, float64(l.prompt.size.prompt)/doublingBytes)
-	b.model.speed.whole.samples.Add(now, l.by, speedSample{works: worksOf(w.prompt, w.output, mostOverhead, 1+others*each), took: w.took})
+	b.model.speed.whole.samples.Add(now, l.by, newSpeedSample(w, mostOverhead, 1+others*each))
 }
 
 // watchCall records the start of the lease's request, which is not streamed.
@@ -114,7 +113,7 @@ func (l *Lease) endCall(end regions.End) {
 }
 
 // sampleOverdueCalls takes samples from a run of overdue calls, as if they had just finished with responses of the mean size.
-func (s *speed) sampleOverdueCalls(now time.Time) {
+func (s *modelSpeed) sampleOverdueCalls(now time.Time) {
 	due := max(lateToken, overdueFactor*s.whole.usual.Took.Duration(), s.whole.published.Took.Duration())
 	if len(s.calls) < overdueRun || !s.whole.usual.IsKnown() || now.Sub(s.calls[overdueRun-1].arrival.at) < due {
 		return
@@ -133,7 +132,7 @@ func (l *Lease) sampleSpeed(now time.Time, waited regions.Micros) {
 		return
 	}
 	l.stream.sampled = true
-	sample := speedSample{works: worksOf(float64(meter.Estimate(l.prompt.unseen)), 0, 0, 1), took: l.stream.ownShare(waited).Duration()}
+	sample := newSpeedSample(workSample{prompt: float64(meter.Estimate(l.prompt.unseen)), took: l.stream.ownShare(waited).Duration()}, 0, 1)
 	// The time that the pod spent on other streams' prompts says nothing about its speed, and is left out. Any delay beyond
 	// what those prompts can explain does count. A short prompt's time is mostly overhead, which streams do not share, so
 	// leaving time out must not feign a faster pod.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	speeds "github.com/rhumb-lb/rhumb/internal/routing/speed"
+	"github.com/rhumb-lb/rhumb/internal/routing/speed"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
@@ -16,7 +16,7 @@ const (
 	// samplesPerUpdate limits the samples that count in each second, so that one burst of requests cannot replace them all.
 	samplesPerUpdate = 5
 
-	// A speed is published again once a pace has changed by the factor speedChange beyond chance, or chance has narrowed by that
+	// A speed is published again once the pace has changed by the factor speedChange beyond chance, or chance has narrowed by that
 	// factor. Directors plan with the published speed, so this hysteresis keeps clients from oscillating.
 	speedChange = 1.1
 
@@ -36,10 +36,13 @@ const (
 	longestSpeedLife  = 10 * time.Minute
 )
 
+// extremes holds a value for each of the ways to count work; see [regions.Speed.Paces].
+type extremes [len(regions.Speed{}.Paces)]float64
+
 // speedSample is the time that a pod took for a request or its first token.
 type speedSample struct {
-	works   [len(regions.Speed{}.Paces)]float64 // see worksOf
-	took    time.Duration
+	workSample
+	works   extremes
 	counted bool
 }
 
@@ -49,13 +52,19 @@ type speedometer struct {
 	atypical []sender.ID // see atypicalSenders
 	sampled  time.Time   // when the latest sample was counted
 
-	paces, shown [len(regions.Speed{}.Paces)]speeds.Meter // now, and as they were published
-	took         speeds.Meter
-	differing    int // how many of the latest samples have left paces unlike shown
+	meter, shown speed.Meter // now, and as it was published
+	differing    int         // how many of the latest samples have left meter unlike shown
+	mean, latest sizes       // of the samples that meter rests on
 
 	published, usual regions.Speed
 	changed          time.Time // when published last changed
 	slowSince        time.Time // when the current slowdown began, or zero
+}
+
+// sizes holds the logarithms of a sample's work: as the meter counts it, and at the extremes.
+type sizes struct {
+	work  float64
+	works extremes
 }
 
 // forget discards the samples and the published speed, once they no longer describe the pods. It keeps the usual speed.
@@ -70,7 +79,7 @@ func (s *speedometer) update(now time.Time) {
 	left := samplesPerUpdate
 	for i := range s.samples {
 		e := &s.samples[i]
-		if !e.Value.counted && left > 0 && !slices.Contains(s.atypical, e.By) {
+		if !e.Value.counted && e.Value.took > 0 && left > 0 && !slices.Contains(s.atypical, e.By) {
 			s.count(now, &e.Value)
 			left--
 		}
@@ -79,31 +88,43 @@ func (s *speedometer) update(now time.Time) {
 	s.trackUsual(now)
 }
 
-// count adds a sample to the meters, and publishes their speed if it clearly differs from the published one.
+// count adds a sample to the meter, and publishes its speed if that clearly differs from the published one.
 func (s *speedometer) count(now time.Time, sample *speedSample) {
 	s.sampled = now
-	s.took.Add(1, sample.took)
-	var differs, recovers bool
-	for i := range s.paces {
-		is, was := &s.paces[i], &s.shown[i]
-		is.Add(sample.works[i], sample.took)
-		isFaster := was.Slowdown(is) > speedChange
-		differs = differs || isFaster || is.Slowdown(was) > speedChange || was.Margin() > is.Margin()*speedChange
-		recovers = recovers || isFaster && !s.slowSince.IsZero()
-	}
-	if s.differing++; !differs {
+	s.meter.Add(sample.work(), sample.took)
+	s.addSizes(sample)
+	isFaster := s.shown.Slowdown(&s.meter) > speedChange
+	if isFaster || s.meter.Slowdown(&s.shown) > speedChange || s.shown.Margin() > s.meter.Margin()*speedChange {
+		s.differing++
+	} else {
 		s.differing = 0
 	}
-	if s.differing >= confirmations || recovers {
+	if s.differing >= confirmations || isFaster && !s.slowSince.IsZero() {
 		s.publish(now)
 	}
 }
 
+// addSizes keeps the mean sizes to the samples that the meter rests on, whose latest is sample.
+func (s *speedometer) addSizes(sample *speedSample) {
+	n := s.meter.Samples()
+	if n == 2 {
+		s.mean = s.latest
+	}
+	s.latest.work = math.Log(sample.work())
+	s.mean.work += (s.latest.work - s.mean.work) / n
+	for i, work := range sample.works {
+		s.latest.works[i] = math.Log(work)
+		s.mean.works[i] += (s.latest.works[i] - s.mean.works[i]) / n
+	}
+}
+
 func (s *speedometer) publish(now time.Time) {
-	s.shown, s.changed, s.differing = s.paces, now, 0
-	s.published.Took = max(1, regions.MicrosOf(fromSeconds(s.took.Pace())))
-	for i, m := range s.paces {
-		s.published.Paces[i] = regions.Pace{Time: fromSeconds(m.Pace()), Chance: regions.Permille(math.Log(m.Margin()) * float64(regions.Whole))}
+	s.shown, s.changed, s.differing = s.meter, now, 0
+	took := s.meter.Pace() * math.Exp(s.mean.work)
+	s.published.Took = max(1, regions.MicrosOf(fromSeconds(took)))
+	s.published.Chance = regions.Permille(math.Log(s.meter.Margin()) * float64(regions.Whole))
+	for i, work := range s.mean.works {
+		s.published.Paces[i] = fromSeconds(took / math.Exp(work))
 	}
 }
 
@@ -120,7 +141,7 @@ func (s *speedometer) trackUsual(now time.Time) {
 		s.slowSince = now
 	}
 	isSettled := now.Sub(s.changed) > settledAfter && (s.slowSince.IsZero() || now.Sub(s.slowSince) > becomesUsual)
-	isMoreExact := s.published.Paces[0].Chance < s.usual.Paces[0].Chance && s.published.Slowdown(s.usual) == 1
+	isMoreExact := s.published.Chance < s.usual.Chance && s.published.Slowdown(s.usual) == 1
 	if s.published.IsKnown() && (isSettled || isMoreExact || !s.usual.IsKnown()) {
 		s.usual, s.slowSince = s.published, time.Time{}
 	}
@@ -147,7 +168,7 @@ func (s *speedometer) status() regions.Speed {
 func (s *speedometer) usualTime(sample *speedSample) (least, most time.Duration) {
 	var times [len(sample.works)]time.Duration
 	for i, pace := range s.usual.Paces {
-		times[i] = time.Duration(float64(pace.Time) * sample.works[i])
+		times[i] = time.Duration(float64(pace) * sample.works[i])
 	}
 	return slices.Min(times[:]), slices.Max(times[:])
 }

@@ -3,6 +3,7 @@ package overview
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/mind"
@@ -10,8 +11,8 @@ import (
 )
 
 func taking(took regions.Micros) regions.Speed {
-	p := regions.Pace{Time: took.Duration()}
-	return regions.Speed{Paces: [...]regions.Pace{p, p, p, p}, Took: took}
+	p := took.Duration()
+	return regions.Speed{Paces: [...]time.Duration{p, p, p, p}, Took: took}
 }
 
 func TestFailingAndSlowRegionsAreReported(t *testing.T) {
