@@ -94,6 +94,19 @@ func TestSpeedIsSteadyAndFollowsASlowdown(t *testing.T) {
 	}
 }
 
+// A region that holds a few long turns finishes few of them, and each further sample that it waits for costs a user a slow turn.
+func TestTwoRequestsShowALargeSlowdown(t *testing.T) {
+	r, rng := settledRegion(t, chats)
+	usual := r.status().Speed
+	for _, want := range []bool{false, true} {
+		r.serveOne(rng, "", chats.slowerBy(6))
+		r.wait(2 * time.Second)
+		if got := r.status().Speed.Slowdown(usual); got > 2 != want {
+			t.Errorf("a slowdown of %.1f, want one over 2: %t", got, want)
+		}
+	}
+}
+
 func TestThreeTrialsEndASlowdown(t *testing.T) {
 	r, rng := settledRegion(t, chats)
 	r.serveFor(time.Minute, rng, chats.slowerBy(6))

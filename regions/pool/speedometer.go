@@ -20,8 +20,8 @@ const (
 	// factor. Directors plan with the published speed, so this hysteresis keeps clients from oscillating.
 	speedChange = 1.1
 
-	// A change is published after confirmations samples in a row. The end of a slowdown needs none, because a slow region gets
-	// few requests.
+	// A change is published after confirmations samples in a row. One that is so large that the meter has dropped its earlier
+	// samples needs none, and nor does the end of a slowdown, because a slow region finishes few requests.
 	confirmations = 3
 
 	// Pods have slowed down if they take slowerThanUsual times their usual time. A published speed becomes the usual one after
@@ -91,6 +91,7 @@ func (s *speedometer) update(now time.Time) {
 // count adds a sample to the meter, and publishes its speed if that clearly differs from the published one.
 func (s *speedometer) count(now time.Time, sample *speedSample) {
 	s.sampled = now
+	before := s.meter.Samples()
 	s.meter.Add(sample.work(), sample.took)
 	s.addSizes(sample)
 	isFaster := s.shown.Slowdown(&s.meter) > speedChange
@@ -99,7 +100,7 @@ func (s *speedometer) count(now time.Time, sample *speedSample) {
 	} else {
 		s.differing = 0
 	}
-	if s.differing >= confirmations || isFaster && !s.slowSince.IsZero() {
+	if s.differing >= confirmations || s.meter.Samples() < before || isFaster && !s.slowSince.IsZero() {
 		s.publish(now)
 	}
 }
