@@ -32,11 +32,13 @@ const (
 
 	// A link is slow if it takes over slowUpload for ProbeBytes, and over the slowStartTrips that a new connection needs on any link.
 	// It is timed again after retimeFactor times as long as that takes, so that probes use little of it. While no request has a use
-	// for it, it is timed every retimeUnused.
+	// for it, it is timed every retimeUnused. Of its other links, a gateway times one in retimeSpacing on average, which adds
+	// about 3 % to the traffic of an idle fleet of 20 regions.
 	slowUpload     = time.Second
 	slowStartTrips = 6
 	retimeFactor   = 10
 	retimeUnused   = 5 * time.Minute
+	retimeSpacing  = 20 * time.Minute
 )
 
 // link describes the way to one region. The zero value works, and has not been timed.
@@ -134,14 +136,20 @@ func (s *Spiller) DueProbes(now time.Time) (due []Probe) {
 // nextProbe returns the size of the link's next probe, and whether that is due. links is how many the gateway has.
 func (l *link) nextProbe(now time.Time, links int) (bytes int, isDue bool) {
 	took, sinceTimed := l.usual(ProbeBytes), now.Sub(l.timed)
+	retimeAfter := time.Duration(links) * retimeSpacing
+	if l.isSlow() {
+		retimeAfter = retimeUnused
+	}
 	switch {
 	case l.isProbing, now.Sub(l.probed) < recheckEvery:
 		return 0, false
 	case !l.works(): // some links lose only large packets
 		return ProbeBytes, true
-	case l.probed.IsZero(), l.alone.IsInDoubt() && (l.isWanted || l.isSlow()):
+	case l.probed.IsZero(), l.alone.IsInDoubt() && (l.isWanted || l.isSlow() || l.alone.Samples() > 1):
 		return ProbeBytes, len(l.pending) == 0
-	case l.isWanted && sinceTimed > retimeFactor*max(took, slowUpload) && took > slowUpload/2, sinceTimed > retimeUnused && l.isSlow():
+	case l.isWanted && sinceTimed > retimeFactor*max(took, slowUpload) && took > slowUpload/2:
+		return ProbeBytes, len(l.pending) == 0
+	case took > 0 && sinceTimed > retimeAfter && now.Sub(l.probed) >= checkEvery:
 		return ProbeBytes, len(l.pending) == 0
 	default:
 		return 0, now.Sub(l.worked) >= max(checkEvery, time.Duration(links)*checkSpacing)

@@ -63,10 +63,22 @@ func TestLinkIsTimedBeforeARequestNeedsIt(t *testing.T) {
 	}
 }
 
-func TestAnIdleFastLinkIsTimedOnce(t *testing.T) {
+func TestAnIdleLinkIsTimedRarely(t *testing.T) {
 	l := newLinkToEU(100e6)
-	if l.run(time.Hour, 0); l.probedBytes > 2*ProbeBytes {
+	if l.run(time.Hour, 0); l.probedBytes > 3*ProbeBytes {
 		t.Errorf("probes sent %d bytes", l.probedBytes)
+	}
+}
+
+func TestAnIdleLinkIsReportedWhileItIsSlow(t *testing.T) {
+	l := newLinkToEU(100e6)
+	l.bytesPerSecond = 100e3
+	if l.run(retimeSpacing+time.Minute, 0); len(l.Links(l.now)) != 1 {
+		t.Errorf("reported %+v", l.Links(l.now))
+	}
+	l.bytesPerSecond = 100e6
+	if l.run(retimeUnused+time.Minute, 0); l.Links(l.now) != nil {
+		t.Errorf("after the repair: reported %+v", l.Links(l.now))
 	}
 }
 
