@@ -204,7 +204,7 @@ func problemOf(m *adminapi.Model) string {
 	case m.States.Gone+m.States.Ejected > 0:
 		return fmt.Sprintf("%d of %d pods are down", m.States.Gone+m.States.Ejected, m.States.Gone+m.States.Ejected+m.Pods)
 	case m.Slowdown > 0:
-		return fmt.Sprintf("slow: first token %.0f ms later than in the fastest region", m.Slowdown)
+		return fmt.Sprintf("slow for like requests: counts as %.0f ms farther away", m.Slowdown)
 	}
 	return ""
 }

@@ -83,7 +83,7 @@ func TestStatusShowsFailingAndSlowModels(t *testing.T) {
 		{Name: "a", Pods: 1, Failing: 1}, {Name: "b", Pods: 1, Failing: 0.75}, {Name: "c", Pods: 1, Slowdown: 640},
 		{Name: "d", Pods: 1, HeldDown: 1, Crashes: 3},
 	}}}.full()
-	for _, want := range []string{" failing ", "fail or stall requests\n", "recovering: serves 25% of", "slow: first token 640 ms later", "hold-down after 3 crashes"} {
+	for _, want := range []string{" failing ", "fail or stall requests\n", "recovering: serves 25% of", "slow for like requests: counts as 640 ms farther", "hold-down after 3 crashes"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("want %q in:\n%s", want, got)
 		}

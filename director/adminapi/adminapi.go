@@ -62,7 +62,7 @@ type Model struct {
 	// its clients return. Crashes is how often crashes have left it without pods. It is absent unless HeldDown is set.
 	HeldDown float64 `json:"held_down,omitempty"`
 	Crashes  int     `json:"crashes,omitempty"`
-	// Slowdown is how much later the first token comes than in the fastest region, for like prompts.
+	// Slowdown is what plans add to the region's RTT because its first tokens or whole responses are slow for like requests.
 	Slowdown float64 `json:"slowdown_ms,omitempty"`
 	// Rate and Errors count the requests that arrived at the region's gateways, and those that were rejected or failed.
 	// Both are averaged over about five seconds.
@@ -193,8 +193,8 @@ type Candidate struct {
 	// location).
 	By   string  `json:"rtt_by"`
 	Wait float64 `json:"wait_ms"`
-	// TTFT is the typical time to first token of the region's own prompts. Slowdown is how much longer like prompts
-	// take than in the fastest region. Regions are compared by RTT, Wait and Slowdown.
+	// TTFT is the typical time to first token of the region's own prompts. Slowdown is what counts against the region
+	// because it is slow for like requests. Regions are compared by RTT, Wait and Slowdown.
 	TTFT     float64 `json:"ttft_ms,omitempty"`
 	Slowdown float64 `json:"slowdown_ms,omitempty"`
 	Failing  float64 `json:"failing,omitempty"` // as in [Model]

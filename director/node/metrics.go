@@ -81,7 +81,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 	}, []string{"region", "model"})
 	slowdown := factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_slowdown_seconds",
-		Help: "How much later a region sends the first token than the fastest region, for like prompts. Plans add it to the RTT.",
+		Help: "What plans add to a region's RTT because its first tokens or whole responses are slow for like requests.",
 	}, []string{"region", "model"})
 	ignoredRTTs := factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_region_doubted",

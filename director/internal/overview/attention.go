@@ -175,7 +175,7 @@ func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Mode
 		add(recovering, adminapi.Info, "is recovering", "It gets its requests back gradually, in case it fails again.")
 	case m.Slowdown > 0:
 		// Slower GPUs are a lasting choice and not a fault, so this is no warning.
-		add(poolSlow, adminapi.Info, "is slow", fmt.Sprintf("Its first tokens come %.0f ms later than in the fastest region, for like prompts.", m.Slowdown))
+		add(poolSlow, adminapi.Info, "is slow", describeSlowdown(m.Slowdown))
 	}
 	f.addCaches(o, of, m)
 	if down := m.States.Gone + m.States.Ejected; down > 0 {
@@ -469,4 +469,9 @@ func sentence(phrase string) string {
 	}
 	first, size := utf8.DecodeRuneInString(phrase)
 	return string(unicode.ToUpper(first)) + strings.TrimSuffix(phrase[size:], ".") + "."
+}
+
+// describeSlowdown explains a slowdown, which is not a time that a client would measure: it may stand for a part of a longer response.
+func describeSlowdown(millis float64) string {
+	return fmt.Sprintf("Its first tokens or whole responses are slow for like requests, so it counts as %.0f ms farther from its clients.", millis)
 }

@@ -157,7 +157,7 @@ func (l *Log) serviceLocked(t *director.Table, aliases map[string]string) {
 				e.Severity, e.Detail = adminapi.Warning, "Its pods fail or stall requests."
 			case have.Slowdown > 0:
 				current[key] = slow
-				e.Detail = fmt.Sprintf("Its first tokens come %d ms later than in the fastest region.", have.Slowdown.Duration().Milliseconds())
+				e.Detail = describeSlowdown(float64(have.Slowdown.Duration().Milliseconds()))
 			}
 			switch before, now := l.service[key], current[key]; now {
 			case before:
