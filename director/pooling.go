@@ -27,10 +27,9 @@ func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 	var pooled []*Supply
 	var load regions.MilliSlots
 	var pods int64
-	speed := relativeSpeeds(supply, Fit)
 	for i := range supply {
 		have := &supply[i]
-		if !p.isSound(i, have) || have.isSlow(speed[i]) {
+		if !p.isSound(i, have) || have.isSlow(supply) {
 			continue
 		}
 		have.conversing = have.status.Conversing.All()
@@ -58,10 +57,10 @@ func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 }
 
 // isSlow reports whether a region's slowdown takes clients from it. Cache misses delay first tokens too, and moving the clients
-// would cause more misses. Where requests rely on the caches, the service time must therefore confirm the slowdown.
-func (s *Supply) isSlow(speed regions.Permille) bool {
-	reliesOnCaches := s.status.Converses || s.status.CacheHits > s.status.CacheQueries/2
-	return s.Slowdown > 0 && (!reliesOnCaches || speed <= regions.Whole*regions.Whole/fullRatio)
+// would cause more misses. Where requests rely on the caches, finished requests must therefore confirm the slowdown.
+func (s *Supply) isSlow(all []Supply) bool {
+	isFaster := func(other Supply) bool { return other.Tier == Fit && s.status.Speed.Slowdown(other.status.Speed) > 1 }
+	return s.Slowdown > 0 && (!s.usesCaches || slices.ContainsFunc(all, isFaster))
 }
 
 // forwarded returns the most load that the plan leaves to a region's gateways to forward, if its own capacity is as given.
