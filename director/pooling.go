@@ -12,39 +12,40 @@ import (
 // conversations, it also has an anchor: the share of their load that the plan leaves to its gateways to forward, because only they know
 // where each conversation is cached. The rest must fit in the region, or clients move, which spares their requests a hop.
 
-// busyPart is the share by which a pooled region's requests per pod must exceed those of all pooled regions, for it to get a larger
+// busyPart is the share by which a pooled region's requests per pod must exceed those of all helping regions, for it to get a larger
 // part of its targets' free slots.
 const busyPart = 4
 
 // floodLevel is the fleet's utilization, in millionths and with its queues, from which no client leaves a pooled region.
 const floodLevel = 1_500_000
 
-// markPooled marks the pooled regions in a model's supply, their anchors, and the networks that stay. Pooling takes at least two regions.
+// markPooled marks the regions in a model's supply that help and that seek help, the pooled ones, their anchors, and the networks that
+// stay. A region that both helps and seeks help is pooled, if another region helps too.
 func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 	if p.isDirected(m) {
 		return
 	}
-	var pooled []*Supply
+	var helpers []*Supply
 	var load regions.MilliSlots
 	var pods int64
 	for i := range supply {
 		have := &supply[i]
-		if !p.isSound(i, have) || have.isSlow(supply) {
+		if !p.isSound(i, have) {
 			continue
 		}
-		have.conversing = have.status.Conversing.All()
-		if have.status.Portable {
-			pooled = append(pooled, have)
+		have.seeksHelp = have.status.Portable
+		if have.helps = !have.isSlow(supply); have.helps {
+			have.conversing = have.status.Conversing.All()
+			helpers = append(helpers, have)
 			load += have.Now
 			pods += have.pods
 		}
 	}
-	if len(pooled) < 2 {
-		return
-	}
-	for _, have := range pooled {
+	for _, have := range helpers {
+		if have.pooled = have.seeksHelp && len(helpers) > 1; !have.pooled {
+			continue
+		}
 		evenLoad := regions.MilliSlots(mulDiv(int64(load), have.pods, pods))
-		have.pooled = true
 		if have.anchor = have.status.Anchor; have.anchor == 0 && have.status.Converses { // an agent of release 0.8.0
 			have.anchor = regions.Whole
 		}

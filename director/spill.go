@@ -56,7 +56,7 @@ func (t *Table) describeTargets(s *Service, from int, rtt []regions.Micros, targ
 			continue
 		}
 		targets[i].RTT = rtt[to]
-		targets[i].Helps = s.Supply[from].pooled && s.Supply[to].pooled
+		targets[i].Helps = s.Supply[from].seeksHelp && s.Supply[to].helps
 		targets[i].Status = &regions.ModelStatus{
 			Name: m.Name, Pods: regions.PodCounts{Ready: m.Pods.Ready, Warming: m.Pods.Warming},
 			Slots: m.Slots - s.doubtfulSlots(from, to), Failing: m.Failing,

@@ -118,9 +118,10 @@ type Supply struct {
 	pods            int64
 	hasLearnedSlots bool
 	// pooled and anchor are explained in pooling.go. isBusy means that a pooled region has clearly more requests for each pod
-	// than the others.
-	pooled, isBusy bool
-	anchor         regions.Permille
+	// than the others. A sound region helps unless it is slow, and seeks help if its requests are portable.
+	pooled, isBusy   bool
+	helps, seeksHelp bool
+	anchor           regions.Permille
 	// usesCaches means that the region's clients rely on its caches. conversing is explained in conversing.go.
 	usesCaches bool
 	conversing []regions.NetworkTag

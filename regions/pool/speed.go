@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -136,8 +137,9 @@ func (l *Lease) sampleSpeed(now time.Time, waited regions.Micros) {
 	// The time that the pod spent on other streams' prompts says nothing about its speed, and is left out. Any delay beyond
 	// what those prompts can explain does count. A short prompt's time is mostly overhead, which streams do not share, so
 	// leaving time out must not feign a faster pod.
-	if least, most := s.usualTime(&sample); most > 0 && l.stream.uncached > 0 {
+	if _, most := sample.timeAt(s.usual); most > 0 && l.stream.uncached > 0 {
 		forOthers := othersMargin * float64(most) * float64(l.stream.work-l.stream.uncached) / float64(l.stream.uncached)
+		least, _ := sample.timeAt(cmp.Or(s.published, s.usual))
 		sample.took = max(sample.took, waited.Duration()-time.Duration(forOthers), min(waited.Duration(), least))
 	}
 	s.samples.Add(now, l.by, sample)

@@ -165,11 +165,11 @@ func (s *speedometer) status() regions.Speed {
 	return out
 }
 
-// usualTime returns the least and the most time that a sample's work takes at the usual speed, or 0 if that is unknown.
-func (s *speedometer) usualTime(sample *speedSample) (least, most time.Duration) {
-	var times [len(sample.works)]time.Duration
-	for i, pace := range s.usual.Paces {
-		times[i] = time.Duration(float64(pace) * sample.works[i])
+// timeAt returns the least and the most time that the sample's work takes at a speed, or 0 if that is unknown.
+func (s *speedSample) timeAt(at regions.Speed) (least, most time.Duration) {
+	var times [len(s.works)]time.Duration
+	for i, pace := range at.Paces {
+		times[i] = time.Duration(float64(pace) * s.works[i])
 	}
 	return slices.Min(times[:]), slices.Max(times[:])
 }
@@ -179,7 +179,7 @@ func (s *speedometer) delays(now time.Time) map[sender.ID][]float64 {
 	out := map[sender.ID][]float64{}
 	for i := range s.samples {
 		e := &s.samples[i]
-		if least, most := s.usualTime(&e.Value); least > 0 && now.Sub(e.At) <= evidenceFor {
+		if least, most := e.Value.timeAt(s.usual); least > 0 && now.Sub(e.At) <= evidenceFor {
 			out[e.By] = append(out[e.By], float64(e.Value.took)/float64(min(max(e.Value.took, least), most)))
 		}
 	}

@@ -171,13 +171,16 @@ func (c *comparison) batchGain(target *Region) float64 {
 	return max(0, gain-c.margin(target))
 }
 
-// paceGain returns how much sooner the target's pods would finish the request with as full a batch.
+// paceGain returns how much sooner the target's pods would finish the request, because they are faster. The gain ends once guests
+// have made the target's requests take as long as the home region's. An idle home region keeps a request, which shows
+// whether it is still slow.
 func (c *comparison) paceGain(target *Region) float64 {
 	service := c.home.Service.Seconds()
-	if slowdown := target.Speed.Slowdown(c.home.Speed); slowdown > 1 || !target.Helps || c.req.PromptBytes < shortBytes {
+	if slowdown := target.Speed.Slowdown(c.home.Speed); slowdown > 1 || !target.Helps || c.home.Requests == 0 {
 		return service * (1 - slowdown)
 	}
-	return max(0, service*(1-1/c.home.Speed.Slowdown(target.Speed))-c.margin(target))
+	there := max(service/c.home.Speed.Slowdown(target.Speed), target.Service.Seconds())
+	return max(0, service-there-c.margin(target))
 }
 
 // excessDemand returns by how many requests for each pod the home region's own clients exceed the target's, beyond chance.
