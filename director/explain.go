@@ -64,7 +64,7 @@ func drawReason(t *Table, s *Service, r *row, first uint16) string {
 	case r.rtt[near] < r.rtt[first] && s.Supply[near].Aside > 0:
 		return "the nearest is held down, because its pods have crashed repeatedly"
 	case r.rtt[near] < r.rtt[first] && s.cost(r, near) > s.cost(r, first):
-		return fmt.Sprintf("soonest first token; the nearest, %s, takes %s longer for like prompts", t.Regions[near].ID, inMillis(s.Supply[near].Slowdown-s.Supply[first].Slowdown))
+		return fmt.Sprintf("the nearest, %s, is slow, and counts as %s farther", t.Regions[near].ID, inMillis(s.Supply[near].Slowdown-s.Supply[first].Slowdown))
 	case s.Supply[first].Slowdown > 0 && !r.pure && s.cost(r, r.ranked[0]) < s.cost(r, first):
 		return "slower than another region; this client is a trial or overflows here"
 	case r.rtt[near] < r.rtt[first]:
@@ -122,7 +122,7 @@ func rankReason(t *Table, s *Service, i uint16) string {
 			return "next in the policy of host " + s.host.Label
 		}
 		if extra := s.Supply[i].Slowdown; extra > 0 {
-			return "next by RTT and queue wait, plus " + inMillis(extra) + " for slower first tokens"
+			return "next by RTT and queue wait, plus " + inMillis(extra) + " because it is slow"
 		}
 		return "next by RTT and queue wait"
 	case Closed:

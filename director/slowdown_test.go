@@ -70,7 +70,7 @@ func TestSlowRegionKeepsTrialsAndFarClients(t *testing.T) {
 		}
 	}
 	d, _ := Decide(table, "llama", client(3, 0))
-	if got := d.Candidates; !strings.Contains(got[0].Reason, "a, takes 65 ms longer") || got[1].Slowdown != 65_000 || got[1].TTFT != 120_000 {
+	if got := d.Candidates; !strings.Contains(got[0].Reason, "a, is slow, and counts as 65 ms farther") || got[1].Slowdown != 65_000 || got[1].TTFT != 120_000 {
 		t.Errorf("candidates: %+v", got)
 	}
 }

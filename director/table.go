@@ -101,8 +101,8 @@ type Supply struct {
 	// Aside is like [Verdict.Aside], for the model alone. It follows from Crashes, which is [Crashes.Count].
 	Aside   regions.Permille `json:",omitempty"`
 	Crashes int              `json:",omitempty"`
-	// TTFT is the typical time to first token of the region's own prompts, or 0 if unknown. Slowdown is how much
-	// longer like prompts take here than in the fastest region. It is added to the RTT.
+	// TTFT is the typical time to first token of the region's own prompts, or 0 if unknown. Slowdown is added to
+	// the RTT of a region whose first tokens or whole requests are slower than elsewhere; see slowdown.go.
 	TTFT, Slowdown regions.Micros
 
 	// lull is Lasting minus the average load. It holds the plan still, but has no bearing on shedding.

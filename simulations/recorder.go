@@ -34,9 +34,11 @@ type Request struct {
 	Sent int
 	// Model may be empty unless an expectation names it.
 	Model regions.ModelName
-	// Load and Place are the request's load and its client's location. Only virtual time sets them.
-	Load  *Load
-	Place regions.CellID
+	// Load and Place are the request's load and its client's location. Conversation is the same for all turns of one, and
+	// otherwise 0. Only virtual time sets them.
+	Load         *Load
+	Place        regions.CellID
+	Conversation uint64
 }
 
 // Recorder collects the events of a run and produces a [Result]. It is not safe for concurrent

@@ -425,7 +425,7 @@ func (q *request) finish(failed bool) {
 	out := simulations.Request{
 		Arrived: q.arrived, Region: q.server, Failed: failed, Cut: failed && q.begun, Resumed: q.resumed,
 		Forwarded: q.forwarded, Away: q.server != q.w.nearest[q.client.cell], Sent: q.sent, Model: q.model,
-		Load: q.load.spec, Place: q.w.population.cells[q.client.cell].ID,
+		Load: q.load.spec, Place: q.w.population.cells[q.client.cell].ID, Conversation: q.work.conversation,
 	}
 	if q.begun {
 		out.First = q.firstAt - q.arrived

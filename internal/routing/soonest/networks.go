@@ -6,8 +6,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// forgottenTurns is the faded count of turns at which a network's conversations have ended: three half-lives after a single turn.
-const forgottenTurns = 1.0 / 8
+// forgottenTurns is the faded count of turns at which a network's conversations have ended: five minutes after a single turn.
+const forgottenTurns = 1.0 / 1024
 
 // conversingNetworks tracks the first few client networks that hold conversations. Unused entries have no tag.
 type conversingNetworks [len(regions.NetworkTags{})]network

@@ -8,26 +8,38 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
-// movedShares returns the shares of the single requests and of the turns whose clients DNS has sent away from the first region.
-func movedShares(t *testing.T, drill simulations.Drill) (singles, turns float64) {
+// movedShares returns the share of the single requests whose clients DNS has sent away from the first region, and that of the
+// conversations which had a second turn there before it lost pods.
+func movedShares(t *testing.T, drill simulations.Drill) (singles, conversations float64) {
 	t.Helper()
-	var world *engine.World
-	all, moved, seen := map[bool]float64{}, map[bool]float64{}, map[uint64]bool{}
+	var all, moved, began float64
+	isAway, earlyTurns, hasLeft := map[uint64]bool{}, map[uint64]int{}, map[uint64]bool{}
+	loss := drill.Timeline[len(drill.Timeline)-1].At
 	observer := engine.Observer{
-		Begin: func(w *engine.World) { world = w },
-		Reached: func(id uint64, load *simulations.Load, region *simulations.Region) {
-			if isTurn := load.Shared.Turns > 1; !seen[id] && world.Now() >= drill.Warm {
-				if all[isTurn]++; region.Name != drill.World.Regions[0].Name {
-					moved[isTurn]++
-				}
+		Reached: func(id uint64, _ *simulations.Load, region *simulations.Region) {
+			if _, seen := isAway[id]; !seen {
+				isAway[id] = region.Name != drill.World.Regions[0].Name
 			}
-			seen[id] = true
+		},
+		Ended: func(id uint64, r simulations.Request) {
+			switch talk := r.Conversation; {
+			case talk == 0 && r.Arrived >= drill.Warm:
+				if all++; isAway[id] {
+					moved++
+				}
+			case talk != 0 && r.Arrived < loss && !isAway[id]:
+				if earlyTurns[talk]++; earlyTurns[talk] == 2 {
+					began++
+				}
+			case earlyTurns[talk] >= 2 && isAway[id]:
+				hasLeft[talk] = true
+			}
 		},
 	}
-	if _, err := engine.Watch(t.Context(), &drill, &engine.Rhumb{}, observer); err != nil {
-		t.Fatal(err)
+	if _, err := engine.Watch(t.Context(), &drill, &engine.Rhumb{}, observer); err != nil || began == 0 {
+		t.Fatal(began, err)
 	}
-	return moved[false] / all[false], moved[true] / all[true]
+	return moved / all, float64(len(hasLeft)) / began
 }
 
 func TestAFewConversationsStayWhileOtherClientsMove(t *testing.T) {
@@ -36,10 +48,8 @@ func TestAFewConversationsStayWhileOtherClientsMove(t *testing.T) {
 		drill := readDrill(t, "few-agents")
 		drill.Timeline = drill.Timeline[skippedFaults:]
 		for drill.Seed = 1; drill.Seed <= 3; drill.Seed++ {
-			singles, turns := movedShares(t, drill)
-			t.Log(name, singles, turns)
-			if singles < 0.25 || turns > singles/3 {
-				t.Errorf("%s, seed %d: DNS has moved %.2f of the single requests and %.2f of the turns", name, drill.Seed, singles, turns)
+			if singles, conversations := movedShares(t, drill); singles < 0.25 || conversations > 0 {
+				t.Errorf("%s, seed %d: DNS has moved %.2f of the single requests and %.2f of the conversations", name, drill.Seed, singles, conversations)
 			}
 		}
 	}

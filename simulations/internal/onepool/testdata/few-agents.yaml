@@ -16,7 +16,7 @@ clients:
   sdk: {name: zone, reuse: 5s, retries: 2}
 load:
   - {rate: 5.5, prompt: {median: 60000, sigma: 0.3}, answer: {median: 250, sigma: 0.5}}
-  - {rate: 0.15, prompt: {median: 500, sigma: 0.5}, answer: {median: 250, sigma: 0.5}, shared: {prompts: 1000, tokens: 90000, turns: 1000}}
+  - {rate: 0.15, prompt: {median: 500, sigma: 0.5}, answer: {median: 250, sigma: 0.5}, shared: {prompts: 1000, tokens: 90000, turns: 100}}
 timeline:
   - {at: 0s, do: link, region: eu, mbit: 2}
   - {at: 3m, do: preempt, region: eu, pods: 2, grace: 15s}
