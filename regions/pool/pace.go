@@ -50,6 +50,7 @@ type pace struct {
 	slowSince    time.Time
 
 	meter    speed.Meter
+	sampled  time.Time
 	samples  int
 	duration time.Duration // the mean of the samples
 	batch    float64       // the mean of the requests that the pod ran at once
@@ -94,7 +95,13 @@ func (l *Lease) recordPace(now time.Time, s *workSample) {
 	}
 	b := l.backend
 	p := &b.pace
-	p.meter.Add(s.work(), s.took)
+	meter := p.meter
+	meter.Add(s.work(), s.took)
+	// Requests that overlap share their delays, such as a long prompt that the pod reads meanwhile. Two of them show no change of speed.
+	if meter.IsFresh() && l.arrival.at.Before(p.sampled) {
+		return
+	}
+	p.meter, p.sampled = meter, now
 	p.samples = min(p.samples+1, paceSamples)
 	p.duration += (s.took - p.duration) / time.Duration(p.samples)
 	batch := min(1+float64(l.arrival.inFlight+b.load(now))/2, float64(b.parallel()))

@@ -166,6 +166,23 @@ func TestPassingDelaysAreSoonForgotten(t *testing.T) {
 	})
 }
 
+// A pod that reads a long prompt pauses all its other requests at once.
+func TestOnePauseDoesNotMakeABusyPodSlow(t *testing.T) {
+	forBothKinds(t, func() *pool.Pool { return ready("a=llama:8 b=llama:8") }, func(t *testing.T, d *desk) {
+		short := chat{prompt: 100, tokens: 50}
+		d.ask(80, func() chat { return short })
+		began, req := d.now, d.request(short)
+		req.Pods = []regions.PodID{"a"}
+		for _, l := range []*pool.Lease{d.claim(req), d.claim(req), d.claim(req)} {
+			d.now = began
+			d.finish(l, chat{prompt: 100, tokens: 50, delay: 10 * time.Second})
+		}
+		if pods := d.ask(10, func() chat { return short }); strings.Count(pods, "a") < 4 {
+			t.Errorf("the next requests went to %s", pods)
+		}
+	})
+}
+
 func TestUniformSlowdownLeavesNoPodSlow(t *testing.T) {
 	forBothKinds(t, func() *pool.Pool { return ready("a=llama:8 b=llama:8 c=llama:8") }, func(t *testing.T, d *desk) {
 		d.ask(60, short)

@@ -20,9 +20,10 @@ const (
 	// factor. Directors plan with the published speed, so this hysteresis keeps clients from oscillating.
 	speedChange = 1.1
 
-	// A change is published after confirmations samples in a row. One that is so large that the meter has dropped its earlier
-	// samples needs none, and nor does the end of a slowdown, because a slow region finishes few requests.
+	// A change is published after confirmations samples in a row. A slow region finishes few requests, so the end of a slowdown
+	// needs none. Nor does a change so large that the meter has dropped its earlier samples, if none follows within unopposedFor.
 	confirmations = 3
+	unopposedFor  = time.Second
 
 	// Pods have slowed down if they take slowerThanUsual times their usual time. A published speed becomes the usual one after
 	// settledAfter, so that several small steps still add up to a slowdown. A slowdown does so after becomesUsual.
@@ -85,13 +86,15 @@ func (s *speedometer) update(now time.Time) {
 		}
 		e.Value.counted = true
 	}
+	if s.differing > 0 && s.meter.IsFresh() && s.published.IsKnown() && now.Sub(s.sampled) >= unopposedFor {
+		s.publish(now)
+	}
 	s.trackUsual(now)
 }
 
 // count adds a sample to the meter, and publishes its speed if that clearly differs from the published one.
 func (s *speedometer) count(now time.Time, sample *speedSample) {
 	s.sampled = now
-	before := s.meter.Samples()
 	s.meter.Add(sample.work(), sample.took)
 	s.addSizes(sample)
 	isFaster := s.shown.Slowdown(&s.meter) > speedChange
@@ -100,7 +103,7 @@ func (s *speedometer) count(now time.Time, sample *speedSample) {
 	} else {
 		s.differing = 0
 	}
-	if s.differing >= confirmations || s.meter.Samples() < before || isFaster && !s.slowSince.IsZero() {
+	if s.differing >= confirmations || isFaster && !s.slowSince.IsZero() {
 		s.publish(now)
 	}
 }
@@ -108,7 +111,7 @@ func (s *speedometer) count(now time.Time, sample *speedSample) {
 // addSizes keeps the mean sizes to the samples that the meter rests on, whose latest is sample.
 func (s *speedometer) addSizes(sample *speedSample) {
 	n := s.meter.Samples()
-	if n == 2 {
+	if s.meter.IsFresh() {
 		s.mean = s.latest
 	}
 	s.latest.work = math.Log(sample.work())

@@ -70,6 +70,9 @@ func (m *Meter) Pace() float64 {
 // Samples returns about how many samples the pace rests on. It falls to 2 when a change of speed replaces the earlier ones.
 func (m *Meter) Samples() float64 { return m.samples }
 
+// IsFresh reports whether the pace rests on two samples alone: the first, or those that have shown a change of speed.
+func (m *Meter) IsFresh() bool { return m.samples == 2 }
+
 // IsInDoubt reports whether the next sample could change the pace greatly, because the latest was the first or a surprise.
 func (m *Meter) IsInDoubt() bool { return m.samples == 1 || m.surprise != 0 }
 
