@@ -93,7 +93,7 @@ func (l *Lease) sampleFinished(now time.Time, w workSample) {
 func (l *Lease) sampleWhole(now time.Time, w workSample) {
 	b := l.backend
 	others := float64(max(l.arrival.inFlight, b.load(now))) / float64(max(1, b.workers.scale(1), b.pod.ranks.count()))
-	each := max(fullBatchCost/float64(max(1, l.arrival.slots)), 1.0/doublingBatch, float64(l.prompt.size.prompt)/doublingBytes)
+	each := max(fullBatchCost/max(1, float64(l.arrival.slots), others), 1.0/doublingBatch, float64(l.prompt.size.prompt)/doublingBytes)
 	b.model.speed.whole.samples.Add(now, l.by, newSpeedSample(w, mostOverhead, 1+others*each))
 }
 
