@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
@@ -123,6 +124,16 @@ func (p *Pool) AdviseTurn(now time.Time, req *regions.Request, targets []convers
 		return conversations.Advice{}
 	}
 	return ledger.Advise(now, t, targets)
+}
+
+// AskText records a request of the region's own clients, and returns its shared text; see [conversations.Ledger.Ask].
+func (p *Pool) AskText(now time.Time, req *regions.Request, longest prefix.Match) soonest.Text {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if m := p.models[req.Model]; m != nil {
+		return p.ledgerLocked(now, m).Ask(now, req, longest)
+	}
+	return soonest.Text{}
 }
 
 // ConcludeTurn records in the ledger that req, which was passed to [Pool.AnnounceTurn], no longer looks for a pod or a region.

@@ -131,7 +131,7 @@ func New(o Options) *Proxy {
 	p.dismissed, p.dismiss = context.WithCancel(context.Background())
 	p.owners, _ = lru.New[uint64, regions.PodID](maxOwners)     // fails only for a size below 1
 	p.rejecters, _ = lru.New[rejecter, time.Time](maxRejecters) // fails only for a size below 1
-	p.places = place.Places{Pool: o.Pool, Spill: o.Spill, Guests: &p.spilledIn, Emptying: &p.emptying}
+	p.places = place.Places{Region: o.Region, Pool: o.Pool, Spill: o.Spill, Guests: &p.spilledIn, Emptying: &p.emptying}
 	p.notices = map[regions.Seat]time.Time{}
 	p.unacknowledged = outage.Unacknowledged
 	p.SetLimits(o.Limits)

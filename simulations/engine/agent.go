@@ -74,7 +74,7 @@ func newAgent(r *region, i int) *agent {
 		Region: r.spec.Name, Agent: a.id, Prefixes: &a.prefixes, Names: r.w.modelNames,
 		Snapshot: func() regions.Snapshot { return a.view }, Trips: func() []regions.Trip { return a.w.trips },
 	})
-	a.places = place.Places{Pool: a.pool, Guests: &a.guests, Basic: !r.w.native()}
+	a.places = place.Places{Region: r.spec.Name, Pool: a.pool, Guests: &a.guests, Basic: !r.w.native()}
 	a.admit = admit.DefaultOptions()
 	if !r.w.native() {
 		a.admit.Bound, a.admit.MaxWait = otherQueueLength, otherQueueWait

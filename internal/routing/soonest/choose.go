@@ -16,6 +16,8 @@ type Request struct {
 	// SharedUses is the number of recent requests that began with the text which the home region has cached, such as a document.
 	// It is 0 if that text is a conversation's own history.
 	SharedUses float64
+	// Text is the shared text of which the prompt mostly consists, if any.
+	Text Text
 	// MayQueue means that the request is about to join the back of the home region's queue, and may join another instead.
 	MayQueue bool
 	// IsHeld means that the home region's caches are full, so that the request must wait for room there.
@@ -35,8 +37,8 @@ type Region struct {
 	// Speed is that of the pods, whatever their load.
 	Speed regions.Speed
 	// Pods counts the pods in rotation, and Requests the requests that they have or will get. Sent is how many of those
-	// the home region has sent.
-	Pods, Requests, Sent float64
+	// the home region has sent, less those that it has from there. Cold is how many it has sent with long prompts that were new there.
+	Pods, Requests, Sent, Cold float64
 
 	// Cached is the bytes of the prompt that a pod is expected to have. Continues means that they are an earlier turn.
 	Cached    int
@@ -44,13 +46,15 @@ type Region struct {
 	// Evicted is the mean bytes that recent turns have had to read again.
 	Evicted float64
 	Room    Room
+	// Free is the share of the caches that conversations leave free, or 1 if that is unknown.
+	Free float64
 
 	// HasSlot means that the home region may use a free slot there. MayQueue means that the request may wait there instead.
 	HasSlot, MayQueue bool
 	// Holds means that the request's conversation has moved there, and that the request may wait for a slot to follow it.
 	Holds bool
-	// Helps is explained in the package comment.
-	Helps bool
+	// Helps is explained in the package comment, and Keeps in keep.go.
+	Helps, Keeps bool
 	// Relieves means that the request has no room in the home region's caches, and has room in this region's.
 	Relieves bool
 	// OtherWeights means that the region would answer with other weights than the home region. No gain in speed is worth that.
@@ -91,7 +95,8 @@ const (
 	LocalTrouble  Reason = "local-trouble"
 )
 
-// Choose returns the target that saves the most time, if any saves time. Of equal targets, it returns the first.
+// Choose returns the target that saves the most time, if any saves time. Of equal targets, it returns the first. A conversation
+// that has moved stays in its region as long as that saves any time, so that it does not move back and forth between two targets.
 func Choose(req *Request, home *Region, targets []Region) (best Choice) {
 	c := newComparison(req, home, targets)
 	var mostSaved float64
@@ -101,7 +106,11 @@ func Choose(req *Request, home *Region, targets []Region) (best Choice) {
 			continue
 		}
 		gains := c.gainsIn(target)
-		if saved := gains.total(c.turns); saved > mostSaved {
+		saved := gains.total(c.turns)
+		if saved > 0 && target == c.resident {
+			return Choice{Region: target, Reason: CachedThere}
+		}
+		if saved > mostSaved {
 			mostSaved = saved
 			best = Choice{Region: target, Reason: gains.reason(c.turns)}
 		}
@@ -126,7 +135,7 @@ func (g gains) total(turns float64) float64 {
 
 func (g gains) reason(turns float64) Reason {
 	switch most := max(g.wait, turns*(g.batch+g.pace), g.room); {
-	case g.margin > 0, g.reading > max(0, -turns*g.travel): // that alone takes the request there
+	case g.reading > max(0, -turns*g.travel): // that alone takes the request there
 		return CachedThere
 	case g.wait == most:
 		return ShorterWait

@@ -99,6 +99,24 @@ func (s *scene) setQueues(home, target float64) {
 	s.home.Wait, s.target.Wait = time.Duration(home*float64(s.home.Service)), time.Duration(target*float64(s.home.Service))
 }
 
+func TestAConversationDoesNotAlternateBetweenTargets(t *testing.T) {
+	s := newScene()
+	s.setMoved()
+	s.target.RTT = 200 * ms
+	nearer := s.target
+	nearer.ID, nearer.RTT, nearer.Requests, nearer.Holds, nearer.Cached = "near", 20*ms, 4, false, 280_000
+	for _, targets := range [][]Region{{s.target, nearer}, {nearer, s.target}} {
+		if got := Choose(&s.req, &s.home, targets).Region; got == nil || got.ID != s.target.ID {
+			t.Errorf("the turn goes to %+v", got)
+		}
+	}
+	s.setPaces(1, 6)
+	nearer.Speed = s.home.Speed
+	if got := Choose(&s.req, &s.home, []Region{s.target, nearer}).Region; got == nil || got.ID != nearer.ID {
+		t.Errorf("after its region has turned slow, the turn goes to %+v", got)
+	}
+}
+
 func TestChoose(t *testing.T) {
 	const stays Reason = ""
 	for name, c := range map[string]struct {
@@ -119,6 +137,10 @@ func TestChoose(t *testing.T) {
 		"a long upload":                  {func(s *scene) { s.target.Upload = 5 * time.Second }, stays},
 		"an unknown service time":        {func(s *scene) { s.home.Service = 0 }, stays},
 		"no slot there, and one at home": {func(s *scene) { s.target.HasSlot = false }, stays},
+
+		"a short prompt leaves slow pods":    {func(s *scene) { s.setPaces(4, 1); s.req.PromptBytes = 2000 }, FasterBatch},
+		"unless the target is as slow now":   {func(s *scene) { s.setPaces(4, 1); s.req.PromptBytes, s.target.Service = 2000, s.home.Service }, stays},
+		"an idle region keeps it as a trial": {func(s *scene) { s.setPaces(4, 1); s.setRequests(0, 0) }, stays},
 
 		"a document is copied for a large gain": {func(s *scene) { s.home.Cached = 72_000 }, FasterBatch},
 		"but not for a small one":               {func(s *scene) { s.home.Cached = 72_000; s.setRequests(42, 12) }, stays},

@@ -58,21 +58,30 @@ const (
 
 // comparison holds what the targets for one request have in common.
 type comparison struct {
-	req   *Request
-	home  *Region
-	turns float64
-	sent  float64 // to all targets
+	req      *Request
+	home     *Region
+	turns    float64
+	sent     float64 // to all targets
+	copyCost float64
+	resident *Region // the target that has served the conversation's latest turn, or nil
 }
 
 func newComparison(req *Request, home *Region, targets []Region) comparison {
-	c := comparison{req: req, home: home, turns: 1}
+	c := comparison{req: req, home: home, turns: 1, copyCost: copyCost(req, home, targets)}
 	// A short question can seem to continue the previous question on its document. Only text beyond the shared part is a history.
-	hasHistory := func(r Region) bool { return r.Continues && (req.SharedUses == 0 || r.Cached > home.Cached) }
-	if req.Tokens > 0 || hasHistory(*home) || slices.ContainsFunc(targets, hasHistory) {
+	hasHistory := func(r Region) bool {
+		return r.Continues && r.Cached > req.Text.Bytes && (req.SharedUses == 0 || r.Cached > home.Cached)
+	}
+	if c.copyCost == 0 && (req.Tokens > 0 || hasHistory(*home) || slices.ContainsFunc(targets, hasHistory)) {
 		c.turns = Turns
 	}
 	for i := range targets {
-		c.sent += targets[i].Sent
+		target := &targets[i]
+		c.sent += target.Sent
+		hasLatest := c.turns > 1 && target.Continues && target.Cached > cmp.Or(c.resident, home).Cached && req.PromptBytes >= shortBytes
+		if target.Holds || hasLatest && !cmp.Or(c.resident, home).Holds {
+			c.resident = target
+		}
 	}
 	return c
 }
@@ -103,13 +112,16 @@ func (c *comparison) gainsIn(target *Region) gains {
 		pace:   c.paceGain(target),
 		room:   c.roomGain(target),
 	}
-	if c.isResident(target) {
+	if target == c.resident {
 		g.margin = c.margin(target)
 	}
 	if c.req.BytesPerSecond == 0 {
 		return g
 	}
 	g.reading = float64(target.Cached-c.home.Cached) / c.req.BytesPerSecond
+	if c.copyCost > 0 {
+		return c.withKeepers(g, target)
+	}
 	if target.Relieves {
 		g.reading = max(0, g.reading) // the home region's caches will not keep the prompt
 	}
@@ -123,11 +135,6 @@ func (c *comparison) gainsIn(target *Region) gains {
 		g.reading /= 1 + c.req.SharedUses // the other questions on the document gain from the target's copy too
 	}
 	return g
-}
-
-// isResident reports whether the request continues a conversation whose latest turn the target has served.
-func (c *comparison) isResident(target *Region) bool {
-	return target.Holds || c.turns > 1 && target.Continues && target.Cached > c.home.Cached && c.req.PromptBytes >= shortBytes
 }
 
 // margin returns the seconds that a turn must save by a change of region.
@@ -156,7 +163,7 @@ func (c *comparison) batchGain(target *Region) float64 {
 	}
 	here := home.Requests / home.Pods
 	fewer := here - target.Requests/target.Pods
-	if c.isResident(target) { // chance must not bring it home
+	if target == c.resident || c.copyCost > 0 && target.Keeps { // chance must not keep the request at home
 		fewer += requestSigmas * deviation(share{home.Requests, home.Pods}, share{target.Requests, target.Pods})
 	}
 	if fewer > 0 {
@@ -215,7 +222,7 @@ func (c *comparison) roomGain(target *Region) float64 {
 	switch {
 	case target.Relieves:
 		readings = overflowReadings - readingsPerTurn(fillThere)
-	case c.isResident(target):
+	case target == c.resident:
 		excess := beyondChance(share{there.Used / tokens, there.Size / tokens}, share{here.Used / tokens, here.Size / tokens}, requestSigmas)
 		readings = readingsPerTurn(fillHere) - readingsPerTurn(min(fillThere, fillHere+excess))
 	case target.Helps:

@@ -44,6 +44,8 @@ func ReliesOnCache(home *Region, targets []Region) bool {
 
 // Traffic describes a model's recent requests at one gateway. The zero value has seen none, and assumes that they are portable.
 type Traffic struct {
+	Keepers Keepers
+
 	all, stuck, turns float64
 	networks          conversingNetworks
 	faded             time.Time

@@ -30,6 +30,7 @@
 //  2. union.go: how the memory of several turns is summed, with shared text counted once.
 //  3. fill.go: which pods a conversation should avoid.
 //  4. move.go: how much room a conversation finds here and in other regions, and when it should move.
+//     texts.go: the texts that requests share, and how much room they need.
 //  5. overflow.go and hold.go: the operator's setting, and which turns wait for room.
 //  6. usage.go: how full the caches are, for the region's status and for autoscalers.
 //  7. peers.go and snapshot.go: the exchange of turns with peers, and with a process that replaces this one.

@@ -78,6 +78,7 @@ type Ledger struct {
 	holdings        map[uint32]int64 // the protected tokens of each sender, as of the last update
 	mostHeld        int64            // the most protected tokens that any one sender has
 	moving          map[Name]int64   // by region, the tokens just moved there, which its status does not include yet
+	demand          demand
 	tokensPerByte   float64
 	changed         bool // a turn is due to be sent to the peers
 }

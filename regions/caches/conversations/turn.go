@@ -1,12 +1,12 @@
 package conversations
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
 const (
@@ -97,7 +97,7 @@ type Turn struct {
 // blocksOf returns the hashes of the blocks of req's prompt, with the first headBlocks blocks as one. The hashes are salted
 // with the name of the adapter or model, because an engine caches the text of each adapter separately.
 func blocksOf(req *regions.Request) []uint32 {
-	salt := uint32(NameOf(cmp.Or(req.Adapter, req.Model)))
+	salt := uint32(prefix.Salt(req))
 	hashes := req.Prefix[headBlocks-1:]
 	blocks := make([]uint32, len(hashes))
 	for i, hash := range hashes {

@@ -23,6 +23,14 @@ type Match struct {
 	Continues bool
 }
 
+// Longer returns the match that has more of the prompt. Of equal ones, it prefers one that continues a conversation.
+func Longer(a, b Match) Match {
+	if b.Whole.Bytes > a.Whole.Bytes || b.Whole.Bytes == a.Whole.Bytes && b.Continues {
+		return b
+	}
+	return a
+}
+
 // Within returns the part of a match that may have been sent within maxAge.
 func Within(maxAge time.Duration, m Match) Match {
 	switch { // an age may be up to a second too high

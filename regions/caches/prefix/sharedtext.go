@@ -17,46 +17,52 @@ import (
 // maxSharedTexts is the number of texts that a [SharedTexts] holds, in 96 KiB. Only the most used texts matter.
 const maxSharedTexts = 2048
 
-// sharedHalfLife is the time in which a use loses half its weight. It is about the duration of a request, so a burst
-// counts for more than as many uses that never overlap.
-const sharedHalfLife = 5 * time.Second
+// burstHalfLife is about the duration of a request, so a burst counts for more than as many uses that never overlap.
+const burstHalfLife = 5 * time.Second
 
 // SharedTexts counts the recent uses of shared texts. The zero value is ready to use.
-type SharedTexts struct{ texts *[maxSharedTexts]sharedText }
+type SharedTexts struct {
+	// HalfLife is the time in which a use loses half its weight. The default is about the duration of a request.
+	HalfLife time.Duration
+
+	texts *[maxSharedTexts]sharedText
+}
 
 // sharedText is a leading part of prompts, up to the end of a block.
 type sharedText struct {
 	key           uint64
 	longestPrompt int // in bytes, of the prompts whose match ended with the text
+	own           int // the bytes that are not part of a shorter shared text
 	uses          float64
 	counted       time.Time // when uses was last updated
 }
 
-func (t *sharedText) usesAt(now time.Time) float64 {
-	if t.uses == 0 || !now.After(t.counted) {
-		return t.uses
+func (t *SharedTexts) usesAt(now time.Time, text *sharedText) float64 {
+	if text.uses == 0 || !now.After(text.counted) {
+		return text.uses
 	}
-	return t.uses * math.Exp2(-float64(now.Sub(t.counted))/float64(sharedHalfLife))
+	return text.uses * math.Exp2(-float64(now.Sub(text.counted))/float64(cmp.Or(t.HalfLife, burstHalfLife)))
 }
 
-func (t *sharedText) addUses(now time.Time, count float64) {
-	t.uses = t.usesAt(now) + count
-	t.counted = now
+func (t *SharedTexts) addUses(now time.Time, text *sharedText, count float64) {
+	text.uses = t.usesAt(now, text) + count
+	text.counted = now
 }
 
-// modelSalt keeps the texts of each model and adapter apart.
-func modelSalt(req *regions.Request) uint64 {
-	return xxhash.Sum64String(string(cmp.Or(req.Adapter, req.Model)))
+// Salt turns the hash of a request's block into a key that differs for each model and adapter, as an engine's cache does.
+func Salt(req *regions.Request) uint64 {
+	return xxhash.Sum64String(string(cmp.Or(req.Adapter, req.Model))) | 1
 }
 
-// Add records a request. longest is the most of its prompt that any pod was sent before.
+// Add records a request. longest is the most of its prompt that any pod was sent before. If all of that is a shared text, Add
+// returns the text's recent uses, including this one.
 //
 // A conversation's next turn shares only the head that other requests have sent since its last turn. Any other request shares
 // its whole match. A short question can end within a block, and so seem to continue the previous question. A turn is
 // therefore recognized only if it is longer than all earlier prompts with the same match.
-func (t *SharedTexts) Add(now time.Time, req *regions.Request, longest Match) {
+func (t *SharedTexts) Add(now time.Time, req *regions.Request, longest Match) (uses float64) {
 	if longest.Whole.Bytes == 0 {
-		return
+		return 0
 	}
 	isNextTurn := longest.Continues
 	shared := t.claim(now, req, longest.Whole.Bytes)
@@ -65,11 +71,27 @@ func (t *SharedTexts) Add(now time.Time, req *regions.Request, longest Match) {
 		shared.longestPrompt = max(shared.longestPrompt, req.PromptBytes)
 	}
 	if isNextTurn {
-		shared = t.claim(now, req, longest.Head.Bytes)
+		if head := t.claim(now, req, longest.Head.Bytes); head != nil {
+			t.addUses(now, head, 1)
+		}
+		return 0
 	}
-	if shared != nil {
-		shared.addUses(now, 1)
+	if shared == nil {
+		return 0
 	}
+	t.addUses(now, shared, 1)
+	shared.own = longest.Whole.Bytes - longest.Head.Bytes
+	return shared.uses
+}
+
+// Bytes returns the total size of the texts in use, without those whose keys are excepted. A text that is rarely used counts in part.
+func (t *SharedTexts) Bytes(now time.Time, isExcepted func(key uint64) bool) (bytes float64) {
+	for i := 0; t.texts != nil && i < len(t.texts); i++ {
+		if text := &t.texts[i]; text.own > 0 && !isExcepted(text.key) {
+			bytes += float64(text.own) * min(1, t.usesAt(now, text))
+		}
+	}
+	return bytes
 }
 
 // claim returns the entry for the leading bytes of a prompt, or nil if it has none. If another text in use has the entry,
@@ -82,12 +104,12 @@ func (t *SharedTexts) claim(now time.Time, req *regions.Request, bytes int) *sha
 	if t.texts == nil {
 		t.texts = new([maxSharedTexts]sharedText)
 	}
-	key := blocks[len(blocks)-1] ^ modelSalt(req)
+	key := blocks[len(blocks)-1] ^ Salt(req)
 	entry := &t.texts[key%maxSharedTexts]
 	switch {
 	case entry.key == key:
-	case entry.usesAt(now) > 1:
-		entry.addUses(now, -1)
+	case t.usesAt(now, entry) > 1:
+		t.addUses(now, entry, -1)
 		return nil
 	default:
 		*entry = sharedText{key: key}
@@ -101,19 +123,26 @@ func (t *SharedTexts) Find(now time.Time, req *regions.Request, matched int) (by
 	if t.texts == nil {
 		return 0, 0
 	}
-	salt := modelSalt(req)
+	salt := Salt(req)
 	for i, block := range blocksWithin(req, matched) {
 		key := block ^ salt
 		entry := &t.texts[key%maxSharedTexts]
 		if entry.key != key {
 			continue
 		}
-		length, count := Bytes(i+1), entry.usesAt(now)
+		length, count := Bytes(i+1), t.usesAt(now, entry)
 		if float64(length)*count > float64(bytes)*uses {
 			bytes, uses = length, count
 		}
 	}
 	return bytes, uses
+}
+
+// TextKey returns a key for the leading bytes of a prompt. It leaves out up to a fifth of them, so that gateways which disagree on
+// the exact end of a text mostly agree on its key.
+func TextKey(req *regions.Request, bytes int) uint64 {
+	blocks := blocksWithin(req, bytes)
+	return blocks[max(0, len(blocks)/shareStride*shareStride-1)] ^ Salt(req)
 }
 
 // blocksWithin returns the blocks that lie within the leading bytes of a prompt.

@@ -14,6 +14,8 @@ import (
 
 // Places holds the sources of destinations that all requests share.
 type Places struct {
+	// Region is the local region.
+	Region regions.ID
 	// Pool supplies local pods.
 	Pool Pool
 	// Spill supplies peer regions when Pool has no slot. Nil disables spillover.
@@ -66,6 +68,8 @@ type Search struct {
 	known     bool          // some region has the model
 	// shunned holds the pods that the request has left as stalled, or is too long for. Forks share it, so it is never modified.
 	shunned []regions.PodID
+
+	text soonest.Text // set when the request is counted
 
 	announced       time.Time // when the request first looked for room in a cache
 	heldSince       time.Time // when the request first passed up a free slot for its cache

@@ -7,6 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
 // Simulations and tests embed these types. An agent does not, so that it must implement every method itself.
@@ -63,6 +64,16 @@ func (NoTargets) Targets(_ time.Time, _ *regions.Request, into []soonest.Region)
 
 // Rooms implements [Spiller].
 func (NoTargets) Rooms(time.Time, *regions.Request) []conversations.Target { return nil }
+
+// MarkKeepers implements [Spiller].
+func (NoTargets) MarkKeepers(regions.ModelName, soonest.Text, soonest.Region, []soonest.Region, bool) bool {
+	return false
+}
+
+// SentBefore implements [Spiller].
+func (NoTargets) SentBefore(time.Time, *regions.Request, []soonest.Region) prefix.Match {
+	return prefix.Match{}
+}
 
 // CountRequest implements [Spiller].
 func (NoTargets) CountRequest(time.Time, *regions.Request, soonest.Sample) {}

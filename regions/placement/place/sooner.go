@@ -7,6 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
@@ -75,15 +76,18 @@ func (s *Search) compare(now time.Time, wait time.Duration, mayQueue bool) soone
 		return soonest.Choice{}
 	}
 	req := soonest.Request{PromptBytes: s.Request.PromptBytes, MayQueue: mayQueue}
-	var home soonest.Region
-	s.describeCaches(now, &req, &home)
+	home := soonest.Region{ID: s.Places.Region}
+	s.describeCaches(now, &req, &home, targets)
 	s.describeRoom(now, &req, &home, targets)
-	s.countOnce(now, soonest.ReliesOnCache(&home, targets))
 	if areCurrent { // trying a region that is lost would cost more than a wait
 		home.Wait = wait
 		s.describeLoad(now, &home, targets)
 	}
-	s.barSenders(now, targets)
+	if req.Text.Bytes > 0 {
+		home.Keeps = s.Places.Spill.MarkKeepers(s.Request.Model, req.Text, home, targets, !s.counted)
+	}
+	s.countOnce(now, soonest.ReliesOnCache(&home, targets))
+	s.describeGuests(now, targets)
 	return soonest.Choose(&req, &home, targets)
 }
 
@@ -97,7 +101,7 @@ func (s *Search) countOnce(now time.Time, reliesOnCache bool) {
 	peers.CountRequest(now, req, soonest.Sample{Network: regions.TagOf(req.Client), IsPortable: s.mayChooseRegion(), ReliesOnCache: reliesOnCache})
 }
 
-func (s *Search) describeCaches(now time.Time, req *soonest.Request, home *soonest.Region) {
+func (s *Search) describeCaches(now time.Time, req *soonest.Request, home *soonest.Region, targets []soonest.Region) {
 	if len(s.Request.Prefix) == 0 {
 		return
 	}
@@ -107,6 +111,11 @@ func (s *Search) describeCaches(now time.Time, req *soonest.Request, home *soone
 	home.Cached = local.Cached
 	home.Continues = local.Longest.Continues
 	home.Evicted = local.Evicted
+	if !s.counted && conversations.Counts(s.Request) && s.Request.Class >= regions.ClassNormal {
+		longest := prefix.Longer(local.Longest, s.Places.Spill.SentBefore(now, s.Request, targets))
+		s.text = s.Places.Pool.AskText(now, s.Request, longest)
+	}
+	req.Text, home.Free = s.text, s.text.Free
 }
 
 func (s *Search) describeLoad(now time.Time, home *soonest.Region, targets []soonest.Region) {
@@ -151,13 +160,17 @@ func (s *Search) describeRoom(now time.Time, req *soonest.Request, home *soonest
 	}
 }
 
-// barSenders rules out the regions that have just overflowed to this one, unless their reported load decides.
-func (s *Search) barSenders(now time.Time, targets []soonest.Region) {
+// describeGuests rules out the regions that have just overflowed to this one, unless their reported load decides. Requests that two
+// regions exchange say nothing about their demand, so those cancel out.
+func (s *Search) describeGuests(now time.Time, targets []soonest.Region) {
 	senders := s.Places.Guests.From(now, s.Request.Model)
 	for i := range targets {
 		target := &targets[i]
 		if !target.Helps && !target.Relieves && !target.Holds && slices.Contains(senders, target.ID) {
 			target.Barred = true
+		}
+		if target.Sent > 0 {
+			target.Sent = max(0, target.Sent-float64(s.Places.Guests.countFrom(s.Request.Model, target.ID)))
 		}
 	}
 }

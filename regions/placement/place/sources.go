@@ -38,6 +38,7 @@ type Pool interface {
 	// Whether their caches have room for a conversation.
 	AnnounceTurn(now time.Time, req regions.Request) uint64
 	AdviseTurn(now time.Time, req *regions.Request, targets []conversations.Target) conversations.Advice
+	AskText(now time.Time, req *regions.Request, longest prefix.Match) soonest.Text
 	ConcludeTurn(now time.Time, req *regions.Request, movedTo regions.ID)
 }
 
@@ -72,6 +73,10 @@ type Spiller interface {
 
 	// Targets appends the regions that a request may go to. areCurrent means that a director has just named them.
 	Targets(now time.Time, req *regions.Request, into []soonest.Region) (targets []soonest.Region, areCurrent bool)
+	// SentBefore returns the longest part of the request's prompt that any of them was sent.
+	SentBefore(now time.Time, req *regions.Request, targets []soonest.Region) prefix.Match
+	// MarkKeepers marks the targets that should keep a shared text; see [soonest.Keepers.Mark].
+	MarkKeepers(model regions.ModelName, text soonest.Text, home soonest.Region, targets []soonest.Region, isNew bool) (isKeptHere bool)
 	// Rooms returns how full their caches are.
 	Rooms(now time.Time, req *regions.Request) []conversations.Target
 	// CountRequest records a request of the region's own clients.

@@ -71,6 +71,16 @@ func (g *Guests) From(now time.Time, m regions.ModelName) []regions.ID {
 	return out
 }
 
+// countFrom returns the number of a model's requests from one region.
+func (g *Guests) countFrom(m regions.ModelName, from regions.ID) int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if have := g.of[origin{m, from}]; have != nil {
+		return have.n
+	}
+	return 0
+}
+
 // Counts returns the number of spilled-in requests per model.
 func (g *Guests) Counts() map[regions.ModelName]int {
 	g.mu.Lock()

@@ -3,6 +3,7 @@ package spill
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
@@ -31,7 +32,26 @@ func (l *Lease) recordPromptLocked(now time.Time, req *regions.Request) {
 	s, region := l.spiller, l.target.Region
 	l.forecast = prefix.Forecast{Match: s.opts.Prefixes.Find(now, holder(region), req), PromptBytes: req.PromptBytes, By: sender.Of(req)}
 	l.retention = s.retentionLocked(region, req)
+	l.isCold = conversations.Counts(req) && 2*l.forecast.Whole.Bytes < req.PromptBytes
 	s.opts.Prefixes.Add(now, holder(region), req)
+}
+
+// SentBefore returns the longest part of the request's prompt that any of the targets was sent.
+func (s *Spiller) SentBefore(now time.Time, req *regions.Request, targets []soonest.Region) (longest prefix.Match) {
+	for i := range targets {
+		longest = prefix.Longer(longest, s.opts.Prefixes.Find(now, holder(targets[i].ID), req))
+	}
+	return longest
+}
+
+// MarkKeepers marks the targets that should keep a shared text; see [soonest.Keepers.Mark].
+func (s *Spiller) MarkKeepers(model regions.ModelName, text soonest.Text, home soonest.Region, targets []soonest.Region, isNew bool) (isKeptHere bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if traffic := s.traffic[model]; traffic != nil {
+		traffic.Keepers.Mark(text, &home, targets, isNew)
+	}
+	return home.Keeps
 }
 
 // rtt returns the round-trip time to a region.

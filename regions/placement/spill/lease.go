@@ -25,8 +25,8 @@ func (s *Spiller) claimLocked(now time.Time, t *regions.SpillTarget, scope scope
 	if l.link.begin(now, &l.upload, req.BodyBytes) {
 		s.usageLocked(l.budget).uploading += regions.Slots(1)
 	}
-	l.countLocked(now, regions.Slots(1))
 	l.recordPromptLocked(now, req)
+	l.countLocked(now, regions.Slots(1))
 	return l
 }
 
@@ -36,6 +36,9 @@ func (l *Lease) countLocked(now time.Time, by regions.MilliSlots) *usage {
 	used.change(now, by)
 	if l.low {
 		used.lowInFlight += by
+	}
+	if l.isCold {
+		used.cold += by
 	}
 	if l.hasResort {
 		used.withResort += by
@@ -68,6 +71,7 @@ type Lease struct {
 
 	// These are set only if the request has prompt hashes.
 	forecast  prefix.Forecast
+	isCold    bool              // the prompt is long, and mostly new to the region
 	retention *prefix.Retention // guarded by the spiller's lock
 }
 

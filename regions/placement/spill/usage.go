@@ -26,6 +26,7 @@ type usage struct {
 	lowInFlight      regions.MilliSlots // the part of inFlight that has low priority
 	out, lowOut      regions.MilliSlots // the parts of those that more local pods could serve
 	withResort       regions.MilliSlots // the part of inFlight that a hosted provider could serve
+	cold             regions.MilliSlots // the part of inFlight whose long prompts were new to the region
 	full, fullForLow backoff            // after refusals of a slot
 	queueFull        backoff            // after refusals of a place in the queue
 }

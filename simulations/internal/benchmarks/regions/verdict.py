@@ -11,6 +11,9 @@ from benchmarks.regions.situations import LOSS, SITUATIONS
 
 SEEDS = 3
 MAX_DURATION_RATIO = 1.10
+MIXED_SITUATIONS = ("even", "skew", "drain", "overload")
+MAX_MIXED_SERVE_RATIO = 1.03  # except in an overload
+MAX_MIXED_TTFT_RATIO = 0.5  # of the p99 to SMG's, over the mixed situations
 MAX_OVERALL_RATIOS = {"duration": 0.97, "ttft_p99": 1.0}  # to SMG
 MAX_PREVIOUS_RATIO = 1.03
 MAX_CLASS_RATIO = 1.15
@@ -39,6 +42,10 @@ class Case:
     load: str
     conditions: str
     runs: list[Run]
+
+    @property
+    def is_mixed(self) -> bool:
+        return self.load == "mixed" and self.situation in MIXED_SITUATIONS and not self.conditions
 
     def shared_with(self, router: str) -> list[Run]:
         return [run for run in self.runs if router in run.routers]
@@ -91,16 +98,21 @@ def list_bounds(case: Case) -> Iterator[Bound]:
         return
     fault = SITUATIONS[case.situation].fault
     for rival in filter(case.shared_with, (SMG, SERVE)):
-        yield Bound(f"duration against {rival}", case.ratio("duration", rival), MAX_DURATION_RATIO)
+        is_strict = case.is_mixed and rival == SERVE and case.situation != "overload"
+        limit = MAX_MIXED_SERVE_RATIO if is_strict else MAX_DURATION_RATIO
+        yield Bound(f"duration against {rival}", case.ratio("duration", rival), limit)
         if fault != LOSS:  # failed requests have no duration, so they could hide a shortfall
             yield case.bound_errors(rival)
+    if case.is_mixed and case.shared_with(SMG):
+        yield Bound("ttft_p99 against smg", case.ratio("ttft_p99", SMG), 1)
     if not fault:
         yield Bound("share of turns that moved", case.mean("moved"), MAX_MOVED)
-    if case.situation == "even":
+    stays_home = case.situation == "even" and not case.is_mixed  # short of room, questions go to their document
+    if stays_home:
         yield Bound("share of requests served away", case.mean("away"), MAX_EVEN_AWAY)
     if not case.shared_with(PREVIOUS):
         return
-    if case.situation == "even":
+    if stays_home:
         yield Bound("ttft_p50 against previous", case.ratio("ttft_p50", PREVIOUS), MAX_EVEN_TTFT_RATIO)
     if case.situation == "overload":
         yield Bound("ttft_p99 against previous", case.ratio("ttft_p99", PREVIOUS), 1)
@@ -127,6 +139,9 @@ def find_shortfalls(runs: list[Run]) -> Iterator[str]:
     scopes = {f"{case.situation}, {case.load} {case.conditions}".strip(): list_bounds(case) for case in cases}
     if is_complete(cases):
         scopes["overall"] = list_overall_bounds(cases)
+    ratios = [case.ratio("ttft_p99", SMG) for case in cases if case.is_mixed and case.shared_with(SMG)]
+    if len(ratios) == len(MIXED_SITUATIONS):
+        scopes["mixed"] = iter([Bound("ttft_p99 against smg", geometric_mean(ratios), MAX_MIXED_TTFT_RATIO)])
     for scope, bounds in scopes.items():
         for bound in bounds:
             if bound.value > bound.limit:

@@ -1,0 +1,65 @@
+package conversations
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+)
+
+const (
+	// demandHalfLife is the time in which a request loses half its weight in the demand for shared texts.
+	demandHalfLife = time.Minute
+
+	// priorPrompts are counted beside the real ones, so that the first few uses do not make a text seem busy.
+	priorPrompts = 16
+
+	// The sum of the shared texts is renewed every sumEvery.
+	sumEvery = time.Second
+)
+
+// demand holds the texts that this agent's clients share, wherever their requests are served. What the local pods serve would not
+// do: sending texts away would end the shortage of room that is the reason for it.
+type demand struct {
+	texts   prefix.SharedTexts
+	prompts float64 // all that were recorded, faded like the uses of texts
+	unseen  float64 // the bytes, faded likewise, of new prompts that may prove to be shared texts
+	counted time.Time
+
+	bytes  float64 // of the texts that no active conversation has
+	summed time.Time
+}
+
+// Ask records a request of the region's own clients, once. longest is the most of its prompt that any pod or region was sent before.
+// Ask returns the shared text of which the prompt mostly consists, if there is one.
+func (l *Ledger) Ask(now time.Time, req *regions.Request, longest prefix.Match) soonest.Text {
+	d := &l.demand
+	d.texts.HalfLife = demandHalfLife
+	kept := math.Exp2(-max(0, now.Sub(d.counted).Seconds()) / demandHalfLife.Seconds())
+	d.prompts, d.unseen, d.counted = 1+kept*d.prompts, kept*d.unseen, now
+	uses, bytes := d.texts.Add(now, req, longest), longest.Whole.Bytes
+	tokensPerByte := cmp.Or(l.tokensPerByte, assumedTokensPerByte)
+	isNew := 2*bytes < req.PromptBytes
+	if isNew && float64(req.PromptBytes)*tokensPerByte < longTokens { // longer ones are among the newcomers
+		d.unseen += float64(req.PromptBytes - bytes)
+	}
+	// One use may be a conversation whose end was edited, and a long one would be costly to move.
+	isDoubtful := uses <= 2 && float64(bytes)*tokensPerByte >= longTokens
+	if uses == 0 || isDoubtful || isNew {
+		return soonest.Text{}
+	}
+	text := soonest.Text{Key: prefix.TextKey(req, bytes), Bytes: bytes, Share: uses / (d.prompts + priorPrompts), Free: 1}
+	if !l.KnowsSize() {
+		return text
+	}
+	if now.Sub(d.summed) >= sumEvery {
+		d.bytes = d.texts.Bytes(now, func(key uint64) bool { return l.here.blocks[uint32(key)].turns > 0 })
+		d.summed = now
+	}
+	text.Fill = (float64(l.here.tokens+l.newcomers.tokens) + max(d.bytes, d.unseen)*tokensPerByte) / float64(l.size)
+	text.Free = max(0, 1-float64(l.here.tokens)/float64(l.size))
+	return text
+}
