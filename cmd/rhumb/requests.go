@@ -208,9 +208,9 @@ func (p requestPath) String() string {
 // spilloverReasons explains the values of [usage.Step.Why].
 var spilloverReasons = map[string]string{
 	string(soonest.ShorterWait):   "the request was expected to wait less there",
-	string(soonest.FasterBatch):   "its pods ran fewer requests, and so were expected to generate faster",
+	string(soonest.FasterBatch):   "its pods were faster or ran fewer requests",
 	string(soonest.CachedThere):   "its pods were expected to have the prompt cached",
-	string(soonest.CacheRoom):     "its caches had more room for the conversation",
+	string(soonest.CacheRoom):     "its caches had more room for the conversation, or keep the shared text",
 	string(soonest.QueueOverflow): "the local queue was too long",
 	string(soonest.NoLocalPod):    "no local pod could serve the request",
 	string(soonest.LocalTrouble):  "the request's pods were failing, stalled or about to stop",

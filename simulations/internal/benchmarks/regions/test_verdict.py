@@ -59,10 +59,16 @@ class VerdictTest(unittest.TestCase):
             self.assertEqual(bool(shortfalls(run)), fails)
 
     def test_overall_bounds(self) -> None:
-        self.assertEqual(shortfalls(*make_all_runs(duration=9.6)), "")
+        self.assertEqual(shortfalls(*make_all_runs(duration=9.6, ttft_p99=2.5)), "")
         self.assertIn("overall: duration", shortfalls(*make_all_runs(duration=9.8)))
         self.assertIn("overall: duration against previous", shortfalls(*make_all_runs(duration=10.4)))
         self.assertIn("overall: ttft_p99", shortfalls(*make_all_runs(duration=9.6, ttft_p99=5.1)))
+
+    def test_mixed_load(self) -> None:
+        self.assertEqual(shortfalls(make_run("even", "mixed", away=0.3), make_run("overload", "mixed", duration=11)), "")
+        self.assertIn("duration against serve", shortfalls(make_run("drain", "mixed", duration=10.4)))
+        self.assertIn("ttft_p99 against smg", shortfalls(make_run("drain", "mixed", ttft_p99=5.1)))
+        self.assertIn("mixed: ttft_p99", shortfalls(*make_all_runs(duration=9.6, ttft_p99=2.6)))
 
     def test_a_few_users_count_against_full(self) -> None:
         def figures(slow: int, **change: Any) -> Figures:
