@@ -44,7 +44,7 @@ func TestRequestsOnOneMachine(t *testing.T) {
 
 func TestRequestSaysWhyItLeftItsRegion(t *testing.T) {
 	r := usage.Request{Steps: []usage.Step{{Region: "us", Why: "faster-batch"}, {Region: "tokyo", Why: "of-a-later-release"}}}
-	want := "Left for:  us, because its pods ran fewer requests, and so were expected to generate faster\nLeft for:  tokyo, because of-a-later-release"
+	want := "Left for:  us, because its pods were faster or ran fewer requests\nLeft for:  tokyo, because of-a-later-release"
 	if got := describeRequest(&r); !strings.Contains(got, want) {
 		t.Errorf("got %s", got)
 	}
