@@ -242,7 +242,7 @@ func TestOverdueCallsCountBeforeTheyFinish(t *testing.T) {
 
 func TestDelayOfConcurrentStreamsCounts(t *testing.T) {
 	// after returns the speeds before and after streams have started in groups of eight. ttft gives the wait of each.
-	after := func(ttft func(position time.Duration) time.Duration) (usual, now regions.Speed) {
+	after := func(ttft func(position int) time.Duration) (usual, now regions.Speed) {
 		r, _ := settledRegion(t, chats)
 		usual = r.status().StartSpeed
 		for range 20 {
@@ -251,7 +251,7 @@ func TestDelayOfConcurrentStreamsCounts(t *testing.T) {
 				group = append(group, r.start(regions.Request{Streams: true, PromptBytes: 4000}))
 			}
 			for i, l := range group {
-				l.RecordFirstToken(r.now, ttft(time.Duration(i+1)), 4000)
+				l.RecordFirstToken(r.now, ttft(i+1), 4000)
 				l.Done(r.now, regions.Outcome{End: regions.EndServed})
 			}
 			r.wait(time.Second)
@@ -259,13 +259,13 @@ func TestDelayOfConcurrentStreamsCounts(t *testing.T) {
 		return usual, r.status().StartSpeed
 	}
 	const usualTTFT = 120 * time.Millisecond
-	if usual, now := after(func(i time.Duration) time.Duration { return i * usualTTFT }); now.Slowdown(usual) != 1 {
+	if usual, now := after(func(i int) time.Duration { return time.Duration(i) * usualTTFT }); now.Slowdown(usual) != 1 {
 		t.Errorf("a pod that reads prompts in turn seems %.1f times slower", now.Slowdown(usual))
 	}
-	if usual, now := after(func(i time.Duration) time.Duration { return 3*time.Second + i*usualTTFT }); now.Slowdown(usual) < 10 {
+	if usual, now := after(func(i int) time.Duration { return 3*time.Second + time.Duration(i)*usualTTFT }); now.Slowdown(usual) < 10 {
 		t.Errorf("with a delay of 25 times the usual TTFT, the pod seems %.1f times slower", now.Slowdown(usual))
 	}
-	if usual, now := after(func(time.Duration) time.Duration { return usualTTFT }); usual.Slowdown(now) != 1 {
+	if usual, now := after(func(int) time.Duration { return usualTTFT }); usual.Slowdown(now) != 1 {
 		t.Errorf("a pod that starts short prompts together seems %.1f times faster", usual.Slowdown(now))
 	}
 }

@@ -71,9 +71,9 @@ func (s *scene) setBusyDocument() {
 }
 
 // setPaces gives the time that each region's pods take for the same work.
-func (s *scene) setPaces(home, target time.Duration) {
-	speed := func(t time.Duration) regions.Speed {
-		pace := t * ms
+func (s *scene) setPaces(home, target int) {
+	speed := func(t int) regions.Speed {
+		pace := time.Duration(t) * ms
 		return regions.Speed{Paces: [4]time.Duration{pace, pace, pace, pace}, Took: 1}
 	}
 	s.home.Speed, s.target.Speed = speed(home), speed(target)

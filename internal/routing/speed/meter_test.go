@@ -65,11 +65,11 @@ func TestTwoSurprisesReplaceThePace(t *testing.T) {
 		m.Add(10, 10*time.Second)
 	}
 	for i, c := range []struct {
-		took    time.Duration
+		seconds int
 		want    float64
 		inDoubt bool
 	}{{60, 1, true}, {1, 1, false}, {6, 1, true}, {6, 6, false}, {1, 4.6, true}, {1, 1, false}} {
-		if m.Add(1, c.took*time.Second); math.Abs(m.Pace()/c.want-1) > 0.1 || m.IsInDoubt() != c.inDoubt {
+		if m.Add(1, time.Duration(c.seconds)*time.Second); math.Abs(m.Pace()/c.want-1) > 0.1 || m.IsInDoubt() != c.inDoubt {
 			t.Errorf("sample %d: pace %.2f, in doubt %t", i+1, m.Pace(), m.IsInDoubt())
 		}
 	}
