@@ -70,7 +70,7 @@ func newComparison(req *Request, home *Region, targets []Region) comparison {
 	c := comparison{req: req, home: home, turns: 1, copyCost: copyCost(req, home, targets)}
 	// A short question can seem to continue the previous question on its document. Only text beyond the shared part is a history.
 	hasHistory := func(r Region) bool {
-		return r.Continues && r.Cached > req.Text.Bytes && (req.SharedUses == 0 || r.Cached > home.Cached)
+		return r.Continues && (req.Text.Bytes == 0 || r.Cached > req.Text.Bytes) && (req.SharedUses == 0 || r.Cached > home.Cached)
 	}
 	if c.copyCost == 0 && (req.Tokens > 0 || hasHistory(*home) || slices.ContainsFunc(targets, hasHistory)) {
 		c.turns = Turns
