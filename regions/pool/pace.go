@@ -37,7 +37,28 @@ const (
 
 	// paceSamples is about how many of the latest samples count in the means of a pace.
 	paceSamples = 16
+
+	// Pods are compared by their responses, unless over mostlyReading of about the latest kindSamples requests consist mainly of a prompt.
+	mostlyReading = 0.75
+	kindSamples   = 64
 )
+
+// workKind tells requests whose work is mainly a response from those whose work is mainly a prompt. How these costs compare depends
+// on the hardware, so requests of different kinds say nothing about each other.
+type workKind int
+
+const (
+	generating workKind = iota
+	reading
+	workKinds
+)
+
+func (s *workSample) kind() workKind {
+	if s.prompt/readPerGenerated > s.output {
+		return reading
+	}
+	return generating
+}
 
 // SlowPrefix begins [PodInfo.Why] for a pod that is passed over as slow.
 const SlowPrefix = "slow: "
@@ -49,8 +70,8 @@ type pace struct {
 	isPromising  bool // it is slow, but its latest request was not
 	slowSince    time.Time
 
-	meter    speed.Meter
-	sampled  time.Time
+	meters   [workKinds]speed.Meter
+	sampled  [workKinds]time.Time
 	samples  int
 	duration time.Duration // the mean of the samples
 	batch    float64       // the mean of the requests that the pod ran at once
@@ -61,8 +82,20 @@ type pace struct {
 
 // comparison is the result of the latest comparison of a model's pods.
 type comparison struct {
-	pods     int     // the pods in rotation that have a pace
-	fastPace float64 // the pace with which they were compared
+	pods     int      // the pods in rotation that have a pace
+	fastPace float64  // the pace with which they were compared
+	kind     workKind // of the requests by which they were compared
+
+	readShare float64 // of the recent samples, those of the kind reading
+	samples   int
+}
+
+func (c *comparison) count(kind workKind) {
+	c.samples = min(c.samples+1, kindSamples)
+	c.readShare -= c.readShare / float64(c.samples)
+	if kind == reading {
+		c.readShare += 1 / float64(c.samples)
+	}
 }
 
 // permilleOf converts a ratio of times, and limits it so that products do not overflow.
@@ -82,7 +115,7 @@ func (p *pace) lossAt(factor float64) time.Duration {
 
 // relativePace returns a sample's time as a multiple of what the model's fast pods take for its work, or 1 if that is unknown.
 func (m *model) relativePace(s *workSample) float64 {
-	if m.comparison.fastPace == 0 {
+	if m.comparison.fastPace == 0 || s.kind() != m.comparison.kind {
 		return 1
 	}
 	return s.took.Seconds() / s.work() / m.comparison.fastPace
@@ -94,55 +127,63 @@ func (l *Lease) recordPace(now time.Time, s *workSample) {
 		return
 	}
 	b := l.backend
-	p := &b.pace
-	meter := p.meter
+	p, c, kind := &b.pace, &b.model.comparison, s.kind()
+	c.count(kind)
+	meter := p.meters[kind]
 	meter.Add(s.work(), s.took)
 	// Requests that overlap share their delays, such as a long prompt that the pod reads meanwhile. Two of them show no change of speed.
-	if meter.IsFresh() && l.arrival.at.Before(p.sampled) {
+	if meter.IsFresh() && l.arrival.at.Before(p.sampled[kind]) {
 		return
 	}
-	p.meter, p.sampled = meter, now
+	p.meters[kind], p.sampled[kind] = meter, now
 	p.samples = min(p.samples+1, paceSamples)
 	p.duration += (s.took - p.duration) / time.Duration(p.samples)
 	batch := min(1+float64(l.arrival.inFlight+b.load(now))/2, float64(b.parallel()))
 	p.batch += (batch - p.batch) / float64(p.samples)
-	p.isPromising = p.slowdown > 0 && b.model.relativePace(s) < slowUntil
+	p.isPromising = p.slowdown > 0 && kind == c.kind && b.model.relativePace(s) < slowUntil
 }
 
 // comparePacesLocked finds a model's slow pods, and reports whether that has changed anything. They are compared with the
 // slowest pod of the fastest quarter, so that a large pool is not judged by its luckiest pod.
 func (p *Pool) comparePacesLocked(now time.Time, m *model) (changed bool) {
-	isMeasured := func(b *backend) bool { return b.pace.samples > 0 && b.state().Takes() && !b.standsBy() }
+	c := &m.comparison
+	if c.kind = generating; c.readShare > mostlyReading {
+		c.kind = reading
+	}
+	isMeasured := func(b *backend) bool { return b.meter().Pace() > 0 && b.state().Takes() && !b.standsBy() }
 	paces := p.scratch.paces[:0]
 	for _, b := range m.backends {
 		if isMeasured(b) {
-			paces = append(paces, b.pace.meter.Pace())
+			paces = append(paces, b.meter().Pace())
 		}
 	}
-	p.scratch.paces, m.comparison.pods = paces, len(paces)
+	p.scratch.paces, c.pods = paces, len(paces)
 	if len(paces) == 0 {
 		return false
 	}
 	slices.Sort(paces)
-	m.comparison.fastPace = paces[(len(paces)-1)/4]
-	isFast := func(b *backend) bool { return isMeasured(b) && b.pace.meter.Pace() == m.comparison.fastPace }
+	c.fastPace = paces[(len(paces)-1)/4]
+	isFast := func(b *backend) bool { return isMeasured(b) && b.meter().Pace() == c.fastPace }
 	fast := m.backends[slices.IndexFunc(m.backends, isFast)]
 	for _, b := range m.backends {
 		before := b.pace
-		b.judgePace(now, &fast.pace, &p.options)
+		b.judgePace(now, fast, &p.options)
 		changed = changed || b.pace.slowdown != before.slowdown || b.pace.isPassedOver != before.isPassedOver
 	}
 	return changed
 }
 
-// judgePace decides whether the pod is slow, compared with the pace of a fast pod.
-func (b *backend) judgePace(now time.Time, fast *pace, o *Options) {
+// meter returns the meter by which the pod is compared with the others.
+func (b *backend) meter() *speed.Meter { return &b.pace.meters[b.model.comparison.kind] }
+
+// judgePace decides whether the pod is slow, compared with a fast pod.
+func (b *backend) judgePace(now time.Time, fast *backend, o *Options) {
 	p := &b.pace
 	// A fuller batch slows each of its requests, though much less than in proportion.
-	crowding := math.Sqrt(max(1, p.batch/fast.batch))
-	certain := p.meter.Slowdown(&fast.meter) / crowding
-	likely := p.meter.Pace() / fast.meter.Pace() / crowding
-	isSlow := certain >= slowFrom && !p.meter.IsInDoubt() || p.slowdown > 0 && certain >= slowUntil
+	crowding := math.Sqrt(max(1, p.batch/fast.pace.batch))
+	certain := b.meter().Slowdown(fast.meter()) / crowding
+	likely := b.meter().Pace() / fast.meter().Pace() / crowding
+	isSlow := certain >= slowFrom && !b.meter().IsInDoubt() || p.slowdown > 0 && certain >= slowUntil
 	isNoticeable := isSlow && p.lossAt(likely) > noticeableLoss
 	if !isSlow || !isNoticeable && b.requests.served < manyRequests {
 		p.slowdown, p.isPassedOver = 0, false

@@ -29,6 +29,7 @@ type desk struct {
 	now     time.Time
 	streams bool
 	slower  map[regions.PodID]float64
+	read    int // the prompt tokens that a pod reads while it generates one; 100 by default
 }
 
 // forBothKinds runs test with and without streams.
@@ -49,7 +50,7 @@ func (d *desk) request(c chat) regions.Request {
 // finish ends the request of l, which began at d.now, and advances the time to its end.
 func (d *desk) finish(l *pool.Lease, c chat) {
 	step := time.Duration(cmp.Or(d.slower[l.Pod().ID], 1) * float64(perToken))
-	first := c.delay + 2*step + time.Duration(c.prompt)*step/100
+	first := c.delay + 2*step + time.Duration(c.prompt*int(step)/cmp.Or(d.read, 100))
 	out := regions.Outcome{
 		End: regions.EndServed, Took: first + time.Duration(c.tokens-1)*step, Parts: d.streams,
 		Prompt: 4 * c.prompt, PromptTokens: c.prompt, OutputTokens: c.tokens,
@@ -162,6 +163,33 @@ func TestPassingDelaysAreSoonForgotten(t *testing.T) {
 		d.ask(40, short)
 		if got := d.ask(20, short); strings.Count(got, "b") != 10 {
 			t.Errorf("after odd requests on one pod, others went to %s", got)
+		}
+	})
+}
+
+func TestKindsOfRequestsDoNotMakeAPodSlow(t *testing.T) {
+	for _, read := range []int{10, 2000} {
+		forBothKinds(t, twoPods, func(t *testing.T, d *desk) {
+			d.read = read
+			short, summary := chat{prompt: 20, tokens: 50}, chat{prompt: 20_000, tokens: 1}
+			d.ask(80, func() chat { return short })
+			for range 3 {
+				req := d.request(summary)
+				req.Pods = []regions.PodID{"a"}
+				d.finish(d.claim(req), summary)
+			}
+			if pods := d.ask(10, func() chat { return short }); strings.Count(pods, "a") < 4 || strings.Count(pods, "b") < 4 {
+				t.Errorf("at %d tokens read for each generated one, the next requests went to %s", read, pods)
+			}
+		})
+	}
+}
+
+func TestAPodThatOnlyReadsCanBeSlow(t *testing.T) {
+	forBothKinds(t, twoPods, func(t *testing.T, d *desk) {
+		d.slower["a"] = 10
+		if pods := d.ask(60, func() chat { return chat{prompt: 4000, tokens: 1} }); strings.Count(pods[10:], "a") > 5 {
+			t.Errorf("the requests went to %s", pods)
 		}
 	})
 }
