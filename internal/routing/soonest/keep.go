@@ -15,6 +15,10 @@ import (
 // region that comes or goes moves little more than its own texts.
 
 const (
+	// A copy costs nothing up to a fill of freeCopies, and overflowReadings in full caches. Texts grow less than conversations
+	// do, so their evictions begin later than at ampleFill.
+	freeCopies = 0.65
+
 	// keeperLoad is the share of a region's long prompts that one text may have before it gets another keeper.
 	keeperLoad = 0.4
 
@@ -108,7 +112,8 @@ func copyCost(req *Request, home *Region, targets []Region) float64 {
 	if req.BytesPerSecond == 0 || !home.Keeps && !slices.ContainsFunc(targets, func(r Region) bool { return r.Keeps }) {
 		return 0
 	}
-	return overflowReadings * readingsPerTurn(min(1, req.Text.Fill)) * float64(req.Text.Bytes) / req.BytesPerSecond
+	tightness := max(0, min(1, req.Text.Fill)-freeCopies) / (1 - freeCopies)
+	return overflowReadings * tightness * float64(req.Text.Bytes) / req.BytesPerSecond
 }
 
 // withKeepers returns the gains of a target for a text that has keepers.

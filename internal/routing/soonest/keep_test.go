@@ -89,12 +89,12 @@ func TestAQuestionGoesToItsKeeperOnlyIfThatPays(t *testing.T) {
 		leaves bool
 	}{
 		"caches are short of room": {func(*scene) {}, true},
-		"room to spare":            {func(s *scene) { s.req.Text.Fill = 0.5 }, false},
+		"room to spare":            {func(s *scene) { s.req.Text.Fill = 0.65 }, false},
 		"caches of unknown size":   {func(s *scene) { s.req.Text.Fill = 0 }, false},
-		"a slow link":              {func(s *scene) { s.target.Upload = 6 * time.Second }, false},
+		"a slow link":              {func(s *scene) { s.target.Upload = 4 * time.Second }, false},
 		"home keeps it too":        {func(s *scene) { s.home.Keeps = true }, false},
 		"the keeper has no slot":   {func(s *scene) { s.target.HasSlot = false }, false},
-		"the keeper reads others":  {func(s *scene) { s.target.Cold = 12 }, false},
+		"the keeper reads others":  {func(s *scene) { s.target.Cold = 16 }, false},
 	} {
 		s := newScene()
 		s.setRequests(24, 24)

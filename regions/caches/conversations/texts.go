@@ -56,10 +56,10 @@ func (l *Ledger) Ask(now time.Time, req *regions.Request, longest prefix.Match) 
 		return text
 	}
 	if now.Sub(d.summed) >= sumEvery {
-		d.bytes = d.texts.Bytes(now, func(key uint64) bool { return l.here.blocks[uint32(key)].turns > 0 })
-		d.summed = now
+		all, active := d.texts.Bytes(now, func(key uint64) bool { return l.here.blocks[uint32(key)].turns > 0 })
+		d.bytes, d.summed = max(all, d.unseen)-active, now
 	}
-	text.Fill = (float64(l.here.tokens+l.newcomers.tokens) + max(d.bytes, d.unseen)*tokensPerByte) / float64(l.size)
+	text.Fill = (float64(l.here.tokens+l.newcomers.tokens) + d.bytes*tokensPerByte) / float64(l.size)
 	text.Free = max(0, 1-float64(l.here.tokens)/float64(l.size))
 	return text
 }

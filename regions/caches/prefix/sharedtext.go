@@ -84,14 +84,20 @@ func (t *SharedTexts) Add(now time.Time, req *regions.Request, longest Match) (u
 	return shared.uses
 }
 
-// Bytes returns the total size of the texts in use, without those whose keys are excepted. A text that is rarely used counts in part.
-func (t *SharedTexts) Bytes(now time.Time, isExcepted func(key uint64) bool) (bytes float64) {
+// Bytes returns the total size of the texts in use, and of those among them whose keys are selected. A text that is rarely used counts in part.
+func (t *SharedTexts) Bytes(now time.Time, isSelected func(key uint64) bool) (all, selected float64) {
 	for i := 0; t.texts != nil && i < len(t.texts); i++ {
-		if text := &t.texts[i]; text.own > 0 && !isExcepted(text.key) {
-			bytes += float64(text.own) * min(1, t.usesAt(now, text))
+		text := &t.texts[i]
+		if text.own == 0 {
+			continue
+		}
+		bytes := float64(text.own) * min(1, t.usesAt(now, text))
+		all += bytes
+		if isSelected(text.key) {
+			selected += bytes
 		}
 	}
-	return bytes
+	return all, selected
 }
 
 // claim returns the entry for the leading bytes of a prompt, or nil if it has none. If another text in use has the entry,
