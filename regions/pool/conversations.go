@@ -131,7 +131,7 @@ func (p *Pool) AskText(now time.Time, req *regions.Request, longest prefix.Match
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m := p.models[req.Model]; m != nil {
-		return p.ledgerLocked(now, m).Ask(now, req, longest)
+		return p.ledgerLocked(now, m).Ask(now, req, longest, m.caches.retention.Evicted(now))
 	}
 	return soonest.Text{}
 }

@@ -15,8 +15,8 @@ import (
 // region that comes or goes moves little more than its own texts.
 
 const (
-	// A copy costs nothing up to a fill of freeCopies, and overflowReadings in full caches. Texts grow less than conversations
-	// do, so their evictions begin later than at ampleFill.
+	// A copy costs overflowReadings in full caches. It costs nothing up to a fill of freeCopies, or up to ampleFill if the
+	// caches have been seen to evict, which also depends on how long texts wait for their next use.
 	freeCopies = 0.65
 
 	// keeperLoad is the share of a region's long prompts that one text may have before it gets another keeper.
@@ -24,7 +24,7 @@ const (
 
 	// A hash divides a few dozen texts unevenly. Each request beyond a region's share of the free room therefore lowers the
 	// logarithm of its weight by surplusStep. That effect fades over about surplusMemory requests. Full caches count as leastFree.
-	surplusStep   = 0.05
+	surplusStep   = 0.03
 	surplusMemory = 1000
 	leastFree     = 0.1
 
@@ -44,6 +44,8 @@ type Text struct {
 	// Fill is how full the home region's caches would be with its conversations and all the texts that its clients share. It is
 	// 0 if their size is unknown.
 	Fill float64
+	// HasEvicted means that those caches have lost prompts in recent minutes.
+	HasEvicted bool
 	// Free is the home region's [Region.Free].
 	Free float64
 }
@@ -112,7 +114,11 @@ func copyCost(req *Request, home *Region, targets []Region) float64 {
 	if req.BytesPerSecond == 0 || !home.Keeps && !slices.ContainsFunc(targets, func(r Region) bool { return r.Keeps }) {
 		return 0
 	}
-	tightness := max(0, min(1, req.Text.Fill)-freeCopies) / (1 - freeCopies)
+	free := freeCopies
+	if req.Text.HasEvicted {
+		free = ampleFill
+	}
+	tightness := max(0, min(1, req.Text.Fill)-free) / (1 - free)
 	return overflowReadings * tightness * float64(req.Text.Bytes) / req.BytesPerSecond
 }
 

@@ -90,6 +90,8 @@ func TestAQuestionGoesToItsKeeperOnlyIfThatPays(t *testing.T) {
 	}{
 		"caches are short of room": {func(*scene) {}, true},
 		"room to spare":            {func(s *scene) { s.req.Text.Fill = 0.65 }, false},
+		"the same with evictions":  {func(s *scene) { s.req.Text.Fill, s.req.Text.HasEvicted = 0.65, true }, true},
+		"misses in empty caches":   {func(s *scene) { s.req.Text.Fill, s.req.Text.HasEvicted = 0.3, true }, false},
 		"caches of unknown size":   {func(s *scene) { s.req.Text.Fill = 0 }, false},
 		"a slow link":              {func(s *scene) { s.target.Upload = 4 * time.Second }, false},
 		"home keeps it too":        {func(s *scene) { s.home.Keeps = true }, false},

@@ -17,6 +17,11 @@ const (
 	// priorPrompts are counted beside the real ones, so that the first few uses do not make a text seem busy.
 	priorPrompts = 16
 
+	// The caches evict if turns read again an average of evictedBytes. That is remembered for evictionMemory, because sending texts
+	// away ends it.
+	evictedBytes   = 4000
+	evictionMemory = 10 * time.Minute
+
 	// The sum of the shared texts is renewed every sumEvery.
 	sumEvery = time.Second
 )
@@ -31,11 +36,13 @@ type demand struct {
 
 	bytes  float64 // of the texts that no active conversation has
 	summed time.Time
+
+	evicted time.Time // when the caches were last seen to evict
 }
 
 // Ask records a request of the region's own clients, once. longest is the most of its prompt that any pod or region was sent before.
-// Ask returns the shared text of which the prompt mostly consists, if there is one.
-func (l *Ledger) Ask(now time.Time, req *regions.Request, longest prefix.Match) soonest.Text {
+// evicted is the result of [prefix.Retention.Evicted]. Ask returns the shared text of which the prompt mostly consists, if there is one.
+func (l *Ledger) Ask(now time.Time, req *regions.Request, longest prefix.Match, evicted float64) soonest.Text {
 	d := &l.demand
 	d.texts.HalfLife = demandHalfLife
 	kept := math.Exp2(-max(0, now.Sub(d.counted).Seconds()) / demandHalfLife.Seconds())
@@ -60,6 +67,10 @@ func (l *Ledger) Ask(now time.Time, req *regions.Request, longest prefix.Match) 
 		d.bytes, d.summed = max(all, d.unseen)-active, now
 	}
 	text.Fill = (float64(l.here.tokens+l.newcomers.tokens) + d.bytes*tokensPerByte) / float64(l.size)
+	if evicted > evictedBytes {
+		d.evicted = now
+	}
+	text.HasEvicted = now.Sub(d.evicted) < evictionMemory
 	text.Free = max(0, 1-float64(l.here.tokens)/float64(l.size))
 	return text
 }
