@@ -115,6 +115,7 @@ func statusFingerprint(s regions.Status) (string, error) {
 		models[i] = m
 	}
 	s.Models = models
+	s.Forwarded = nil
 	b, err := wire.EncodeStatus(&s)
 	return string(b), err
 }

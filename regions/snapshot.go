@@ -43,6 +43,9 @@ func NewSnapshot(reports []Report) Snapshot {
 
 // Region is the merged status of a region's agents.
 type Region struct {
+	// Forwarded sums [Status.Forwarded] for the models that none of the region's agents lists.
+	Forwarded []ModelStatus `json:"Forwarded,omitempty"`
+
 	ID        ID
 	Location  Location
 	Endpoints []Endpoint
@@ -130,7 +133,15 @@ func mergeRegion(reports []Report) Region {
 			}
 			models[m.Name] = m
 		}
+		for _, m := range r.Status.Forwarded {
+			if i := slices.IndexFunc(out.Forwarded, func(x ModelStatus) bool { return x.Name == m.Name }); i >= 0 {
+				out.Forwarded[i] = mergeModel(out.Forwarded[i], m)
+			} else {
+				out.Forwarded = append(out.Forwarded, m)
+			}
+		}
 	}
+	out.Forwarded = slices.DeleteFunc(out.Forwarded, func(m ModelStatus) bool { return models[m.Name].Name != "" })
 	out.Draining, out.Stopping = !takes && drains, !takes && !drains
 	out.Models = slices.SortedFunc(maps.Values(models), func(a, b ModelStatus) int { return cmp.Compare(a.Name, b.Name) })
 	return out

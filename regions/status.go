@@ -69,6 +69,9 @@ type Status struct {
 	// Spills are the requests that this agent has forwarded to other regions and that are still
 	// running. They are reported for operators; plans do not depend on them.
 	Spills []Spill `json:"Spills,omitempty"`
+	// Forwarded counts the requests for models that only other regions have. Its entries have only a name, Queued and
+	// the counts of arrivals and failures. Plans do not depend on them, and agents up to 0.8.0 report none.
+	Forwarded []ModelStatus `json:"Forwarded,omitempty"`
 	// Geographies are the labels in the agent's certificate. An agent that does not enforce them reports none.
 	Geographies []string `json:"Geographies,omitempty"`
 	// Restricted is set if the agent serves requests that only certain regions may take; see [SpillRow.Further].
@@ -142,7 +145,8 @@ type ModelStatus struct {
 	Completions uint64      `json:"Completions"` // at this agent, since it started
 	// Failures counts the requests that this agent rejected or failed to complete since it started.
 	Failures uint64 `json:"Failures,omitempty"`
-	// SpilledIn and SpilledInFailures are the parts of Arrivals and Failures that other regions sent, and so have counted too.
+	// SpilledIn and SpilledInFailures are the parts of Arrivals and Failures that are counted elsewhere: other regions sent
+	// them, or they went on to another model or a provider.
 	SpilledIn         uint64 `json:"SpilledIn,omitempty"`
 	SpilledInFailures uint64 `json:"SpilledInFailures,omitempty"`
 	// KV is the mean KV cache utilization of the pods in rotation. It is valid only if HasKV is set.

@@ -63,7 +63,8 @@ none has the ID.`,
 		case len(args) == 0:
 			return show(cmd, requestList(found))
 		case len(found.Requests) == 0:
-			return fmt.Errorf("no record of request %s; it may still be running, or be so old that only the agents' logs and usage files have it", args[0])
+			return fmt.Errorf("no record of request %s; it may still be running. If it is old, or its agent has restarted since, "+
+				"only that agent's log and usage file have it", args[0])
 		default:
 			return show(cmd, requestPath(found))
 		}

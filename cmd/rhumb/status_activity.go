@@ -89,7 +89,7 @@ func (t causeTable) String() string {
 		return latencyTable(t).String() // a mistyped filter must not look healthy
 	}
 	if len(t.Causes) == 0 {
-		return "no errors since " + t.Since.Local().Format(timeLayout)
+		return "no errors since " + t.Since.Local().Format(timeLayout) + " among the requests that have ended; rhumb status shows those that wait"
 	}
 	return textTable("COUNT\tCAUSE\tMODEL\tREGION\tLAST\tEXAMPLE", t.Causes, func(c usage.Cause) []any {
 		return []any{c.Count, describeOutcome(string(c.Outcome), c.Reason, c.Status), c.Model, c.Region, c.Last.Local().Format(time.TimeOnly), c.Example}
@@ -133,6 +133,9 @@ func (t limitTable) String() string {
 	}
 	if len(t.Users) > 0 {
 		tables = append(tables, limitRows("KEY\tUSER", t.Users))
+	}
+	if len(tables) > 0 && !t.RefusedSince.IsZero() {
+		tables = append(tables, "REFUSED may lack the requests before "+t.RefusedSince.Local().Format(timeLayout)+", when an agent started.")
 	}
 	return cmp.Or(strings.Join(tables, "\n\n"), "no key with limits matches or was used today")
 }

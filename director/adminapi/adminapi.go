@@ -21,6 +21,8 @@ type Region struct {
 	Share      float64   `json:"traffic_share"`         // fraction of the fleet's recent requests that clients sent here, 0 to 1
 	Models     []Model   `json:"models"`
 	Addresses  []Address `json:"addresses,omitempty"`
+	// Forwarded counts the requests that arrive here for models that only other regions have. Its entries have no pods.
+	Forwarded []Model `json:"forwarded,omitempty"`
 	// Geographies are the region's labels for data residency.
 	Geographies []string `json:"geographies,omitempty"`
 	// Stale is set if the status is too old to be current. Models then holds the last known figures, without rates.
@@ -68,7 +70,8 @@ type Model struct {
 	// Both are averaged over about five seconds.
 	Rate   float64 `json:"requests_per_second"`
 	Errors float64 `json:"errors_per_second"`
-	// SpilledInRate and SpilledInErrors are the parts of Rate and Errors that other regions sent, and so have counted too.
+	// SpilledInRate and SpilledInErrors are the parts of Rate and Errors that are counted elsewhere: other regions sent them, or
+	// they went on to another model or a provider.
 	SpilledInRate   float64   `json:"spilled_in_per_second,omitempty"`
 	SpilledInErrors float64   `json:"spilled_in_errors_per_second,omitempty"`
 	Share           float64   `json:"traffic_share"`      // fraction of the model's recent requests that clients sent here, 0 to 1

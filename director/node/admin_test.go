@@ -81,7 +81,7 @@ func TestAdminAPI(t *testing.T) {
 		{"/api/v1/explain?client=8.8.8.0/24", http.StatusOK, `"cell":"US"`},
 		{"/api/v1/explain?client=8.8.8.8", http.StatusOK, `"cell":"US"`}, // the zone itself
 		{"/api/v1/explain?client=81.2.69.160&model=gpt", http.StatusNotFound, `{"error":"no region serves the model \"gpt\""}`},
-		{"/api/v1/explain?client=britain", http.StatusBadRequest, `an IP address, like client=192.0.2.1, or its /24`},
+		{"/api/v1/explain?client=britain", http.StatusBadRequest, `an IP address, such as 192.0.2.1, or its /24`},
 		{"/api/v1/explain?client=81.2.69.160&resolver=perhaps", http.StatusBadRequest, `want true or false`},
 		{"/api/v1/explain?client=81.2.69.160&host=chat", http.StatusNotFound, `{"error":"no host \"chat\" in the zone"}`},
 		{"/api/v1/explain?client=81.2.69.160&at=noon", http.StatusBadRequest, `want a time like`},

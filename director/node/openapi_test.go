@@ -100,6 +100,7 @@ var operations = []operation{
 	{pattern: "GET /api/v1/requests", id: "listRequests", summary: "List recent requests with their steps", response: usage.Requests{}, params: []string{
 		"id: List only the records with this request ID or trace ID", "show: latest, slowest or errors; by default latest",
 		"adapters: true to include the requests for the model's adapters",
+		"since: List only the requests that have ended since this time (RFC 3339)",
 		onlyRegion, onlyModel, onlyKey, listLimit,
 	}},
 	{pattern: "GET /api/v1/activity", id: "getActivity", summary: "Get latency percentiles and errors by cause", response: usage.Activity{},

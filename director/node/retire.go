@@ -29,15 +29,17 @@ func withoutRetired(s regions.Snapshot, active []override.Override) regions.Snap
 		if !o.Retires() {
 			continue
 		}
+		isRetired := func(m regions.ModelStatus) bool { return m.Name == o.Model }
 		for i := range s.Reports {
-			if s.Reports[i].Status.Model(o.Model) == nil {
+			if status := s.Reports[i].Status; status.Model(o.Model) == nil && !slices.ContainsFunc(status.Forwarded, isRetired) {
 				continue
 			}
 			if reports == nil {
 				reports = slices.Clone(s.Reports)
 			}
 			status := *reports[i].Status
-			status.Models = slices.DeleteFunc(slices.Clone(status.Models), func(m regions.ModelStatus) bool { return m.Name == o.Model })
+			status.Models = slices.DeleteFunc(slices.Clone(status.Models), isRetired)
+			status.Forwarded = slices.DeleteFunc(slices.Clone(status.Forwarded), isRetired)
 			reports[i].Status = &status
 		}
 	}

@@ -100,7 +100,7 @@ func ParseClient(text string) (netip.Addr, error) {
 	}
 	addr, err := netip.ParseAddr(text)
 	if err != nil {
-		return addr, fmt.Errorf("client: want an IP address, like client=192.0.2.1, or its /%d or /%d", regions.UnitBits4, regions.UnitBits6)
+		return addr, fmt.Errorf("client: want an IP address, such as 192.0.2.1, or its /%d or /%d", regions.UnitBits4, regions.UnitBits6)
 	}
 	return addr, nil
 }

@@ -67,6 +67,7 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 		}
 	}
 	m.Spills = encodeSpills(s.Spills)
+	m.Forwarded = encodeForwarded(s.Forwarded)
 	m.Access = encodeAccess(s.Access)
 	return encode("status", m, MaxPayload, checkStatus)
 }
@@ -102,6 +103,7 @@ func DecodeStatus(body *Body) (*regions.Status, error) {
 		}
 	}
 	s.Spills = decodeSpills(m.GetSpills())
+	s.Forwarded = decodeForwarded(m.GetForwarded())
 	s.Access = decodeAccess(m.GetAccess())
 	return s, nil
 }
@@ -130,6 +132,9 @@ func checkStatus(m *Status) error {
 		return err
 	}
 	if err := checkSpills(m.GetSpills()); err != nil {
+		return err
+	}
+	if err := checkForwarded(m.GetForwarded()); err != nil {
 		return err
 	}
 	for i, model := range m.GetModels() {

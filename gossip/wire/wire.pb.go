@@ -381,6 +381,7 @@ type Status struct {
 	Access        *Access                `protobuf:"bytes,20,opt,name=access,proto3" json:"access,omitempty"`
 	Roster        []byte                 `protobuf:"bytes,21,opt,name=roster,proto3" json:"roster,omitempty"`                                  // 16 bytes: the ID of the list of names that have no entry in models
 	ReadsRosters  bool                   `protobuf:"varint,22,opt,name=reads_rosters,json=readsRosters,proto3" json:"reads_rosters,omitempty"` // always set, because release 0.8.0 expects it
+	Forwarded     []*Model               `protobuf:"bytes,23,rep,name=forwarded,proto3" json:"forwarded,omitempty"`                            // request counts for models that only other regions have
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -532,6 +533,13 @@ func (x *Status) GetReadsRosters() bool {
 		return x.ReadsRosters
 	}
 	return false
+}
+
+func (x *Status) GetForwarded() []*Model {
+	if x != nil {
+		return x.Forwarded
+	}
+	return nil
 }
 
 // Access describes the API keys and model routes that an agent uses. See regions.Access.
@@ -2444,7 +2452,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x18\n" +
 	"\apayload\x18\x05 \x01(\fR\apayload\x12\x10\n" +
-	"\x03key\x18\x06 \x01(\tR\x03key\"\xc2\x04\n" +
+	"\x03key\x18\x06 \x01(\tR\x03key\"\xf8\x04\n" +
 	"\x06Status\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\rR\bprotocol\x12\x10\n" +
@@ -2468,7 +2476,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x06spills\x18\x0f \x03(\v2\x16.rhumb.gossip.v1.SpillR\x06spills\x12/\n" +
 	"\x06access\x18\x14 \x01(\v2\x17.rhumb.gossip.v1.AccessR\x06access\x12\x16\n" +
 	"\x06roster\x18\x15 \x01(\fR\x06roster\x12#\n" +
-	"\rreads_rosters\x18\x16 \x01(\bR\freadsRosters\"\xb6\x01\n" +
+	"\rreads_rosters\x18\x16 \x01(\bR\freadsRosters\x124\n" +
+	"\tforwarded\x18\x17 \x03(\v2\x16.rhumb.gossip.v1.ModelR\tforwarded\"\xb6\x01\n" +
 	"\x06Access\x12\x18\n" +
 	"\achanges\x18\x01 \x01(\x06R\achanges\x12\x12\n" +
 	"\x04keys\x18\x02 \x01(\x06R\x04keys\x12\x16\n" +
@@ -2727,19 +2736,20 @@ var file_wire_proto_depIdxs = []int32{
 	9,  // 2: rhumb.gossip.v1.Status.models:type_name -> rhumb.gossip.v1.Model
 	7,  // 3: rhumb.gossip.v1.Status.spills:type_name -> rhumb.gossip.v1.Spill
 	6,  // 4: rhumb.gossip.v1.Status.access:type_name -> rhumb.gossip.v1.Access
-	1,  // 5: rhumb.gossip.v1.Endpoint.scheme:type_name -> rhumb.gossip.v1.Scheme
-	12, // 6: rhumb.gossip.v1.SpillRow.targets:type_name -> rhumb.gossip.v1.SpillTarget
-	8,  // 7: rhumb.gossip.v1.SpillTarget.endpoint:type_name -> rhumb.gossip.v1.Endpoint
-	9,  // 8: rhumb.gossip.v1.SpillTarget.status:type_name -> rhumb.gossip.v1.Model
-	17, // 9: rhumb.gossip.v1.Keyring.sealed:type_name -> rhumb.gossip.v1.Sealed
-	2,  // 10: rhumb.gossip.v1.Meta.role:type_name -> rhumb.gossip.v1.Role
-	18, // 11: rhumb.gossip.v1.Membership.meta:type_name -> rhumb.gossip.v1.Meta
-	21, // 12: rhumb.gossip.v1.State.held:type_name -> rhumb.gossip.v1.Held
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	9,  // 5: rhumb.gossip.v1.Status.forwarded:type_name -> rhumb.gossip.v1.Model
+	1,  // 6: rhumb.gossip.v1.Endpoint.scheme:type_name -> rhumb.gossip.v1.Scheme
+	12, // 7: rhumb.gossip.v1.SpillRow.targets:type_name -> rhumb.gossip.v1.SpillTarget
+	8,  // 8: rhumb.gossip.v1.SpillTarget.endpoint:type_name -> rhumb.gossip.v1.Endpoint
+	9,  // 9: rhumb.gossip.v1.SpillTarget.status:type_name -> rhumb.gossip.v1.Model
+	17, // 10: rhumb.gossip.v1.Keyring.sealed:type_name -> rhumb.gossip.v1.Sealed
+	2,  // 11: rhumb.gossip.v1.Meta.role:type_name -> rhumb.gossip.v1.Role
+	18, // 12: rhumb.gossip.v1.Membership.meta:type_name -> rhumb.gossip.v1.Meta
+	21, // 13: rhumb.gossip.v1.State.held:type_name -> rhumb.gossip.v1.Held
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_wire_proto_init() }

@@ -2,18 +2,21 @@ package agent
 
 import (
 	"cmp"
+	"net/http"
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
-func TestGRPCStreamWaitsInAFullRegion(t *testing.T) {
-	t.Parallel()
+// startBesideFullRegion starts us, which lacks llama, and eu, whose slots for it are all held.
+func startBesideFullRegion(t *testing.T) (us, eu *site, held []*pool.Lease) {
+	t.Helper()
 	m := newMembers(t)
-	us, eu := m.start(m.options("us-east", "mistral")), m.start(m.options("eu-west", "llama"))
+	us, eu = m.start(m.options("us-east", "mistral")), m.start(m.options("eu-west", "llama"))
 	req := regions.Request{Model: "llama"}
 	regionstest.Eventually(t, testTimeout, func() bool {
 		return us.holdersOf(&req).IsAble("eu-west")
@@ -21,10 +24,32 @@ func TestGRPCStreamWaitsInAFullRegion(t *testing.T) {
 	row := spillRowFrom("us-east", "llama", eu.target(0))
 	row.Table = 1
 	m.sends(us, row)
-	var held []*pool.Lease
 	for l, _ := eu.pool.Claim(time.Now(), req); l != nil; l, _ = eu.pool.Claim(time.Now(), req) {
 		held = append(held, l)
 	}
+	return us, eu, held
+}
+
+func TestQueueTimeIncludesAWaitThatEndsInAnotherRegion(t *testing.T) {
+	t.Parallel()
+	us, _, _ := startBesideFullRegion(t)
+	res, _, err := us.do(http.MethodPost, us.url("/v2/models/llama/generate"), unaryPrompt("q", 3), "Rhumb-Max-Wait", "1")
+	if err != nil || res.StatusCode == http.StatusOK {
+		t.Fatalf("got %v, %v", res, err)
+	}
+	var records []usage.Request
+	regionstest.Eventually(t, testTimeout, func() bool {
+		records = us.gateway.Requests(usage.Filter{Model: "llama", Limit: 1})
+		return len(records) > 0
+	}, "the request's record")
+	if r := records[0]; time.Duration(r.Queue) < 900*time.Millisecond || r.Queue > r.Took {
+		t.Errorf("it queued for %v of %v", time.Duration(r.Queue), time.Duration(r.Took))
+	}
+}
+
+func TestGRPCStreamWaitsInAFullRegion(t *testing.T) {
+	t.Parallel()
+	us, eu, held := startBesideFullRegion(t)
 	stream := us.openGRPCStream()
 	if err := cmp.Or(stream.Send(streamRequest("llama", "1", "hello", 3)), stream.CloseSend()); err != nil {
 		t.Fatal(err)

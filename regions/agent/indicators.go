@@ -1,7 +1,11 @@
 package agent
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -29,6 +33,25 @@ func (a *Agent) addIndicators(models []regions.ModelStatus) {
 			m.KV, m.HasKV = regions.Permille(u.sum/u.pods), true
 		}
 	}
+}
+
+// forwardedModels returns the request counts of the models that have no entry in listed. If they do not all fit in a status, it
+// returns the busiest.
+func (a *Agent) forwardedModels(listed []regions.ModelStatus) (out []regions.ModelStatus) {
+	failures := a.proxy.Failures()
+	repeats, repeatedFailures := a.proxy.SpilledInCounts()
+	for name, arrivals := range a.proxy.Forwarded() {
+		if roster.FindEntry(listed, name) == nil {
+			out = append(out, regions.ModelStatus{
+				Name: name, Queued: uint32(min(a.proxy.WaitingFor(name), wire.MaxRequests)), Arrivals: arrivals, Failures: failures[name],
+				SpilledIn: repeats[name], SpilledInFailures: repeatedFailures[name],
+			})
+		}
+	}
+	slices.SortFunc(out, func(x, y regions.ModelStatus) int {
+		return cmp.Or(cmp.Compare(y.Arrivals, x.Arrivals), cmp.Compare(x.Name, y.Name))
+	})
+	return out[:min(len(out), wire.MaxForwarded)]
 }
 
 // largestSpills returns as many of the agent's spillover counts as fit in a status.

@@ -59,6 +59,7 @@ func (a *Agent) keyLimits(f usage.Filter) any {
 			ids = append(ids, row.Key)
 		}
 	}
+	out.RefusedSince = a.gateway.RefusedSince()
 	out.Keys = a.gateway.Limits(f, ids)
 	out.Teams = a.gateway.TeamLimits(f)
 	var hasAllUsers bool

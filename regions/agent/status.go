@@ -58,7 +58,7 @@ func (a *Agent) status(models []regions.ModelStatus) (regions.Status, *adapterSt
 		Draining: a.drainedBy().Draining, Stopping: a.stopped.Load() != 0,
 		TicketKey: a.ticketKey(), ExtraPaths: *a.extraPaths.Load(), ConfigHash: access.digest, Spills: a.largestSpills(),
 		Geographies: geographies, Restricted: len(geographies) > 0 || a.restricted.Load(),
-		Access: a.accessReport(access),
+		Access: a.accessReport(access), Forwarded: a.forwardedModels(models),
 	}, adapters
 }
 

@@ -95,6 +95,7 @@ func (g *Gateway) authenticate(policy *accessPolicy, inbound *requestState, r *h
 		return err
 	}
 	if wait, ok := policy.limiter.Admit(inbound.key, inbound.begun); !ok {
+		g.limitedKeys.Note(inbound.begun, inbound.key.ID, inbound.key.Limits, true)
 		return tooMany(wait)
 	}
 	return nil

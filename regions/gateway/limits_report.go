@@ -13,10 +13,18 @@ import (
 )
 
 // Limits returns the fleet's use of the limits of the keys with the given IDs, of those that have used a monthly limit,
-// and of those that the gateway has refused today or knows from tokens. It skips keys that have no limits or are no
-// longer accepted.
+// and of those that the gateway has refused today or knows from tokens. It skips keys that are no longer accepted, and
+// those with neither fleet-wide limits nor refusals.
 func (g *Gateway) Limits(f usage.Filter, ids []string) []usage.KeyLimits {
 	return f.SelectKeys(g.keyLimits(f.Key, ids, g.accounts.Used))
+}
+
+// RefusedSince returns when the gateway began to count refusals if that was today, and otherwise the zero time.
+func (g *Gateway) RefusedSince() time.Time {
+	if g.started.Before(g.opts.Now().Truncate(24 * time.Hour)) {
+		return time.Time{}
+	}
+	return g.started.UTC()
 }
 
 // keyLimits is like [Gateway.Limits] for the limits that used returns, in any order. only, if set, selects one key.
@@ -38,7 +46,8 @@ func (g *Gateway) keyLimits(only string, ids []string, used func(time.Time, acco
 		if isWanted := only == "" || only == id; !isWanted || key == nil {
 			continue
 		}
-		if limits := used(now, accounts.Account{Name: id, Limits: key.Limits}); len(limits) > 0 {
+		if limits := used(now, accounts.Account{Name: id, Limits: key.Limits}); len(limits) > 0 || noted[id].Refused > 0 {
+			limits = append([]usage.Limit{}, limits...) // never null in JSON
 			out = append(out, usage.KeyLimits{Key: id, Team: key.Team, Refused: noted[id].Refused, Limits: limits})
 		}
 	}

@@ -34,42 +34,87 @@ func (c *modelCounts) forget(isRemoved func(regions.ModelName) bool) {
 	maps.DeleteFunc(c.byModel, func(m regions.ModelName, _ uint64) bool { return isRemoved(m) })
 }
 
-// requestCounts holds the counts of a status that the pool does not have. A client's request that is served takes no lock here.
-type requestCounts struct{ failures, spilledIn, spilledInFailures modelCounts }
-
-// countEnd records how a request ended.
-func (c *requestCounts) countEnd(req *regions.Request, end regions.End) {
-	if end == regions.EndServed || end == regions.EndClientGone {
-		return
-	}
-	c.failures.add(req.Model)
-	if req.From != "" {
-		c.spilledInFailures.add(req.Model)
-	}
+func (c *modelCounts) has(model regions.ModelName) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.byModel[model] > 0
 }
+
+// requestCounts holds the counts of a status that the pool does not have; see [regions.ModelStatus]. forwarded counts the
+// arrivals for models that the pool lacks. A client's request that the pool serves takes no lock here.
+type requestCounts struct{ forwarded, failures, spilledIn, spilledInFailures modelCounts }
 
 // forget frees the counts of removed models.
 func (c *requestCounts) forget(isRemoved func(regions.ModelName) bool) {
+	c.forwarded.forget(isRemoved)
 	c.failures.forget(isRemoved)
 	c.spilledIn.forget(isRemoved)
 	c.spilledInFailures.forget(isRemoved)
 }
 
-// countArrival counts a new request for a model, and reports whether that model is known.
+// countArrival counts a new request for a model, and reports whether the pool has that model.
 func (x *exchange) countArrival(model regions.ModelName) bool {
-	isKnown := x.proxy.opts.Pool.CountArrival(model)
-	if isKnown && x.req.From != "" {
-		x.proxy.metrics.counts.spilledIn.add(model)
+	counts := &x.proxy.metrics.counts
+	isLocal := x.proxy.opts.Pool.CountArrival(model)
+	switch {
+	case isLocal && x.req.From != "":
+		counts.spilledIn.add(model)
+	case !isLocal && x.isForwarded():
+		counts.forwarded.add(model)
 	}
-	return isKnown
+	return isLocal
 }
+
+// isForwarded reports whether a client's request counts here even if the pool lacks its model. A model that has
+// counted before still does when its last region stops listing it.
+func (x *exchange) isForwarded() bool {
+	return x.req.From == "" && !x.req.Aside && (x.account.IsKnownModel || x.proxy.metrics.counts.forwarded.has(x.req.Model))
+}
+
+// countLeg counts the arrival of a request that the gateway may have sent before, and reports whether the pool has its
+// model. A request counts once, under its last model, and only its last result can be a failure.
+func (x *exchange) countLeg() (isLocal bool) {
+	counts, account := &x.proxy.metrics.counts, x.account
+	if account.FailedFor != "" {
+		counts.spilledInFailures.add(account.FailedFor)
+		account.FailedFor = ""
+	}
+	if x.fleet != nil || x.req.Aside {
+		return false
+	}
+	isLocal = x.countArrival(x.req.Model)
+	if x.req.From == "" && (isLocal || x.isForwarded()) {
+		if account.ArrivedFor != "" {
+			counts.spilledIn.add(account.ArrivedFor)
+		}
+		account.ArrivedFor = x.req.Model
+	}
+	return isLocal
+}
+
+// countFailure counts a finished request if it was rejected or has failed.
+func (x *exchange) countFailure() {
+	if x.end == regions.EndServed || x.end == regions.EndClientGone {
+		return
+	}
+	counts := &x.proxy.metrics.counts
+	counts.failures.add(x.req.Model)
+	if x.req.From != "" {
+		counts.spilledInFailures.add(x.req.Model)
+	} else {
+		x.account.FailedFor = x.req.Model
+	}
+}
+
+// Forwarded returns, per model, the number of clients' requests that have arrived while the pool lacked that model.
+func (p *Proxy) Forwarded() map[regions.ModelName]uint64 { return p.metrics.counts.forwarded.all() }
 
 // Failures returns, per model, the number of requests that were rejected or failed since the proxy was created. It
 // excludes attempts that a retry made up for, invalid requests, and requests that the client canceled.
 func (p *Proxy) Failures() map[regions.ModelName]uint64 { return p.metrics.counts.failures.all() }
 
-// SpilledInCounts returns, per model, the number of requests that other regions have sent since the proxy was created, and how
-// many of those count in [Proxy.Failures].
+// SpilledInCounts returns, per model, the number of requests that are counted elsewhere, and how many failures are.
+// See [regions.ModelStatus.SpilledIn].
 func (p *Proxy) SpilledInCounts() (arrivals, failures map[regions.ModelName]uint64) {
 	return p.metrics.counts.spilledIn.all(), p.metrics.counts.spilledInFailures.all()
 }

@@ -154,7 +154,7 @@ func (x *exchange) countEnd() {
 		x.end = regions.EndClientGone
 	}
 	m := x.proxy.metrics
-	if !x.known && !x.proxy.opts.Pool.HasModel(x.req.Model) {
+	if !x.known && !x.proxy.opts.Pool.HasModel(x.req.Model) && !x.isForwarded() {
 		m.requests.WithLabelValues(otherModel, x.end.String()).Inc()
 		return
 	}
@@ -163,7 +163,7 @@ func (x *exchange) countEnd() {
 	} else {
 		m.requests.WithLabelValues(string(x.req.Model), x.end.String()).Inc()
 	}
-	m.counts.countEnd(&x.req, x.end)
+	x.countFailure()
 }
 
 // countInBandErrors counts n errors that a pod reported inside a successful

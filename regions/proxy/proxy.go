@@ -226,7 +226,7 @@ func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req regions.Reques
 	}
 	x.sendReceipt()
 	x.begun = p.opts.Now()
-	if fleet != nil || !req.Aside && x.countArrival(req.Model) {
+	if x.countLeg() || fleet != nil {
 		// Count the request in the model's retry budget now, since it may queue for a long time
 		// before it gets a pod.
 		x.markKnown()

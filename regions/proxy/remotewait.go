@@ -80,6 +80,15 @@ func (a *attempt) recordWaitState(state string) {
 	}
 }
 
+// remoteQueueTime returns how long an attempt that has ended was queued in another region. That is all of its time if
+// no pod there started it.
+func (a *attempt) remoteQueueTime() time.Duration {
+	if a.remoteWait.state.Load() != runningThere && !a.hasOutput() {
+		return a.took
+	}
+	return time.Duration(a.remoteWait.waited.Load())
+}
+
 // queueRefusal returns the client's error for a request that a peer's queue has refused.
 func (x *exchange) queueRefusal(h http.Header) errorResponse {
 	seconds, _ := strconv.Atoi(h.Get("Retry-After")) // gRPC has none

@@ -36,7 +36,7 @@ func (a *attempt) settle(end regions.End) {
 			x.series().observeTTFT(a.begun.Sub(x.begun)+a.ttft(), a.streamed && !x.duplex())
 		}
 	}
-	x.account.Queue += usage.Duration(a.remoteWait.waited.Load())
+	x.account.Queue += usage.Duration(a.remoteQueueTime())
 	a.addTokens(&outcome)
 	a.handler.finish(now, outcome)
 }

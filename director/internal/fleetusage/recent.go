@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
@@ -56,7 +57,11 @@ func (c *Collector) Activity(ctx context.Context, f usage.Filter) usage.Activity
 func (c *Collector) Limits(ctx context.Context, f usage.Filter) usage.Limits {
 	replies, warnings := query[usage.Limits](ctx, c, "/api/v1/limits", f)
 	var keys, teams, users []usage.KeyLimits
+	var since time.Time
 	for _, r := range replies {
+		if r.body.RefusedSince.After(since) {
+			since = r.body.RefusedSince
+		}
 		for _, w := range r.body.Warnings {
 			warnings = append(warnings, fmt.Sprintf("agent %s: %s", r.from.Name, w))
 		}
@@ -64,7 +69,10 @@ func (c *Collector) Limits(ctx context.Context, f usage.Filter) usage.Limits {
 		teams = append(teams, r.body.Teams...)
 		users = append(users, r.body.Users...)
 	}
-	return usage.Limits{Keys: f.SelectKeys(mergeKeys(keys)), Teams: f.SelectKeys(mergeKeys(teams)), Users: f.SelectKeys(mergeKeys(users)), Warnings: warnings}
+	return usage.Limits{
+		Keys: f.SelectKeys(mergeKeys(keys)), Teams: f.SelectKeys(mergeKeys(teams)), Users: f.SelectKeys(mergeKeys(users)),
+		RefusedSince: since, Warnings: warnings,
+	}
 }
 
 // mergeKeys reduces the agents' views of keys, teams or users to one of each.

@@ -102,9 +102,9 @@ func (f *findings) addRegion(o *adminapi.Overview, t *director.Table, cells []re
 		return // the region reported after the plan was made
 	}
 	of, state := scope{region: r.ID}, p.Verdict.State
-	for i := range r.Models {
-		of.rate += r.Models[i].Rate
-		f.addErrors(o, r.ID, &r.Models[i]) // clients reach a region in any state
+	for _, m := range requestedModels(r) {
+		of.rate += m.Rate
+		f.addErrors(o, r.ID, m) // clients reach a region in any state
 	}
 	if state == director.Ready {
 		f.addReadyRegion(of, r, &p.Verdict)
@@ -116,7 +116,7 @@ func (f *findings) addRegion(o *adminapi.Overview, t *director.Table, cells []re
 		case drain != nil:
 			kind, of.since = regionDraining, drain.At.Time()
 			if r.Stale {
-				advice = "It sends no status, and counts as lost when the drain ends. If it is gone for good, run rhumb retire region " + r.ID + "."
+				advice = "It sends no status, and counts as lost when the drain ends. If it is gone for good, run " + mark.Name("rhumb retire region "+r.ID) + "."
 			}
 		case state == director.Draining || state == director.Leaving:
 			kind = regionDraining
@@ -206,7 +206,7 @@ func (f *findings) addErrors(o *adminapi.Overview, region string, m *adminapi.Mo
 func (f *findings) addModel(o *adminapi.Overview, m *adminapi.Traffic, t *director.Table) {
 	of, s := scope{model: m.Model, rate: m.Rate}, t.Services[regions.ModelName(m.Model)]
 	name := mark.Name(m.Model)
-	retire := "If it was removed on purpose, rhumb retire model " + m.Model + " also removes its DNS name."
+	retire := "If it was removed on purpose, " + mark.Name("rhumb retire model "+m.Model) + " also removes its DNS name."
 	switch {
 	case m.Missed:
 		f.add(modelUnlisted, adminapi.Critical, of, "No region lists "+name+", which clients were using", "Restore its pods or its entry in agent.models.", retire)

@@ -1,16 +1,24 @@
 package overview
 
-import "github.com/rhumb-lb/rhumb/regions"
+import (
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/regions"
+)
 
 // counts holds the requests that arrived at a region's gateways, and those of them that were rejected or failed. A request that
 // spills over arrives in two regions, so sums over regions use only the requests of clients.
 type counts struct {
 	requests, errors           float64
-	spilledIn, spilledInErrors float64 // the parts that other regions sent
+	spilledIn, spilledInErrors float64 // the parts that are counted elsewhere
 }
 
 func countsOf(m *regions.ModelStatus) counts {
 	return counts{float64(m.Arrivals), float64(m.Failures), float64(m.SpilledIn), float64(m.SpilledInFailures)}
+}
+
+// describedCounts returns the counts per second of an annotated model.
+func describedCounts(m *adminapi.Model) counts {
+	return counts{m.Rate, m.Errors, m.SpilledInRate, m.SpilledInErrors}
 }
 
 func (c counts) clientRequests() float64 { return max(0, c.requests-c.spilledIn) }

@@ -35,3 +35,34 @@ func TestASpilledRequestCountsOnce(t *testing.T) {
 		t.Errorf("got %+v", last)
 	}
 }
+
+// Two agents of ap, which lacks llama, each get 5 requests a second for it. All fail, and 3 wait at each.
+func TestRequestsCountInARegionWithoutTheirModel(t *testing.T) {
+	var r Recorder
+	var s regions.Snapshot
+	var now time.Time
+	for second := range uint64(60) {
+		now = noon.Add(time.Duration(second) * time.Second)
+		reports := []regions.Report{report("eu", 0, regions.ModelStatus{Name: "llama"})}
+		reports[0].Heard = now
+		for _, agent := range []regions.AgentID{"ap/a", "ap/b"} {
+			forwarded := []regions.ModelStatus{{Name: "llama", Queued: 3, Arrivals: 5 * second, Failures: 5 * second}}
+			reports = append(reports, regions.Report{Heard: now, Status: &regions.Status{Agent: agent, Region: "ap", Forwarded: forwarded}})
+		}
+		s = regions.NewSnapshot(reports)
+		r.Sample(s, now)
+	}
+	all := []adminapi.Region{{ID: "ap"}, {ID: "eu", Models: []adminapi.Model{{Name: "llama"}}}}
+	r.Annotate(all, s, now)
+	if ap := all[0]; ap.Share != 1 || len(ap.Models) > 0 || len(ap.Forwarded) != 1 || ap.Forwarded[0].Share != 1 {
+		t.Errorf("got %+v", ap)
+	}
+	in := fleet(0)
+	if llama := Loads(plan(in), in, all)[0]; llama.Rate != 10 || llama.Errors != 10 || llama.Load != 6 {
+		t.Errorf("got %+v", llama)
+	}
+	points := r.History(All, "llama", now).Points
+	if last := points[len(points)-1]; round(float64(last.Rate)) != 10 || round(float64(last.Errors)) != 10 || last.Queued != 6 {
+		t.Errorf("got %+v", last)
+	}
+}

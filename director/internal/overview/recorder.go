@@ -103,13 +103,12 @@ func (r *Recorder) Sample(s regions.Snapshot, now time.Time) {
 		if now.Sub(region.Heard) > maxStatusAge {
 			continue
 		}
-		for i := range region.Models {
-			key := seriesKey{region.ID, region.Models[i].Name}
+		for _, m := range slices.Concat(region.Models, region.Forwarded) {
+			key := seriesKey{region.ID, m.Name}
 			if more, counted := added[key]; counted {
 				old := r.rates[key]
 				rates[key] = rate{old.times(decay).plus(more), old.seconds*decay + passed.Seconds()}
 			}
-			m := region.Models[i]
 			if o := r.overflows[key].next(cacheFill(&m), now); o != (overflow{}) {
 				overflows[key] = o
 			}
@@ -134,7 +133,7 @@ func (r *Recorder) increasesLocked(s regions.Snapshot, now time.Time) map[series
 		if report.Age(now) > maxStatusAge {
 			continue
 		}
-		for _, m := range report.Status.Models {
+		for _, m := range slices.Concat(report.Status.Models, report.Status.Forwarded) {
 			id, key := counterKey{report.Status.Agent, report.Status.Epoch, m.Name}, seriesKey{report.Status.Region, m.Name}
 			current := countsOf(&m)
 			if last, known := r.seen[id]; known {
@@ -230,7 +229,7 @@ func (r *Recorder) History(region regions.ID, model regions.ModelName, now time.
 	return out
 }
 
-// Annotate sets the request rates, traffic shares and spillover counts of all. It marks stale regions and
+// Annotate sets the forwarded models, request rates, traffic shares and spillover counts of all. It marks stale regions and
 // overflowing caches, and removes times to first token that are not recent.
 func (r *Recorder) Annotate(all []adminapi.Region, s regions.Snapshot, now time.Time) {
 	r.mu.Lock()
@@ -252,8 +251,8 @@ func (r *Recorder) Annotate(all []adminapi.Region, s regions.Snapshot, now time.
 		if region.Stale = stale[regions.ID(region.ID)]; region.Stale {
 			continue
 		}
-		for j := range region.Models {
-			m := &region.Models[j]
+		region.Forwarded = describeForwarded(s.Region(regions.ID(region.ID)))
+		for _, m := range requestedModels(region) {
 			key := seriesKey{regions.ID(region.ID), regions.ModelName(m.Name)}
 			x := r.rates[key].perSecond()
 			requests += x.clientRequests()
@@ -275,6 +274,27 @@ func (r *Recorder) Annotate(all []adminapi.Region, s regions.Snapshot, now time.
 			region.Share = round(requests / total)
 		}
 	}
+}
+
+// describeForwarded lists the models that a region, which may be nil, only forwards.
+func describeForwarded(r *regions.Region) (out []adminapi.Model) {
+	if r == nil {
+		return nil
+	}
+	for i := range r.Forwarded {
+		out = append(out, adminapi.Model{Name: string(r.Forwarded[i].Name), Queued: r.Forwarded[i].Queued})
+	}
+	return out
+}
+
+// requestedModels returns a region's own models and those that it forwards.
+func requestedModels(r *adminapi.Region) (all []*adminapi.Model) {
+	for _, list := range [][]adminapi.Model{r.Models, r.Forwarded} {
+		for i := range list {
+			all = append(all, &list[i])
+		}
+	}
+	return all
 }
 
 // sumSpills adds up the spillover counts of each region's agents.

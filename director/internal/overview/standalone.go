@@ -24,7 +24,8 @@ func Standalone(r *adminapi.Region, aliases map[string]string, from *backends.Li
 	for i := range r.Models {
 		m := &r.Models[i]
 		o.Models = append(o.Models, adminapi.Traffic{
-			Model: m.Name, Unavailable: m.Pods == 0, Capacity: m.Slots, Load: float64(m.InFlight) + float64(m.Queued), Rate: m.Rate, Errors: m.Errors,
+			Model: m.Name, Unavailable: m.Pods == 0, Capacity: m.Slots, Load: float64(m.InFlight) + float64(m.Queued),
+			Rate: round(describedCounts(m).clientRequests()), Errors: round(describedCounts(m).clientErrors()),
 			Regions: []adminapi.Supply{}, Flows: []adminapi.Flow{}, Moves: []adminapi.Move{},
 		})
 		f.addErrors(o, r.ID, m)

@@ -23,18 +23,36 @@ func Traffic(t *director.Table, in *director.Inputs, all []adminapi.Region) []ad
 	out := Loads(t, in, all)
 	for i := range out {
 		x := &out[i]
-		x.Flows, x.Moves, x.Estimated = flows(t, in, regions.ModelName(x.Model))
+		m := regions.ModelName(x.Model)
+		x.Flows, x.Moves, x.Estimated = flows(t, in, m)
+		if len(x.Moves) == 0 && mayMissReroutedClients(t.Services[m], in.Demand.Cells[m]) {
+			byPopulation := *in
+			byPopulation.Demand.Cells = nil
+			x.Flows, x.Moves, x.Estimated = flows(t, &byPopulation, m)
+		}
 	}
 	return out
+}
+
+// mayMissReroutedClients reports whether a region is out, while too few requests are counted to show where its clients go. That
+// is usual after a loss, because only DNS queries count until all live agents can be read again.
+func mayMissReroutedClients(s *director.Service, cells map[regions.CellID]int64) bool {
+	const enough = 100 // would miss a region with 5% of the clients once in 170 times
+	var counted int64
+	for _, n := range cells {
+		counted += n
+	}
+	isOut := func(have director.Supply) bool { return have.Tier > director.Shaky && have.Tier != director.Absent }
+	return counted < enough && slices.ContainsFunc(s.Supply, isOut)
 }
 
 // Loads is like [Traffic], but leaves out the flows, which take most of its time.
 func Loads(t *director.Table, in *director.Inputs, all []adminapi.Region) []adminapi.Traffic {
 	rates, errors, loads := map[string]float64{}, map[string]float64{}, map[string]float64{}
 	for _, r := range all {
-		for _, m := range r.Models {
-			rates[m.Name] += max(0, m.Rate-m.SpilledInRate)
-			errors[m.Name] += max(0, m.Errors-m.SpilledInErrors)
+		for _, m := range requestedModels(&r) {
+			rates[m.Name] += describedCounts(m).clientRequests()
+			errors[m.Name] += describedCounts(m).clientErrors()
 			if r.Heard != "not" { // the requests in a stale status have probably ended
 				loads[m.Name] += float64(m.InFlight) + float64(m.Queued)
 			}

@@ -3,13 +3,16 @@ package usage
 import (
 	"cmp"
 	"slices"
+	"time"
 )
 
 // Limits is the response to GET /api/v1/limits.
 type Limits struct {
-	Keys  []KeyLimits `json:"keys"`            // those with fleet-wide limits that were used today or have used a monthly one, fullest first
+	Keys  []KeyLimits `json:"keys"`            // those refused today, and those with fleet-wide limits that were used today or have used a monthly one; fullest first
 	Teams []KeyLimits `json:"teams,omitempty"` // fullest first; their key is empty
 	Users []KeyLimits `json:"users,omitempty"` // the users that were refused today, or the one that the query names; fullest first
+	// RefusedSince is set if an agent has started today, to the latest start. Its earlier refusals are not counted.
+	RefusedSince time.Time `json:"refused_since,omitzero"`
 	// Warnings name the agents that were not read.
 	Warnings []string `json:"warnings,omitempty"`
 }

@@ -22,11 +22,13 @@ type Filter struct {
 	Limit int
 	// Minutes is the period that an [Activity] covers.
 	Minutes int
+	// Since, unless it is zero, leaves out the requests that ended earlier.
+	Since time.Time
 	// Adapters adds the requests for the adapters of Model to a list of requests.
 	Adapters bool
 }
 
-// ParseFilter reads the parameters id, region, model, key, user, show, limit, minutes and adapters.
+// ParseFilter reads the parameters id, region, model, key, user, show, limit, minutes, since and adapters.
 func ParseFilter(v url.Values) (Filter, error) {
 	f := Filter{ID: v.Get("id"), Region: v.Get("region"), Model: v.Get("model"), Key: v.Get("key"), Show: cmp.Or(v.Get("show"), "latest")}
 	f.User = v.Get("user")
@@ -36,6 +38,9 @@ func ParseFilter(v url.Values) (Filter, error) {
 	}
 	if !slices.Contains([]string{"latest", "slowest", "errors"}, f.Show) {
 		return f, fmt.Errorf("cannot show %q; use latest, slowest or errors", f.Show)
+	}
+	if since := v.Get("since"); since != "" && f.Since.UnmarshalText([]byte(since)) != nil {
+		return f, fmt.Errorf("since is %.140q; use a time such as 2026-01-02T15:04:05Z", since)
 	}
 	for _, p := range []struct {
 		name           string
@@ -80,6 +85,7 @@ func (f Filter) matches(r *Request) bool {
 		f.Model != "" && r.Model != f.Model && r.RequestedModel != f.Model && r.Base != f.Model,
 		f.Key != "" && r.Key != f.Key,
 		f.User != "" && r.User != f.User,
+		r.Time.Before(f.Since),
 		f.Show == "errors" && r.Outcome == Served:
 		return false
 	default:

@@ -20,3 +20,17 @@ func FuzzParseFilter(f *testing.F) {
 		}
 	})
 }
+
+func TestSinceLeavesOutEarlierRequests(t *testing.T) {
+	f, err := ParseFilter(url.Values{"since": {"2026-01-02T15:00:00Z"}, "show": {"slowest"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := f.Select([]Request{{Record: Record{ID: "old", Time: f.Since.Add(-1), Took: 9}}, {Record: Record{ID: "new", Time: f.Since}}})
+	if len(got) != 1 || got[0].ID != "new" {
+		t.Errorf("got %+v", got)
+	}
+	if _, err := ParseFilter(url.Values{"since": {"15m"}}); err == nil {
+		t.Error("a duration is accepted as a time")
+	}
+}

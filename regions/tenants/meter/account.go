@@ -43,6 +43,11 @@ type Account struct {
 	// ReportsUnmet marks a request of the proxy's own, which only tells another region of demand.
 	ReportsUnmet bool
 
+	// IsKnownModel reports that some region has the request's model, so that the client has not made its name up.
+	IsKnownModel bool
+	// ArrivedFor and FailedFor are the models under which the proxy has counted the request's arrival and its failure, if any.
+	ArrivedFor, FailedFor regions.ModelName
+
 	// Declined means that a request from another region was returned there unstarted, which is no failure.
 	Declined bool
 	// Arrived is when the gateway began to handle the request, and Received how much later the proxy got it.

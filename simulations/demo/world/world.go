@@ -31,6 +31,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/sockets"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
@@ -48,7 +49,7 @@ type Options struct {
 	Tell func(Event)
 	// Registry returns a new metrics registry for each daemon. Nil uses empty registries.
 	Registry func() *prometheus.Registry
-	// Version is the version that the agents report.
+	// Version is the version that the agents and directors report.
 	Version string
 	// Idle stops [Demo] from sending background traffic.
 	Idle bool
@@ -209,7 +210,7 @@ func (w *World) directorOptions(d int) node.Options {
 	o.Redirect, o.Admin.Listen = []string{l.Redirect(d).String()}, l.Admin(d).String()
 	o.Location, o.Scheme, o.Port, o.Why = redirect.ByEndpoint, "http", l.Port, true
 	o.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}
-	o.Logger = w.opts.Logger.With("director", layout.DirectorName(d))
+	o.Logger = diagnostics.Attach(w.opts.Logger.With("director", layout.DirectorName(d)), w.opts.Version)
 	o.Registry = w.opts.registry()
 	o.Demo = func(ctx context.Context, a adminapi.DemoAction) error {
 		// Pods and agents that the action starts must outlive the request.

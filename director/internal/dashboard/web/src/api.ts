@@ -67,8 +67,9 @@ export interface Resource<T> {
  * Reads a path, and reads it again every refresh.every milliseconds and whenever refresh.on changes.
  * A null path reads nothing.
  */
-export function useResource<T>(path: string | null, refresh: { every?: number; on?: unknown }): Resource<T> {
-  const [state, setState] = useState<Resource<T> & { path?: string }>({});
+export function useResource<T>(path: string | null, refresh: { every?: number; on?: unknown; id?: string }): Resource<T> {
+  const id = refresh.id ?? path; // the data stays while the path changes under one ID
+  const [state, setState] = useState<Resource<T> & { id?: string | null }>({});
   useEffect(() => {
     if (path === null) return;
     const abort = new AbortController();
@@ -81,12 +82,12 @@ export function useResource<T>(path: string | null, refresh: { every?: number; o
       try {
         const signal = AbortSignal.any([abort.signal, AbortSignal.timeout(requestTimeout)]);
         const data = (await (await request(path, { signal })).json()) as T;
-        if (!abort.signal.aborted) setState({ path, data });
+        if (!abort.signal.aborted) setState({ id, data });
       } catch (error) {
         if (abort.signal.aborted) return;
         // A rejection replaces the previous response. A connection failure keeps it, and is retried.
         const isRejected = error instanceof StatusError && error.status < 500;
-        setState((old) => ({ path, data: old.path === path && !isRejected ? old.data : undefined, error: messageOf(error) }));
+        setState((old) => ({ id, data: old.id === id && !isRejected ? old.data : undefined, error: messageOf(error) }));
         if (!isRejected) delay = 2000;
       }
       if (delay && !abort.signal.aborted) schedule(delay);
@@ -96,8 +97,8 @@ export function useResource<T>(path: string | null, refresh: { every?: number; o
       abort.abort();
       clearTimeout(timer);
     };
-  }, [path, refresh.every, refresh.on]);
-  return state.path === path ? state : {};
+  }, [id, path, refresh.every, refresh.on]);
+  return state.id === id ? state : {};
 }
 
 export interface Feed {

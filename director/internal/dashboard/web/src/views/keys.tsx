@@ -2,11 +2,11 @@
 import { useMemo, useState } from "preact/hooks";
 import { useResource } from "../api";
 import { downloadCSV } from "../csv";
-import { date, dayBefore, list, plural } from "../format";
+import { capitalize, date, dayBefore, list, plural } from "../format";
 import { type ViewProps, navigate } from "../route";
 import type { KeylistKey, KeylistList, UsageKeyLimits, UsageLimits } from "../schema";
 import { Badge, Card, Empty, Heading, KeyLink, type Option, Progress, Search, Select, Table, Warnings, matches } from "../widgets";
-import { RefusedUsers, Teams, limitColumns, limitNames, limitsOf } from "./limits";
+import { RefusedUsers, Teams, describeUserLimits, limitColumns, limitNames, limitsOf } from "./limits";
 
 /** A key with today's use of its limits, which is known for the fullest 500. */
 type Row = KeylistKey & { use?: UsageKeyLimits };
@@ -43,14 +43,16 @@ const settingsOf = (key: Row): string => [
   key.geographies && `Within ${list(key.geographies)}`,
   key.providers && `May use ${list(key.providers)}`,
   key.limits?.rate && `${key.limits.rate} requests/s per agent`,
+  ...describeUserLimits(key.user_limits),
   ["low", "high"].includes(key.priority) && `Priority ${key.priority}`,
   key.expires && `Until ${date(key.expires)}`,
 ].filter(Boolean).join(" · ");
 
 function exportKeys(rows: Row[], today: string): void {
   const fields = ["id", "state", "last_used", "expires", "priority", "models", "regions", "geographies", "providers", "rate", "burst"] as const;
-  downloadCSV(`rhumb-keys-${today}.csv`, [...fields, ...limitNames.map(([name]) => name), "team"], rows.map((row) => ({
-    ...row, ...row.limits,
+  const limits = limitNames.map(([name]) => name);
+  downloadCSV(`rhumb-keys-${today}.csv`, [...fields, ...limits, "team", "user_from", ...limits.map((name) => `user_${name}` as const)], rows.map((row) => ({
+    ...row, ...row.limits, ...Object.fromEntries(limits.map((name) => [`user_${name}`, row.user_limits?.[name]])),
     models: row.models?.join(" "), regions: row.regions?.join(" "), geographies: row.geographies?.join(" "), providers: row.providers?.join(" "),
   })));
 }
@@ -65,6 +67,7 @@ export function KeysView({ overview, params }: ViewProps) {
   const rows = useMemo(() => all.filter((row) => matches(filter, row.id, row.state, row.team ?? "", ...(row.models ?? []))), [all, filter]);
   const unlisted = keys.data ? keys.data.total - keys.data.keys.length : 0;
   const warnings = keys.data?.warnings ?? limits.data?.warnings;
+  const since = limits.data?.refused_since;
   const lastUse = ({ last_used: day }: Row) => {
     if (!day) return <span class="muted">No record</span>;
     return day === today ? "Today" : date(day);
@@ -78,8 +81,8 @@ export function KeysView({ overview, params }: ViewProps) {
       <Progress of={limits.error ? limits : keys} />
       <Warnings of={warnings} />
       {unlisted > 0 && <Warnings of={[`this list lacks ${plural(unlisted, "key")}; rhumb keys list shows all`]} />}
-      <Teams teams={(limits.data?.teams ?? []).filter(({ team }) => matches(filter, team ?? ""))} now={overview.time} />
-      <RefusedUsers users={(limits.data?.users ?? []).filter(({ key, user }) => matches(filter, key, user))} />
+      <Teams teams={(limits.data?.teams ?? []).filter(({ team }) => matches(filter, team ?? ""))} now={overview.time} since={since} />
+      <RefusedUsers users={(limits.data?.users ?? []).filter(({ key, user }) => matches(filter, key, user))} since={since} />
       {keys.data && (
         <Card title={plural(rows.length, "key")} aside={rows.length > 0 && <button onClick={() => exportKeys(rows, today)}>Export CSV</button>}>
           {rows.length === 0 ? (
@@ -88,12 +91,12 @@ export function KeysView({ overview, params }: ViewProps) {
             <Table label="Keys" rows={rows} id={({ id }) => id} limit={25} columns={[
               ["Key", (row) => (
                 <>
-                  <KeyLink id={row.id} /> {row.state === "expired" && <Badge label="Expired" tone="warning" />}
+                  <KeyLink id={row.id} /> {row.state && row.state !== "active" && <Badge label={capitalize(row.state)} tone="warning" />}
                   <div class="muted">{settingsOf(row)}</div>
                 </>
               )],
               ["Last used", lastUse, "day"],
-              ...limitColumns(all),
+              ...limitColumns(all, since),
             ]} />
           )}
         </Card>

@@ -1,5 +1,5 @@
 // The limits of keys, teams and users, and their use.
-import { count, date, missing, plural, shortCount } from "../format";
+import { count, date, missing, plural, shortCount, time } from "../format";
 import type { UsageKeyLimits } from "../schema";
 import { Bar, Card, type Column, KeyLink, Table, UserLink } from "../widgets";
 
@@ -35,38 +35,45 @@ function Limit({ row, name }: { row: Limited; name: string }) {
   );
 }
 
+/** Describes the limits of a key for each of its users. */
+export const describeUserLimits = (limits: Record<string, number> = {}): string[] =>
+  limitNames.filter(([name]) => limits[name]).map(([name, heading]) => `${heading} for each user: ${amounts.format(limits[name]!)}`);
+
+/** Names the period of the refusals, which an agent counts only since its start. */
+const refusalPeriod = (since?: string): string => (since ? `since ${time(since)}` : "today");
+
 /** Returns a column for each limit that any of the rows has, and one for refusals. */
-export function limitColumns(rows: Limited[]): Column<Limited>[] {
+export function limitColumns(rows: Limited[], since?: string): Column<Limited>[] {
   const inUse = limitNames.filter(([name]) => rows.some((row) => row.limits?.[name]));
   return [
     ...inUse.map(([name, heading]): Column<Limited> => [heading, (row) => <Limit row={row} name={name} />, "limit wide"]),
     ["Limits", (row) => inUse.map(([name, heading]) =>
       row.limits?.[name] && <div class="spread">{heading}<Limit row={row} name={name} /></div>), "wide narrow below"],
-    ["Refused today", ({ use }) => (use ? count(use.refused) : <span class="muted">{missing}</span>), "number"],
+    [`Refused ${refusalPeriod(since)}`, ({ use }) => (use ? count(use.refused) : <span class="muted">{missing}</span>), "number"],
   ];
 }
 
-export function Teams({ teams, now }: { teams: UsageKeyLimits[]; now: string }) {
+export function Teams({ teams, now, since }: { teams: UsageKeyLimits[]; now: string; since?: string }) {
   if (teams.length === 0) return null;
   const rows = teams.map((use) => ({ name: use.team ?? "", limits: limitsOf(use), use }));
   const today = new Date(now);
   const nextMonth = new Date(Date.UTC(today.getUTCFullYear(), today.getUTCMonth() + 1)).toISOString();
   return (
     <Card title={plural(rows.length, "team")} aside={<span class="muted">Monthly limits start again on {date(nextMonth)}</span>}>
-      <Table label="Teams" rows={rows} id={({ name }) => name} limit={10} columns={[["Team", ({ name }) => name], ...limitColumns(rows)]} />
+      <Table label="Teams" rows={rows} id={({ name }) => name} limit={10} columns={[["Team", ({ name }) => name], ...limitColumns(rows, since)]} />
     </Card>
   );
 }
 
 /** Lists the users that have exceeded a limit today. */
-export function RefusedUsers({ users }: { users: UsageKeyLimits[] }) {
+export function RefusedUsers({ users, since }: { users: UsageKeyLimits[]; since?: string }) {
   if (users.length === 0) return null;
   const rows = users.map((use) => ({ key: use.key, name: use.user ?? "", limits: limitsOf(use), use }));
   return (
-    <Card title={`${plural(rows.length, "user")} refused today`}>
+    <Card title={`${plural(rows.length, "user")} refused ${refusalPeriod(since)}`}>
       <Table label="Refused users" rows={rows} id={({ key, name }) => JSON.stringify([key, name])} limit={10} columns={[
         ["User", ({ key, name }) => <><UserLink of={key} name={name} /> <span class="muted">of</span> <KeyLink id={key} /></>],
-        ...limitColumns(rows),
+        ...limitColumns(rows, since),
       ]} />
     </Card>
   );

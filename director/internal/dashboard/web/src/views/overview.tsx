@@ -65,6 +65,8 @@ export interface Pool {
   region: Region;
   model: Model;
   traffic?: Traffic;
+  /** The region lacks the model, and only forwards its requests. */
+  isForwarded?: boolean;
 }
 
 /** Says where a region's clients and requests go instead, and whose clients it takes, for the given models. */
@@ -106,8 +108,11 @@ const contextsColumn: Column<Pool> = ["Contexts", ifFresh(cacheFill), "number wi
 const heldBackColumn: Column<Pool> = ["Held back", ifFresh(({ caches }) => (caches ? count(caches.held_back) : missing)), "number wide"];
 
 export const poolColumns = (pools: Pool[]): Column<Pool>[] => [
-  ["State", ({ region, model }) => <Badge {...conditionOf(region, model.name)} />, "state"],
-  ["Load", ({ region, model }) => (isStale(region) ? <NoStatus region={region} /> : <ModelLoad model={model} />), "load"],
+  ["State", ({ region, model, isForwarded }) => (isForwarded ? <Badge label="Forwards" tone="neutral" /> : <Badge {...conditionOf(region, model.name)} />), "state"],
+  ["Load", ({ region, model, isForwarded }) => {
+    if (isStale(region)) return <NoStatus region={region} />;
+    return isForwarded ? <span class="muted">Lacks the model</span> : <ModelLoad model={model} />;
+  }, "load"],
   ["Pods", ifFresh(podsInRotation), "number wide"],
   ["Queue", ifFresh((model) => count(model.queued)), "number wide"],
   ["TTFT", ifFresh((model) => (model.client_ttft_ms ? duration(model.client_ttft_ms) : missing)), "number wide"],
@@ -134,6 +139,10 @@ function Availability({ overview, traffic }: { overview: Overview; traffic: Traf
 function ModelTable({ overview, traffic }: { overview: Overview; traffic: Traffic }) {
   const pools = worstFirst(overview, traffic.model).flatMap((region) =>
     modelsOf(region, traffic.model).map((model): Pool => ({ region, model, traffic })));
+  for (const region of overview.regions) {
+    const model = region.forwarded?.find(({ name }) => name === traffic.model);
+    if (model && model.requests_per_second + model.queued > 0) pools.push({ region, model, traffic, isForwarded: true });
+  }
   const load = pools.some(({ model }) => isGuessed(model)) ? `${count(traffic.load)} in progress` : `${count(traffic.load)} of ${count(traffic.capacity)} slots`;
   return (
     <Card title={traffic.model} lead={<Aliases overview={overview} model={traffic.model} />} aside={

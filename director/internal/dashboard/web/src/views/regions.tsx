@@ -19,7 +19,7 @@ export function RegionsView({ overview }: ViewProps) {
   const names = (region: Region) => region.models.map((model) => model.name);
   const rows = worstFirst(overview).filter((region) => matches(filter, region.id, conditionOf(region).label, ...names(region)));
   const total = (format: (n: number) => string, value: (model: Model) => number) => (region: Region) =>
-    isStale(region) ? missing : format(sum(region.models, value));
+    isStale(region) ? missing : format(sum([...region.models, ...(region.forwarded ?? [])], value));
   return (
     <>
       <Heading title="Regions" lead="Regions in trouble come first, then those that take their clients. Load is that of the busiest model.">

@@ -39,6 +39,17 @@ const stepKinds: Record<string, [label: string, tone: Tone | "accent"]> = {
   retries: ["Further attempts", "warning"],
 };
 
+/** Explains the values of a step's why, in the words of rhumb requests. */
+const spilloverReasons: Record<string, string> = {
+  "shorter-wait": "the request was expected to wait less there",
+  "faster-batch": "its pods were faster or ran fewer requests",
+  "cached-there": "its pods were expected to have the prompt cached",
+  "cache-room": "its caches had more room for the conversation, or keep the shared text",
+  "queue-overflow": "the local queue was too long",
+  "no-local-pod": "no local pod could serve the request",
+  "local-trouble": "the request's pods were failing, stalled or about to stop",
+};
+
 const isFailure = ({ result }: UsageStep): boolean => result !== undefined && !["served", "moved", "client-gone"].includes(result);
 
 /** Draws a step as a part of the request's duration. */
@@ -61,6 +72,7 @@ function RecordCard({ request }: { request: UsageRequest }) {
     ["Client", request.client],
     ["Route", request.route],
     ["Ended", time(request.time)],
+    ["Queued", request.queue_ms >= 0.5 && duration(request.queue_ms)],
     ["Time to first token", request.ttft_ms > 0 && duration(request.ttft_ms)],
     ["Took", duration(request.took_ms)],
     ["Tokens", request.input_tokens + request.output_tokens > 0 && tokens + (request.estimated ? ", estimated" : "")],
@@ -79,6 +91,7 @@ function RecordCard({ request }: { request: UsageRequest }) {
           <>
             {destination(step) ?? <span class="muted">Gateway</span>}
             {step.result && step.result !== "served" && <div class="muted">{step.result}{errorStatus(step.status)}</div>}
+            {step.why && <div class="muted">Because {spilloverReasons[step.why] ?? step.why}</div>}
             {step.engine_error && <code class="engine-error">{step.engine_error}</code>}
           </>
         ), "first"],
@@ -106,7 +119,7 @@ export function RequestView({ id, lookup }: { id: string; lookup: ComponentChild
       {!isDone && <Progress of={latest} />}
       <Warnings of={data?.warnings} />
       {data?.requests.length === 0 && (
-        <div class="card"><Empty>There is no record of this request. It may still be running, or be so old that only the logs and usage files have it.</Empty></div>
+        <div class="card"><Empty>There is no record of this request. It may still be running. If it is old, or its agent has restarted since, only that agent's log and usage file have it.</Empty></div>
       )}
       {data?.requests.map((request) => <RecordCard request={request} />)}
     </>

@@ -45,7 +45,7 @@ function Latency({ activity, byRegion }: { activity: UsageActivity; byRegion: bo
 export function Causes({ activity, byRegion }: { activity: UsageActivity; byRegion: boolean }) {
   return (
     <Card title="Errors by cause" aside={<span class="muted">Since {time(activity.since)}</span>}>
-      {activity.causes.length === 0 ? <Empty>No errors{activity.warnings && " at the agents that responded"}.</Empty> : (
+      {activity.causes.length === 0 ? <Empty>No errors among the requests that have ended{activity.warnings && " at the agents that responded"}.</Empty> : (
         <Table label="Errors by cause" rows={activity.causes} id={(row) => JSON.stringify([row.region, row.model, row.outcome, row.reason, row.status])} limit={6} columns={[
           ["Cause", (row) => <><Outcome {...row} />{row.key && <div class="narrow-block">Latest key: <KeyLink id={row.key} /></div>}</>],
           ["Latest key", (row) => (row.key ? <KeyLink id={row.key} /> : missing), "wide"],
@@ -93,7 +93,9 @@ function Recent({ overview, params }: ViewProps) {
   const { region = "", model = "", key = "", user = "" } = params;
   const change = (name: string) => (value: string) => navigate("requests", { minutes, show, region, model, key, user, [name]: value });
   const activity = useResource<UsageActivity>(withQuery("activity", { minutes, region, model }), refresh);
-  const list = useResource<UsageRequests>(withQuery("requests", { show, region, model, key, user }), refresh);
+  // Like the counts, the list covers the current minute and the period before it.
+  const since = new Date((Math.floor(Date.parse(overview.time) / 60_000) - Number(minutes)) * 60_000).toISOString();
+  const list = useResource<UsageRequests>(withQuery("requests", { since, show, region, model, key, user }), { ...refresh, id: JSON.stringify(params) });
   const isFleet = !overview.standalone;
   const hasUsers = list.data?.requests.some((row) => row.user) === true;
   const userColumn: Column<UsageRequest>[] = hasUsers ? [["User", (row) => (row.user ? <UserLink of={row.key ?? ""} name={row.user} /> : missing), "wide"]] : [];

@@ -3,10 +3,10 @@ import { useMemo, useState } from "preact/hooks";
 import { useResource, withQuery } from "../api";
 import { downloadCSV } from "../csv";
 import { sum, tokensOf as tokens } from "../fleet";
-import { capitalize, count, dayBefore, percent, plural, shortCount } from "../format";
+import { capitalize, count, dayBefore, percent, plural, sentence, shortCount } from "../format";
 import { type ViewProps, navigate } from "../route";
 import type { UsageReport, UsageRow } from "../schema";
-import { Bar, Card, type Column, Empty, Heading, KeyLink, type Option, Progress, Search, Select, Table, UserLink, Warnings, matches } from "../widgets";
+import { Bar, Card, type Column, Empty, Heading, KeyLink, Notice, type Option, Progress, Search, Select, Table, UserLink, Warnings, matches } from "../widgets";
 import { UsageOverTime } from "./trends";
 
 const recentDays: Option[] = [["1", "Today"], ["7", "Last 7 days"], ["30", "Last 30 days"]];
@@ -56,7 +56,7 @@ const groupColumn = (group: Group): Column<UsageRow> => [capitalize(group), (row
   if (!name) return <span class="muted">No {group}</span>;
   if (group === "user") return <UserLink of={row.key ?? ""} name={name} />;
   return group === "key" ? <KeyLink id={name} /> : name;
-}];
+}, "group"];
 
 /** Shows a count in full, or abbreviated on phones. */
 const Total = ({ n }: { n: number }) => <><span class="wide">{count(n)}</span><span class="narrow">{shortCount(n)}</span></>;
@@ -89,6 +89,7 @@ export function UsageView({ overview, params }: ViewProps) {
           onChange={(value) => show(period, value)} />
       </Heading>
       <Warnings of={usage.data?.warnings} />
+      {usage.data?.corrections?.map((text) => <Notice tone="neutral">{sentence(text)}</Notice>)}
       {!filter && hasDays && <UsageOverTime days={period === "1" ? daysOf(String(minChartDays), overview.time) : days} every={every} now={overview.time} />}
       <Progress of={usage} />
       {usage.data && (

@@ -1,11 +1,11 @@
 // Explains where one client is sent, and what the alternatives are.
 import { useEffect, useState } from "preact/hooks";
 import { useResource, withQuery } from "../api";
-import { conditionOf, modelsOf } from "../fleet";
+import { conditionOf, isGuessed, modelsOf } from "../fleet";
 import { capitalize, cellName, duration, list, missing, percent, sentence, time } from "../format";
 import { type ViewProps, href, navigate } from "../route";
 import type { Candidate, Explanation, Overview } from "../schema";
-import { Badge, Card, Heading, Meter, Notice, Progress, RegionLink, Select, Table, optionsOf } from "../widgets";
+import { Badge, Card, Heading, Meter, Notice, Progress, RegionLink, Select, Table, UnknownSize, optionsOf } from "../widgets";
 
 const examples = [["London", "81.2.69.1"], ["Tokyo", "133.242.0.1"], ["California", "8.8.8.8"]] as const;
 
@@ -21,6 +21,11 @@ function Decision({ explanation, overview, model }: { explanation: Explanation; 
   const state = ({ region, state }: Candidate) => {
     const current = overview.regions.find(({ id }) => id === region);
     return current ? <Badge {...conditionOf({ ...current, state }, model)} /> : state;
+  };
+  const loadOf = ({ region, load, capacity }: Candidate) => {
+    if (capacity === 0) return missing;
+    const isGuess = overview.regions.some((current) => current.id === region && modelsOf(current, model).some(isGuessed));
+    return isGuess ? <UnknownSize load={load} state="in progress" /> : <Meter load={load} capacity={capacity} />;
   };
   return (
     <>
@@ -47,7 +52,7 @@ function Decision({ explanation, overview, model }: { explanation: Explanation; 
           ["Queue wait", ({ wait_ms }) => duration(wait_ms), "number wide"],
           ["TTFT", ({ ttft_ms }) => (ttft_ms ? duration(ttft_ms) : missing), "number wide"],
           ["Slower by", ({ slowdown_ms }) => (slowdown_ms ? duration(slowdown_ms) : missing), "number wide"],
-          ["Load", ({ load, capacity }) => (capacity > 0 ? <Meter load={load} capacity={capacity} /> : missing), "load detours wide"],
+          ["Load", loadOf, "load detours wide"],
           ["Share of these clients", ({ region }) => percent((explanation.shares_of_256[region] ?? 0) / 256), "number wide"],
           ["Reason", ({ reason }) => capitalize(reason), "detours wide below"],
         ]} />
