@@ -69,7 +69,8 @@ func (l *Latency) summarize() {
 type Cause struct {
 	Region string `json:"region"`
 	Model  string `json:"model"`
-	// Outcome is that of the requests, or "retried" for failed attempts after which the request went on.
+	// Outcome is that of the requests, "retried" for failed attempts after which the request went on, or "delayed" for requests
+	// that were served after 5 s or more in a queue.
 	Outcome Outcome   `json:"outcome"`
 	Reason  string    `json:"reason"`
 	Status  int       `json:"status,omitempty"`

@@ -25,6 +25,11 @@ const (
 
 	// retried is the outcome of a failed attempt after which the request went on.
 	retried usage.Outcome = "retried"
+
+	// delayed is the outcome of a request that was served after it had queued for longWait, as while its only pod restarted. Requests
+	// of low priority are meant to wait.
+	delayed  usage.Outcome = "delayed"
+	longWait               = 5 * time.Second
 )
 
 // tally counts one model's requests in one minute.
@@ -75,6 +80,9 @@ func (m *minute) count(a *meter.Account, model string, hasRecord bool) {
 	}
 	if a.Outcome == usage.Served {
 		t.took.add(a.Took)
+		if time.Duration(a.Queue) >= longWait && !a.LowPriority {
+			t.countCause(causeKey{outcome: delayed, reason: "long-queue"}, a, hasRecord)
+		}
 		return
 	}
 	if a.Outcome != usage.Abandoned {

@@ -241,3 +241,18 @@ func BenchmarkAdd(b *testing.B) {
 		l.Add(a, "m", true)
 	}
 }
+
+func TestLongWaitIsACauseButNoError(t *testing.T) {
+	var l Log
+	waited, batch := served("waited", 13*time.Second), served("batch", time.Minute)
+	waited.Queue = usage.Duration(12 * time.Second)
+	batch.Queue = waited.Queue
+	batch.LowPriority = true
+	for _, a := range []*meter.Account{waited, batch, served("slow", time.Minute)} {
+		l.Add(a, "m", true)
+	}
+	got := l.Activity(filter(t, "model=m"), "eu", noon)
+	if len(got.Causes) != 1 || got.Causes[0].Outcome != delayed || got.Causes[0].Count != 1 || got.Causes[0].Example != "waited" || got.Models[0].Errors != 0 {
+		t.Errorf("got %+v", got)
+	}
+}
