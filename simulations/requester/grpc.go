@@ -80,7 +80,7 @@ func (a *Response) readStream(q Request, stream grpc.BidiStreamingClient[inferen
 		if err != nil {
 			return err
 		}
-		a.addText(q, part)
+		a.addOutput(q, part, false)
 	}
 }
 

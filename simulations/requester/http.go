@@ -2,12 +2,15 @@ package requester
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -22,8 +25,7 @@ const (
 	GenerateStream    API = "generate_stream"
 	Completions       API = "completions"
 	CompletionsStream API = "completions_stream"
-	// ChatStream asks the engine to generate all the request's tokens, even if the model would stop before.
-	ChatStream API = "chat_stream"
+	ChatStream        API = "chat_stream"
 )
 
 // encode returns the path and the body of a request.
@@ -32,10 +34,12 @@ func (api API) encode(q Request) (path, body string) {
 		return q.Path, string(q.Body)
 	}
 	if api == ChatStream {
-		chat, _ := json.Marshal(map[string]any{ // these types always marshal
+		fields := map[string]any{
 			"model": q.Model, "messages": []map[string]string{{"role": "user", "content": q.Prompt}},
-			"max_tokens": q.Tokens, "ignore_eos": true, "stream": true,
-		})
+			"max_tokens": q.Tokens, "stream": true,
+		}
+		maps.Copy(fields, q.Fields)
+		chat, _ := json.Marshal(fields) // these types always marshal
 		return "/v1/chat/completions", string(chat)
 	}
 	if api == Completions || api == CompletionsStream {
@@ -50,6 +54,9 @@ func (api API) encode(q Request) (path, body string) {
 func NewHTTP(base string, transport *http.Transport, api API) Requester {
 	return &httpRequester{base: base, api: api, http: &http.Client{Transport: transport}}
 }
+
+// ErrInStream means that a response with status 200 has reported an error.
+var ErrInStream = errors.New("the response has an error")
 
 // StatusError is a response with a status other than 200.
 type StatusError struct {
@@ -105,30 +112,79 @@ func (h *httpRequester) Generate(ctx context.Context, q Request) (Response, erro
 func (a *Response) readBody(q Request, body io.Reader) error {
 	lines := bufio.NewScanner(body)
 	lines.Buffer(nil, 1<<20)
+	var counted int
 	for lines.Scan() {
-		data := strings.TrimPrefix(lines.Text(), "data: ")
-		isComment := strings.HasPrefix(data, ":")
-		if data == "" || data == "[DONE]" || isComment || strings.HasPrefix(data, "event:") {
+		data, isData := strings.CutPrefix(lines.Text(), "data:")
+		data = strings.TrimSpace(data)
+		if data == "" || data == "[DONE]" || !isData && isOtherField(data) {
 			continue
 		}
-		var event struct {
-			Text    string `json:"text_output"`
-			Choices []struct {
-				Text  string
-				Delta struct{ Content string }
-			}
-			Error any // a string from Triton, an object from OpenAI
-		}
-		if err := json.Unmarshal([]byte(data), &event); err != nil {
+		var e event
+		if err := json.Unmarshal([]byte(data), &e); err != nil {
 			return fmt.Errorf("decode event %q: %w", data, err)
 		}
-		for _, choice := range event.Choices {
-			event.Text += choice.Text + choice.Delta.Content
+		text, hasOutput := e.output()
+		a.addOutput(q, text, hasOutput)
+		counted = max(counted, e.Usage.Tokens)
+		if e.Error != nil {
+			return fmt.Errorf("%w: %s", ErrInStream, data)
 		}
-		a.addText(q, event.Text)
-		if event.Error != nil {
-			return errors.New(data)
+		for _, choice := range e.Choices {
+			if choice.FinishReason == "length" && counted == 0 {
+				a.Tokens = max(a.Tokens, q.Tokens)
+			}
 		}
 	}
+	a.Tokens = cmp.Or(counted, a.Tokens)
 	return lines.Err()
+}
+
+// isOtherField reports whether a line of server-sent events is a comment, or a field other than data.
+func isOtherField(line string) bool {
+	name, _, _ := strings.Cut(line, ":")
+	return name == "" || name == "event" || name == "id" || name == "retry"
+}
+
+// event is a part of a response in Triton's, OpenAI's or Anthropic's format.
+type event struct {
+	Text    string `json:"text_output"`
+	Choices []struct {
+		Text         string
+		Delta        map[string]any
+		FinishReason string `json:"finish_reason"`
+	}
+	Delta any // in the Responses and Messages APIs
+	Usage struct {
+		Tokens int `json:"completion_tokens"`
+	}
+	Error any // a string from Triton, an object from OpenAI
+}
+
+// output returns the text of the answer, and reports whether there is other output, such as reasoning or a tool call.
+func (e *event) output() (text string, hasOther bool) {
+	text = e.Text
+	hasOther = isOutput(e.Delta)
+	for _, choice := range e.Choices {
+		content, _ := choice.Delta["content"].(string)
+		text += choice.Text + content
+		hasOther = hasOther || isOutput(choice.Delta)
+	}
+	return text, hasOther
+}
+
+// isOutput reports whether a delta holds anything that a model has generated. Engines have many names for that.
+func isOutput(delta any) bool {
+	switch delta := delta.(type) {
+	case string:
+		return delta != ""
+	case []any:
+		return slices.ContainsFunc(delta, isOutput)
+	case map[string]any:
+		for name, value := range delta {
+			if name != "role" && name != "type" && name != "stop_reason" && isOutput(value) {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -25,3 +25,26 @@ func TestReadBody(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryKindOfOutputCounts(t *testing.T) {
+	const opening = `data: {"choices":[{"delta":{"role":"assistant","content":"","tool_calls":[]}}]}` + "\n\nid: 1\n"
+	for event, want := range map[string]struct{ arrivals, tokens int }{
+		`{"choices":[{"delta":{"content":"a"}}]}`:                                 {1, 1},
+		`{"choices":[{"delta":{"reasoning":"a"}}]}`:                               {1, 1},
+		`{"choices":[{"delta":{"content":null,"reasoning_content":"a"}}]}`:        {1, 1},
+		`{"choices":[{"delta":{"content":[{"type":"text","text":"a"}]}}]}`:        {1, 1},
+		`{"choices":[{"delta":{"tool_calls":[{"function":{"arguments":"{"}}]}}]}`: {1, 1},
+		`{"type":"response.reasoning_text.delta","delta":"a"}`:                    {1, 1},
+		`{"delta":{"type":"thinking_delta","thinking":"a"}}`:                      {1, 1},
+		`{"delta":{"stop_reason":"end_turn"}}`:                                    {0, 0},
+		`{"choices":[],"usage":{"completion_tokens":7}}`:                          {0, 7},
+		`{"choices":[{"delta":{"content":"a b c"},"finish_reason":"length"}]}`:    {1, 100},
+	} {
+		var got Response
+		var arrivals int
+		err := got.readBody(Request{Tokens: 100, OnText: func() { arrivals++ }}, strings.NewReader(opening+"data:"+event))
+		if err != nil || arrivals != want.arrivals || got.Tokens != want.tokens {
+			t.Errorf("%s: %d arrivals, %d tokens and error %v, want %+v", event, arrivals, got.Tokens, err, want)
+		}
+	}
+}

@@ -21,12 +21,14 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 type Request struct {
 	Model, Prompt string
 	Tokens        int
+	// Fields holds additional fields of a chat.
+	Fields map[string]any
 	// Body, if set, is posted to Path in place of a request that has the fields above. Only HTTP requesters can send it.
 	Body []byte
 	Path string
 	// Header holds additional headers, or gRPC metadata.
 	Header map[string]string
-	// OnText, if set, is called whenever text arrives.
+	// OnText, if set, is called whenever output arrives, which includes reasoning and tool calls.
 	OnText func()
 }
 
@@ -34,12 +36,18 @@ type Request struct {
 type Response struct {
 	Text    string
 	Resumed bool
+	// Tokens is the engine's count of output tokens. Without one, it is a lower bound.
+	Tokens int
 }
 
-// addText records the text of an event of the response to q, which may be empty.
-func (a *Response) addText(q Request, text string) {
+// addOutput records an event of the response to q. Its text may be empty.
+func (a *Response) addOutput(q Request, text string, hasOther bool) {
+	if text == "" && !hasOther {
+		return
+	}
 	a.Text += text
-	if text != "" && q.OnText != nil {
+	a.Tokens++
+	if q.OnText != nil {
 		q.OnText()
 	}
 }

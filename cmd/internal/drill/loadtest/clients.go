@@ -2,7 +2,10 @@ package loadtest
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
+	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +21,13 @@ const (
 	pauseAfterFailure = time.Second
 )
 
+// chatFields lists the optional fields of a chat, from the most to the fewest. Some engines fail requests that have them.
+var chatFields = []map[string]any{
+	{"stream_options": map[string]bool{"include_usage": true}, "ignore_eos": true},
+	{"stream_options": map[string]bool{"include_usage": true}},
+	nil,
+}
+
 // crowd is the clients of all regions.
 type crowd struct {
 	plan       *Plan
@@ -28,6 +38,7 @@ type crowd struct {
 
 	nonce                    atomic.Uint64
 	fillsCaches, usesReserve atomic.Bool
+	fields                   atomic.Int32 // the index in chatFields
 	running                  sync.WaitGroup
 
 	mu    sync.Mutex
@@ -100,8 +111,40 @@ func (c *crowd) send(ctx context.Context, lane int, onEvent func()) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_, err := c.requesters[lane].Generate(ctx, q)
-	return err
+	return c.generate(ctx, c.requesters[lane], q)
+}
+
+// generate sends a request, and repeats it with fewer optional fields if it fails. Fields that had to go stay out of later requests.
+func (c *crowd) generate(ctx context.Context, to requester.Requester, q requester.Request) error {
+	first := c.fields.Load()
+	for i := first; ; i++ {
+		q.Fields = chatFields[i]
+		response, err := to.Generate(ctx, q)
+		if err == nil {
+			c.fields.CompareAndSwap(first, i)
+			c.countOutput(q.Tokens, response.Tokens, int(i-first))
+			return nil
+		}
+		if q.Body != nil || q.Fields == nil || !mayBlameFields(err) {
+			return err
+		}
+	}
+}
+
+// mayBlameFields reports whether an engine has refused or failed a request, as opposed to a gateway or the network.
+func mayBlameFields(err error) bool {
+	if refusal, isRefusal := errors.AsType[*requester.StatusError](err); isRefusal {
+		return slices.Contains([]int{http.StatusBadRequest, http.StatusUnprocessableEntity, http.StatusInternalServerError}, refusal.Code)
+	}
+	return errors.Is(err, requester.ErrInStream)
+}
+
+func (c *crowd) countOutput(asked, got, repeats int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.tally.askedTokens += asked
+	c.tally.gotTokens += min(got, asked)
+	c.tally.repeated += repeats
 }
 
 func (c *crowd) count(took time.Duration, err error) {

@@ -45,6 +45,8 @@ const (
 // tally counts what the test's own requests have done.
 type tally struct {
 	served, failed int
+	// repeated counts the failed attempts of the served requests. The tokens are their output.
+	repeated, askedTokens, gotTokens int
 	// took is the recent duration of a request.
 	took      time.Duration
 	lastError error

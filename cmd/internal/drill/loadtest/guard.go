@@ -91,7 +91,7 @@ func (g *guard) checkUsers(region string, m *adminapi.Model, own tally) error {
 	if known := g.before[region]; known != nil {
 		before = *known
 	}
-	ownErrors := oneError * float64(own.failed)
+	ownErrors := oneError * float64(own.failed+own.repeated)
 	if m.Errors > 2*before.Errors+max(oneError, before.Rate/100)+ownErrors {
 		return fmt.Errorf("%.1f requests a second failed in %s, and %.1f before the test", m.Errors, mark.Name(region), before.Errors)
 	}

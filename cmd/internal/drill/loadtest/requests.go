@@ -13,14 +13,33 @@ import (
 )
 
 const (
-	// word is one token for every common tokenizer.
-	word = " the"
+	// task ends a prompt. It asks for long output that does not repeat the prompt, and has about taskTokens.
+	task       = ". Write a very long, original story that these words suggest."
+	taskTokens = 14
 
 	// LongPrompt is the length, in tokens, from which agents count a prompt as a conversation's context.
 	LongPrompt = 8000
 	// conversationTokens is the length of the prompts that fill the caches.
 	conversationTokens = 9000
 )
+
+// words are so common that each, after a space, is one token for the usual tokenizers.
+var words = strings.Fields(`act add age air all and any arm art ask bad bag bar bed big bit box boy bus but buy can car cat cup cut
+	day dog dry eat end eye far few fit fly for fun gas get guy hit hot how ice job key kid law lay leg let lie lot low man map may mix
+	new not now off oil old one our out own pay put red run say sea see set she sit six sky son sun tax tea ten the top try two use war
+	way who why win yes yet you`)
+
+// randomText returns so many tokens, which speculative decoding cannot guess as it does repeated text. With the same seed, a longer
+// text extends a shorter one.
+func randomText(seed uint64, tokens int) string {
+	random := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // the text is no secret
+	var text strings.Builder
+	for range tokens {
+		text.WriteByte(' ')
+		text.WriteString(words[random.IntN(len(words))])
+	}
+	return text.String()
+}
 
 // Requests describes chat requests by their lengths in tokens, unless it has a Body.
 type Requests struct {
@@ -46,7 +65,7 @@ func (r Requests) next(model string, nonce uint64) requester.Request {
 	if r.Body != nil {
 		return requester.Request{Body: r.Body, Path: r.Path}
 	}
-	prompt := fmt.Sprintf("%s %d%s", strings.Repeat(word, r.Cached), nonce, strings.Repeat(word, r.Prompt-r.Cached))
+	prompt := fmt.Sprintf("%s %d%s%s", randomText(0, r.Cached), nonce, randomText(nonce, r.Prompt-r.Cached-taskTokens), task)
 	return requester.Request{Model: model, Prompt: prompt, Tokens: r.Output}
 }
 
@@ -95,6 +114,7 @@ func (c *conversations) next(model string) requester.Request {
 		c.turns = append(c.turns, 0)
 	}
 	c.turns[chosen]++
-	text := strings.Repeat(word, conversationTokens+min(c.turns[chosen], longestExtension))
-	return requester.Request{Model: model, Prompt: fmt.Sprint(c.first+uint64(chosen), text), Tokens: 1}
+	nonce := c.first + uint64(chosen)
+	text := randomText(nonce, conversationTokens+min(c.turns[chosen], longestExtension))
+	return requester.Request{Model: model, Prompt: fmt.Sprint(nonce, text), Tokens: 1}
 }

@@ -65,7 +65,12 @@ func (p *Plan) Run(ctx context.Context, e *Environment, token string) (*Result, 
 	if stopped != nil {
 		stopped = fmt.Errorf("the test stopped early: %w", stopped)
 	}
-	return result, errors.Join(stopped, result.judge(ctx, p, e.Admin))
+	err = result.judge(ctx, p, e.Admin)
+	if share := r.window.outputShare(); share < 1 {
+		result.Reasons = append(result.Reasons, fmt.Sprintf("Responses ended after %.0f of %d tokens on average, so the test's rates count each only in part.",
+			share*float64(p.Requests.Output), p.Requests.Output))
+	}
+	return result, errors.Join(stopped, err)
 }
 
 func (p *Plan) read(ctx context.Context, admin Admin) (map[string]*adminapi.Model, error) {

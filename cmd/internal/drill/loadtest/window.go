@@ -12,6 +12,8 @@ import (
 // window is the period in which throughput is measured. It counts what the pods complete, so users' requests count too.
 type window struct {
 	first, last podCounts
+	// ownFirst and ownLast are the test's own counts at those times.
+	ownFirst, ownLast tally
 	// These are sums over the readings, by region.
 	readings            int
 	firstToken, running map[string]float64
@@ -31,8 +33,10 @@ func (w *window) extend(ctx context.Context, r *run) (err error) {
 	case w.readings == 0:
 		w.firstToken = map[string]float64{}
 		w.running = map[string]float64{}
+		w.ownFirst = r.clients.counts()
 		w.first, err = countServed(ctx, r.env.Admin, r.plan.served)
 	case r.course.stage == finished:
+		w.ownLast = r.clients.counts()
 		w.last, err = countServed(ctx, r.env.Admin, r.plan.served)
 	}
 	w.readings++
@@ -62,9 +66,23 @@ func countServed(ctx context.Context, admin Admin, model string) (podCounts, err
 
 func (w *window) isComplete() bool { return w.last.served != nil }
 
-// rate returns the requests per second of a region's pods. isWhole is false if a pod or agent has come or gone meanwhile.
+// outputShare returns the share of the requested output that the test got, or 1 if it got nearly all. Some engines ignore the request
+// to go on after the model would stop.
+func (w *window) outputShare() float64 {
+	const nearlyAll = 0.95
+	asked := float64(w.ownLast.askedTokens - w.ownFirst.askedTokens)
+	got := float64(w.ownLast.gotTokens - w.ownFirst.gotTokens)
+	if !w.isComplete() || got >= nearlyAll*asked {
+		return 1
+	}
+	return got / asked
+}
+
+// rate returns the requests per second of a region's pods, where a response that ended early counts only in part. isWhole is false
+// if responses did, or if a pod or agent has come or gone meanwhile.
 func (w *window) rate(region string) (perSecond float64, isWhole bool) {
-	isWhole = true
+	share := w.outputShare()
+	isWhole = share == 1
 	for id := range w.first.served {
 		_, isListed := w.last.served[id]
 		isWhole = isWhole && (isListed || id.region != region)
@@ -78,5 +96,5 @@ func (w *window) rate(region string) (perSecond float64, isWhole bool) {
 			isWhole = false
 		}
 	}
-	return perSecond, isWhole
+	return share * perSecond, isWhole
 }
