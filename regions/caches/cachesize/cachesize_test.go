@@ -22,6 +22,9 @@ type engine struct {
 	counters Counters
 	// loses returns the share of a cached conversation that misses nevertheless.
 	loses     func(sender uint32) float64
+	changing  uint32 // so many conversations always miss
+	lasts     int    // the seconds until a turn ends and is counted
+	running   []func()
 	onlyHits  bool
 	twoTenant bool
 }
@@ -44,15 +47,25 @@ func (e *engine) run(conversations int, d time.Duration) {
 		}
 		prompt := Prompt{Blocks: []uint32{2 * id, 2*id + 1}, TokensIn: func(n int) int64 { return int64(n) * turnTokens / 2 }}
 		e.Send(sender, prompt)
+		var hits uint64
 		if at := slices.Index(e.cached, id); at >= 0 {
-			e.counters.Hits += uint64(turnTokens * (1 - e.loses(sender)))
+			if id >= e.changing {
+				hits = uint64(turnTokens * (1 - e.loses(sender)))
+			}
 			e.cached = slices.Delete(e.cached, at, at+1)
 		}
 		e.cached = append(e.cached[max(0, len(e.cached)+1-keptTurns):], id)
-		if !e.onlyHits {
-			e.counters.Queries += turnTokens
+		e.running = append(e.running, func() {
+			e.counters.Hits += hits
+			if !e.onlyHits {
+				e.counters.Queries += turnTokens
+			}
+			e.Finish(prompt)
+		})
+		if len(e.running) > e.lasts {
+			e.running[0]()
+			e.running = e.running[1:]
 		}
-		e.Finish(prompt)
 		e.now = e.now.Add(time.Second)
 		e.Count(e.now, e.counters)
 	}
@@ -97,6 +110,13 @@ func TestOtherMissesDoNotShrinkACache(t *testing.T) {
 		},
 		"the cache is cleared":             func(e *engine) { e.cached = nil },
 		"the template edits earlier turns": func(e *engine) { e.loses = func(uint32) float64 { return 0.25 } },
+		"most conversations change their first words": func(e *engine) {
+			e.twoTenant = false
+			e.changing = conversations * 3 / 4
+		},
+		"half of all turns miss":            func(e *engine) { e.loses = func(uint32) float64 { return float64(e.rng.IntN(2)) } },
+		"every turn misses its second half": func(e *engine) { e.loses = func(uint32) float64 { return 0.5 } },
+		"nearly every turn misses":          func(e *engine) { e.loses = func(uint32) float64 { return 0.99 } },
 		"the engine does not count its hits": func(e *engine) {
 			e.counters.Hits = 0
 			e.loses = func(uint32) float64 { return 1 }
@@ -112,6 +132,32 @@ func TestOtherMissesDoNotShrinkACache(t *testing.T) {
 				if e.size() != kept {
 					t.Fatalf("%s after %v: size %d, %+v", name, before, e.size(), e.Estimate.Shown)
 				}
+			}
+		}
+	}
+}
+
+func TestDeepHitsLiftALimit(t *testing.T) {
+	e := newEngine(kept)
+	e.Estimate.Limit = kept / 5
+	e.changing = keptTurns / 2
+	e.run(keptTurns*3/4, 2*time.Minute)
+	if e.size() != kept {
+		t.Errorf("size %d, %+v", e.size(), e.Estimate.Shown)
+	}
+}
+
+// An engine that counts hits as requests end shows little about any single prompt.
+func TestOtherMissesDoNotShrinkABusyCache(t *testing.T) {
+	for _, before := range []time.Duration{0, 5 * time.Minute} {
+		e := newEngine(10 * kept)
+		e.lasts = 8
+		e.run(keptTurns/2, before)
+		e.loses = func(uint32) float64 { return float64(e.rng.IntN(2)) }
+		for range 120 {
+			e.run(keptTurns, 10*time.Second)
+			if e.size() != 10*kept {
+				t.Fatalf("after %v: size %d, %+v", before, e.size(), e.Estimate.Shown)
 			}
 		}
 	}

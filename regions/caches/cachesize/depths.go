@@ -40,3 +40,11 @@ func (d *depths) holding(hits float64) (size int64) {
 	}
 	return size
 }
+
+// beyond returns the tokens in the ranges that start at the depth or deeper.
+func (d *depths) beyond(depth int64) (tokens int64) {
+	for i := rangeCount - 1; i > 0 && rangeEnds[i-1] >= depth; i-- {
+		tokens += d[i]
+	}
+	return tokens
+}

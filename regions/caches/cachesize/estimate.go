@@ -21,8 +21,7 @@ const (
 	// That tenth of the reported size therefore counts as proven from the start.
 	mostOverstated = 10
 
-	// A chat template may change earlier turns, which misses at any depth. So the misses must have begun as the depths grew, unless
-	// less than collapseShare of the reused tokens are hits.
+	// A cache has collapsed if less than collapseShare of the reused tokens are hits.
 	collapseShare = 0.6
 
 	// A limit falls only by more than steadyShare, so that the demand does not follow the noise of the windows.
@@ -112,7 +111,11 @@ func (e *Estimate) judge(now time.Time) {
 	e.judged = now
 	e.began = cmp.Or(e.began, now)
 	if latest := joined(e.periods[max(0, len(e.periods)-fewPeriods):]); latest.returns >= minReturns {
-		e.apply(now, latest.judge(), joined(e.periods).judge())
+		all := joined(e.periods)
+		if expected, seen := all.hitsBeyond(e.Limit); seen >= max(manyHits, expected/2) {
+			e.Limit = 0 // the misses that set it had another cause
+		}
+		e.apply(now, latest.judge(), all.judge())
 	}
 	if now.Sub(e.began) >= periodLasts && e.current().returns >= minReturns {
 		e.periods = append(e.periods[max(0, len(e.periods)+1-maxPeriods):], new(window))
@@ -131,8 +134,11 @@ func (e *Estimate) apply(now time.Time, latest, all finding) {
 	}
 	isPlausible := f.ends >= max(e.Reported/mostOverstated, e.Proven-int64(steadyShare*float64(e.Proven)), 1)
 	isLower := e.Limit == 0 || float64(f.ends) < (1-steadyShare)*float64(e.Limit) // only hits show that a cache is larger
+	// Text that a template or a client changes misses at any depth. Evicted text misses only beyond some depth, so those misses
+	// either begin as the depths grow, or leave the shallow text alone.
+	isEviction := e.hasHitAll || f.lacksDeepHits
 	switch {
-	case isPlausible && isLower && (f.isCollapse() || e.hasHitAll):
+	case isPlausible && isLower && isEviction:
 		e.Limit = f.ends
 	case float64(e.Proven) > (1+trustedShare)*float64(e.Limit):
 		e.Limit = 0
@@ -160,7 +166,7 @@ func (e *Estimate) checkProof(now time.Time, f finding) {
 		e.collapsed = time.Time{}
 	case e.collapsed.IsZero():
 		e.collapsed = now
-	case now.Sub(e.collapsed) >= refutedAfter:
+	case now.Sub(e.collapsed) >= refutedAfter && f.lacksDeepHits:
 		e.Proven = f.reached
 	}
 }

@@ -11,6 +11,7 @@ type Meter struct {
 	Estimate *Estimate
 
 	recency  recency
+	pending  pending
 	counters Counters
 	counting bool // the counters have been read since the engine started
 }
@@ -23,7 +24,11 @@ func (m *Meter) Send(sender uint32, p Prompt) {
 		return
 	}
 	if m.counting {
-		m.Estimate.current().add(sender, p.TokensIn(len(p.Blocks)), m.recency.reusesOf(p.Blocks))
+		w := m.Estimate.current()
+		parts := m.recency.reusesOf(p.Blocks)
+		reused := w.add(sender, p.TokensIn(len(p.Blocks)), parts)
+		m.pending.add(pendingPrompt{lastBlock: p.Blocks[len(p.Blocks)-1], parts: parts, isOpen: true})
+		m.pending.place(&w.tested, reused)
 	}
 	m.recency.add(p, true, m.Estimate.horizon())
 }
@@ -33,12 +38,16 @@ func (m *Meter) SendShort(tokens, fresh int64) {
 	if m.isOn() && m.counting {
 		m.Estimate.current().short += tokens
 		m.recency.addShort(fresh)
+		if tokens > fresh {
+			m.pending.add(pendingPrompt{parts: []reuse{{tokens: tokens - fresh}}})
+		}
 	}
 }
 
 // Finish records that the pod has answered a long prompt.
 func (m *Meter) Finish(p Prompt) {
 	if m.isOn() {
+		m.pending.close(p.Blocks)
 		m.recency.add(p, false, m.Estimate.horizon())
 	}
 }
@@ -46,6 +55,7 @@ func (m *Meter) Finish(p Prompt) {
 // Drop records that a long prompt has ended without a response.
 func (m *Meter) Drop(p Prompt) {
 	if m.isOn() {
+		m.pending.close(p.Blocks)
 		m.recency.close(p.Blocks)
 	}
 }
@@ -59,6 +69,8 @@ func (m *Meter) Count(now time.Time, c Counters) {
 		w := m.Estimate.current()
 		w.counted.Queries += c.Queries - m.counters.Queries
 		w.counted.Hits += c.Hits - m.counters.Hits
+		m.pending.place(&w.hit, int64((1-blurShare)*float64(c.Hits-m.counters.Hits)))
+		m.pending.age()
 		m.Estimate.judge(now)
 	}
 	m.counters = c
