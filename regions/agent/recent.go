@@ -9,6 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
+	"github.com/rhumb-lb/rhumb/regions/tenants/usagefile"
 )
 
 // mountRecent adds the routes that describe this agent's pods and recent requests. Operators and directors use the
@@ -38,6 +39,12 @@ func (a *Agent) mountRecent(handle func(pattern string, h admin.Handler)) {
 
 func (a *Agent) recentRequests(f usage.Filter) any {
 	all := a.gateway.Requests(f)
+	if len(all) == 0 && f.ID != "" && a.opts.Usage.File != "" {
+		for _, record := range usagefile.Find(a.opts.Usage.File, f.ID) {
+			all = append(all, usage.Request{Record: record, Steps: []usage.Step{}})
+		}
+		all = f.Select(all)
+	}
 	if !a.opts.Standalone {
 		for i := range all {
 			all[i].Agent = a.opts.Gossip.Name
