@@ -21,12 +21,13 @@ type engine struct {
 	cached   []uint32 // oldest first
 	counters Counters
 	// loses returns the share of a cached conversation that misses nevertheless.
-	loses     func(sender uint32) float64
-	changing  uint32 // so many conversations always miss
-	lasts     int    // the seconds until a turn ends and is counted
-	running   []func()
-	onlyHits  bool
-	twoTenant bool
+	loses      func(sender uint32) float64
+	changing   uint32 // so many conversations always miss
+	lasts      int    // the seconds until a turn ends and is counted
+	running    []func()
+	hasDetails bool // responses state their cached tokens
+	onlyHits   bool
+	twoTenant  bool
 }
 
 func newEngine(reported int64) *engine {
@@ -59,6 +60,9 @@ func (e *engine) run(conversations int, d time.Duration) {
 			e.counters.Hits += hits
 			if !e.onlyHits {
 				e.counters.Queries += turnTokens
+			}
+			if e.hasDetails {
+				e.Report(prompt.Blocks, int64(hits))
 			}
 			e.Finish(prompt)
 		})
@@ -137,6 +141,16 @@ func TestOtherMissesDoNotShrinkACache(t *testing.T) {
 	}
 }
 
+func TestResponsesShowTheCollapseOfABusyCache(t *testing.T) {
+	e := newEngine(8 * kept)
+	e.lasts = 8
+	e.hasDetails = true
+	e.run(4*keptTurns, 2*time.Minute)
+	if e.size() > 2*kept {
+		t.Errorf("size %d, %+v", e.size(), e.Estimate.Shown)
+	}
+}
+
 func TestDeepHitsLiftALimit(t *testing.T) {
 	e := newEngine(kept)
 	e.Estimate.Limit = kept / 5
@@ -149,8 +163,9 @@ func TestDeepHitsLiftALimit(t *testing.T) {
 
 // An engine that counts hits as requests end shows little about any single prompt.
 func TestOtherMissesDoNotShrinkABusyCache(t *testing.T) {
-	for _, before := range []time.Duration{0, 5 * time.Minute} {
+	for i, before := range []time.Duration{0, 5 * time.Minute, 0, 5 * time.Minute} {
 		e := newEngine(10 * kept)
+		e.hasDetails = i >= 2
 		e.lasts = 8
 		e.run(keptTurns/2, before)
 		e.loses = func(uint32) float64 { return float64(e.rng.IntN(2)) }

@@ -1,6 +1,9 @@
 package cachesize
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // Counters are an engine's totals of prompt tokens. Queries is 0 if the engine counts only its hits.
 type Counters struct{ Queries, Hits uint64 }
@@ -14,6 +17,7 @@ type Meter struct {
 	pending  pending
 	counters Counters
 	counting bool // the counters have been read since the engine started
+	reports  bool // responses state their cached tokens, which tells the hits of each prompt better than the counters do
 }
 
 func (m *Meter) isOn() bool { return m != nil && m.Estimate != nil }
@@ -27,8 +31,10 @@ func (m *Meter) Send(sender uint32, p Prompt) {
 		w := m.Estimate.current()
 		parts := m.recency.reusesOf(p.Blocks)
 		reused := w.add(sender, p.TokensIn(len(p.Blocks)), parts)
-		m.pending.add(pendingPrompt{lastBlock: p.Blocks[len(p.Blocks)-1], parts: parts, isOpen: true})
-		m.pending.place(&w.tested, reused)
+		m.pending.add(pendingPrompt{lastBlock: p.Blocks[len(p.Blocks)-1], parts: parts, isOpen: true, awaitsReport: m.reports})
+		if !m.reports {
+			m.pending.place(&w.tested, reused)
+		}
 	}
 	m.recency.add(p, true, m.Estimate.horizon())
 }
@@ -40,6 +46,22 @@ func (m *Meter) SendShort(tokens, fresh int64) {
 		m.recency.addShort(fresh)
 		if tokens > fresh {
 			m.pending.add(pendingPrompt{parts: []reuse{{tokens: tokens - fresh}}})
+		}
+	}
+}
+
+// Report records the cached tokens that the response to a long prompt has stated, or 0 if it has none. Call it before Finish.
+func (m *Meter) Report(blocks []uint32, cached int64) {
+	if !m.isOn() {
+		return
+	}
+	m.reports = m.reports || cached > 0
+	if i := m.pending.find(blocks); i >= 0 {
+		w := m.Estimate.current()
+		own := m.pending[i : i+1]
+		own.place(&w.hit, cached)
+		if own[0].awaitsReport {
+			own.place(&w.tested, math.MaxInt64)
 		}
 	}
 }
@@ -69,7 +91,9 @@ func (m *Meter) Count(now time.Time, c Counters) {
 		w := m.Estimate.current()
 		w.counted.Queries += c.Queries - m.counters.Queries
 		w.counted.Hits += c.Hits - m.counters.Hits
-		m.pending.place(&w.hit, int64((1-blurShare)*float64(c.Hits-m.counters.Hits)))
+		if !m.reports {
+			m.pending.place(&w.hit, int64((1-blurShare)*float64(c.Hits-m.counters.Hits)))
+		}
 		m.pending.age()
 		m.Estimate.judge(now)
 	}

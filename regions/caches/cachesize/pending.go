@@ -13,19 +13,24 @@ const lateReadings = 2
 type pending []pendingPrompt
 
 type pendingPrompt struct {
-	lastBlock uint32
-	parts     []reuse
-	isOpen    bool
-	readings  int // since it ended
+	lastBlock    uint32
+	parts        []reuse
+	isOpen       bool
+	awaitsReport bool // its response will show whether it was a hit
+	readings     int  // since it ended
 }
 
 func (p *pending) add(prompt pendingPrompt) {
 	*p = append((*p)[max(0, len(*p)+1-maxUses):], prompt)
 }
 
+// find returns the index of an open prompt, or -1.
+func (p pending) find(blocks []uint32) int {
+	return slices.IndexFunc(p, func(q pendingPrompt) bool { return q.isOpen && q.lastBlock == blocks[len(blocks)-1] })
+}
+
 func (p pending) close(blocks []uint32) {
-	last := blocks[len(blocks)-1]
-	if i := slices.IndexFunc(p, func(q pendingPrompt) bool { return q.isOpen && q.lastBlock == last }); i >= 0 {
+	if i := p.find(blocks); i >= 0 {
 		p[i].isOpen = false
 	}
 }

@@ -320,6 +320,9 @@ func (l *Ledger) End(now time.Time, t *Turn, out *regions.Outcome) {
 		t.countIn(unions{})
 		t.Tokens = clampTokens(int64(out.PromptTokens))
 		l.learnDensity(t)
+		if c := l.byPod[t.Pod]; c != nil {
+			c.Meter.Report(t.blocks, int64(out.CachedTokens))
+		}
 	}
 	l.enter(now, t, served)
 }
