@@ -38,13 +38,21 @@ type RecordedPeak struct {
 	// Guesses say why the pods may also carry less.
 	Guesses []string         `yaml:"guesses"`
 	Regions []RecordedRegion `yaml:"regions"`
-	// RateAtExport is the load that What if judged at that time.
+	// TimeShares lists the regions whose pods also serve other models.
+	TimeShares []RecordedShare `yaml:"time_shares"`
+	// RateAtExport is the load at the time of the export.
 	RateAtExport float64 `yaml:"rate_at_export"`
 	// ContextTokens is the most cache that conversations have needed. A cache of unknown size has 0 tokens.
 	ContextTokens float64         `yaml:"context_tokens"`
 	Caches        []RecordedCache `yaml:"caches"`
 	// CachedPrompt is the mean number of a prompt's tokens that were cached.
 	CachedPrompt float64 `yaml:"cached_prompt"`
+}
+
+// RecordedShare is the part of its pods' time that a model has in a region.
+type RecordedShare struct {
+	Region string  `yaml:"region"`
+	Share  float64 `yaml:"share"`
 }
 
 // RecordedCache is the size of one pod's cache in a region.

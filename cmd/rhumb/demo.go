@@ -42,8 +42,8 @@ func newDemo() *cobra.Command {
 		Long: `Run a demo cluster in one process: two directors and three regions, each with an
 agent and simulated Triton pods. It needs no root, setup or internet access. It
 prints the dashboard's address and commands to try, then events as they happen,
-and sends light background traffic. The subcommands inject faults into a
-running demo.
+and sends light background traffic, which begins with a short load test. The
+subcommands inject faults into a running demo.
 
 With --processes, every pod, agent and director is a separate process, as in
 production, with keys and configuration in a temporary directory.`,

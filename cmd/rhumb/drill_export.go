@@ -30,7 +30,7 @@ The command only reads the admin API. It lists the busiest days with their main
 keys, and warns about what it had to assume.`,
 		Example: "  rhumb drill export --since 7d > fleet.yaml\n  rhumb drill run fleet.yaml --size --html plan.html",
 	}
-	cmd.Flags().String("since", "1h", "use the peaks from the day (UTC) of this `time` on: "+pastSyntax)
+	cmd.Flags().String("since", "7d", "use the peaks from the day (UTC) of this `time` on: "+pastSyntax)
 	var without exportExclusion
 	without.flags(cmd)
 	cmd.RunE = withClient(addAdminFlags(cmd), func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {

@@ -14,11 +14,14 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
 	"github.com/rhumb-lb/rhumb/cmd/internal/drill/loadtest"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
+	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
+	"github.com/rhumb-lb/rhumb/simulations/campaign"
 )
 
 // drillLoad holds the flags of rhumb drill load.
@@ -35,11 +38,12 @@ func newDrillLoad() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "load MODEL", Short: "Prove what a model's pods can carry, with a load of low priority", Args: cobra.ExactArgs(1),
 		Long: `Raise a load of low priority until a model's pods are full. Then print each
-region's slots, throughput and time to first token, and whether the model would
-survive the loss of a region. The test says what it will do, and asks first. It
-stops by itself if users get errors or wait much longer than before.
+region's slots, throughput and time to first token, and whether the model survives
+the loss of a region at its recorded peak. The test says what it will do, and
+asks first. It stops by itself if users get errors or wait much longer than before.
 
-Exits with 1 if the test stops early, or if the verdict stays unproven.`,
+Exits with 0 if the model survives, 1 if it does not or the command fails, and 3
+if the verdict stays unproven.`,
 		Example: `  rhumb drill load llama
   rhumb drill load llama --prompt-tokens 2000 --output-tokens 300 --region eu-west
   rhumb drill load resnet --body request.json`,
@@ -113,6 +117,15 @@ func (d *drillLoad) run(cmd *cobra.Command, c *adminclient.Client, args []string
 		return badInput{err}
 	}
 	env := &loadtest.Environment{Admin: c}
+	plan.Simulate = func(ctx context.Context) (*drillverdict.Answer, error) {
+		cmd.PrintErrln("simulating the loss of each region")
+		campaign.Collect(drillMemory)
+		recorded, err := fetchFleetLayout(ctx, c, time.Now().Add(-peaks.Lookback), nil)
+		if err != nil {
+			return nil, err
+		}
+		return simulateModel(ctx, recorded, plan.Served())
+	}
 	if env.TLS, err = trustPrivateCA(d.keys.fleet, d.keys.daemon.CAFile); err != nil {
 		return badInput{err}
 	}
@@ -165,14 +178,22 @@ func runLoadTest(cmd *cobra.Command, plan *loadtest.Plan, env *loadtest.Environm
 	}
 	result, err := plan.Run(cmd.Context(), env, token)
 	bar.clear()
-	if err != nil && !errors.Is(err, loadtest.ErrNeedsKey) {
-		err = errors.New(terminalCell(strings.ReplaceAll(err.Error(), "\n", "; "))) // it may quote an engine
+	if err != nil {
+		err = oneLine{err}
 	}
 	if result == nil {
 		return err
 	}
 	return errors.Join(show(cmd, result), err)
 }
+
+// oneLine is an error that may quote an engine, made safe for a terminal.
+type oneLine struct{ error }
+
+func (e oneLine) Error() string { return terminalCell(strings.ReplaceAll(e.error.Error(), "\n", "; ")) }
+
+// Unwrap returns the underlying error.
+func (e oneLine) Unwrap() error { return e.error }
 
 // trustPrivateCA returns a configuration that also trusts the fleet's private CA, or else another one. It returns nil if there is neither.
 // The private CA is beside the fleet's certificate on an operator's machine, and among the member's files on a joined machine.

@@ -63,8 +63,7 @@ simulation or, with --compare, with third-party servers
 (docs/writing-drills.md).
 
 --size loses each region in turn, with three seeds by default, and prints the
-fewest pods that meet the drill's expectations. It exits with 1 unless the
-present pods are proven to suffice.
+fewest pods that meet the drill's expectations.
 
 --target runs a drill of only drains and weights against a real fleet, and judges
 it by the requests of real clients. In an exported drill, the loss of a region
@@ -72,7 +71,10 @@ becomes a drain. Without --yes it is a dry run. It removes its overrides if
 clients are harmed, it loses sight of the fleet or is interrupted, or an override
 has no effect or is removed by someone else. Unless it renews them, they expire
 within 15 seconds. A drained region keeps serving what no other region can, so
-the report names such last copies as unproven.`,
+the report names such last copies as unproven.
+
+An exported drill, --size and --target give a verdict for the recorded peak. They
+exit with 0 if the fleet survives, 1 if it does not, and 3 if that is unproven.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return d.run(cmd, args) },
 	}
 	d.flags(cmd.Flags())

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -8,7 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillexport"
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
 	"github.com/rhumb-lb/rhumb/cmd/internal/drill/fleetsize"
+	"github.com/rhumb-lb/rhumb/simulations"
+	"github.com/rhumb-lb/rhumb/simulations/campaign"
 	"github.com/rhumb-lb/rhumb/simulations/report"
 )
 
@@ -38,6 +43,20 @@ func (d *drillRun) runSize(cmd *cobra.Command, progress *bar) error {
 	}
 	d.answer = found
 	return errors.Join(show(cmd, found), d.writeFiles(runs, report.Compare), found.Err())
+}
+
+// simulateModel returns the verdict that an export of the fleet and --size would give for one model.
+func simulateModel(ctx context.Context, fleet *drillexport.Fleet, model string) (*drillverdict.Answer, error) {
+	text, _, err := drillexport.Write(fleet)
+	if err != nil {
+		return nil, err
+	}
+	drill, err := simulations.Parse("fleet.yaml", text)
+	if err != nil {
+		return nil, err
+	}
+	sizer := fleetsize.Sizer{Options: campaign.Options{Seeds: sizeSeeds}, Tried: func(string) {}}
+	return sizer.JudgeModel(ctx, drill, model, time.Now())
 }
 
 // writeAnswered is like [drillRun.write] for an exported drill, which passes only if its fleet is proven to survive.

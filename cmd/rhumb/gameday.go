@@ -79,7 +79,7 @@ func (r *targetRun) rehearse(cmd *cobra.Command, c *adminclient.Client, d *drill
 	found.Fleet = zone
 	d.answer = found
 	runs := []report.Run{{Drill: o.Drill, Result: result}}
-	return errors.Join(err, d.write(cmd, runs), failures(runs))
+	return errors.Join(err, d.write(cmd, runs), failures(runs), found.Err())
 }
 
 // dryRun prints each step of a drill with the reasons to refuse it, and the last copies that it would not test.

@@ -85,6 +85,13 @@ func (f *realFleet) Adapters(ctx context.Context) (map[string]string, error) {
 	return bases, err
 }
 
+// Peaks implements rehearsal.Fleet.
+func (f *realFleet) Peaks(ctx context.Context) ([]peaks.Model, error) {
+	var report peaks.Report
+	err := f.c.Get(ctx, "/api/v1/peaks?since="+time.Now().Add(-peaks.Lookback).UTC().Format(time.RFC3339), &report)
+	return report.Models, err
+}
+
 // Forecast implements rehearsal.Fleet.
 func (f *realFleet) Forecast(ctx context.Context, orders []gameday.Order) (out rehearsal.Forecast, err error) {
 	query := url.Values{}

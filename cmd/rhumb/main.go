@@ -1,7 +1,7 @@
 // Command rhumb routes inference traffic across regions. It contains the agent and director daemons
 // and the tools to operate and test them.
 //
-// It exits with 0 on success, 1 on failure, and 2 on invalid usage or input.
+// It exits with 0 on success, 1 on failure, 2 on invalid usage or input, and 3 if a drill's verdict is unproven.
 package main
 
 import (
@@ -20,6 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/handover"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/telemetry"
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 )
 
@@ -40,6 +41,8 @@ const (
 	exitOK     = 0
 	exitFailed = 1
 	exitUsage  = 2 // invalid usage or input
+	// exitUnproven is for a drill that shows neither that a fleet survives nor that it fails.
+	exitUnproven = 3
 )
 
 // badInput marks an error as a usage error, which exits with exitUsage.
@@ -83,6 +86,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return exitUsage
 	default:
 		fmt.Fprintf(stderr, "rhumb: %v\n", err)
+		if verdict, ok := errors.AsType[*drillverdict.Error](err); ok && verdict.Verdict == drillverdict.Unproven {
+			return exitUnproven
+		}
 		return exitFailed
 	}
 }

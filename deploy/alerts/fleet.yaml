@@ -148,9 +148,18 @@ groups:
         for: 30m
         labels: {severity: ticket}
         annotations:
-          summary: "The load of {{ $labels.model }} would not fit after the loss of one region"
+          summary: "{{ $labels.model }} would not survive the loss of one region at its recorded peak"
           do: "Open What if in the dashboard to see which loss, and add pods in the other regions."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbnofailovercapacity
+      - alert: RhumbFailoverUnproven
+        # One director's proof is enough. The delay lets a new model's own traffic prove its pods.
+        expr: min by (model) (rhumb_director_failover_unproven) == 1
+        for: 6h
+        labels: {severity: ticket}
+        annotations:
+          summary: "It is unproven that {{ $labels.model }} would survive the loss of one region at its recorded peak"
+          do: "Open What if in the dashboard, and run the commands that it advises."
+          runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbfailoverunproven
       - alert: RhumbDiscoveryFailing
         expr: >-
           max by (region, name) (rhumb_discovery_away

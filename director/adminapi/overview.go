@@ -135,7 +135,8 @@ type ActiveOverride struct {
 	Expires     time.Time `json:"expires"`
 }
 
-// Resilience reports whether each model would survive the loss of any one region at its current load.
+// Resilience reports whether each model would survive the loss of any one region at its recorded peak. The worst
+// result comes first.
 type Resilience struct {
 	Planned time.Time         `json:"planned"` // time of the plan whose load was used
 	Models  []ModelResilience `json:"models"`
@@ -154,20 +155,21 @@ type ModelResilience struct {
 // Loss is the predicted effect on one model of losing or draining one region.
 type Loss struct {
 	Region string `json:"region"`
-	// Survives is set if the model and all its hosts keep a region, and those regions have proven that they can carry the load.
+	// Survives is set if the model and all its hosts keep a region, and those regions have proven that they can carry the peak.
 	Survives bool `json:"survives"`
-	// Unproven is set if the pods have shown neither that they can carry the load nor that they cannot. It says how to find out.
-	Unproven string `json:"unproven,omitempty"`
+	// Unproven is set if the pods have shown neither that they can carry the load nor that they cannot. It says how to find out,
+	// or why nothing can. Commands are the shell commands that do so.
+	Unproven string   `json:"unproven,omitempty"`
+	Commands []string `json:"commands,omitempty"`
 	// Unavailable is set if no region with pods would be left for the model, or for a host that restricts its regions.
 	Unavailable bool    `json:"unavailable,omitempty"`
-	Load        float64 `json:"load"`     // planned load in all regions
+	Load        float64 `json:"load"`     // present load in all regions, as planned
 	Capacity    float64 `json:"capacity"` // slots left
 	// AddPods is the number of pods that would prevent the overload or outage, and AddIn is the region where they would
 	// help most. AddIn is absent if the model needs a region that it does not have yet.
 	AddPods int    `json:"add_pods,omitempty"`
 	AddIn   string `json:"add_in,omitempty"`
-	// Reason is the main reason for the verdict. Basis says which load it is for, and how a drill differs. Both are absent if
-	// Unavailable is set.
+	// Reason is the main reason for the verdict. Basis names the load that it is for. Both are absent if Unavailable is set.
 	Reason string `json:"reason,omitempty"`
 	Basis  string `json:"basis,omitempty"`
 }

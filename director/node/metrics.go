@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/whatif"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -26,22 +27,28 @@ type metrics struct {
 	unsaved  prometheus.Counter
 	probes   *prometheus.CounterVec
 
-	shortfall shortfallGauge
+	risks riskGauges
 }
 
-// shortfallGauge exports each model's load for which there is no room after a loss.
-type shortfallGauge struct {
-	gauge  *prometheus.GaugeVec
-	models []regions.ModelName
+// riskGauges export what the worst loss of one region would do to each model.
+type riskGauges struct {
+	shortfall, unproven *prometheus.GaugeVec
+	models              []regions.ModelName
 }
 
-func (s *shortfallGauge) set(t *director.Table, shortfalls map[regions.ModelName]float64) {
-	if models := t.Models(); !slices.Equal(models, s.models) { // drop the series of removed models
-		s.models = models
-		s.gauge.Reset()
+func (g *riskGauges) set(t *director.Table, risks map[regions.ModelName]whatif.Risk) {
+	if models := t.Models(); !slices.Equal(models, g.models) { // drop the series of removed models
+		g.models = models
+		g.shortfall.Reset()
+		g.unproven.Reset()
 	}
-	for _, m := range s.models {
-		s.gauge.WithLabelValues(string(m)).Set(shortfalls[m])
+	for _, m := range g.models {
+		var unproven float64
+		if risks[m].IsUnproven {
+			unproven = 1
+		}
+		g.shortfall.WithLabelValues(string(m)).Set(risks[m].Shortfall)
+		g.unproven.WithLabelValues(string(m)).Set(unproven)
 	}
 }
 
@@ -67,9 +74,13 @@ func newMetrics(r *prometheus.Registry) *metrics {
 		spilling: factory.NewCounter(prometheus.CounterOpts{
 			Name: "rhumb_director_spill_rows_sent_total", Help: "Messages that told a region's agents which other regions may take their excess requests."}),
 	}
-	m.shortfall.gauge = factory.NewGaugeVec(prometheus.GaugeOpts{
+	m.risks.shortfall = factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_failover_shortfall_slots",
-		Help: "Present load for which slots, throughput or caches would be lacking after the worst loss of one region, in slots. It leaves out load that only one region may serve, and is 0 while capacity is unproven.",
+		Help: "Load of the recorded peak for which slots, throughput or caches would be lacking after the worst loss of one region, in slots. It leaves out load that only one region may serve, and is 0 while capacity is unproven.",
+	}, []string{"model"})
+	m.risks.unproven = factory.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "rhumb_director_failover_unproven",
+		Help: "1 if the pods have not shown whether they have room for the recorded peak after the worst loss of one region.",
 	}, []string{"model"})
 	planned := factory.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "rhumb_director_planned_load_slots", Help: "Load that the plan expects in a region, in slots."}, []string{"region", "model"})

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
-	"github.com/rhumb-lb/rhumb/director/internal/whatif"
+	"github.com/rhumb-lb/rhumb/director/whatif"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
@@ -34,8 +34,8 @@ type peakState struct {
 
 // loadFigures is the result of one sample.
 type loadFigures struct {
-	loads      whatif.Loads
-	shortfalls map[regions.ModelName]float64
+	loads whatif.Loads
+	risks map[regions.ModelName]whatif.Risk
 }
 
 func (p *peakState) figures() loadFigures {
@@ -81,9 +81,9 @@ func (n *Node) samplePeaks(ctx context.Context) bool {
 	for _, o := range w.table.Orders.Holds {
 		book.NoteOverride(now, o.Reason)
 	}
-	figures := loadFigures{book.Loads(), map[regions.ModelName]float64{}}
+	figures := loadFigures{book.Loads(), map[regions.ModelName]whatif.Risk{}}
 	for _, m := range w.table.Models() {
-		figures.shortfalls[m] = whatif.Shortfall(w.table, &w.inputs, figures.loads, m)
+		figures.risks[m] = whatif.RiskOf(w.table, &w.inputs, figures.loads, m)
 	}
 	n.peaks.latest.Store(&figures)
 	isPeak := book.NotePeaks(now, func(m regions.ModelName) []peaks.Place { return overview.Places(&w.inputs, m) })
@@ -163,6 +163,11 @@ func (n *Node) adminPeaks(r *http.Request) (any, error) {
 	n.peaks.book.SetFleet(n.snapshot(), w.directory)
 	out := n.peaks.book.Report(since, exclusion)
 	out.Warnings = append(out.Warnings, unread...)
+	for _, o := range w.table.Orders.Holds {
+		if o.Retires() {
+			out.Forget(string(o.Model))
+		}
+	}
 	for _, m := range out.Models {
 		out.Uses = whatif.WithHosts(out.Uses, w.table, &w.inputs, regions.ModelName(m.Name))
 	}

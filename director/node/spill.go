@@ -28,7 +28,7 @@ func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
 		n.loop.withRecover(func() {
 			diverted = director.Diverted(w.table, w.inputs)
 			headroom.Observe(w.table, w.inputs)
-			n.loop.metrics.shortfall.set(w.table, n.peaks.figures().shortfalls)
+			n.loop.metrics.risks.set(w.table, n.peaks.figures().risks)
 		})
 		maps.DeleteFunc(feeds, func(id regions.ID, _ *spillfeed.Feed) bool { return w.table.Place(id) == nil })
 		for _, p := range w.table.Regions {

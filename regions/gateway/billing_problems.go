@@ -63,7 +63,7 @@ func (g *Gateway) ReportBillingProblems() {
 		table := g.namesUnder(policy)
 		unpriced = g.unpricedUses.models(g.opts.Now(), func(use modelUse) bool {
 			_, isPriced := table.PriceOf(&policy.book, use.provider, use.model, use.asked)
-			return isPriced
+			return isPriced || table.WasRemoved(use.model) // it then needs none
 		})
 		spent = budget.Spent(usage.Limits{Teams: g.TeamLimits(usage.Filter{Limit: math.MaxInt}), Keys: g.keyLimits("", nil, g.accounts.UsedThisMonth)})
 	}

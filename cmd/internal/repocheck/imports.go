@@ -13,7 +13,7 @@ var pure = []string{
 	"director/canary",
 	"director/credit",
 	"director/internal/lastcopy",
-	"director/internal/whatif",
+	"director/whatif",
 	"director/latency",
 	"director/market",
 	"director/mind",

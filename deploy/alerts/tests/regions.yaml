@@ -43,6 +43,21 @@ tests:
         expr: *firing
         exp_samples: []
 
+  - name: one model stays unproven, and a director has proof for another
+    interval: 1m
+    input_series:
+      - {series: 'rhumb_director_failover_unproven{job="d", instance="ns1", model="new"}', values: '1x400'}
+      - {series: 'rhumb_director_failover_unproven{job="d", instance="ns1", model="tested"}', values: '1x400'}
+      - {series: 'rhumb_director_failover_unproven{job="d", instance="ns2", model="tested"}', values: '0x400'}
+    promql_expr_test:
+      - eval_time: 5h
+        expr: *firing
+        exp_samples: []
+      - eval_time: 370m
+        expr: *firing
+        exp_samples:
+          - {value: 1, labels: '{alertname="RhumbFailoverUnproven", severity="ticket", model="new"}'}
+
   - name: one model lacks failover capacity while pods start, and another for an hour
     interval: 1m
     input_series:

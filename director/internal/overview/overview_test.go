@@ -74,7 +74,7 @@ func TestFlowsWithoutLocatedClients(t *testing.T) {
 	if got := Traffic(plan(in), in, nil)[0]; !got.Estimated || len(got.Flows) != 3 {
 		t.Errorf("estimated %t, flows %+v; want an estimated flow for each cell", got.Estimated, got.Flows)
 	}
-	if got := WhatIf(in, fastPods, noon, "eu").Models[0].Moves; len(got) == 0 || got[0].From != "eu" || got[0].To != "us" {
+	if got := llamaIn(WhatIf(in, fastPods, noon, "eu")).Moves; len(got) == 0 || got[0].From != "eu" || got[0].To != "us" {
 		t.Errorf("moves %+v, want eu to us first", got)
 	}
 	in.Demand.Cells["llama"]["EU"] = 5
@@ -102,7 +102,7 @@ func TestMovesInALargeFleet(t *testing.T) {
 }
 
 func TestWhatIfMatchesADrainAndALoss(t *testing.T) {
-	predicted := WhatIf(fleet(50), fastPods, noon, "eu").Models[0]
+	predicted := llamaIn(WhatIf(fleet(50), fastPods, noon, "eu"))
 	if !predicted.Loss.Survives || predicted.Moves[0].From != "eu" || predicted.Moves[0].To != "us" {
 		t.Fatalf("predicted %+v", predicted)
 	}
@@ -126,18 +126,18 @@ func TestResilience(t *testing.T) {
 	restricted.Hosts = []director.Host{{Label: "private", Model: "llama", Only: []regions.ID{"ap"}}}
 	for name, test := range map[string]struct {
 		in    *director.Inputs
-		model int
+		model string
 		want  string
 	}{
-		"enough room":        {fleet(60), 0, "survives true, needs [], add 0"},
-		"37 slots short":     {fleet(79), 0, "survives false, needs [ap eu us], add 4"},
-		"a single region":    {fleet(0), 1, "survives false, needs [eu], add 2"},
-		"one already lost":   {lose(fleet(45), "ap"), 0, "survives false, needs [eu us], add 4"},
-		"an idle last one":   {lose(lose(fleet(0), "ap"), "us"), 0, "survives false, needs [eu], add 1"},
-		"a restricted host":  {restricted, 0, "survives false, needs [ap], add 1"},
-		"already out of all": {lose(fleet(0), "eu"), 1, "survives false, needs [], add 0"},
+		"enough room":        {fleet(60), "llama", "survives true, needs [], add 0"},
+		"37 slots short":     {fleet(79), "llama", "survives false, needs [ap eu us], add 4"},
+		"a single region":    {fleet(0), "mistral", "survives false, needs [eu], add 2"},
+		"one already lost":   {lose(fleet(45), "ap"), "llama", "survives false, needs [eu us], add 4"},
+		"an idle last one":   {lose(lose(fleet(0), "ap"), "us"), "llama", "survives false, needs [eu], add 1"},
+		"a restricted host":  {restricted, "llama", "survives false, needs [ap], add 1"},
+		"already out of all": {lose(fleet(0), "eu"), "mistral", "survives false, needs [], add 0"},
 	} {
-		m, add := Resilience(t.Context(), test.in, fastPods, noon).Models[test.model], 0
+		m, add := resilienceOf(t, test.in, fastPods, test.model), 0
 		if m.Worst != nil {
 			add = m.Worst.AddPods
 		}
@@ -154,7 +154,7 @@ func TestResilience(t *testing.T) {
 
 // TestAddedPodsSuffice follows the advice of a what-if, and checks that one pod fewer would not do.
 func TestAddedPodsSuffice(t *testing.T) {
-	advice := WhatIf(fleet(79), fastPods, noon, "eu").Models[0].Loss
+	advice := llamaIn(WhatIf(fleet(79), fastPods, noon, "eu")).Loss
 	for _, pods := range []int{advice.AddPods - 1, advice.AddPods} {
 		in := fleet(79)
 		for _, r := range in.Snapshot.Reports {
@@ -163,7 +163,7 @@ func TestAddedPodsSuffice(t *testing.T) {
 			}
 		}
 		in.Snapshot = regions.NewSnapshot(in.Snapshot.Reports)
-		if got := WhatIf(in, fastPods, noon, "eu").Models[0].Loss; got.Survives != (pods == advice.AddPods) {
+		if got := llamaIn(WhatIf(in, fastPods, noon, "eu")).Loss; got.Survives != (pods == advice.AddPods) {
 			t.Errorf("with %d more pods in %q: %+v", pods, advice.AddIn, got)
 		}
 	}

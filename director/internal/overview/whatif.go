@@ -1,15 +1,14 @@
 package overview
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/director/internal/whatif"
 	"github.com/rhumb-lb/rhumb/director/preflight"
+	"github.com/rhumb-lb/rhumb/director/whatif"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -52,6 +51,7 @@ func WhatIf(in *director.Inputs, loads whatif.Loads, planned time.Time, id regio
 		x.Flows, x.Moves, _ = flows(o.after, in, m)
 		out.Models = append(out.Models, x)
 	}
+	slices.SortStableFunc(out.Models, func(a, b adminapi.ModelWhatIf) int { return adminapi.WorstFirst(&a.Loss, &b.Loss) })
 	return out
 }
 
@@ -71,10 +71,10 @@ func Resilience(ctx context.Context, in *director.Inputs, loads whatif.Loads, pl
 				continue
 			}
 			result, loss := &out.Models[i], o.loss(m, o.shifts(m))
-			if !loss.Survives && loss.Unproven == "" {
+			if loss.Fails() {
 				result.Needs = append(result.Needs, loss.Region)
 			}
-			if result.Worst == nil || isWorse(&loss, result.Worst) {
+			if result.Worst == nil || adminapi.WorstFirst(&loss, result.Worst) < 0 {
 				result.Worst = &loss
 			}
 		}
@@ -83,20 +83,8 @@ func Resilience(ctx context.Context, in *director.Inputs, loads whatif.Loads, pl
 		result := &out.Models[i]
 		result.Model, result.Survives = string(m), result.Worst != nil && result.Worst.Survives
 	}
+	slices.SortStableFunc(out.Models, func(a, b adminapi.ModelResilience) int { return adminapi.WorstFirst(a.Worst, b.Worst) })
 	return out
-}
-
-func isWorse(a, b *adminapi.Loss) bool {
-	if a.Unavailable != b.Unavailable {
-		return a.Unavailable
-	}
-	if a.Survives != b.Survives {
-		return b.Survives
-	}
-	if a.Unproven != b.Unproven {
-		return a.Unproven == ""
-	}
-	return cmp.Or(cmp.Compare(a.AddPods, b.AddPods), cmp.Compare(b.Capacity, a.Capacity)) > 0
 }
 
 // shifts returns the planned load of each region that has the model, before and after the outage.
@@ -130,23 +118,14 @@ func (o *outage) loss(m regions.ModelName, shifts []adminapi.Shift) adminapi.Los
 		out.AddPods = whatif.PodsFor(o.in, lost, id, m)
 		return out
 	}
-	verdict := whatif.Judge(o.before, o.after, o.in, o.loads, m)
+	verdict, advice := whatif.Judge(o.before, o.after, o.in, o.loads, m)
 	out.Survives = verdict.Outcome == regionloss.Yes
 	out.Reason = verdict.Reasons[0]
 	out.Basis = whatif.Basis(o.loads, m)
 	out.AddPods = verdict.Load.AddPods
 	out.AddIn = verdict.Load.AddIn
-	if verdict.Outcome == regionloss.Unproven {
-		out.Unproven = whatif.HowToProve(m)
-		switch {
-		case verdict.Load.Outcome == regionloss.Yes:
-			out.Unproven = whatif.HowToRecord
-		case verdict.LacksCacheProof && verdict.IsShort:
-			out.Unproven += " " + whatif.HowToProveCaches
-		case verdict.LacksCacheProof:
-			out.Unproven = whatif.HowToProveCaches
-		}
-	}
+	out.Unproven = advice.Text
+	out.Commands = advice.Commands
 	return out
 }
 

@@ -2,10 +2,13 @@ package overview
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/internal/whatif"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/director/whatif"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -53,12 +56,55 @@ func version(in ...string) whatif.Loads {
 	})
 }
 
+// afterPeak returns a light load whose recorded peak had the given rate.
+func afterPeak(rate float64, isUnproven bool) whatif.Loads {
+	peak := measured(rate, isUnproven)["llama"]
+	peak.Shape = peaks.Shape{Prompt: peaks.Lengths{Mean: 900}, Answer: peaks.Lengths{Mean: 40}}
+	return with(func(l *peaks.Load) {
+		l.Rate = 1
+		l.Peak = &peak
+	})
+}
+
+func llamaIn(all adminapi.WhatIf) adminapi.ModelWhatIf {
+	return all.Models[slices.IndexFunc(all.Models, func(m adminapi.ModelWhatIf) bool { return m.Model == "llama" })]
+}
+
+func resilienceOf(t *testing.T, in *director.Inputs, loads whatif.Loads, model string) adminapi.ModelResilience {
+	all := Resilience(t.Context(), in, loads, noon).Models
+	return all[slices.IndexFunc(all, func(m adminapi.ModelResilience) bool { return m.Model == model })]
+}
+
+func TestAnUnprovenPeakIsNamedAlertedAndTestable(t *testing.T) {
+	in := fleet(3)
+	loads := afterPeak(181, true)
+	loss := WhatIf(in, loads, noon, "us").Models[0].Loss
+	if !slices.Equal(loss.Commands, []string{"rhumb drill load llama --prompt-tokens 900 --output-tokens 40"}) || !strings.Contains(loss.Basis, "181.0 requests") {
+		t.Errorf("got %+v", loss)
+	}
+	if !whatif.RiskOf(plan(in), in, loads, "llama").IsUnproven || whatif.RiskOf(plan(in), in, afterPeak(150, true), "llama").IsUnproven {
+		t.Error("only the higher peak should be unproven")
+	}
+}
+
+func TestTheWorstResultComesFirst(t *testing.T) {
+	in := fleet(3)
+	loads := afterPeak(181, true)
+	if first := WhatIf(in, loads, noon, "eu").Models[0]; !first.Loss.Unavailable {
+		t.Errorf("What if begins with %+v", first)
+	}
+	if first := Resilience(t.Context(), in, loads, noon).Models[0]; first.Model != "mistral" {
+		t.Errorf("the resilience begins with %+v", first)
+	}
+}
+
 func TestVerdictsRestOnProof(t *testing.T) {
 	const (
-		survives = "survives true, unproven false, add 0, drain refused false, alert false"
-		unproven = "survives false, unproven true, add 0, drain refused false, alert false"
-		fails    = "survives false, unproven false, add 1, drain refused true, alert true"
-		stranded = "survives false, unproven false, add 0, drain refused false, alert false"
+		survives    = "survives true, unproven false, add 0, drain refused false, alert false"
+		unproven    = "survives false, unproven true, add 0, drain refused false, alert false"
+		fails       = "survives false, unproven false, add 1, drain refused true, alert true"
+		failsAtPeak = "survives false, unproven false, add 1, drain refused false, alert true"
+		stranded    = "survives false, unproven false, add 0, drain refused false, alert false"
 	)
 	restricted := fleet(10)
 	restricted.Hosts = []director.Host{{Label: "west", Model: "llama", Only: []regions.ID{"eu", "us"}}}
@@ -80,16 +126,19 @@ func TestVerdictsRestOnProof(t *testing.T) {
 		"within the proven part":             {guessed(fleet(30)), measured(179, true), survives},
 		"only within the guess":              {guessed(fleet(45)), measured(179, true), unproven},
 		"beyond the guess":                   {guessed(fleet(79)), measured(400, true), unproven},
+		"a quiet time after a high peak":     {fleet(3), afterPeak(181, false), failsAtPeak},
+		"a quiet time after a low peak":      {fleet(3), afterPeak(150, false), survives},
+		"a peak beyond what pods have shown": {fleet(3), afterPeak(181, true), unproven},
 		"throughput that a host can't use":   {restricted, measured(100, false), fails},
 	} {
 		whatIf := WhatIf(c.in, c.loads, noon, "us")
 		loss := whatIf.Models[0].Loss
 		got := fmt.Sprintf("survives %t, unproven %t, add %d, drain refused %t, alert %t",
-			loss.Survives, loss.Unproven != "", loss.AddPods, len(whatIf.Strains) > 0, whatif.Shortfall(plan(c.in), c.in, c.loads, "llama") > 0)
+			loss.Survives, loss.Unproven != "", loss.AddPods, len(whatIf.Strains) > 0, whatif.RiskOf(plan(c.in), c.in, c.loads, "llama").Shortfall > 0)
 		if got != c.want {
 			t.Errorf("%s: %s; want %s", name, got, c.want)
 		}
-		if all := Resilience(t.Context(), c.in, c.loads, noon).Models[0]; all.Survives != (c.want == survives) || len(all.Needs) > 0 != (c.want == fails || c.want == stranded) {
+		if all := resilienceOf(t, c.in, c.loads, "llama"); all.Survives != (c.want == survives) || len(all.Needs) > 0 != (c.want == fails || c.want == failsAtPeak || c.want == stranded) {
 			t.Errorf("%s: resilience %+v", name, all)
 		}
 	}

@@ -2,26 +2,39 @@ package peaks
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// lookback is how long a use or a peak counts for a [Load].
-const lookback = 7 * day
+// Lookback is how long a use or a peak counts for a [Load].
+const Lookback = 7 * day
 
-// Load is a model's present demand and throughput.
+// Load is a model's demand and throughput, at present or at its peak.
 type Load struct {
 	Rate          float64 // requests per second
-	Pools         []Pool  // by region; nil without demand
+	Shape         Shape
+	Pools         []Pool // by region; nil without demand
 	ContextTokens float64
-	// Uses and PeakRate cover the last seven days. The uses have their present shares.
-	Uses     []requirements.Use
-	PeakRate float64
+	// Uses covers the last seven days, with the shares that they have in this load.
+	Uses []requirements.Use
 	// Unrecorded lists the single copies that clients may also have used, if some requests of those days were not counted.
 	Unrecorded []requirements.Use
+
+	// Peak is the load that an export of the last seven days would have. It is nil if no peak is recorded, or if the present
+	// load is clearly higher.
+	Peak *Load
+	// At, Objective and Guesses are set only in a peak. See [Model.Objective] and [Model.Guesses].
+	At        time.Time
+	Objective time.Duration
+	Guesses   []string
 }
+
+// Highest returns the load for which a verdict is given: the peak, or else the present load.
+func (l Load) Highest() Load { return *cmp.Or(l.Peak, &l) }
 
 // Loads returns the load of every model, or nil until rates are known. An alias or adapter has that of its model.
 func (b *Book) Loads() map[regions.ModelName]Load {
@@ -30,20 +43,45 @@ func (b *Book) Loads() map[regions.ModelName]Load {
 	if len(b.meter.steps) == 0 {
 		return nil
 	}
-	out := map[regions.ModelName]Load{}
-	rows := b.kept.Uses.ByModel(b.meter.at.Add(-lookback))
+	since := b.meter.at.Add(-Lookback)
+	rows := b.kept.Uses.ByModel(since.Truncate(day))
 	unrecorded := map[string][]requirements.Use{}
-	for _, u := range b.unrecordedLocked(b.meter.at.Add(-lookback)) {
+	for _, u := range b.unrecordedLocked(since) {
 		unrecorded[u.Model] = append(unrecorded[u.Model], u)
 	}
+	present := b.presentLocked()
+	recorded, mixes, _ := b.peaksLocked(since, Exclusion{})
+	usesOf := func(name regions.ModelName, minutes []requirements.Minute) []requirements.Use {
+		if len(rows[name]) == 0 {
+			return nil
+		}
+		return b.fleetLocked().Of(name, rows[name], minutes)
+	}
+	loadOf := func(name regions.ModelName) Load {
+		record := cmp.Or(b.kept.Models[name], new(modelRecord))
+		now := find(present, name)
+		out := Load{
+			Rate: now.Peak.Rate, Shape: record.Shape, Pools: b.presentPoolsLocked(now), ContextTokens: b.meter.contexts(name),
+			Uses: usesOf(name, []requirements.Minute{{Size: 1, Mix: record.mix}}), Unrecorded: unrecorded[string(name)],
+		}
+		const clearly = 1.1
+		m := find(recorded, name)
+		isSurpassed := now.Peak.work() > clearly*m.Peak.work() && !b.meter.hadBatchWork(name) // see lastMinuteLocked
+		if m.Peak.Rate > 0 && !isSurpassed {
+			out.Peak = &Load{
+				Rate: m.Peak.Rate, Shape: m.Peak.Shape, Pools: m.Pools, ContextTokens: max(m.ContextTokens, out.ContextTokens),
+				Uses: usesOf(name, mixes[name]), Unrecorded: out.Unrecorded, At: m.Peak.At, Objective: m.Objective(), Guesses: m.Guesses(),
+			}
+		}
+		return out
+	}
+	out := map[regions.ModelName]Load{}
 	for _, r := range b.snapshot.Regions() {
 		for i := range r.Models {
 			m := &r.Models[i]
 			owner := cmp.Or(m.AliasOf, m.Follows, m.Name)
 			if _, known := out[owner]; !known {
-				load := b.loadLocked(owner, rows[owner])
-				load.Unrecorded = unrecorded[string(owner)]
-				out[owner] = load
+				out[owner] = loadOf(owner)
 			}
 			out[m.Name] = out[owner]
 		}
@@ -51,60 +89,41 @@ func (b *Book) Loads() map[regions.ModelName]Load {
 	return out
 }
 
-func (b *Book) loadLocked(name regions.ModelName, rows []requirements.Row) Load {
-	const implausible = 1.3 // times the fitted throughput
-	record := cmp.Or(b.kept.Models[name], new(modelRecord))
-	shape := record.Shape
-	served, _ := b.meter.rates(name)
-	out := Load{Rate: b.meter.current(name) / (1 - shape.Unserved), ContextTokens: b.meter.contexts(name), PeakRate: record.peakRate(b.meter.at.Add(-lookback))}
-	if len(rows) > 0 {
-		out.Uses = b.fleetLocked().Of(name, rows, []requirements.Minute{{Size: 1, Mix: record.mix}})
+// find returns the named model among the sorted ones, or an empty one.
+func find(all []Model, name regions.ModelName) *Model {
+	if at, found := slices.BinarySearchFunc(all, string(name), func(m Model, name string) int { return cmp.Compare(m.Name, name) }); found {
+		return &all[at]
 	}
-	if out.Rate > 0 {
-		out.Pools = b.poolsLocked(name, shape, b.meter.at.Add(-window))
-	}
-	for i := range out.Pools {
-		p := &out.Pools[i]
-		region := b.snapshot.Region(regions.ID(p.Region))
-		status := region.Model(name)
-		if p.Speed == nil && status.Residence > 0 { // at worst, a pod runs one request after another
-			p.Throughput = float64(p.Pods) / status.Residence.Duration().Seconds()
-		}
-		if status.Queued == 0 && served[region.ID] > implausible*p.Throughput {
-			p.Throughput = served[region.ID]
-			p.Unproven = true
-		}
-		if p.Shared { // at worst, the models take turns
-			p.Throughput *= b.timeShareLocked(region, status)
-			p.Unproven = true
+	return new(Model)
+}
+
+// presentLocked returns the models that have demand, sorted, each with its present load in place of a peak.
+func (b *Book) presentLocked() (out []Model) {
+	for _, name := range slices.Sorted(maps.Keys(b.kept.Models)) {
+		shape := b.kept.Models[name].Shape
+		if rate := b.meter.current(name) / (1 - shape.Unserved); rate > 0 {
+			out = append(out, Model{Name: string(name), Peak: Peak{Rate: rate, Shape: shape}, Pools: b.poolsLocked(name, shape)})
 		}
 	}
+	b.divideLocked(out)
 	return out
 }
 
-func (m *modelRecord) peakRate(since time.Time) float64 {
-	highest := new(Peak)
-	for i := range m.Minutes {
-		if p := &m.Minutes[i]; p.At.After(since) && p.work() > highest.work() {
-			highest = p
+// presentPoolsLocked returns the pools of a present load, corrected by what they are seen to complete.
+func (b *Book) presentPoolsLocked(m *Model) []Pool {
+	const implausible = 1.3 // times the fitted throughput
+	name := regions.ModelName(m.Name)
+	served, _ := b.meter.rates(name)
+	for i := range m.Pools {
+		p := &m.Pools[i]
+		region := b.snapshot.Region(regions.ID(p.Region))
+		if region.Model(name).Queued == 0 && served[region.ID] > implausible*p.Throughput {
+			p.Throughput = served[region.ID]
+			p.Unproven = true
 		}
+		p.Unproven = p.Unproven || p.Shared // so that a game day may try whether the models really take turns
 	}
-	return highest.Rate
-}
-
-// timeShareLocked returns a model's part of the time that requests spend on its pods.
-func (b *Book) timeShareLocked(region *regions.Region, own *regions.ModelStatus) float64 {
-	busy := func(m *regions.ModelStatus) float64 {
-		served, _ := b.meter.rates(m.Name)
-		return max(0, served[region.ID]) * float64(m.Residence)
-	}
-	var all float64
-	for i := range region.Models {
-		if m := &region.Models[i]; m.PoolID == own.PoolID {
-			all += busy(m)
-		}
-	}
-	return busy(own) / max(1, all)
+	return m.Pools
 }
 
 // statedPoolsLocked returns a model's pools as the agents describe them.
@@ -124,31 +143,18 @@ func (b *Book) statedPoolsLocked(name regions.ModelName) []Pool {
 	return out
 }
 
-// poolsLocked returns a model's pools with their speeds. Other models count as sharing them if used after the given time.
-func (b *Book) poolsLocked(name regions.ModelName, shape Shape, usedAfter time.Time) []Pool {
+// poolsLocked returns a model's pools with their speeds, as if it had them to itself.
+func (b *Book) poolsLocked(name regions.ModelName, shape Shape) []Pool {
 	out := b.statedPoolsLocked(name)
-	record := cmp.Or(b.kept.Models[name], new(modelRecord))
 	for i := range out {
 		p := &out[i]
-		region := b.snapshot.Region(regions.ID(p.Region))
-		p.Fit(&cmp.Or(record.Pools[region.ID], new(poolRecord)).History, shape)
-		p.Shared = record.Used.After(usedAfter) && b.isSharedLocked(region, name, usedAfter)
+		id := regions.ID(p.Region)
+		p.Fit(&cmp.Or(b.kept.Models[name].Pools[id], new(poolRecord)).History, shape)
+		if took := b.snapshot.Region(id).Model(name).Residence; p.Speed == nil && took > 0 { // at worst, a pod runs one request after another
+			p.Throughput = float64(p.Pods) / took.Duration().Seconds()
+		}
 	}
 	return out
-}
-
-func (b *Book) isSharedLocked(region *regions.Region, name regions.ModelName, usedAfter time.Time) bool {
-	pods := region.Model(name).PoolID
-	for i := range region.Models {
-		m := &region.Models[i]
-		if m.PoolID != pods || m.Name == name {
-			continue
-		}
-		if other := b.kept.Models[m.Name]; other != nil && other.Used.After(usedAfter) {
-			return true
-		}
-	}
-	return false
 }
 
 // ProvenSlots returns how many requests a model's pods are known to run at once, and whether that is their limit.

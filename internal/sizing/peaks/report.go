@@ -2,9 +2,12 @@
 // the loss of a region and exported drills rest on it. It performs no I/O and reads no clock.
 //
 // book.go measures the minutes. select.go leaves a flood out of the peak, and gameday.go does the same for a game day.
+// load.go gives What if the same peak as an export, and shared.go divides the pods that serve several models.
 package peaks
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
@@ -27,6 +30,14 @@ type Report struct {
 	RecordsUses bool               `json:"records_uses,omitempty"`
 	// LeftOut describes traffic that may depend on one region, but is not recorded.
 	LeftOut []string `json:"left_out,omitempty"`
+}
+
+// Forget removes a model or adapter that an operator has retired, so that its past use decides no verdict.
+func (r *Report) Forget(name string) {
+	r.Models = slices.DeleteFunc(r.Models, func(m Model) bool { return m.Name == name })
+	r.Uses = slices.DeleteFunc(r.Uses, func(u requirements.Use) bool {
+		return u.Model == name || u.Name == name || strings.HasPrefix(u.Name, name+"@")
+	})
 }
 
 // Model is a model's highest peak, and its present pods.
@@ -107,6 +118,10 @@ type Pool struct {
 	Unproven   bool    `json:"unproven,omitempty"`
 	// Shared is set if the same pods serve another model that is in use.
 	Shared bool `json:"shared,omitempty"`
+	// TimeShare is then the model's part of their time, to which Throughput is reduced. Untested lists the other models that
+	// may need less of that time than they have shown.
+	TimeShare float64  `json:"time_share,omitempty"`
+	Untested  []string `json:"untested_models,omitempty"`
 	// CacheTokens is the mean size of a pod's cache. It is absent if that is unknown.
 	CacheTokens float64 `json:"cache_tokens,omitempty"`
 	// CacheUnproven means that a pod's cache is known to hold only ProvenCache tokens.

@@ -25,31 +25,17 @@ func (b *Book) Report(since time.Time, x Exclusion) Report {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	first := since.Truncate(day)
-	out := Report{Since: b.kept.Since, Models: []Model{}}
+	out := Report{Since: b.kept.Since}
 	for start, seconds := range b.kept.Seconds {
 		if start >= first.Unix() {
 			out.Hours += seconds / time.Hour.Seconds()
 		}
 	}
+	var mixes map[regions.ModelName][]requirements.Minute
+	out.Models, mixes, out.Excluded = b.peaksLocked(since, x)
 	var recorded []Peak
-	mixes := map[regions.ModelName][]requirements.Minute{}
-	for _, name := range slices.Sorted(maps.Keys(b.kept.Models)) {
-		all := slices.DeleteFunc(slices.Clone(b.kept.Models[name].Minutes), func(p Peak) bool { return p.At.Before(first) })
-		recorded = append(recorded, all...)
-		minutes := x.apply(all)
-		if len(minutes) == 0 {
-			if len(all) > 0 {
-				out.Excluded = append(out.Excluded, string(name))
-			}
-			continue
-		}
-		m := modelOf(name, minutes)
-		m.Pools = b.poolsLocked(name, m.Peak.Shape, first)
-		m.RateNow = b.meter.current(name)
-		out.Models = append(out.Models, m)
-		for i := range minutes {
-			mixes[name] = append(mixes[name], requirements.Minute{Size: minutes[i].work() / m.Peak.work(), Mix: minutes[i].Mix})
-		}
+	for _, m := range b.kept.Models {
+		recorded = append(recorded, m.minutesFrom(first)...)
 	}
 	out.Warnings = x.describe(b.meter.at, recorded)
 	if b.isFull {
@@ -57,6 +43,36 @@ func (b *Book) Report(since time.Time, x Exclusion) Report {
 	}
 	b.addUsesLocked(&out, since, mixes)
 	return out
+}
+
+// peaksLocked returns the sorted models that have a peak from the day of since on, the uses of all their minutes, and the
+// models of which nothing remains after the exclusion.
+func (b *Book) peaksLocked(since time.Time, x Exclusion) (models []Model, mixes map[regions.ModelName][]requirements.Minute, excluded []string) {
+	models = []Model{}
+	mixes = map[regions.ModelName][]requirements.Minute{}
+	for _, name := range slices.Sorted(maps.Keys(b.kept.Models)) {
+		all := b.kept.Models[name].minutesFrom(since.Truncate(day))
+		minutes := x.apply(all)
+		if len(minutes) == 0 {
+			if len(all) > 0 {
+				excluded = append(excluded, string(name))
+			}
+			continue
+		}
+		m := modelOf(name, minutes)
+		m.Pools = b.poolsLocked(name, m.Peak.Shape)
+		m.RateNow = b.meter.current(name)
+		models = append(models, m)
+		for i := range minutes {
+			mixes[name] = append(mixes[name], requirements.Minute{Size: minutes[i].work() / m.Peak.work(), Mix: minutes[i].Mix})
+		}
+	}
+	b.divideLocked(models)
+	return models, mixes, excluded
+}
+
+func (m *modelRecord) minutesFrom(first time.Time) []Peak {
+	return m.Minutes[firstFrom(m.Minutes, first):]
 }
 
 // apply returns what remains of a model's minutes.

@@ -146,7 +146,7 @@ func TestUsesOfAnEarlierReleaseAreUnknown(t *testing.T) {
 	if got := r.Loads()["m"].Unrecorded; len(got) == 0 || got[0].Name != "legal" {
 		t.Errorf("unrecorded after the upgrade: %+v", got)
 	}
-	r.now = r.now.Add(lookback)
+	r.now = r.now.Add(Lookback)
 	r.run(2*time.Minute, 5, 0)
 	if got := r.Loads()["m"].Unrecorded; got != nil {
 		t.Errorf("unrecorded a week later: %+v", got)

@@ -69,6 +69,12 @@ func ShapeOf(all []usage.Request) (Shape, bool) {
 	}, true
 }
 
+// P99 returns the length that one in a hundred exceeds.
+func (l Lengths) P99() float64 {
+	const deviations = 2.326
+	return l.Mean * math.Exp(deviations*l.Sigma-l.Sigma*l.Sigma/2)
+}
+
 func lengthsOf(counts []float64) Lengths {
 	var sum, squares float64
 	for _, count := range counts {

@@ -50,6 +50,12 @@ func (c *Case) indices(u *requirements.Use) (out []int) {
 	return out
 }
 
+// confinedTo returns the share of the load that no other than the given regions can serve.
+func confinedTo(parts []Part, regions []int) float64 {
+	isOutside := func(region int) bool { return !slices.Contains(regions, region) }
+	return shareOf(slices.DeleteFunc(slices.Clone(parts), func(p Part) bool { return slices.ContainsFunc(p.Regions, isOutside) }))
+}
+
 func shareOf(parts []Part) (sum float64) {
 	for _, p := range parts {
 		sum += p.Share

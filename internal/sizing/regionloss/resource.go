@@ -40,7 +40,7 @@ func (c *Case) resources() []resource {
 		},
 		{
 			load: c.Rate, usable: podspeed.Usable, of: throughputOf, isGuessed: len(c.Guesses) > 0,
-			shortage: "the pods of %s can complete %.1f requests a second; a load of %.1f needs %.1f",
+			shortage: "the pods of %s can complete %.1f requests a second" + c.turns() + "; a load of %.1f needs %.1f",
 		},
 		{
 			load: c.Running, usable: 1, of: slotsOf,
@@ -127,8 +127,7 @@ func (r *resource) judge(c *Case, parts []Part) Finding {
 func tightest(parts []Part, room []float64) (out Part) {
 	worst := math.Inf(-1)
 	for _, p := range parts {
-		isOutside := func(region int) bool { return !slices.Contains(p.Regions, region) }
-		p.Share = shareOf(slices.DeleteFunc(slices.Clone(parts), func(other Part) bool { return slices.ContainsFunc(other.Regions, isOutside) }))
+		p.Share = confinedTo(parts, p.Regions)
 		lack := p.Share
 		for _, i := range p.Regions {
 			lack -= room[i]

@@ -40,6 +40,9 @@ type Case struct {
 	// Regions are those that remain, and Lost the others that were in service.
 	Regions []Region
 	Lost    []string
+	// Objective bounds the p99 of the time to the first token, in seconds. It is 0 if the caller simulates that, or knows none.
+	// Variation is the squared coefficient of variation of the requests' durations.
+	Objective, Variation float64
 	// Guesses say why the regions' throughput may be wrong in either direction.
 	Guesses []string
 	// Evidence is what the caller has found by planning or simulating the loss.
@@ -53,6 +56,11 @@ type Region struct {
 	Throughput, Slots, CacheTokens Amount
 	// ProvenCache is the tokens that the caches are known to hold. CacheTokens is the best guess, or unproven if there is none.
 	ProvenCache float64
+	// IsShared means that Throughput is what remains when the pods also serve other models.
+	IsShared bool
+	// Running is the requests that the pods run at once at Throughput, and FirstToken the p99 then, in seconds. Only an
+	// Objective needs them.
+	Running, FirstToken float64
 }
 
 // Amount is what a region is known to have. Unproven means that it may have more.
@@ -80,6 +88,8 @@ type Verdict struct {
 	Load Finding
 	// IsShort means that the regions have not shown enough of some resource.
 	IsShort bool
+	// IsClose means that they have enough of each, but that requests may wait too long.
+	IsClose bool
 	// LacksCacheProof means that the caches may be too small, although nothing shows that they are.
 	LacksCacheProof bool
 	// CacheFill is the share of the remaining caches that conversations need, or 0 if that is unknown.
@@ -102,6 +112,10 @@ func Judge(c *Case) Verdict {
 			out.IsShort = true
 			findings = append(findings, f)
 		}
+	}
+	if f := c.judgeWaits(parts); f.Outcome != Yes && !out.IsShort {
+		out.IsClose = true
+		findings = append(findings, f)
 	}
 	if f := c.judgeCacheProof(parts); f.Outcome != Yes {
 		out.LacksCacheProof = true
@@ -159,5 +173,13 @@ func (c *Case) describeRoom(parts []Part) string {
 	if c.Rate == 0 || throughput == 0 {
 		return c.without() + "the pods of " + mark.Name(c.Model) + " have room for the load"
 	}
-	return fmt.Sprintf("%sthe pods of %s can complete %.1f requests a second, and the load is %.1f", c.without(), mark.Name(c.Model), throughput, c.Rate*shareOf(parts))
+	return fmt.Sprintf("%sthe pods of %s can complete %.1f requests a second%s, and the load is %.1f", c.without(), mark.Name(c.Model), throughput, c.turns(), c.Rate*shareOf(parts))
+}
+
+// turns qualifies a throughput that rests on shared pods.
+func (c *Case) turns() string {
+	if slices.ContainsFunc(c.Regions, func(r Region) bool { return r.IsShared }) {
+		return " if they take turns with their other models"
+	}
+	return ""
 }

@@ -21,6 +21,8 @@ type Question struct {
 	AtOnce bool // use generate instead of generate_stream
 	From   Home
 	Key    string // API key; optional
+	// IsLoadTest gives the request low priority, and lets it use the slots that are kept for users.
+	IsLoadTest bool
 }
 
 // Events returns the number of events in a complete response.
@@ -43,6 +45,10 @@ func (q Question) request(ctx context.Context, base string) (*http.Request, erro
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("X-Forwarded-For", q.From.Addr.String())
+	if q.IsLoadTest {
+		req.Header.Set("Rhumb-Priority", "low")
+		req.Header.Set("Rhumb-Reserve", "use")
+	}
 	if q.Key != "" {
 		req.Header.Set("X-Api-Key", q.Key) // unlike Authorization, it survives a redirect
 	}

@@ -15,17 +15,22 @@ import (
 )
 
 const (
-	// A request every 200 ms for 100 tokens keeps about 10 requests running. One region has 24 slots per model, so
+	// A request every 200 ms for 50 tokens keeps about 5 requests running. One region has 24 slots per model, so
 	// the traffic does not push clients away from their nearest healthy region.
 	interval = 200 * time.Millisecond
-	tokens   = 100
+	tokens   = 50
 
 	// One request in mistralEvery is for mistral. Its responses are longer, so that one is always running.
 	mistralEvery  = 16
-	mistralTokens = 300
+	mistralTokens = 200
 
 	// One request in trialEvery has the trial's key, which is half as many again as its limit allows.
 	trialEvery = 40
+
+	// For the first provingTime, provingClients keep each pod's 8 slots nearly full. Light traffic alone would never show what
+	// the pods can carry, so What if would stay unproven.
+	provingTime    = 20 * time.Second
+	provingClients = 7
 
 	// timeout ends requests to a black-holed region, which would otherwise pile up.
 	timeout = 15 * time.Second
@@ -53,6 +58,7 @@ func Run(ctx context.Context, at layout.Layout, keys Tokens) error {
 	defer c.Close()
 	var requests sync.WaitGroup
 	defer requests.Wait()
+	requests.Go(func() { provePods(ctx, c, at) })
 	for n := range wakeup.Every(ctx, interval) {
 		q := client.Question{Model: "llama", Tokens: tokens, From: client.Home{Addr: networks[countries[n%len(countries)]][0].Addr()}}
 		to := at.RedirectURL(n % layout.Directors)
@@ -74,4 +80,27 @@ func Run(ctx context.Context, at layout.Layout, keys Tokens) error {
 		})
 	}
 	return nil
+}
+
+// provePods runs a short load test on every model in every region.
+func provePods(ctx context.Context, c *client.Client, at layout.Layout) {
+	end := time.Now().Add(provingTime)
+	ctx, cancel := context.WithDeadline(ctx, end.Add(timeout))
+	defer cancel()
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	for i, place := range layout.Places {
+		for _, model := range place.Models {
+			q := client.Question{Model: model, Tokens: tokens, From: client.Homes[0], IsLoadTest: true}
+			for range provingClients * layout.PodsPerRegion {
+				clients.Go(func() {
+					for time.Now().Before(end) {
+						if _, err := c.Generate(ctx, at.GatewayURL(i), q, nil); err != nil {
+							return
+						}
+					}
+				})
+			}
+		}
+	}
 }

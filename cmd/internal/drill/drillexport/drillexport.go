@@ -183,7 +183,7 @@ func (w *writer) clients() {
 	}
 	timeout := simulations.DefaultDrill().Clients.SDK.First
 	for _, l := range w.loads {
-		timeout = max(timeout, 2*l.bound())
+		timeout = max(timeout, 2*l.Objective())
 	}
 	w.line("  timed_at_gateway: true")
 	w.line("  sdk: {first: %s}", timeout)
@@ -228,7 +228,7 @@ func (w *writer) timeline(serving []adminapi.Region) {
 	}
 	w.line("want:")
 	for _, l := range w.loads {
-		w.line("  - {from: %s, model: %q, ttft_p99: <%s, error_share: <=0.1%%}", from(l), l.Name, l.bound())
+		w.line("  - {from: %s, model: %q, ttft_p99: <%s, error_share: <=0.1%%}", from(l), l.Name, l.Objective())
 	}
 }
 

@@ -98,7 +98,7 @@ func TestSaysWhatItLacks(t *testing.T) {
 		"shorter than asked: it begins at 2027-01-07": func(r *peaks.Report) { r.Since = noon.AddDate(0, 0, -1) },
 		"ran for 100 of 168 hours":                    func(r *peaks.Report) { r.Hours = 100 },
 		"is unproven in eu":                           func(r *peaks.Report) { r.Models[0].Pools[1].Unproven = true },
-		"taken to be like those in ap":                func(r *peaks.Report) { r.Models[0].Pools[1].Speed = nil },
+		"in eu have served too few":                   func(r *peaks.Report) { r.Models[0].Pools[1].Speed = nil },
 		"in eu also serve other models":               func(r *peaks.Report) { r.Models[0].Pools[1].Shared = true },
 		"locations are unknown":                       func(r *peaks.Report) { r.Models[0].Peak.Places = nil },
 	} {
@@ -116,7 +116,7 @@ func TestModelWithoutAPeakUsesTheLastHour(t *testing.T) {
 	f := recordedFleet(1)
 	f.Overview.Models = []adminapi.Traffic{{Model: "other"}}
 	f.Histories = map[string]adminapi.History{"other": h}
-	d := write(t, f, "no daily peak of other", "unproven in eu", "default speed")
+	d := write(t, f, "no daily peak of other", "unproven in eu", "served too few requests")
 	if len(d.Want) != 2 || d.Load[1].Rate != 3 || len(d.Recorded.Peaks[1].Guesses) != 1 {
 		t.Errorf("got %+v and %+v", d.Load, d.Recorded)
 	}

@@ -4,16 +4,11 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/sizing/podspeed"
 )
-
-// longPrompt is the mean length, in tokens, from which a model's speed depends on whether its conversations fit in its caches.
-const longPrompt = 32_000
 
 // rereading is the time within which active conversations have their next turn.
 const rereading = 2 * time.Minute
@@ -51,27 +46,6 @@ func (l *load) pool(region string) *peaks.Pool {
 		return &l.Pools[i]
 	}
 	return nil
-}
-
-// bound returns the longest acceptable p99 of the time to the first token. The extra second allows for a distant region.
-func (l *load) bound() time.Duration {
-	switch {
-	case l.wasOverloaded():
-		return boundFor(l.UsualTail)
-	case l.ContextTokens > 0: // by chance, the peak may have had no turn that missed the cache
-		return boundFor(max(l.UsualTail, l.Peak.Tail()))
-	default:
-		return boundFor(l.Peak.Tail())
-	}
-}
-
-func boundFor(p99 usage.Duration) time.Duration {
-	return max(2*time.Second, 2*time.Duration(p99)+time.Second).Round(100 * time.Millisecond)
-}
-
-// wasOverloaded reports whether the peak itself missed the bound of a usual minute.
-func (l *load) wasOverloaded() bool {
-	return l.UsualTail > 0 && time.Duration(l.Peak.Tail()) > boundFor(l.UsualTail)
 }
 
 // serviceTime returns how long a request runs on the slowest full pod.
@@ -114,7 +88,7 @@ func (w *writer) selectLoads() {
 		if l.ContextTokens > 0 {
 			w.warn("each conversation of %s that moves is read again once, so the objective applies only from %s after clients have moved", l.Name, rereading)
 		}
-		if l.wasOverloaded() {
+		if l.WasOverloaded() {
 			w.warn("%s was much slower than usual at its peak, so its objective comes from a usual minute", l.Name)
 		}
 		if l.Peak.Unserved >= 0.01 {
@@ -134,33 +108,15 @@ func (f *Fleet) modelNames() (names []string) {
 	return slices.Compact(names)
 }
 
-// fillGaps gives pods of unknown speed that of another region, and notes what is guessed.
+// fillGaps notes what is guessed, and gives pods of unknown speed that of another region.
 func (l *load) fillGaps() {
+	l.guesses = append(l.guesses, l.Guesses()...)
 	l.Pools = slices.Clone(l.Pools)
 	measured := slices.IndexFunc(l.Pools, func(p peaks.Pool) bool { return p.Speed != nil })
-	var shared, unsized []string
 	for i := range l.Pools {
-		p := &l.Pools[i]
-		if p.Shared {
-			shared = append(shared, p.Region)
+		if p := &l.Pools[i]; p.Speed == nil && measured >= 0 {
+			p.Speed = l.Pools[measured].Speed
+			p.Slots = l.Pools[measured].Slots
 		}
-		if p.CacheTokens == 0 {
-			unsized = append(unsized, p.Region)
-		}
-		if p.Speed == nil && measured >= 0 {
-			like := l.Pools[measured]
-			p.Speed = like.Speed
-			p.Slots = like.Slots
-			l.guesses = append(l.guesses, fmt.Sprintf("its pods in %s have served too few requests, and are taken to be like those in %s", p.Region, like.Region))
-		}
-	}
-	if measured < 0 {
-		l.guesses = append(l.guesses, "its pods have served too few requests, and have the default speed")
-	}
-	if len(unsized) > 0 && l.ContextTokens == 0 && l.Peak.Prompt.Mean >= longPrompt { // the agents may not have counted conversations
-		l.guesses = append(l.guesses, fmt.Sprintf("its prompts are long, and the size of its caches in %s is unknown", strings.Join(unsized, ", ")))
-	}
-	if len(shared) > 0 {
-		l.guesses = append(l.guesses, fmt.Sprintf("its pods in %s also serve other models, which the drill runs on separate pods", strings.Join(shared, ", ")))
 	}
 }

@@ -13,7 +13,7 @@ func TestAPeakWithoutACacheMissDoesNotTightenTheObjective(t *testing.T) {
 	l.UsualTail = usage.Duration(4 * time.Second)
 	l.Peak.ContextTokens = l.ContextTokens
 	l.Peak.Slowest = usage.Duration(time.Second)
-	if got := l.bound(); got != 9*time.Second {
+	if got := l.Objective(); got != 9*time.Second {
 		t.Errorf("got %s, want 9s", got)
 	}
 }

@@ -12,6 +12,7 @@ import (
 var simplifications = []string{
 	"each model's busiest minute goes on for the whole drill, with random arrivals and without batch work",
 	"a pod's speed depends only on the lengths and the number of its requests, so its cache helps as much as it did",
+	"models on the same pods take turns in the check of their throughput, but the simulation runs them on separate pods",
 	"times are those at the gateways, without DNS and the network to the clients",
 	"routing policies, weights, hosted providers and autoscalers are left out",
 }
@@ -51,6 +52,7 @@ func (w *writer) recorded() {
 		w.line("    - model: %q", l.Name)
 		w.peak(l)
 		w.caches(l)
+		w.timeShares(l)
 		w.doubts(l)
 	}
 	w.uses()
@@ -89,10 +91,22 @@ func (w *writer) caches(l *load) {
 	}
 }
 
+func (w *writer) timeShares(l *load) {
+	var shares []string
+	for _, p := range l.Pools {
+		if p.TimeShare > 0 {
+			shares = append(shares, fmt.Sprintf("{region: %q, share: %.6f}", p.Region, max(1e-6, p.TimeShare)))
+		}
+	}
+	if len(shares) > 0 {
+		w.line("      time_shares: [%s]", strings.Join(shares, ", "))
+	}
+}
+
 func (w *writer) doubts(l *load) {
 	var unproven []string
 	for _, p := range l.Pools {
-		if p.Unproven {
+		if p.MayCarryMore() {
 			unproven = append(unproven, p.Region)
 		}
 	}

@@ -2,7 +2,6 @@
 package drillverdict
 
 import (
-	"errors"
 	"slices"
 	"time"
 
@@ -108,12 +107,20 @@ func (a *Answer) Add(m Model, reasons ...string) {
 	a.Reasons = append(a.Reasons, reasons...)
 }
 
-// Err returns an error unless the fleet survives.
+// Error is a verdict other than Survives, by which a command chooses its exit code.
+type Error struct {
+	Verdict  Verdict
+	Headline string
+}
+
+func (e *Error) Error() string { return e.Headline }
+
+// Err returns an [Error] unless the fleet survives.
 func (a *Answer) Err() error {
 	if a.Verdict == Survives {
 		return nil
 	}
-	return errors.New(a.Headline())
+	return &Error{a.Verdict, a.Headline()}
 }
 
 // Headline is the verdict in a sentence.

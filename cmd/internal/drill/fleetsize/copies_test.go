@@ -24,7 +24,7 @@ func TestEverythingThatClientsUsedCounts(t *testing.T) {
 		{using("model: m, regions: [c], share: 0.33"), drillverdict.Fails, "--accept x"},
 		{using("model: m, regions: [c], share: 0.33", accept...), drillverdict.Survives, "does not know that a single copy of `m` is accepted"},
 		{using("model: m, regions: [c]", append(accept, "rate: 4", "rate: 9.6")...), drillverdict.Fails, "can complete 8.0"},
-		{using("model: m, regions: [a, c], share: 0.33"), drillverdict.Survives, "What if judges the present load"},
+		{using("model: m, regions: [a, c], share: 0.33"), drillverdict.Survives, "What if judges the recorded peak"},
 		{using("model: m, regions: [a, c], share: 0.95"), drillverdict.Fails, "the pods of the thing x can complete 4.0"},
 		{using("model: m, regions: []"), drillverdict.Unproven, "no region in service has now"},
 		{using("model: x, regions: [b]"), drillverdict.Fails, "the thing x runs only in `b`"},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -83,15 +84,27 @@ func (s *Sizer) findIn(ctx context.Context, m *model, runs []report.Run, lost in
 			f.missed = cmp.Or(f.missed, drillverdict.Missed(r.Result, string(m.name)))
 		}
 	}
-	f.isClose = f.missed != "" && m.heldInAny(runs)
+	f.held = m.shareHeld(runs)
 	return f, nil
 }
 
-func (m *model) heldInAny(runs []report.Run) bool {
-	return slices.ContainsFunc(runs, func(r report.Run) bool {
-		return r.Result.Policy == report.Rhumb && drillverdict.Missed(r.Result, string(m.name)) == ""
-	})
+// shareHeld returns the share of the runs in which the model met the drill's expectations.
+func (m *model) shareHeld(runs []report.Run) float64 {
+	var held, all float64
+	for _, r := range runs {
+		if r.Result.Policy != report.Rhumb {
+			continue
+		}
+		all++
+		if drillverdict.Missed(r.Result, string(m.name)) == "" {
+			held++
+		}
+	}
+	return held / max(1, all)
 }
+
+// isClose reports whether a miss may be chance. A loss that misses the objective in most runs is a failure.
+func (f finding) isClose() bool { return f.missed != "" && 2*f.held >= 1 }
 
 // lastingLoss returns the index of the region that d loses for good, if that loss is the drill's only fault and no region
 // has an autoscaler. Otherwise it returns noRegion. Only such a loss leaves a fixed set of pods, to which the capacity check
@@ -146,7 +159,11 @@ func (s *Sizer) conclude(ctx context.Context, to *drillverdict.Answer, m *model,
 		to.Add(out, verdict.Reasons...)
 	}
 	if verdict.Load.Outcome == regionloss.Unproven && len(c.Regions) > 0 {
-		to.Advice = append(to.Advice, m.howToProve(f, verdict.LacksCacheProof)...)
+		for _, step := range m.howToProve(f, verdict.LacksCacheProof) {
+			if !slices.ContainsFunc(to.Advice, func(a drillverdict.Advice) bool { return a.Text == step.Text }) {
+				to.Advice = append(to.Advice, step)
+			}
+		}
 	}
 	to.Differences = append(to.Differences, m.differences(f, &verdict)...)
 	return nil
@@ -175,7 +192,7 @@ func (m *model) addEvidence(c *regionloss.Case, f finding, recorded, simulated f
 		add(regionloss.Unproven, f.missed)
 	case slices.ContainsFunc(c.Regions, func(r regionloss.Region) bool { return r.Throughput.Unproven }):
 		add(regionloss.Unproven, fmt.Sprintf("%s, but the pods in %s may carry more than they have shown", f.missed, mark.List(m.peak.Unproven)))
-	case f.isClose:
+	case f.isClose():
 		add(regionloss.Unproven, f.missed+", but other random runs meet the objective")
 	default:
 		add(regionloss.No, f.missed)
@@ -191,12 +208,13 @@ func (m *model) differences(f finding, verdict *regionloss.Verdict) (out []strin
 	if m.drill.Recorded == nil {
 		return nil
 	}
-	if m.rate > 0 && len(m.drill.Recorded.Uses) > 0 {
-		out = append(out, fmt.Sprintf("This drill judges %s at %.1f requests a second. What if judges the present load, which was %.1f at the export.",
-			mark.Name(m.name), m.rate, m.peak.RateAtExport))
+	const edited = 0.01
+	if m.peak.Rate > 0 && math.Abs(m.rate/m.peak.Rate-1) > edited {
+		out = append(out, fmt.Sprintf("This drill judges %s at %.1f requests a second. What if judges the recorded peak, which was %.1f.",
+			mark.Name(m.name), m.rate, m.peak.Rate))
 	}
 	if f.missed != "" && !verdict.IsShort {
-		out = append(out, fmt.Sprintf("The pods of %s have enough capacity, but miss the objective in the simulation. What if checks only capacity.", mark.Name(m.name)))
+		out = append(out, fmt.Sprintf("The pods of %s have enough capacity, but miss the objective in the simulation. What if only estimates latency.", mark.Name(m.name)))
 	}
 	if slices.ContainsFunc(m.uses, func(u requirements.Use) bool { return slices.Contains(m.drill.Accept, u.Name) }) {
 		out = append(out, fmt.Sprintf("What if does not know that a single copy of %s is accepted.", mark.Name(m.name)))

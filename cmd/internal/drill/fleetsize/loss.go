@@ -32,8 +32,9 @@ func (m *model) caseOf(pods []int, lost int) *regionloss.Case {
 		c.Regions = append(c.Regions, regionloss.Region{
 			Name:        name,
 			Pods:        pods[r],
-			Throughput:  regionloss.Amount{Known: float64(pods[r]) * m.pace[r], Unproven: slices.Contains(m.peak.Unproven, name)},
+			Throughput:  regionloss.Amount{Known: float64(pods[r]) * m.pace[r] * m.timeShare(name), Unproven: slices.Contains(m.peak.Unproven, name)},
 			CacheTokens: regionloss.Amount{Known: float64(pods[r]) * cache, Unproven: cache == 0},
+			IsShared:    m.timeShare(name) < 1,
 			ProvenCache: float64(pods[r]) * provenCache,
 		})
 	}

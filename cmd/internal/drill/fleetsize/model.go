@@ -22,6 +22,8 @@ type model struct {
 	pace    []float64 // the throughput of one pod: the requests that it completes per second when full
 	weight  []float64 // the share of its region's needed capacity that one pod provides; see weighPods
 	uses    []requirements.Use
+	// neighbors are the other models with shared pods in a region where this one has such pods.
+	neighbors []*model
 }
 
 // modelsOf returns a model for each model name that the drill's loads use.
@@ -39,7 +41,24 @@ func modelsOf(d *simulations.Drill) (all []*model, err error) {
 		m.weighPods()
 		all = append(all, m)
 	}
+	for _, m := range all {
+		for _, other := range all {
+			if other != m && slices.ContainsFunc(m.peak.TimeShares, func(s simulations.RecordedShare) bool { return other.timeShare(s.Region) < 1 }) {
+				m.neighbors = append(m.neighbors, other)
+			}
+		}
+	}
 	return all, nil
+}
+
+// timeShare returns the part of its pods' time that the model has in the named region.
+func (m *model) timeShare(region string) float64 {
+	for _, s := range m.peak.TimeShares {
+		if s.Region == region && s.Share > 0 {
+			return min(1, s.Share)
+		}
+	}
+	return 1
 }
 
 // isolate reduces m.drill to this model alone, and sets m.present and m.serving. It also removes the autoscalers, and the

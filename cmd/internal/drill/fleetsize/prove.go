@@ -6,8 +6,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
-	"github.com/rhumb-lb/rhumb/cmd/internal/drill/loadtest"
-	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
+	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
 	"github.com/rhumb-lb/rhumb/internal/text/shell"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -21,16 +20,18 @@ func (m *model) howToProve(f finding, lacksCacheProof bool) (steps []drillverdic
 	}
 	switch {
 	case len(m.peak.Unproven) > 0:
-		steps = append(steps, m.howToMeasure())
-	case f.isClose:
+		for _, tested := range slices.Concat([]*model{m}, m.neighbors) {
+			if len(tested.peak.Unproven) > 0 {
+				steps = append(steps, tested.howToMeasure())
+			}
+		}
+	case f.isClose():
 		add("The result for %s is too close to call. Add the pods that --size asks for.")
 	case !lacksCacheProof:
 		add("A simulation cannot decide for %s. Run this drill as a game day, with --target, while the fleet is busy.")
 	}
 	if lacksCacheProof {
-		add("The caches of %s have not proven enough room. Conversations prove their size as they fill them, and so does " +
-			"rhumb drill load --caches, which evicts users' prompts. If you know how many tokens one pod keeps, set the model's " +
-			"cache_tokens in " + settingsfile.OfModels + ". Then export again.")
+		add("The caches of %s have not proven enough room. " + regionloss.HowToProveCaches + " Then export again.")
 	}
 	return steps
 }
@@ -38,19 +39,12 @@ func (m *model) howToProve(f finding, lacksCacheProof bool) (steps []drillverdic
 // howToMeasure returns advice on how to fill the model's unproven pods, so that they show their capacity, without evicting
 // users' conversations from the caches. That is a load test if one is safe, and otherwise a game day.
 func (m *model) howToMeasure() drillverdict.Advice {
-	prompt := meanOf(m.drill.Load[0].Prompt)
-	output := meanOf(m.drill.Load[0].Answer)
-	cached := min(prompt, int(m.peak.CachedPrompt))
-	command := []string{"rhumb", "drill", "load", string(m.name), "--prompt-tokens", fmt.Sprint(prompt), "--output-tokens", fmt.Sprint(max(1, output))}
-	switch isLong := prompt >= loadtest.LongPrompt; {
-	case isLong && cached > prompt/2 && prompt-cached < loadtest.LongPrompt:
-		// With such long prompts, pods slow down long before they are full, so each test may at most double what they have
-		// proven.
-		command = append(command, "--cached-tokens", fmt.Sprint(cached), "--max-requests", fmt.Sprint(max(1, 2*m.mostUnprovenSlots())))
-	case isLong && m.peak.ContextTokens > 0:
-		return drillverdict.Advice{Text: fmt.Sprintf("Run this drill as a game day, with --target, while the fleet is busy, and export again. "+
-			"The engines of %s report few cached tokens or none, so a load test with such prompts would evict its conversations. "+
-			"vLLM reports cached tokens only with --enable-prompt-tokens-details.", mark.Name(m.name))}
+	command, obstacle := regionloss.LoadTest{
+		Model: string(m.name), Prompt: meanOf(m.drill.Load[0].Prompt), Cached: int(m.peak.CachedPrompt), Output: meanOf(m.drill.Load[0].Answer),
+		HasConversations: m.peak.ContextTokens > 0, Slots: m.mostUnprovenSlots(),
+	}.Command()
+	if obstacle != "" {
+		return drillverdict.Advice{Text: "Run this drill as a game day, with --target, while the fleet is busy, and export again. " + obstacle}
 	}
 	if len(m.peak.Unproven) < len(m.drill.World.Regions) {
 		for _, region := range m.peak.Unproven {

@@ -108,11 +108,29 @@ func (s *Sizer) Size(ctx context.Context, d *simulations.Drill, now time.Time) (
 	return out, runs, nil
 }
 
+// JudgeModel returns the verdict of [Sizer.Size] on the load of one model, without the search for the needed pods.
+func (s *Sizer) JudgeModel(ctx context.Context, d *simulations.Drill, name string, now time.Time) (*drillverdict.Answer, error) {
+	all, err := modelsOf(d)
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(all, func(m *model) bool { return string(m.name) == name && len(m.serving) > 1 })
+	if at < 0 || !slices.ContainsFunc(d.Timeline, isLoss) {
+		return nil, fmt.Errorf("the drill has no load of %s in two regions", mark.Name(name))
+	}
+	present, err := s.try(ctx, all[at], all[at].present)
+	if err != nil {
+		return nil, err
+	}
+	out := newAnswer(d, worstLoss, now)
+	return out, s.conclude(ctx, out, all[at], finding{missed: present.missed, lost: present.lost, held: present.held})
+}
+
 // finding is what simulations show about one model: whether its present pods hold, and how many pods it needs.
 type finding struct {
-	missed  string // describes the expectation that a run has missed; empty if all runs held
-	lost    int    // the index of the region whose loss is the worst, or noRegion
-	isClose bool   // the loss that failed in one run held with another seed
+	missed string  // describes the expectation that a run has missed; empty if all runs held
+	lost   int     // the index of the region whose loss is the worst, or noRegion
+	held   float64 // the share of the runs of the failed loss that held
 	// needed is the number of pods that each region needs, or nil if that is unknown. If a search gave up, hopeless says why.
 	needed   []int
 	hopeless string
@@ -133,7 +151,7 @@ func (s *Sizer) sizeModel(ctx context.Context, m *model) (finding, error) {
 	if err != nil {
 		return finding{}, err
 	}
-	f := finding{missed: present.missed, lost: present.lost, isClose: present.isClose, runs: []report.Run{present.worst}}
+	f := finding{missed: present.missed, lost: present.lost, held: present.held, runs: []report.Run{present.worst}}
 	limits := m.present
 	if present.failure != "" {
 		limits = slices.Repeat([]int{maxPods}, len(m.present))
@@ -198,7 +216,7 @@ func (s *Sizer) search(ctx context.Context, m *model, limits []int, present tria
 // the present pods, because a size that is just as close could hold by chance.
 func (m *model) growthToCarry(present *trial) float64 {
 	const clearlyMore, mostPercent = 1.05, 10_000
-	if !present.isClose {
+	if present.held == 0 {
 		return 1
 	}
 	percent := sort.Search(mostPercent, func(percent int) bool { return m.isShortAt(float64(percent)/100, present.pods, present.lost) })
@@ -211,10 +229,10 @@ func (m *model) growthToCarry(present *trial) float64 {
 // trial is the result of testing one size, pods, against the loss of each region in turn.
 type trial struct {
 	pods    []int
-	failure string // why the size fails; empty if it holds
-	missed  string // describes the expectation that a run has missed, if any
-	lost    int    // the region whose loss failed or, if none did, the first that was tried
-	isClose bool   // the loss that failed in one run held with another seed
+	failure string  // why the size fails; empty if it holds
+	missed  string  // describes the expectation that a run has missed, if any
+	lost    int     // the region whose loss failed or, if none did, the first that was tried
+	held    float64 // the share of the runs of the failed loss that held
 	worst   report.Run
 }
 
@@ -265,7 +283,7 @@ func (t *trial) note(m *model, runs []report.Run) {
 	for _, r := range runs {
 		if missed := drillverdict.Missed(r.Result, string(m.name)); missed != "" {
 			t.worst = r
-			t.isClose = m.heldInAny(runs)
+			t.held = m.shareHeld(runs)
 			t.missed = fmt.Sprintf("without %s, %s", mark.Name(m.regionName(t.lost)), missed)
 			t.failure = cmp.Or(t.failure, t.missed)
 			return

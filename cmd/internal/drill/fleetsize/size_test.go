@@ -160,7 +160,7 @@ func TestCloseCallNeedsMoreAfterEveryLoss(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := Sizer{Options: campaign.Options{Seeds: 1, Workers: 1}, Tried: func(line string) { t.Log(line) }}
-	present := trial{pods: all[0].present, failure: "one seed missed", isClose: true}
+	present := trial{pods: all[0].present, failure: "one seed missed", held: 0.5}
 	// With 3, 2 and 2 pods, the loss of the first region would be the same close call.
 	if least, err := s.search(t.Context(), all[0], []int{9, 9, 9}, present); err != nil || fmt.Sprint(least.pods) != "[3 3 2]" {
 		t.Errorf("got %v, %v", least.pods, err)

@@ -6,12 +6,14 @@ package loadtest
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
 )
@@ -36,6 +38,8 @@ type Options struct {
 // Plan is a test that is ready to run.
 type Plan struct {
 	Options
+	// Simulate settles a close call after the test.
+	Simulate func(context.Context) (*drillverdict.Answer, error)
 	// served is the model that has the pods. It differs from Model for an alias or an adapter.
 	served     string
 	standalone bool
@@ -75,6 +79,9 @@ func NewPlan(o Options, fleet *adminapi.Overview, admin string) (*Plan, error) {
 	}
 	return p, nil
 }
+
+// Served returns the model whose pods the test fills.
+func (p *Plan) Served() string { return p.served }
 
 func servedModel(fleet *adminapi.Overview, name string) string {
 	name = cmp.Or(fleet.Aliases[name], name)

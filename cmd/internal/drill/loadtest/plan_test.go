@@ -116,33 +116,6 @@ func TestAnOwnKeyMustBeKnownToHaveNoProvider(t *testing.T) {
 	}
 }
 
-func TestTheWorstLossIsTheVerdict(t *testing.T) {
-	losses := []adminapi.Loss{{Region: "eu", Survives: true}, {Region: "tokyo", Unproven: "Run it."}, {Region: "us", Reason: "too few pods"}}
-	for count, want := range map[int]string{
-		0: "unproven [The plan has no region for `big`.]",
-		1: "survives [`big` would survive losing any one region.]",
-		2: "unproven [It is unproven that `big` would survive losing `tokyo`. Run it.]",
-		3: "fails [`big` would not survive losing `us`. Reason: too few pods.]",
-	} {
-		verdict, reasons := verdictOf("big", losses[:count])
-		if got := fmt.Sprintf("%s %v", verdict, reasons); got != want {
-			t.Errorf("got %s, want %s", got, want)
-		}
-	}
-}
-
-func TestThroughputAfterALossNeedsEveryRegionsRate(t *testing.T) {
-	all := []Region{{Region: "eu", Rate: new(1.5)}, {Region: "us", Rate: new(4.0)}, {Region: "tokyo", Rate: new(2.0)}}
-	if got, _ := throughputAfterLoss(all); !strings.HasPrefix(got, "Without `us`, the other regions completed 3.5 ") {
-		t.Errorf("got %q", got)
-	}
-	for _, partial := range [][]Region{all[:1], append(all, Region{Region: "unmeasured"})} {
-		if got, isKnown := throughputAfterLoss(partial); isKnown {
-			t.Errorf("got %q", got)
-		}
-	}
-}
-
 func TestAnEarlyInterruptBlamesNoGateway(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()

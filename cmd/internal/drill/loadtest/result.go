@@ -1,9 +1,7 @@
 package loadtest
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -11,26 +9,26 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
+	"github.com/rhumb-lb/rhumb/internal/text/shell"
 )
 
-// The verdicts. A gateway outside any fleet has no region to lose, so its pods are only proven or not.
-const (
-	survives = "survives"
-	fails    = "fails"
-	proven   = "proven"
-	unproven = "unproven"
-)
+// proven is the verdict of a gateway outside any fleet, which has no region to lose, if its pods are no longer unproven.
+const proven drillverdict.Verdict = "proven"
 
 // Result is what a test has shown.
 type Result struct {
 	Model   string   `json:"model"`
 	Regions []Region `json:"regions"`
-	// Verdict is "survives", "fails" or "unproven" for the loss of any one region, and "proven" or "unproven" outside a fleet.
-	Verdict string `json:"verdict"`
+	// Verdict is "survives", "fails" or "unproven" for the loss of any one region at the recorded peak, and "proven" or
+	// "unproven" outside a fleet.
+	Verdict drillverdict.Verdict `json:"verdict"`
 	// Reasons explain the verdict. The first one is the headline.
 	Reasons []string `json:"reasons"`
+	// Commands settle a verdict that is still unproven.
+	Commands []string `json:"commands,omitempty"`
 }
 
 // Region is what the pods of one region have shown.
@@ -53,7 +51,7 @@ type Region struct {
 
 func (r *run) result(before map[string]*adminapi.Model) *Result {
 	const nearlyFull = 0.9
-	out := &Result{Model: r.plan.served, Verdict: unproven, Reasons: []string{}}
+	out := &Result{Model: r.plan.served, Verdict: drillverdict.Unproven, Reasons: []string{}}
 	for _, id := range r.plan.Regions {
 		m := r.latest[id]
 		if m == nil {
@@ -77,19 +75,17 @@ func (r *run) result(before map[string]*adminapi.Model) *Result {
 	return out
 }
 
-var errUnproven = errors.New("the test has not settled the verdict")
-
-// judge sets the verdict, and returns an error if that is unproven.
+// judge sets the verdict, and returns a [drillverdict.Error] unless that is good.
 func (r *Result) judge(ctx context.Context, p *Plan, admin Admin) error {
 	if p.standalone {
 		r.judgeAlone()
-	} else if err := r.judgeLosses(ctx, admin); err != nil {
+	} else if err := r.judgeLosses(ctx, p, admin); err != nil {
 		return err
 	}
-	if r.Verdict == unproven {
-		return errUnproven
+	if r.Verdict == drillverdict.Survives || r.Verdict == proven {
+		return nil
 	}
-	return nil
+	return &drillverdict.Error{Verdict: r.Verdict, Headline: strings.TrimSuffix(r.Reasons[0], ".")}
 }
 
 func (r *Result) judgeAlone() {
@@ -107,12 +103,12 @@ func (r *Result) judgeAlone() {
 }
 
 // judgeLosses asks What if about each region that has the model, and keeps the worst answer.
-func (r *Result) judgeLosses(ctx context.Context, admin Admin) error {
+func (r *Result) judgeLosses(ctx context.Context, p *Plan, admin Admin) error {
 	var all []adminapi.Region
 	if err := admin.Get(ctx, "/api/v1/regions", &all); err != nil {
 		return err
 	}
-	var losses []adminapi.Loss
+	var losses []*adminapi.Loss
 	models := modelsByRegion(all, r.Model)
 	for _, region := range all {
 		if m := models[region.ID]; m == nil || m.Pods == 0 {
@@ -124,63 +120,62 @@ func (r *Result) judgeLosses(ctx context.Context, admin Admin) error {
 		}
 		for _, m := range whatIf.Models {
 			if m.Model == r.Model {
-				losses = append(losses, m.Loss)
+				losses = append(losses, &m.Loss)
 			}
 		}
 	}
-	r.Verdict, r.Reasons = verdictOf(r.Model, losses)
-	if rest, isKnown := throughputAfterLoss(r.Regions); isKnown && len(r.Regions) == len(losses) {
-		r.Reasons = append(r.Reasons, rest)
+	if len(losses) == 0 {
+		r.Reasons = []string{"The plan has no region for " + mark.Name(r.Model) + "."}
+		return nil
 	}
-	return nil
+	return r.conclude(ctx, p, slices.MinFunc(losses, adminapi.WorstFirst))
 }
 
-// throughputAfterLoss says what the regions completed without the fastest one. Unlike the verdict, it does not depend on the present load.
-func throughputAfterLoss(all []Region) (sentence string, isKnown bool) {
-	if len(all) <= 1 || slices.ContainsFunc(all, func(r Region) bool { return r.Rate == nil }) {
-		return "", false
+// conclude sets the verdict from the worst loss. It simulates a close call, and never advises the test that has just run.
+func (r *Result) conclude(ctx context.Context, p *Plan, worst *adminapi.Loss) (err error) {
+	reason, advice := worst.Reason, worst.Unproven
+	lost := mark.Name(worst.Region)
+	isRepeat := func(command string) bool {
+		return strings.HasPrefix(command+" ", shell.Command("rhumb", "drill", "load", r.Model)+" ")
 	}
-	fastest := slices.MaxFunc(all, func(a, b Region) int { return cmp.Compare(*a.Rate, *b.Rate) })
-	var rest float64
-	for _, r := range all {
-		if r.Region != fastest.Region {
-			rest += *r.Rate
-		}
+	isWhole := !p.isPartial && p.MaxClients == 0 && !slices.ContainsFunc(r.Regions, func(region Region) bool { return region.Rate == nil })
+	r.Commands = worst.Commands
+	if isWhole {
+		r.Commands = slices.DeleteFunc(slices.Clone(r.Commands), isRepeat)
 	}
-	return fmt.Sprintf("Without %s, the other regions completed %.1f such requests a second in this test.", mark.Name(fastest.Region), rest), true
-}
-
-func verdictOf(model string, losses []adminapi.Loss) (verdict string, reasons []string) {
-	name := mark.Name(model)
-	failing := slices.IndexFunc(losses, func(l adminapi.Loss) bool { return !l.Survives && l.Unproven == "" })
-	doubtful := slices.IndexFunc(losses, func(l adminapi.Loss) bool { return l.Unproven != "" })
 	switch {
-	case len(losses) == 0:
-		return unproven, []string{"The plan has no region for " + name + "."}
-	case failing >= 0:
-		l := losses[failing]
-		verdict = fails
-		reasons = []string{fmt.Sprintf("%s would not survive losing %s.", name, mark.Name(l.Region)), because(l), l.Basis}
-		if l.Unavailable {
-			reasons[1] = "No region would be left for it, or for one of its host names."
+	case worst.Survives:
+		r.Verdict = drillverdict.Survives
+	case worst.Unavailable:
+		r.Verdict = drillverdict.Fails
+		reason = "no region would be left for it, or for one of its host names"
+	case worst.Fails():
+		r.Verdict = drillverdict.Fails
+	case slices.Equal(r.Commands, adminapi.SimulationCommands()):
+		var simulated *drillverdict.Answer
+		if simulated, err = p.Simulate(ctx); err != nil {
+			err = fmt.Errorf("simulate the loss: %w", err)
+			break
 		}
-	case doubtful >= 0:
-		l := losses[doubtful]
-		verdict = unproven
-		reasons = []string{fmt.Sprintf("It is unproven that %s would survive losing %s.", name, mark.Name(l.Region)), because(l), l.Unproven}
-	default:
-		l := slices.MinFunc(losses, func(a, b adminapi.Loss) int { return int(a.Capacity - b.Capacity) })
-		verdict = survives
-		reasons = []string{name + " would survive losing any one region.", because(l), l.Basis}
+		r.Verdict = simulated.Verdict
+		r.Commands = nil
+		lost = "one region"
+		reason = "in a simulation, " + simulated.Models[0].Reason
+		advice = ""
+		if len(simulated.Advice) > 0 {
+			advice = "An exported drill advises: " + simulated.Advice[0].Text
+		}
+	case len(r.Commands) == 0 && len(worst.Commands) > 0:
+		advice = "This test has sent all that the pods accepted, but they have not shown a steady limit, so another test would not settle the verdict."
 	}
-	return verdict, slices.DeleteFunc(reasons, func(reason string) bool { return reason == "" })
-}
-
-func because(l adminapi.Loss) string {
-	if l.Reason == "" {
-		return ""
-	}
-	return "Reason: " + l.Reason + "."
+	headline := map[drillverdict.Verdict]string{
+		drillverdict.Survives: "%[1]s would survive losing any one region.",
+		drillverdict.Fails:    "%s would not survive losing %s.",
+		drillverdict.Unproven: "It is unproven that %s would survive losing %s.",
+	}[r.Verdict]
+	r.Reasons = []string{fmt.Sprintf(headline, mark.Name(r.Model), lost), "Reason: " + reason + ".", worst.Basis, advice}
+	r.Reasons = slices.DeleteFunc(r.Reasons, func(line string) bool { return line == "" })
+	return err
 }
 
 // String prints a row for each region, and then the verdict.
@@ -204,7 +199,11 @@ func (r *Result) String() string {
 		_, _ = fmt.Fprintln(table, strings.Join(cells, "\t"))
 	}
 	_ = table.Flush()
-	return strings.TrimSpace(b.String() + "\n" + strings.Join(r.Reasons, "\n"))
+	b.WriteString("\n" + strings.Join(r.Reasons, "\n"))
+	for _, command := range r.Commands {
+		b.WriteString("\n  " + command)
+	}
+	return strings.TrimSpace(b.String())
 }
 
 func (r *Region) rateText() string {

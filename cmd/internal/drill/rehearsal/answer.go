@@ -167,6 +167,11 @@ func (w *watcher) models(copies []drillverdict.SingleCopy) (out []string) {
 func (w *watcher) describe(name string) drillverdict.Model {
 	model := regions.ModelName(name)
 	peak := w.drill.Recorded.PeakOf(name)
+	for i := range w.peaks {
+		if m := &w.peaks[i]; name == "" || m.Name == name {
+			peak.Rate += m.Peak.Rate
+		}
+	}
 	return drillverdict.Model{Name: nameOf(model), PeakRate: peak.Rate, PeakDate: peak.Date, Bound: drillverdict.BoundOf(w.drill, name), Pods: w.pods(model)}
 }
 

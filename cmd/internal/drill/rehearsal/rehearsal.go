@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
 )
@@ -37,6 +38,8 @@ type Fleet interface {
 	Forecast(ctx context.Context, orders []gameday.Order) (Forecast, error)
 	// Adapters returns each adapter's base model.
 	Adapters(ctx context.Context) (map[string]string, error)
+	// Peaks returns the recorded peaks of the last seven days.
+	Peaks(ctx context.Context) ([]peaks.Model, error)
 	Regions(ctx context.Context) ([]adminapi.Region, error)
 	// Requests returns a region's latest records. It fails if those of an agent are missing.
 	Requests(ctx context.Context, region string, limit int) ([]usage.Request, error)

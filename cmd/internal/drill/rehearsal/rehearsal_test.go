@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -39,6 +40,7 @@ var errDown = errors.New("connection refused")
 
 // fakeFleet ends ten requests a second, of five keys. Its troubles begin at troubleAt.
 type fakeFleet struct {
+	peaks                   []peaks.Model
 	change                  func(n int, r *usage.Request) // n counts from the first trouble
 	wait                    time.Duration
 	isCutOff, hidesRequests bool
@@ -70,6 +72,8 @@ func (f *fakeFleet) call(operation func()) error {
 }
 
 func (*fakeFleet) CheckOwner(context.Context, gameday.Order) error { return nil }
+
+func (f *fakeFleet) Peaks(context.Context) ([]peaks.Model, error) { return f.peaks, nil }
 
 func (*fakeFleet) Adapters(context.Context) (map[string]string, error) {
 	return map[string]string{"legal": "llama"}, nil
@@ -206,6 +210,22 @@ func TestDrainsGraduallyAndMeasuresClients(t *testing.T) {
 			t.Errorf("p99 %s: %s", result.Totals.P99, found)
 		}
 	})
+}
+
+func TestAWrittenDrillIsJudgedByTheDirectorsPeak(t *testing.T) {
+	for rate, want := range map[float64]drillverdict.Verdict{10: drillverdict.Survives, 20: drillverdict.Unproven} {
+		virtualtime.Test(t, func(t *testing.T) {
+			f := new(fakeFleet)
+			f.edit = func(d *simulations.Drill) {
+				*d = *WithDrains(d)
+				f.peaks = []peaks.Model{{Name: d.Recorded.Peaks[0].Model, Peak: peaks.Peak{Rate: rate}}}
+				d.Recorded = nil
+			}
+			if _, found, err := f.run(t); err != nil || found.Verdict != want {
+				t.Errorf("with a peak of %g: %v, %s", rate, err, found)
+			}
+		})
+	}
 }
 
 func TestStopsOnlyForHarmOrBlindness(t *testing.T) {

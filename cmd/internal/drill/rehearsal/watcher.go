@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requestrecords"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
@@ -35,6 +36,7 @@ type watcher struct {
 	regions []adminapi.Region // as they first reported
 	feeds   []feed            // indexed like regions
 	bases   map[string]string // by adapter
+	peaks   []peaks.Model     // only for a drill that records none
 	guard   guard
 	tally   *tally
 }
@@ -70,6 +72,11 @@ func newWatcher(ctx context.Context, fleet Fleet, d *simulations.Drill, ramp tim
 	w := &watcher{fleet: fleet, drill: d, guard: newGuard(d), tally: newTally(d, drains)}
 	if w.bases, err = fleet.Adapters(ctx); err != nil {
 		return nil, err
+	}
+	if d.Recorded == nil {
+		if w.peaks, err = fleet.Peaks(ctx); err != nil {
+			return nil, err
+		}
 	}
 	err = w.readFeeds(ctx, all)
 	w.began = time.Now()

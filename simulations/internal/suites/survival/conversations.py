@@ -14,6 +14,7 @@ from suites.caches.sites import POD_COUNTS
 from suites.survival.conversations_operator import Operator
 from suites.survival.conversations_site import Objective, Site
 from suites.survival.scenario import advised_commands, require
+from suites.survival.site import EXIT_CODES
 
 TRUTHS = {0.5: "survives", 0.85: "fails"}  # by fill; the loss raises it by half
 PEAK_END = WARM_UP_SECONDS + 160
@@ -50,7 +51,7 @@ class Scenario:
     def require_verdicts(self, *allowed: str) -> str:
         detail = "; ".join(f"{source}: {verdict}" for source, verdict in self.verdicts.items())
         reason = self.answer["models"][0].get("reason")
-        return require(set(self.verdicts.values()) <= set(allowed), f"{detail}; {reason}")
+        return require(set(self.verdicts.values()) <= {*allowed, "close"}, f"{detail}; {reason}")
 
     def peak(self) -> str:
         """No verdict is wrong."""
@@ -69,7 +70,7 @@ class Scenario:
         if advises_size:
             self.site.state_cache_size()
         if commands:
-            self.operator.run("\n".join(commands))
+            self.operator.run("\n".join(commands), EXIT_CODES.values())
         held, users = self.site.judge(self.objective, began, self.site.clients.now())
         self.ask()
         return require(held, f"{self.require_verdicts(self.truth)}; users meanwhile: {users}")

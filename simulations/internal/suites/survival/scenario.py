@@ -16,8 +16,7 @@ from suites.survival.site import REGIONS, Site
 PEAK_SECONDS = 68
 QUIET_SECONDS = 12
 THROUGHPUT_TOLERANCE = 0.15
-USERS_SHARE = 1 / 3  # of all pods' throughput, during a load test
-BELOW_PEAK = 0.85  # or else those users would be a new peak
+QUIET_SHARE = 1 / 4  # of the peak, which users send during a load test
 # A loss is judged by the requests that arrive in this period after it, in seconds.
 MOVED, JUDGED = 35, 80
 SEEDS = 9  # one run's backlog varies by a quarter
@@ -90,10 +89,10 @@ class Scenario:
         sized = self.export_and_size()
         exported = self.plan["requests_per_second"]
         detail = f"{self.rate:.1f} requests/s, exported as {exported:.1f}; What if: {what_if}; --size: {sized}"
-        return require({what_if, sized} <= {self.truth, "unproven"}, detail)
+        return require({what_if, sized} <= {self.truth, "unproven", "close"}, detail)
 
     def prove(self) -> str:
-        """A load test finds the pods' throughput, and fails no user. The verdict for the same peak is then definite."""
+        """A load test at a quiet time finds the pods' throughput and the verdict for the peak, and fails no user."""
         engine = self.site.engine
         mean = engine.body(random.Random(0))
         if "max_tokens" in mean:
@@ -101,17 +100,19 @@ class Scenario:
         (self.folder / "request.json").write_text(json.dumps(mean))
         flags = engine.load_flags or ("--body", "request.json")
         began = time.time()
-        capacity = self.throughput * sum(engine.pods) / sum(engine.pods[1:])
-        with self.clients.sending(min(USERS_SHARE * capacity, BELOW_PEAK * self.rate)):
+        with self.clients.sending(QUIET_SHARE * self.rate):
             time.sleep(QUIET_SECONDS)
-            result = json.loads(self.site.run("rhumb", "drill", "load", engine.model, *flags, "--yes", "-o", "json"))
+            result = json.loads(self.site.drill("load", engine.model, *flags, "--yes", "-o", "json"))
         waits = self.clients.between(began, time.time())
         measured = sum(found["requests_per_second"] for found in result["regions"] if found["region"] in REGIONS[1:])
         detail = f"{measured:.1f} requests/s, and {self.throughput:.1f} directly; "
         detail += f"{waits.count(math.inf)} of {len(waits)} users' requests failed, p99 {percentile(waits, 99):.2f} s; "
         require(abs(measured / self.throughput - 1) <= THROUGHPUT_TOLERANCE and math.inf not in waits, detail)
         time.sleep(QUIET_SECONDS)
-        return detail + self.settle_close_call() + self.require_proof()
+        resized = self.settle_close_call()
+        detail += f"its verdict: {result['verdict']}; "
+        require(result["verdict"] == self.truth or (resized != "" and result["verdict"] == "unproven"), detail)
+        return detail + resized + self.require_proof()
 
     def settle_close_call(self) -> str:
         """Adds pods if the report advises that. Few small pods can queue by chance, even far below their throughput."""
@@ -173,7 +174,7 @@ class Scenario:
         live, _, what_if = self.lose(self.exported(r'lose-region, region: "(\w+)"'))
         median = typical_wait(self.clients.medians(self.lost + MOVED, JUDGED - MOVED))
         detail = f"live: {live}, median {median:.3f} s; drill: {verdict}, {predicted:.3f} s; What if: {what_if}"
-        return require(live == verdict == what_if and abs(predicted / median - 1) <= MEDIAN_TOLERANCE, detail)
+        return require(live == verdict and what_if in (live, "close") and abs(predicted / median - 1) <= MEDIAN_TOLERANCE, detail)
 
     def resized(self, share: float, want: str) -> str:
         """Loses the largest region of a fleet that has a share of the needed pods."""

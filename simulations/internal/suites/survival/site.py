@@ -2,7 +2,7 @@
 
 import os
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any
 
 from harness.fleet import ADMIN_PORT, HTTP_PORT, Failure, Fleet, get_json
@@ -10,7 +10,16 @@ from suites.survival.engines import Engine
 
 REGIONS = ("east", "north", "west")
 LOCATION = "aws/eu-west-1"  # of them all, since loopback has no distance
-EXIT_FAILED = 1
+EXIT_CODES = {"survives": 0, "fails": 1, "unproven": 3}
+
+
+def verdict_of(loss: Any) -> str:
+    """Returns What if's verdict on a loss, or "close" if it leaves that to a drill."""
+    if any(command.startswith("rhumb drill run") for command in loss.get("commands", [])):
+        return "close"
+    if "unproven" in loss:
+        return "unproven"
+    return "survives" if loss["survives"] else "fails"
 
 
 class Site:
@@ -65,25 +74,23 @@ class Site:
         }
         return heard == {region: len(pods) for region, pods in self.pods.items()}
 
-    def run(self, *command: str, highest_status: int = 0) -> str:
+    def run(self, *command: str, statuses: Collection[int] = (0,)) -> str:
         """Runs one of the operator's commands, and returns its output."""
         done = subprocess.run(
             command, cwd=self.fleet.folder, env=self.environment, capture_output=True, text=True, check=False
         )
         with (self.fleet.folder / "commands.log").open("a") as log:
             log.write(f"$ {' '.join(command)}\n{done.stderr}{done.stdout}\n")
-        if not 0 <= done.returncode <= highest_status or not done.stdout:
+        if done.returncode not in statuses or not done.stdout:
             raise Failure(f"{' '.join(command)}: {done.stderr}")
         return done.stdout
 
     def drill(self, *args: str) -> str:
         """Runs rhumb drill. A simulation yields the CPU to the fleets that are being timed."""
-        nice = () if "--target" in args else ("nice", "-n", "19")
-        return self.run(*nice, "rhumb", "drill", *args, highest_status=EXIT_FAILED)
+        nice = () if "--target" in args or args[0] == "load" else ("nice", "-n", "19")
+        return self.run(*nice, "rhumb", "drill", *args, statuses=EXIT_CODES.values())
 
     def what_if(self, region: str = REGIONS[0], model: str = "") -> str:
         models = get_json(f"http://{self.admin}/api/v1/whatif?region={region}")["models"]
         (loss,) = (found["loss"] for found in models if found["model"] == (model or self.engine.model))
-        if "unproven" in loss:
-            return "unproven"
-        return "survives" if loss["survives"] else "fails"
+        return verdict_of(loss)

@@ -9,7 +9,7 @@ from harness.fleet import POD_PORT, Fleet
 from suites.survival.clients import percentile
 from suites.survival.engines import CHAT_FLAGS, Engine, chat
 from suites.survival.scenario import Scenario, advised_commands, require
-from suites.survival.site import REGIONS
+from suites.survival.site import EXIT_CODES, REGIONS
 
 PODS = (4, 1, 2)
 SLOTS = {"east": 8, "north": 20, "west": 7}
@@ -59,7 +59,7 @@ class UnlikeScenario(Scenario):
         require(bool(script), "the verdict is unproven, and its advice has no command")
         began = time.time()
         with self.clients.sending(OFF_PEAK_SHARE * self.rate):
-            self.site.run("sh", "-ec", script)
+            self.site.run("sh", "-c", script, statuses=EXIT_CODES.values())
         p99 = percentile(self.clients.between(began, time.time()), 99)
         detail = f"users' p99 during the advised test {p99:.2f} s; {self.require_proof()}"
         return require(p99 < self.plan["ttft_p99_bound_seconds"], detail)

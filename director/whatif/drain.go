@@ -7,21 +7,30 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/preflight"
+	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Judge returns the verdict for a model. before and after are the plans without and with a loss or an override.
-func Judge(before, after *director.Table, in *director.Inputs, loads Loads, m regions.ModelName) regionloss.Verdict {
-	c := caseOf(after, in, loads, m, lostRegions(before, after, m))
+// Judge returns whether a model survives at its peak, and for an unproven verdict how to settle it. before and after are the
+// plans without and with a loss.
+func Judge(before, after *director.Table, in *director.Inputs, loads Loads, m regions.ModelName) (regionloss.Verdict, Advice) {
+	c := caseAfter(before, after, in, loads, peaks.Load.Highest, m)
+	verdict := regionloss.Judge(c)
+	return verdict, advise(c, &verdict, loads)
+}
+
+// caseAfter describes a model after a loss or an override.
+func caseAfter(before, after *director.Table, in *director.Inputs, loads Loads, at level, m regions.ModelName) *regionloss.Case {
+	c := caseOf(after, in, loads, at, m, lostRegions(before, after, m))
 	if f := plannedOverload(before, after, in, m); f.AddPods > 0 {
 		if slices.ContainsFunc(c.Regions, func(r regionloss.Region) bool { return r.Slots.Unproven }) {
 			f = regionloss.Finding{Outcome: regionloss.Unproven, Reason: f.Reason + ", but their number is a guess"}
 		}
 		c.Evidence = append(c.Evidence, f)
 	}
-	return regionloss.Judge(c)
+	return c
 }
 
 func lostRegions(before, after *director.Table, m regions.ModelName) (lost []string) {
@@ -75,8 +84,8 @@ type Check struct {
 	Unproven []string           // warnings about the models that may not fit
 }
 
-// Try checks new overrides. before and after are the plans without and with them, and planned are their strains. A drained
-// region goes on serving what no other has, so only the verdict on the remaining load counts.
+// Try checks whether the present load fits with new overrides. before and after are the plans without and with them, and
+// planned are their strains. A drained region goes on serving what no other has, so only the verdict on the remaining load counts.
 func Try(before, after *director.Table, planned []preflight.Strain, in *director.Inputs, loads Loads) Check {
 	out := Check{Strains: slices.Clone(planned)}
 	for _, m := range after.Models() {
@@ -86,7 +95,7 @@ func Try(before, after *director.Table, planned []preflight.Strain, in *director
 		if !isStrained && !losesRegion {
 			continue
 		}
-		switch f := Judge(before, after, in, loads, m).Load; {
+		switch f := regionloss.Judge(caseAfter(before, after, in, loads, atPresent, m)).Load; {
 		case f.Outcome == regionloss.Unproven:
 			out.Strains = slices.DeleteFunc(out.Strains, isOverload)
 			out.Unproven = append(out.Unproven, fmt.Sprintf("it is unproven that the other regions can carry %s at its present load: %s", mark.Name(m), f.Reason))

@@ -5,29 +5,17 @@ package whatif
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
+	"github.com/rhumb-lb/rhumb/internal/sizing/podspeed"
 	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
-	"github.com/rhumb-lb/rhumb/internal/text/shell"
 	"github.com/rhumb-lb/rhumb/regions"
 )
-
-// HowToProve returns the remedy for a verdict that is unproven.
-func HowToProve(m regions.ModelName) string {
-	return "To find what the pods can carry, run rhumb drill load " + shell.Word(string(m)) + "."
-}
-
-// HowToProveCaches is the remedy for a verdict that is unproven because of the caches.
-const HowToProveCaches = "Conversations prove the size of the caches as they fill them, and so does rhumb drill load --caches. " +
-	"If you know how many tokens one pod keeps, set the model's cache_tokens in " + settingsfile.OfModels + "."
-
-// HowToRecord is the remedy for a verdict that is unproven only because some requests were not counted.
-const HowToRecord = "Upgrade all agents. What if then needs 7 days of their records; a drill can be exported sooner, with a shorter --since."
 
 // chance is the number of requests by which the running ones may exceed the slots.
 const chance = 4
@@ -35,12 +23,22 @@ const chance = 4
 // Loads holds each model's measured load. It lacks those that have not been measured yet.
 type Loads = map[regions.ModelName]peaks.Load
 
-// caseOf describes a model in the regions that t uses, without those that are lost.
-func caseOf(t *director.Table, in *director.Inputs, loads Loads, m regions.ModelName, lost []string) *regionloss.Case {
+// level selects the load to judge.
+type level func(peaks.Load) peaks.Load
+
+func atPresent(l peaks.Load) peaks.Load { return l }
+
+// caseOf describes a model in the regions that t uses, without those that are lost. The requests that run now must fit at
+// either level.
+func caseOf(t *director.Table, in *director.Inputs, loads Loads, at level, m regions.ModelName, lost []string) *regionloss.Case {
 	m = leaderOf(t, in, m)
 	load, isMeasured := loads[m]
+	load = at(load)
 	c := &regionloss.Case{Model: string(m), Rate: load.Rate, Contexts: load.ContextTokens, Uses: WithHosts(load.Uses, t, in, m), Lost: lost}
 	c.Unrecorded = load.Unrecorded
+	c.Guesses = load.Guesses
+	c.Objective = load.Objective.Seconds()
+	c.Variation = math.Expm1(math.Pow(max(load.Shape.Prompt.Sigma, load.Shape.Answer.Sigma), 2))
 	if !isMeasured {
 		c.Guesses = []string{"its load has not been measured yet"}
 	}
@@ -56,7 +54,7 @@ func caseOf(t *director.Table, in *director.Inputs, loads Loads, m regions.Model
 		// A backlog is left out, and a slow region's requests need fewer slots in a quick one.
 		c.Running += slots(min(have.Lasting, status.Slots)) * quickest / max(quickest, float64(status.Residence))
 		if have.Tier == director.Fit && !slices.Contains(lost, string(region.ID)) {
-			remaining := regionOf(string(region.ID), status, load.Pools)
+			remaining := regionOf(string(region.ID), status, &load)
 			room += remaining.Slots.Known
 			c.Regions = append(c.Regions, remaining)
 		}
@@ -73,7 +71,7 @@ func caseOf(t *director.Table, in *director.Inputs, loads Loads, m regions.Model
 	return c
 }
 
-func regionOf(name string, status *regions.ModelStatus, pools []peaks.Pool) regionloss.Region {
+func regionOf(name string, status *regions.ModelStatus, load *peaks.Load) regionloss.Region {
 	proven, isLimit := peaks.ProvenSlots(status)
 	out := regionloss.Region{
 		Name:        name,
@@ -83,8 +81,21 @@ func regionOf(name string, status *regions.ModelStatus, pools []peaks.Pool) regi
 		CacheTokens: regionloss.Amount{Known: float64(status.CacheTokens), Unproven: status.CacheTokens == 0},
 		ProvenCache: float64(peaks.ProvenCache(status)),
 	}
-	if at, found := slices.BinarySearchFunc(pools, name, func(p peaks.Pool, id string) int { return cmp.Compare(p.Region, id) }); found {
-		out.Throughput = regionloss.Amount{Known: pools[at].Throughput, Unproven: pools[at].Unproven}
+	at, found := slices.BinarySearchFunc(load.Pools, name, func(p peaks.Pool, id string) int { return cmp.Compare(p.Region, id) })
+	if !found {
+		return out
+	}
+	p := &load.Pools[at]
+	out.Throughput = regionloss.Amount{Known: p.Throughput, Unproven: p.MayCarryMore()}
+	out.IsShared = p.Shared
+	out.Running = float64(p.Pods) * p.Slots
+	if p.Speed != nil {
+		const nearlyAll = 0.995
+		awaited := 1.0 // tokens
+		if load.Shape.Streams < nearlyAll {
+			awaited = load.Shape.Answer.P99()
+		}
+		out.FirstToken = podspeed.Seconds(*p.Speed, load.Shape.Prompt.P99(), awaited, p.Slots)
 	}
 	return out
 }
@@ -139,31 +150,47 @@ func WithHosts(counted []requirements.Use, t *director.Table, in *director.Input
 	return out
 }
 
-// Shortfall returns the load of a model, in slots, for which there is certainly no room after the worst loss of one region.
-func Shortfall(t *director.Table, in *director.Inputs, loads Loads, m regions.ModelName) (most float64) {
-	all := caseOf(t, in, loads, m, nil)
-	if all.Rate <= 0 && all.Running <= 0 && all.Contexts <= 0 {
-		return 0
+// Risk is what the worst loss of one region would do to a model at its peak, without the load that only that region can serve.
+type Risk struct {
+	// Shortfall is the load, in slots, for which there is certainly no room.
+	Shortfall float64
+	// IsUnproven means that the pods have not shown whether they have room. It is unset if they certainly have none.
+	IsUnproven bool
+}
+
+// RiskOf returns a model's risk, for the alerts.
+func RiskOf(t *director.Table, in *director.Inputs, loads Loads, m regions.ModelName) (out Risk) {
+	all := caseOf(t, in, loads, peaks.Load.Highest, m, nil)
+	if all.Rate <= 0 && all.Running <= 0 && all.Contexts <= 0 || len(all.Regions) < 2 {
+		return out
 	}
 	for i, lost := range all.Regions {
 		c := *all
 		c.Lost = []string{lost.Name}
 		c.Regions = slices.Delete(slices.Clone(all.Regions), i, i+1)
+		c.Objective = 0 // a drill settles a close call, but that would not end the alert
 		worst := regionloss.Judge(&c).Load
+		out.IsUnproven = out.IsUnproven || worst.Outcome == regionloss.Unproven
 		if at := slices.IndexFunc(c.Regions, func(r regionloss.Region) bool { return r.Name == worst.AddIn }); at >= 0 {
 			strength, _ := c.Strength(&c.Regions[at])
-			most = max(most, worst.Excess/strength*c.Regions[at].Slots.Known)
+			out.Shortfall = max(out.Shortfall, worst.Excess/strength*c.Regions[at].Slots.Known)
 		}
 	}
-	return most
+	out.IsUnproven = out.IsUnproven && out.Shortfall == 0
+	return out
 }
 
-// Basis says what a verdict on the running fleet rests on, and how that of a drill can differ.
+// Basis names the load for which a model's verdict is given. It is empty until that has been measured.
 func Basis(loads Loads, m regions.ModelName) string {
-	peak := "the recorded peak"
-	if rate := loads[m].PeakRate; rate > 0 {
-		peak = fmt.Sprintf("the recorded peak (%.1f in the last 7 days)", rate)
+	switch load, isMeasured := loads[m]; {
+	case !isMeasured:
+		return ""
+	case load.Peak != nil:
+		return fmt.Sprintf("This verdict is for the recorded peak of the last 7 days: %.1f requests a second, on %s.",
+			load.Peak.Rate, load.Peak.At.UTC().Format("2006-01-02 at 15:04 MST"))
+	case load.Rate > 0:
+		return fmt.Sprintf("This verdict is for the present %.1f requests a second, which exceed any recorded peak of the last 7 days.", load.Rate)
+	default:
+		return "This verdict is for an idle model, because no peak is recorded in the last 7 days."
 	}
-	return fmt.Sprintf("This verdict is for the present load of %.1f requests a second. A drill from rhumb drill export judges %s, "+
-		"and also simulates latency.", loads[m].Rate, peak)
 }
