@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -79,7 +80,10 @@ func (r *targetRun) rehearse(cmd *cobra.Command, c *adminclient.Client, d *drill
 	found.Fleet = zone
 	d.answer = found
 	runs := []report.Run{{Drill: o.Drill, Result: result}}
-	return errors.Join(err, d.write(cmd, runs), failures(runs), found.Err())
+	if slices.ContainsFunc(o.Drill.Timeline, func(f simulations.Fault) bool { return f.Do == simulations.Drain }) {
+		err = errors.Join(err, found.Err()) // weights alone do not ask whether the fleet survives
+	}
+	return errors.Join(err, d.write(cmd, runs), failures(runs))
 }
 
 // dryRun prints each step of a drill with the reasons to refuse it, and the last copies that it would not test.
