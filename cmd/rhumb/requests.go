@@ -29,8 +29,8 @@ func newRequests() *cobra.Command {
 X-Request-Id or a trace ID, show that request's path through regions and pods
 and where its time went. Prompts and responses are never recorded.
 
-Agents keep a limited number of records, in memory. The command exits with 1 if
-none has the ID.`,
+Agents keep a limited number of records in memory, and look for other IDs in
+their latest usage records. The command exits with 1 if none has the ID.`,
 		Example: "  rhumb requests --slowest\n  rhumb requests --errors --key alice\n  rhumb requests 5f0c2a9be1d04c7788a1c3e6b2d94f10",
 	}
 	daemon := addAdminFlags(cmd)
@@ -200,6 +200,9 @@ type requestPath usage.Requests
 // String describes each record of the request, followed by its steps.
 func (p requestPath) String() string {
 	return strings.Join(mapSlice(p.Requests, func(r usage.Request) string {
+		if len(r.Steps) == 0 {
+			return describeRequest(&r) + "\n\nThis record is from the usage file, which has no steps."
+		}
 		return describeRequest(&r) + "\n\n" + textTable("START\tTOOK\tSTEP\tAT\tRESULT", r.Steps, func(s usage.Step) []any {
 			return []any{cmp.Or(shortDuration(s.Start), "0"), cmp.Or(shortDuration(s.Took), "0"), s.Kind, destination(s.Pod, s.Region, s.Provider), describeOutcome(s.Result, "", s.Status)}
 		})

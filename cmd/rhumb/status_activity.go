@@ -29,7 +29,8 @@ func newStatusErrors(daemon *adminclient.Options) *cobra.Command {
 	return withActivity(daemon, func(a usage.Activity) fmt.Stringer { return causeTable(a) }, &cobra.Command{
 		Use: "errors", Short: "Count recent errors by cause",
 		Long: `Count the recent requests that were not served, by cause. "retried" counts the
-failed attempts after which a request went on. Pass an EXAMPLE to rhumb requests.`,
+failed attempts after which a request went on, and "delayed" the requests that
+were served after 5 s or more in a queue. Pass an EXAMPLE to rhumb requests.`,
 		Example: "  rhumb status errors --region eu-west",
 	})
 }
