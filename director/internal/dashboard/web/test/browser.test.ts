@@ -7,7 +7,7 @@ import { after, afterEach, before, describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import axe from "axe-core";
 import { type Browser, type Page, chromium } from "playwright-core";
-import type { Overview, Plan } from "../src/schema";
+import type { Overview, Plan, UsageLimits } from "../src/schema";
 import { Daemons, Demo, type Fleet, KeyedDaemons, Standalone, eventually, patience, prompt, regionNames } from "./fleets";
 import { Load, meanOpen } from "./load";
 import { magnify } from "./magnifier";
@@ -156,6 +156,24 @@ await describe("rhumb serve", () => {
     await page.unrouteAll({ behavior: "wait" });
   });
 
+  void it("usage divides at the end of a day and of a month", async () => {
+    for (const [side, time] of gateway.turnOfMonth.entries()) {
+      await page.goto(`${gateway.url}#/usage?month=${time.slice(0, 7)}&by=day`);
+      await page.getByRole("row", { name: new RegExp(`^carol ${time.slice(0, 10)} ${2 + side} `) }).waitFor();
+      assert.equal(await page.getByRole("row", { name: /^carol/ }).count(), 1);
+    }
+  });
+
+  void it("usage notes a correction of prices, and a long user name leaves room for the key", async () => {
+    const rows = [{ key: "support-portal", user: "u".repeat(250), requests: 1, input_tokens: 2, cached_tokens: 0, output_tokens: 0 }];
+    await page.route(/usage.*by=key%2Cuser$/, (route) => route.fulfill({ json: { rows, corrections: ["prices were corrected"] } }));
+    await page.goto(`${gateway.url}#/usage?by=user`);
+    await page.getByText("Prices were corrected.").waitFor();
+    assert.equal(await page.getByRole("link", { name: "support-portal" }).evaluate((link) => link.getClientRects().length), 1);
+    await photograph("3-usage-corrected");
+    await page.unrouteAll({ behavior: "wait" });
+  });
+
   void it("shows errors and their key on a phone", async () => {
     assert.equal((await gateway.sendAsAlice("unknown")).ok, false);
     await display("requests", "light", phone);
@@ -259,6 +277,7 @@ await describe("rhumb demo", () => {
     await page.keyboard.press("Enter");
     await card("Accepted in ap-northeast").getByRole("row", { name: /^Relaying the output Region / }).waitFor();
     await page.getByRole("region", { name: /^Spilled over from ap-northeast/ }).getByRole("row", { name: /^Relaying the output Pod [a-z-]+-\d/ }).waitFor();
+    await card("Accepted in ap-northeast").getByText("Because no local pod could serve the request").waitFor();
     assert.ok(!(await page.content()).includes(prompt));
     await audit("request");
     await page.getByLabel("Request ID").fill("unknown");
@@ -530,6 +549,7 @@ await describe("separate daemons", () => {
 await describe("a known load with spillover, retries and two keys", () => {
   const fleet = new KeyedDaemons();
   const load = new Load(fleet);
+  const forwarded = new Load(fleet, "mistral", 4, { "Rhumb-Max-Wait": "0.2" });
   before(async () => {
     await fleet.start();
     await fleet.breakPod("eu-west", 0.1);
@@ -543,7 +563,7 @@ await describe("a known load with spillover, retries and two keys", () => {
   });
   afterEach(checkNoProblems);
   after(async () => {
-    await load.stop();
+    await Promise.all([load.stop(), forwarded.stop()]);
     await closePage(fleet);
   });
 
@@ -613,5 +633,49 @@ await describe("a known load with spillover, retries and two keys", () => {
     const rows = card("Requests of alice, user ana").getByRole("row");
     await rows.filter({ hasText: "ana" }).first().getByRole("link").first().click();
     await page.getByRole("definition").filter({ hasText: /^ana$/ }).first().waitFor();
+  });
+
+  const assertNear = (shown: number, want: number) => assert.ok(Math.abs(shown - want) <= want / 10, `the page shows ${shown} for ${want}`);
+
+  void it("requests count in a region that lacks their model, also during that model's outage", async () => {
+    await load.stop();
+    forwarded.add("bob", "ap-northeast", 10);
+    await tab("Overview").click();
+    /** Compares the figures with the clients' last five seconds, in which all requests must have failed, or none. */
+    const expectFigures = (isFailed: boolean) => eventually(async () => {
+      const calls = forwarded.calls.filter(({ ended = 0 }) => ended > Date.now() - 5000);
+      assert.ok(calls.length > 0 && calls.every((call) => call.isFailed === isFailed), "the results are not steady yet");
+      assertNear(Number(/([\d.]+) requests\/s/.exec(await card("mistral").locator(".card-head").innerText())?.[1]), calls.length / 5);
+      assert.match(await rowOf("mistral", "ap-northeast").innerText(), /Forwards.*100%/s);
+      const figures = await readFigures();
+      assertNear(figures.rate!, calls.length / 5);
+      assertNear(figures["error share"]!, isFailed ? 100 : 0);
+    });
+    await expectFigures(false);
+    await fleet.killPod("us-east");
+    await expectFigures(true);
+    await photograph("3-overview-outage");
+    await forwarded.stop();
+  });
+
+  void it("a disabled key is marked, and a restart neither loses usage nor passes for a day without refusals", async () => {
+    const { refused_since: before = "" } = await fleet.get<UsageLimits>("limits");
+    await fleet.restartAgent("eu-west");
+    const since = await eventually(async () => {
+      const { refused_since: since = "", warnings } = await fleet.get<UsageLimits>("limits");
+      assert.ok(since !== before && !warnings, "the agent is not back yet");
+      return since;
+    });
+    await tab("Keys").click();
+    await keyRows().filter({ hasText: /^carol Disabled/ }).waitFor();
+    await keyRows().filter({ hasText: /^alice.*Requests per minute for each user: 9,000/ }).waitFor();
+    // The time is absent if midnight has passed since the restart.
+    await eventually(async () => assert.ok(since.slice(0, 10) !== new Date().toISOString().slice(0, 10) ||
+      (await keyRows().first().innerText()).includes(`since ${new Date(since).toLocaleTimeString("en-GB")}`)));
+    assert.match(await exportCSV(), /,user_from,user_requests_per_minute,.*"alice",[^\n]*"header:X-User",9000,/s);
+    await photograph("3-keys-disabled");
+    await page.goto(`${fleet.url}#/usage?days=7&by=none`);
+    const served = load.calls.filter(({ sentTo, isFailed }) => sentTo === "eu-west" && !isFailed).length;
+    await eventually(async () => assertNear(Number(await page.getByRole("row", { name: /^alice/ }).getByRole("cell").nth(1).innerText()), served));
   });
 });

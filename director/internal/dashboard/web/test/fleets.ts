@@ -129,6 +129,9 @@ export class Demo extends Fleet {
 
 /** rhumb serve with 3,002 API keys, in front of a simulated pod and an address where nothing listens. */
 export class Standalone extends Fleet {
+  /** The last millisecond of the previous month, and the first of this one. The usage file has 2 requests in the one and 3 in the other. */
+  readonly turnOfMonth = [-1, 0].map((offset) => new Date(Date.parse(new Date().toISOString().slice(0, 7)) + offset).toISOString());
+
   async start(): Promise<void> {
     this.dir = await mkdtemp(join(tmpdir(), "rhumb-browser-"));
     this.env = { RHUMB_HOME: this.dir };
@@ -137,6 +140,11 @@ export class Standalone extends Fleet {
     await this.shell("rhumb keys create batch --model llama --priority low --expires 90d --requests-per-minute 60 --tokens-per-day 5M");
     const idle = (_: unknown, i: number) => `  - {id: team-${1000 + i}, hash: ${"ab".repeat(32)}${i === 0 ? ', expires: "2020-01-01T00:00:00Z"' : ""}}\n`;
     await appendFile(join(this.dir, "keys.yaml"), Array.from({ length: 3000 }, idle).join(""));
+    const record = (side: number, i: number) => JSON.stringify({
+      time: this.turnOfMonth[side], request_id: `carol-${i}`, key: "carol", model: "llama", region: "local", pod: "pod",
+      status: 200, outcome: "served", input_tokens: 10, output_tokens: 5,
+    });
+    await writeFile(join(this.dir, "usage.jsonl"), `${[0, 0, 1, 1, 1].map(record).join("\n")}\n`);
     const pod = start(["pod", "--listen", `${net}.1.11:8000`, "--metrics-listen", ""], this.dir);
     this.killPod = () => kill(pod);
     start(["serve", "--listen", `${net}.1.1:8080`, "--admin", `${net}.0.1:8088`,
@@ -165,8 +173,10 @@ export class Daemons extends Fleet {
   override token = "read-only-token";
   protected override env = { RHUMB_TOKEN_FILE: "admin.token" };
   /** Settings of each agent, besides those that all such fleets have. */
-  protected agentSettings: object = {};
+  protected agentSettings = (region: string): object => ({ region });
   private director?: ChildProcess;
+  private readonly agents = new Map<string, ChildProcess>();
+  private readonly pods = new Map<string, ChildProcess>();
   private readonly streams = new AbortController();
 
   private common(name: string, host: string) {
@@ -203,16 +213,26 @@ export class Daemons extends Fleet {
     await writeFile(join(this.dir, `${region}.yaml`), JSON.stringify({
       ...this.common(region, host),
       agent: {
-        name: "a", region, location, listen: [`${host}:8080`], endpoints: [{ url: `http://${host}:8080`, addresses: [host] }],
+        name: "a", location, listen: [`${host}:8080`], endpoints: [{ url: `http://${host}:8080`, addresses: [host] }],
         models: models.map((name) => ({ name, slots: 8 })),
         routes: [{ name: "chat", model: "llama" }],
         discovery: [{ type: "static", pods: [{ name: "pod", http: `${host}:8000` }] }],
-        ...this.agentSettings,
+        ...this.agentSettings(region),
       },
     }));
-    start(["pod", "--listen", `${host}:8000`, "--metrics-listen", `${host}:8002`, "--grpc", `${host}:8001`, "--openai", `${host}:9000`,
-      "--control", `${host}:8009`, ...models.flatMap((name) => ["--model", name])], this.dir);
-    start(["agent", "--config", `${region}.yaml`], this.dir);
+    this.pods.set(region, start(["pod", "--listen", `${host}:8000`, "--metrics-listen", `${host}:8002`, "--grpc", `${host}:8001`, "--openai", `${host}:9000`,
+      "--control", `${host}:8009`, ...models.flatMap((name) => ["--model", name])], this.dir));
+    await this.restartAgent(region);
+  }
+
+  /** Starts a region's agent, after killing any that runs. */
+  async restartAgent(region: string): Promise<void> {
+    if (this.agents.has(region)) await kill(this.agents.get(region)!);
+    this.agents.set(region, start(["agent", "--config", `${region}.yaml`], this.dir));
+  }
+
+  async killPod(region: string): Promise<void> {
+    await kill(this.pods.get(region)!);
   }
 
   startDirector(): void {
@@ -244,12 +264,16 @@ export class Daemons extends Fleet {
   }
 }
 
-/** Separate daemons with the keys alice and bob. */
+/** Separate daemons with the keys alice and bob, and carol, which is disabled. */
 export class KeyedDaemons extends Daemons {
-  protected override agentSettings = { auth: { mode: "keys", keys_file: "keys.yaml", pepper_file: "pepper" } };
+  protected override agentSettings = (region: string): object =>
+    ({ region, auth: { mode: "keys", keys_file: "keys.yaml", pepper_file: "pepper" }, usage: { file: `${region}.jsonl` } });
 
-  protected override prepare = (): Promise<void> =>
-    this.shell("rhumb keys create alice --keys keys.yaml --user-from header:X-User > alice.token; rhumb keys create bob --keys keys.yaml > bob.token");
+  protected override prepare = async (): Promise<void> => {
+    await this.shell(`rhumb keys create alice --keys keys.yaml --user-from header:X-User --user-requests-per-minute 9000 > alice.token
+      rhumb keys create bob --keys keys.yaml > bob.token
+      rhumb keys create carol --keys keys.yaml > carol.token; rhumb keys disable carol --keys keys.yaml`);
+  };
 
   async tokenOf(key: string): Promise<string> {
     return (await readFile(join(this.dir, `${key}.token`), "utf8")).trim();

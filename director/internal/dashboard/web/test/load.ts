@@ -12,15 +12,13 @@ export interface Call {
   isFailed?: boolean;
 }
 
-/** Responses last some seconds, so that statuses, which come once a second, see a steady count. */
-const tokens = 90;
-
 export class Load {
   readonly calls: Call[] = [];
   private readonly senders: Promise<void>[] = [];
   private isStopped = false;
 
-  constructor(private readonly fleet: KeyedDaemons) {}
+  /** By default, responses last some seconds, so that statuses, which come once a second, see a steady count. */
+  constructor(private readonly fleet: KeyedDaemons, private readonly model = "llama", private readonly tokens = 90, private readonly headers = {}) {}
 
   /** Sends requests of a key to one region at a fixed rate. */
   add(key: string, region: string, perSecond: number, user = ""): void {
@@ -28,7 +26,7 @@ export class Load {
   }
 
   private async send(key: string, region: string, perSecond: number, user: string): Promise<void> {
-    const headers = { "Authorization": `Bearer ${await this.fleet.tokenOf(key)}`, "X-User": user };
+    const headers = { ...this.headers, "Authorization": `Bearer ${await this.fleet.tokenOf(key)}`, "X-User": user };
     const open: Promise<void>[] = [];
     for (let due = Date.now(); !this.isStopped; due += 1000 / perSecond) {
       await sleep(Math.max(0, due - Date.now()));
@@ -40,8 +38,8 @@ export class Load {
   private async call(sentTo: string, headers: Record<string, string>): Promise<void> {
     const call: Call = { sentTo, sent: Date.now() };
     this.calls.push(call);
-    const response = await fetch(`http://${this.fleet.gateway(sentTo)}:8080/v2/models/llama/generate_stream`, {
-      method: "POST", headers, body: JSON.stringify({ text_input: "hi", parameters: { stream: true, max_tokens: tokens } }),
+    const response = await fetch(`http://${this.fleet.gateway(sentTo)}:8080/v2/models/${this.model}/generate_stream`, {
+      method: "POST", headers, body: JSON.stringify({ text_input: "hi", parameters: { stream: true, max_tokens: this.tokens } }),
     });
     call.started = Date.now();
     call.servedIn = response.headers.get("Rhumb-Region") ?? undefined;
