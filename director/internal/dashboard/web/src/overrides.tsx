@@ -8,11 +8,24 @@ import { Card, Notice, Progress, RegionLink, Select, Text } from "./widgets";
 const operatorKey = "rhumb-operator";
 const savedOperator = (): string => localStorage.getItem(operatorKey) ?? "";
 
-/** Shows a rhumb command for this director, with a button that copies it. */
+const adminFlag = (): string[] =>
+  ["--admin", shellWord(location.protocol === "https:" ? location.origin : location.host.replace(/^localhost\b/, "127.0.0.1"))];
+
+/** Shows an operator's rhumb command for this director. */
 function Command({ args }: { args: string[] }) {
-  const admin = location.protocol === "https:" ? location.origin : location.host.replace(/^localhost\b/, "127.0.0.1");
   const operator = savedOperator() ? ["--as", savedOperator()] : [];
-  const words = ["rhumb", ...args, ...operator, "--admin", admin].map(shellWord);
+  return <CommandLine words={[...["rhumb", ...args, ...operator].map(shellWord), ...adminFlag()]} />;
+}
+
+/** Shows a shell command that a verdict advises, and points it at this director if it reads the fleet. */
+export function AdvisedCommand({ line }: { line: string }) {
+  const words = line.split(" ");
+  const end = words.at(-2) === ">" ? words.length - 2 : words.length;
+  return <CommandLine words={/^rhumb drill (load|export)\b/.test(line) ? words.toSpliced(end, 0, ...adminFlag()) : words} />;
+}
+
+/** Shows words that are quoted for a shell, with a button that copies them. */
+function CommandLine({ words }: { words: string[] }) {
   const text = words.join(" ");
   const [copied, setCopied] = useState("");
   const code = useRef<HTMLElement>(null);

@@ -4,7 +4,7 @@ import { isAlias } from "../condense";
 import { conditionOf, dependence, isGuessed, modelsOf, sum } from "../fleet";
 import { count, decimal, list, marked, markedList, missing, percent, plural, time } from "../format";
 import { type Marker, WorldMap } from "../map";
-import { ActiveOverrides, OverrideForm } from "../overrides";
+import { ActiveOverrides, AdvisedCommand, OverrideForm } from "../overrides";
 import { type ViewProps, href, navigate } from "../route";
 import type { Loss, ModelWhatIf, Overview, Shift, WhatIf } from "../schema";
 import { Badge, Card, Empty, Heading, Meter, Notice, Progress, RegionLink, Select, Table, Text, UnknownSize, optionsOf } from "../widgets";
@@ -26,16 +26,16 @@ const PlannedLoad = (props: { load: number; capacity: number; isGuess: boolean }
 function ResilienceTable({ overview }: { overview: Overview }) {
   const { resilience } = overview;
   return (
-    <Card title="Does each model survive the loss of any one region?" aside={resilience && <span class="muted">Checked at {time(resilience.planned)}</span>}>
+    <Card title="Does each model survive the loss of any one region at its recorded peak?" aside={resilience && <span class="muted">Checked at {time(resilience.planned)}</span>}>
       {!resilience ? <Empty>Planning without each region in turn…</Empty> : (
-        <Table label="Resilience" rows={resilience.models.toSorted((a, b) => Number(a.survives) - Number(b.survives))} id={({ model }) => model} limit={10} columns={[
+        <Table label="Resilience" rows={resilience.models} id={({ model }) => model} limit={10} columns={[
           ["Model", ({ model }) => <strong>{model}</strong>],
           ["Result", (result) => {
             if (result.survives) return <Badge label="Survives" tone="good" />;
             return result.worst ? <Badge {...dependence(result)} /> : <Badge label="Unavailable now" tone="critical" />;
           }],
           ["Worst loss", ({ model, worst }) => (worst ? <a class="name" href={href("whatif", { region: worst.region, model })}>{worst.region}</a> : missing), "wide"],
-          ["Load after that loss", ({ model, worst }) => (worst && !worst.unavailable
+          ["Present load after that loss", ({ model, worst }) => (worst && !worst.unavailable
             ? <PlannedLoad load={worst.load} capacity={worst.capacity} isGuess={isGuessedAfter(overview, model, worst)} />
             : "No region left"), "load wide"],
           ["Missing replicas", ({ worst }) => worst && <Text of={remedy(worst)} />, "wide below"],
@@ -77,24 +77,30 @@ function Verdict({ overview, result }: { overview: Overview; result: ModelWhatIf
     const stranded = loss.capacity > 0 ? `a host that restricts ${model} to ${marked(loss.region)}` : model;
     return <Notice tone="critical"><strong><Text of={`No region would be left for ${stranded}.`} /></strong> <Text of={remedy(loss)} />.</Notice>;
   }
-  const failure = overloaded.length > 0 ? `${markedList(overloaded)} would be overloaded.` : `The other regions cannot carry ${model}.`;
-  const proven = loss.survives ? { tone: "good", title: `The other regions can carry ${model}.` } as const : { tone: "critical", title: failure } as const;
-  const { tone, title } = loss.unproven ? { tone: "neutral", title: `It is unproven that the other regions can carry ${model}.` } as const : proven;
+  const event = `the loss of ${marked(loss.region)} at its recorded peak.`;
+  const proven = loss.survives ? { tone: "good", title: `${model} survives ${event}` } as const : { tone: "critical", title: `${model} does not survive ${event}` } as const;
+  const { tone, title } = loss.unproven ? { tone: "neutral", title: `It is unproven that ${model} survives ${event}` } as const : proven;
   const details = [
+    loss.basis,
     !loss.survives && loss.reason && `Reason: ${loss.reason}.`,
     destinations.length > 0 && `The clients of ${marked(loss.region)} would go to ${list(destinations)}.`,
     indirect.length > 0 && `Other clients would move to ${markedList(indirect)}.`,
-    !isGuessedAfter(overview, result.model, loss) && `The fleet would use ${count(loss.load)} of ${count(loss.capacity)} slots.`,
-    loss.unproven,
+    !isGuessedAfter(overview, result.model, loss) && `At the present load, the fleet would use ${count(loss.load)} of ${count(loss.capacity)} slots.`,
+    overloaded.length > 0 && `${markedList(overloaded)} would be overloaded now.`,
     remedy(loss) && `${remedy(loss)}.`,
-    loss.basis,
+    loss.unproven,
   ];
-  return <Notice tone={tone}><strong><Text of={title} /></strong> <Text of={details.filter(Boolean).join(" ")} /></Notice>;
+  return (
+    <Notice tone={tone}>
+      <strong><Text of={title} /></strong> <Text of={details.filter(Boolean).join(" ")} />
+      {loss.commands?.map((line) => <AdvisedCommand line={line} />)}
+    </Notice>
+  );
 }
 
 function Outcome({ overview, whatIf, model }: { overview: Overview; whatIf: WhatIf; model?: string }) {
   const models = whatIf.models.filter((x) => !isAlias(overview, x.model));
-  const result = models.find((x) => x.model === model) ?? models.find((x) => !x.loss.survives) ?? models[0];
+  const result = models.find((x) => x.model === model) ?? models[0]; // the worst comes first
   if (!result) return <Notice tone="neutral"><Text of={`${marked(whatIf.region)} has no models, so its loss would change nothing.`} /></Notice>;
   const guessed = guessedRegions(overview, result.model);
   const isOut = (shift: Shift) => shift.region === whatIf.region;
