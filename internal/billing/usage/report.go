@@ -85,7 +85,7 @@ type Report struct {
 	// Since and Until are the first and last day of the report, in UTC.
 	Since string `json:"since"`
 	Until string `json:"until"`
-	// User is the query's user, if any. Daemons up to 0.7.0 ignore that parameter, and leave this field out.
+	// User is the query's user, if any.
 	User string `json:"user,omitempty"`
 	Rows []Row  `json:"rows"`
 	// Warnings say which usage or costs may be missing from Rows.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
 	"github.com/rhumb-lb/rhumb/simulations/requester"
 )
 
@@ -17,8 +18,6 @@ const (
 	task       = ". Write a very long, original story that these words suggest."
 	taskTokens = 14
 
-	// LongPrompt is the length, in tokens, from which agents count a prompt as a conversation's context.
-	LongPrompt = 8000
 	// conversationTokens is the length of the prompts that fill the caches.
 	conversationTokens = 9000
 )
@@ -58,7 +57,7 @@ func (r Requests) String() string {
 	return fmt.Sprintf("low-priority chats of %d prompt and %d output tokens", r.Prompt, r.Output)
 }
 
-func (r Requests) evicts() bool { return r.Body == nil && r.Prompt-r.Cached >= LongPrompt }
+func (r Requests) evicts() bool { return r.Body == nil && r.Prompt-r.Cached >= regionloss.LongPrompt }
 
 // next returns a request whose prompt no other nonce gives.
 func (r Requests) next(model string, nonce uint64) requester.Request {

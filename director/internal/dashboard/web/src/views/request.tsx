@@ -85,7 +85,7 @@ function RecordCard({ request }: { request: UsageRequest }) {
   return (
     <Card title={request.spilled_from ? `Spilled over from ${marked(request.spilled_from)} to ${marked(request.region)}` : place} aside={<span><Outcome {...request} /></span>}>
       <dl class="facts body">{facts.map(([name, value]) => value && <div><dt>{name}</dt><dd>{value}</dd></div>)}</dl>
-      <Table label="Steps" rows={request.steps} id={(step) => String(request.steps.indexOf(step))} columns={[
+      {request.steps.length > 0 && <Table label="Steps" rows={request.steps} id={(step) => String(request.steps.indexOf(step))} columns={[
         ["Step", (step) => stepKinds[step.kind]?.[0] ?? step.kind, "first"],
         ["At", (step) => (
           <>
@@ -97,7 +97,7 @@ function RecordCard({ request }: { request: UsageRequest }) {
         ), "first"],
         ["Took", (step) => (step.took_ms < 0.5 ? "<1 ms" : duration(step.took_ms)), "number"],
         ["Timeline", (step) => (request.took_ms > 0 ? <Span step={step} total={request.took_ms} /> : missing), "detours wide below"],
-      ]} />
+      ]} />}
     </Card>
   );
 }
@@ -119,7 +119,7 @@ export function RequestView({ id, lookup }: { id: string; lookup: ComponentChild
       {!isDone && <Progress of={latest} />}
       <Warnings of={data?.warnings} />
       {data?.requests.length === 0 && (
-        <div class="card"><Empty>There is no record of this request. It may still be running. If it is old, or its agent has restarted since, only that agent's log and usage file have it.</Empty></div>
+        <div class="card"><Empty>There is no record of this request. It may still be running. If it is old, only its agent's log and older usage files have it.</Empty></div>
       )}
       {data?.requests.map((request) => <RecordCard request={request} />)}
     </>
