@@ -22,7 +22,7 @@ type engine struct {
 	counters Counters
 	// loses returns the share of a cached conversation that misses nevertheless.
 	loses      func(sender uint32) float64
-	changing   uint32 // so many conversations always miss
+	changing   uint32 // the number of conversations that always miss
 	lasts      int    // the seconds until a turn ends and is counted
 	running    []func()
 	hasDetails bool // responses state their cached tokens

@@ -45,7 +45,7 @@ func (p *pending) age() {
 	*p = slices.DeleteFunc(*p, func(q pendingPrompt) bool { return q.readings >= lateReadings })
 }
 
-// place adds so many hits to d, at the shallowest depths at which the pending prompts can have had them.
+// place adds the given number of hits to d, at the shallowest depths at which the pending prompts can have had them.
 func (p pending) place(d *depths, hits int64) {
 	var parts []reuse
 	for _, prompt := range p {

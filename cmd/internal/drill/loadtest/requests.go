@@ -28,7 +28,7 @@ var words = strings.Fields(`act add age air all and any arm art ask bad bag bar 
 	new not now off oil old one our out own pay put red run say sea see set she sit six sky son sun tax tea ten the top try two use war
 	way who why win yes yet you`)
 
-// randomText returns so many tokens, which speculative decoding cannot guess as it does repeated text. With the same seed, a longer
+// randomText returns the given number of tokens, which speculative decoding cannot guess as it does repeated text. With the same seed, a longer
 // text extends a shorter one.
 func randomText(seed uint64, tokens int) string {
 	random := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // the text is no secret
