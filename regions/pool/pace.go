@@ -72,6 +72,7 @@ type pace struct {
 
 	meters   [workKinds]speed.Meter
 	sampled  [workKinds]time.Time
+	typical  time.Time // when a typical sender's request last finished
 	samples  int
 	duration time.Duration // the mean of the samples
 	batch    float64       // the mean of the requests that the pod ran at once
@@ -128,6 +129,12 @@ func (l *Lease) recordPace(now time.Time, s *workSample) {
 	}
 	b := l.backend
 	p, c, kind := &b.pace, &b.model.comparison, s.kind()
+	// A sender whose requests are slow for their own reasons says nothing about a pod on which others show its speed.
+	if l.isTypical() && !slices.Contains(b.model.speed.whole.atypical, l.by) {
+		p.typical = now
+	} else if now.Sub(p.typical) < evidenceFor {
+		return
+	}
 	c.count(kind)
 	meter := p.meters[kind]
 	meter.Add(s.work(), s.took)
