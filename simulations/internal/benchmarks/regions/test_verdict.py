@@ -65,7 +65,8 @@ class VerdictTest(unittest.TestCase):
         self.assertIn("overall: ttft_p99", shortfalls(*make_all_runs(duration=9.6, ttft_p99=5.1)))
 
     def test_mixed_load(self) -> None:
-        self.assertEqual(shortfalls(make_run("even", "mixed", away=0.3), make_run("overload", "mixed", duration=11)), "")
+        self.assertEqual(shortfalls(make_run("even", "mixed", away=0.3)), "")
+        self.assertEqual(shortfalls(make_run("overload", "mixed", duration=11)), "")
         self.assertIn("duration against serve", shortfalls(make_run("drain", "mixed", duration=10.4)))
         self.assertIn("ttft_p99 against smg", shortfalls(make_run("drain", "mixed", ttft_p99=5.1)))
         self.assertIn("mixed: ttft_p99", shortfalls(*make_all_runs(duration=9.6, ttft_p99=2.6)))

@@ -174,7 +174,8 @@ class Scenario:
         live, _, what_if = self.lose(self.exported(r'lose-region, region: "(\w+)"'))
         median = typical_wait(self.clients.medians(self.lost + MOVED, JUDGED - MOVED))
         detail = f"live: {live}, median {median:.3f} s; drill: {verdict}, {predicted:.3f} s; What if: {what_if}"
-        return require(live == verdict and what_if in (live, "close") and abs(predicted / median - 1) <= MEDIAN_TOLERANCE, detail)
+        do_agree = live == verdict and what_if in (live, "close")
+        return require(do_agree and abs(predicted / median - 1) <= MEDIAN_TOLERANCE, detail)
 
     def resized(self, share: float, want: str) -> str:
         """Loses the largest region of a fleet that has a share of the needed pods."""
