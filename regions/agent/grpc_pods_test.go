@@ -188,7 +188,7 @@ func TestGRPCSkipsHTTP1Peers(t *testing.T) {
 			t.Parallel()
 			var posted atomic.Int64
 			old := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if r.Method == http.MethodPost {
+				if r.Method == http.MethodPost && r.URL.Path != proxy.ProbePath {
 					posted.Add(1)
 				}
 				w.WriteHeader(http.StatusHTTPVersionNotSupported)
