@@ -50,6 +50,8 @@ func fakeFleet(responses map[string]any, known ...regions.ID) (*Collector, *atom
 			_, _ = io.Copy(io.Discard, conn)
 		case []byte:
 			_, _ = fmt.Fprintf(conn, "HTTP/1.0 200 OK\r\n\r\n%s", body)
+		case *totals.Store: // the agent has only totals
+			_, _ = io.WriteString(conn, "HTTP/1.0 200 OK\r\n\r\n{}")
 		case notFound:
 			_, _ = io.WriteString(conn, "HTTP/1.0 404 Not Found\r\n\r\n")
 		default:
