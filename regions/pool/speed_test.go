@@ -87,9 +87,13 @@ func TestSpeedIsSteadyAndFollowsASlowdown(t *testing.T) {
 		if got := r.pool.Speed("llama"); got != slow.Speed {
 			t.Errorf("the gateway goes by %+v, and directors by %+v", got, slow.Speed)
 		}
-		r.wait(2*time.Minute + 2*time.Second)
+		r.wait(5 * time.Minute)
+		if s := r.status(); s.Speed.Slowdown(usual.Speed) < 3 {
+			t.Errorf("the slowdown is forgotten between two trial requests: %+v", s.Speed)
+		}
+		r.wait(5*time.Minute + 2*time.Second)
 		if s := r.status(); s.Speed.IsKnown() || s.StartSpeed.IsKnown() {
-			t.Errorf("a brief slowdown is still reported after two minutes without requests: %+v", s)
+			t.Errorf("the slowdown is still reported after ten minutes without requests: %+v", s)
 		}
 	}
 }

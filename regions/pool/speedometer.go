@@ -31,10 +31,9 @@ const (
 	settledAfter    = time.Minute
 	becomesUsual    = time.Hour
 
-	// A speed expires after longestSpeedLife without a sample, so that a region that has lost all its clients is tried again.
-	// A slowdown expires after four times as long as it was observed, but no sooner than shortestSpeedLife.
-	shortestSpeedLife = 2 * time.Minute
-	longestSpeedLife  = 10 * time.Minute
+	// A speed expires after speedLife without a sample, so that a region that has lost all its clients is tried again. All of them
+	// then return at once, so speedLife is long enough for the trial clients of a busy region to renew the speed.
+	speedLife = 10 * time.Minute
 )
 
 // extremes holds a value for each of the ways to count work; see [regions.Speed.Paces].
@@ -73,7 +72,7 @@ func (s *speedometer) forget() { *s = speedometer{usual: s.usual} }
 
 // update counts the new samples of typical senders, and expires an old speed.
 func (s *speedometer) update(now time.Time) {
-	if s.published.IsKnown() && now.Sub(s.sampled) > s.life() {
+	if s.published.IsKnown() && now.Sub(s.sampled) > speedLife {
 		*s = speedometer{usual: s.usual, samples: s.samples}
 	}
 	s.atypical = atypicalSenders(s.delays(now))
@@ -149,14 +148,6 @@ func (s *speedometer) trackUsual(now time.Time) {
 	if s.published.IsKnown() && (isSettled || isMoreExact || !s.usual.IsKnown()) {
 		s.usual, s.slowSince = s.published, time.Time{}
 	}
-}
-
-// life returns how long the published speed stays valid after its last sample.
-func (s *speedometer) life() time.Duration {
-	if s.slowSince.IsZero() {
-		return longestSpeedLife
-	}
-	return min(max(4*s.sampled.Sub(s.slowSince), shortestSpeedLife), longestSpeedLife)
 }
 
 // status returns the published speed, which during a slowdown includes the usual time.

@@ -180,7 +180,8 @@ func TestChoose(t *testing.T) {
 			s.setFills(1, 0.5)
 			s.target.Upload, s.target.Relieves = 3*time.Second, true
 		}, CachedThere},
-		"a conversation leaves slow pods": {func(s *scene) { s.setConversation(&s.home); s.setRequests(8, 8); s.setPaces(2, 1) }, FasterBatch},
+		"a conversation leaves slow pods":              {func(s *scene) { s.setConversation(&s.home); s.setRequests(8, 8); s.setPaces(2, 1) }, FasterBatch},
+		"even for a fuller batch that is still faster": {func(s *scene) { s.setConversation(&s.home); s.setRequests(8, 48); s.setPaces(2, 1) }, FasterBatch},
 
 		"a wait beyond the round trip":       {func(s *scene) { s.target.Helps = false; s.home.Wait = 100 * ms }, ShorterWait},
 		"a wait that slow pods would undo":   {func(s *scene) { s.target.Helps = false; s.home.Wait = 5 * time.Second; s.setPaces(1, 2) }, stays},

@@ -112,6 +112,9 @@ func (c *comparison) gainsIn(target *Region) gains {
 		pace:   c.paceGain(target),
 		room:   c.roomGain(target),
 	}
+	if g.pace > 0 { // that gain rests on the target's service time, which already includes its fuller batch
+		g.batch = max(0, g.batch)
+	}
 	if target == c.resident {
 		g.margin = c.margin(target)
 	}

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// A model stops being portable when over stuckAbove of its requests are not, and is portable again below stuckBelow. At
-	// stuckAbove, forwarding the others cannot even out a demand of one and a half times a region's capacity.
-	stuckAbove, stuckBelow = 0.67, 0.5
+	// A model stops being portable when over stuckAbove of its requests are not, and is portable again below stuckBelow.
+	// Forwarding only the others would hide a full or slow region from directors, and leave the stuck requests' clients in it.
+	stuckAbove, stuckBelow = 0.2, 0.1
 
 	// A model also stops being portable when its service time falls below fastBelow, which is ten long round trips. It is
 	// portable again from slowFrom.

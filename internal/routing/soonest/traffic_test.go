@@ -17,10 +17,10 @@ func TestPortabilityFollowsTheRequestsWithoutFlapping(t *testing.T) {
 		want            bool
 	}{
 		{"no requests", 0, 0, 0, true},
-		{"three in five are stuck", 2, 3, 5 * time.Second, true},
-		{"four in five", 1, 4, 5 * time.Second, false},
-		{"three in five again", 2, 3, 5 * time.Second, false},
-		{"a tenth", 9, 1, 5 * time.Second, true},
+		{"a sixth are stuck", 5, 1, 5 * time.Second, true},
+		{"a third", 2, 1, 5 * time.Second, false},
+		{"a sixth again", 5, 1, 5 * time.Second, false},
+		{"a twentieth", 19, 1, 5 * time.Second, true},
 		{"all are stuck", 0, 1, 5 * time.Second, false},
 		{"idle again", 0, 0, 5 * time.Second, true},
 		{"nearly fast", 1, 0, 2200 * ms, true},

@@ -34,6 +34,20 @@ func TestSlowRegionsAndLinksCostNoMoreThanStayingHome(t *testing.T) {
 	}
 }
 
+func TestNoClassIsLeftInASlowOrFullRegion(t *testing.T) {
+	slowtest.SkipSlow(t, "each drill runs in one goroutine")
+	for name, seed := range map[string]uint64{
+		"no trial request for two minutes":        6003,
+		"large bodies cannot leave slow pods":     6182,
+		"large bodies cannot leave full pods":     6010,
+		"the faster pods have the fuller batches": 6147,
+	} {
+		if v := judge(t, generateFleet(seed)); v.ratio() > usualRatio {
+			t.Errorf("%s: %s take %.2f times as long as under spillover: full\nfleet %s\nfull  %s", name, v.class, v.ratio(), v.fleet, v.full)
+		}
+	}
+}
+
 func TestWaitsEvenOutWhenAllRegionsAreOverloaded(t *testing.T) {
 	fleet, full := runSeeds(t, "fleet-overload", engine.Rhumb{}, 2).all(), runSeeds(t, "fleet-overload", onlyWhenFull, 2).all()
 	if fleet.firstP95 > 1.1*full.firstP95 || fleet.failed > full.failed {
