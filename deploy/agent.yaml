@@ -72,8 +72,8 @@ agent:
     - url: https://eu-west.example.com
       addresses: [192.0.2.10, 2001:db8::10]
 
-  # The models to serve, named as in the engine. If omitted, all models that the pods list
-  # are served. The DNS label is the lower-case name with other characters replaced by
+  # Settings of single models, named as in the engine. Every other model that the pods list
+  # is served too. The DNS label is the lower-case name with other characters replaced by
   # hyphens, unless host is set. slots caps the concurrent sequences per pod. It is rarely needed,
   # because the agent finds how many fit (docs/engines.md).
   models:
@@ -92,10 +92,11 @@ agent:
       host: mistral
     # - {name: llama-sql, base: llama}  (for example; a LoRA adapter)
 
-  # expected_models: [llama]   (for example) instead of models, for pods that scale to zero
+  # only_models: [llama, Mistral-7B-Instruct-v0.3]   (for example) hides all other models
+  # expected_models: [llama]   (for example) for pods that scale to zero
   # backends: ["http://10.0.0.20:8000"]   (for example) servers by URL, as for rhumb serve --backend
 
-  # Pod discovery sources. Duplicates are merged, and a pod serves all models unless it lists some.
+  # Pod discovery sources. Duplicates are merged, and a pod serves its own list of models unless you name some.
   # If a source is unreachable or its file is invalid, the last known pods are kept (see
   # rhumb_discovery_away).
   discovery:
@@ -117,7 +118,7 @@ agent:
     #   family: ipv6        # dual-stack pods default to IPv4
     #   port_names: {http: http, grpc: grpc, openai: openai, metrics: metrics}  # the default
     #   http_port: 8000     # or by number, likewise grpc_port, openai_port, metrics_port
-    #   models: [llama]     # defaults to all models
+    #   models: [llama]     # defaults to those that the pods list
     #   slots: 64           # defaults to the model's slots
     #   serve_as: llama     # renames the pods' model; any source also takes engine and path
     # For example, all addresses of a DNS name such as a headless Service, refreshed when the TTL

@@ -116,6 +116,7 @@ type Agent struct {
 
 	podsMu       sync.Mutex
 	removed      map[regions.ModelName]bool // models that reloads have removed; guarded by podsMu
+	onlyModels   []regions.ModelName        // guarded by podsMu
 	retired      []regions.ModelName        // by operators, sorted; written under podsMu
 	pods         *discovery.Union           // guarded by podsMu
 	sources      []discovery.Source         // those that run; guarded by podsMu

@@ -44,22 +44,27 @@ func newCatalog(found inventory.Catalog, configured []Model, last *catalog) *cat
 	c := &catalog{Catalog: found, configured: configured, settings: map[regions.ModelName]Model{}}
 	for _, p := range c.Pods {
 		for _, m := range p.Models {
-			// Add a settings entry for each model found in a pod's own model list. A model that
-			// only a discovery source names needs no entry: the pool adds such a model when it
-			// first appears on a pod and never removes it.
-			if c.Discovered[m.Name] {
-				c.settings[m.Name] = Model{Name: m.Name}
-			}
+			c.settings[m.Name] = Model{Name: m.Name}
 		}
 	}
-	if len(c.settings) == 0 && len(configured) == 0 {
+	if len(c.settings) == 0 {
 		// Keep the previous models, so that a region that has lost all pods still spills requests.
 		maps.Copy(c.settings, last.settings)
 		for name := range c.takenOff(last) {
 			delete(c.settings, name)
 		}
+		for _, m := range last.configured {
+			delete(c.settings, m.Name)
+		}
+	}
+	fullNames := map[regions.ModelName]regions.ModelName{}
+	for name, m := range c.Described {
+		if _, isOwnName := c.Described[m.Short]; m.Short != "" && !isOwnName {
+			fullNames[m.Short] = name
+		}
 	}
 	for _, m := range c.withinLimit() {
+		m.Name = cmp.Or(fullNames[m.Name], m.Name)
 		if _, adapter := c.Adapters[m.Name]; !adapter {
 			c.settings[m.Name] = m
 		}
@@ -69,16 +74,14 @@ func newCatalog(found inventory.Catalog, configured []Model, last *catalog) *cat
 	return c
 }
 
-// configureDiscovered applies the configured models to the pods whose source names none. A pod without a model list
+// configureDiscovered gives the pods their models' slots, unless they have their own. A pod without a model list
 // gets the configured model that no pod has, if there is exactly one.
 func (c *catalog) configureDiscovered() {
 	served := map[regions.ModelName]bool{}
 	for _, p := range c.Pods {
 		for i, m := range p.Models {
-			served[m.Name] = true
-			if c.Discovered[m.Name] {
-				p.Models[i].Slots = cmp.Or(m.Slots, c.settings[m.Name].Slots)
-			}
+			served[m.Name], served[c.Described[m.Name].Short] = true, true
+			p.Models[i].Slots = cmp.Or(m.Slots, c.settings[m.Name].Slots)
 		}
 	}
 	unserved := slices.DeleteFunc(slices.Clone(c.withinLimit()), func(m Model) bool { return served[m.Name] || c.Adapters[m.Name].Base != "" })
@@ -106,11 +109,7 @@ func (a *Agent) applyLocked(configured []Model) {
 			bases[m.Name] = m.Base
 		}
 	}
-	c := newCatalog(a.inventory.Catalog(bases, &last.Catalog), configured, last)
-	for i := range c.Pods {
-		// A source may still name a model that a reload has removed.
-		c.Pods[i].Models = slices.DeleteFunc(c.Pods[i].Models, func(m regions.PodModel) bool { return a.removed[m.Name] && !c.Discovered[m.Name] })
-	}
+	c := newCatalog(a.inventory.Catalog(bases, a.onlyModels, &last.Catalog), configured, last)
 	c.withdraw(a.retired)
 	c.unwanted = slices.AppendSeq(slices.Clone(a.retired), maps.Keys(a.removed))
 	a.reportExcess(c.Excess, last.Excess)

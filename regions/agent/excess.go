@@ -25,6 +25,7 @@ func (c *catalog) leaveOutExcess() {
 	for _, m := range c.configured[roster.MaxNames:] {
 		isExcess[m.Name] = true
 		delete(c.Adapters, m.Name)
+		delete(c.settings, m.Name)
 	}
 	for i := range c.Pods {
 		c.Pods[i].Models = slices.DeleteFunc(c.Pods[i].Models, func(m regions.PodModel) bool { return isExcess[m.Name] })

@@ -87,7 +87,7 @@ func TestSeriesEndWithTheirSubject(t *testing.T) {
 		llama, mistral, bob := s.familiesWith("llama"), s.familiesWith("mistral"), s.familiesWith("bob")
 
 		fewer := o
-		fewer.Models, fewer.Keys = o.Models[:1], ringOf(t, "alice")
+		fewer.Models, fewer.OnlyModels, fewer.Keys = o.Models[:1], []regions.ModelName{"llama"}, ringOf(t, "alice")
 		reloadAndWait(fewer, time.Minute)
 		for _, name := range []string{"mistral", "bob"} {
 			if !slices.Contains(s.familiesWith(name), "rhumb_gateway_requests_total") {

@@ -52,9 +52,10 @@ type Options struct {
 	// Endpoints are the region's public addresses, in order of preference. Directors look up the host name of
 	// an endpoint that lists no addresses.
 	Endpoints []regions.Endpoint
-	// Models lists the models that the region is configured to serve. Pods may
-	// serve others too; see [regions.AnyModel].
+	// Models holds the settings of models, whose requests wait even if no pod has them.
 	Models []Model
+	// OnlyModels, unless empty, lists the only models and adapters to serve.
+	OnlyModels []regions.ModelName
 	// Sources find the pods. Two sources must not find the same pod.
 	Sources []discovery.Source
 	// SourcesKey identifies the configuration of Sources. [Agent.Reload] replaces the running

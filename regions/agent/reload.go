@@ -74,6 +74,7 @@ func (a *Agent) reloadModels(o *Options) {
 	previous := *a.balance.Swap(&o.Balance)
 	a.overflow.Store(&o.CacheOverflow)
 	a.spillsOnlyWhenFull.Store(o.SpillOnlyWhenFull)
+	a.onlyModels = slices.Clone(o.OnlyModels)
 	a.applyLocked(slices.Clone(o.Models))
 	if previous != o.Balance {
 		a.applyDefaultBalanceLocked()

@@ -64,6 +64,7 @@ func (a *Agent) assemble() error {
 	}
 	a.assembleGateway(parts)
 	a.catalog.Store(&catalog{listing: &listing.Listing{}})
+	a.onlyModels = slices.Clone(o.OnlyModels)
 	a.applyLocked(slices.Clone(o.Models))
 	o.Registry.MustRegister(&demand{facts: a.facts.Load, now: o.Now})
 	o.Registry.MustRegister(regionMetrics{a})

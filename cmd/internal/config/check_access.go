@@ -141,7 +141,7 @@ func (c *checker) target(path, model string, a *Agent) {
 	switch {
 	case a.isAlias(model):
 		c.fail(path, fmt.Sprintf("%q is an alias, and a route cannot lead to another route", model), "name the engine's model")
-	case len(a.Models) > 0:
-		c.warn(path, fmt.Sprintf("%q is not in agent.models, so only other regions can serve it", model), "correct the name, or add the model there")
+	case a.excludes(model):
+		c.warn(path, fmt.Sprintf("%q is not in agent.only_models, so only other regions can serve it", model), "correct the name, or add the model there")
 	}
 }

@@ -104,8 +104,8 @@ func (c *checker) modelName(path, name string) bool {
 
 // adapter checks a LoRA adapter, which is a model that names a base model.
 func (c *checker) adapter(at string, m *Model, all []Model) {
-	if !slices.ContainsFunc(all, func(base Model) bool { return base.Name == m.Base && base.Base == "" }) {
-		c.fail(at+".base", fmt.Sprintf("there is no base model %q", m.Base), "name a model under agent.models that has no base itself")
+	if c.modelName(at+".base", m.Base) && slices.ContainsFunc(all, func(base Model) bool { return base.Name == m.Base && base.Base != "" }) {
+		c.fail(at+".base", fmt.Sprintf("%q is an adapter", m.Base), "name a model that has no base itself")
 	}
 	if *m != (Model{Name: m.Name, Base: m.Base, Host: m.Host}) {
 		c.fail(at+".base", "makes this an adapter, which uses the settings of its base model", "keep only name, base and host")
@@ -144,6 +144,7 @@ func (c *checker) models(a *Agent) {
 			continue
 		}
 		names[m.Name] = i
+		c.served(at+".name", m.Name, a)
 		path, label := at+".host", m.Host
 		if label == "" {
 			path, label = at+".name", regions.ModelName(m.Name).Label()

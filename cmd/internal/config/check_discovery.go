@@ -27,38 +27,30 @@ func (c *checker) discovery(a *Agent) {
 	if _, err := BackendSources(a.Backends); err != nil {
 		c.failWith("agent.backends", err, "correct that URL")
 	}
-	_, known := a.slots()
-	c.expectedModels(a.ExpectedModels, known)
+	c.modelNames("agent.only_models", a.OnlyModels)
+	c.modelNames("agent.expected_models", a.ExpectedModels)
+	for i, name := range a.ExpectedModels {
+		c.served(index("agent.expected_models", i), name, a)
+	}
 	names := map[string]string{}
 	for i := range a.Discovery {
 		d, at := &a.Discovery[i], index("agent.discovery", i)
 		c.oneOf(at+".type", d.Type, "static", "file", "dns", "kubernetes")
 		c.inapplicableKeys(at, d.Type)
-		c.stated(at, d, known)
+		c.stated(at, d)
 		switch d.Type {
 		case "file":
 			c.podFile(at+".file", d, names)
 		case "dns":
 			c.dnsName(at, d, names)
-			c.podTemplate(at, d, known)
+			c.podTemplate(at, d)
 		case "kubernetes":
 			c.service(at, d, names)
-			c.podTemplate(at, d, known)
+			c.podTemplate(at, d)
 		default:
-			c.staticSource(at, d, known, names)
+			c.staticSource(at, d, names)
 		}
 	}
-}
-
-// expectedModels checks agent.expected_models. Pods would never serve one that agent.models leaves out.
-func (c *checker) expectedModels(expected, known []string) {
-	const at = "agent.expected_models"
-	for i, name := range expected {
-		if c.modelName(index(at, i), name) && len(known) > 0 && !slices.Contains(known, name) {
-			c.fail(index(at, i), fmt.Sprintf("there is no model %q", name), "list it under agent.models instead")
-		}
-	}
-	c.distinct(at, expected)
 }
 
 // podFile checks that a pods file exists and is listed only once. Its contents are checked later, by
@@ -90,11 +82,11 @@ func (c *checker) inapplicableKeys(at, typ string) {
 	}
 }
 
-func (c *checker) staticSource(at string, d *Discovery, known []string, names map[string]string) {
+func (c *checker) staticSource(at string, d *Discovery, names map[string]string) {
 	c.nonEmpty(at+".pods", len(d.Pods), "list the pods: - {name: pod-1, http: 10.0.0.1:8000}")
 	for j, p := range d.Pods {
 		path := index(at+".pods", j)
-		key, address := c.pod(path, p, known)
+		key, address := c.pod(path, p)
 		if first, duplicate := names[p.Name]; duplicate {
 			c.fail(path+".name", fmt.Sprintf("%q is already the name of %s", p.Name, first), "name each pod differently")
 			continue
@@ -108,12 +100,12 @@ func (c *checker) staticSource(at string, d *Discovery, known []string, names ma
 }
 
 // pod checks a static pod, and returns the key and the address that identify its server.
-func (c *checker) pod(at string, p Pod, known []string) (key, server string) {
+func (c *checker) pod(at string, p Pod) (key, server string) {
 	if len(p.Name) > 253 || !nameShape.MatchString(p.Name) {
 		c.fail(at+".name", fmt.Sprintf("%q is not a valid pod name", p.Name), "use at most 253 characters from a-z, A-Z, 0-9, '.', '_' and '-'")
 	}
 	key, server = p.addresses().Parse(new(regions.Pod), func(key, what, remedy string) { c.fail(strict.Join(at, key), what, remedy) })
-	c.podModels(at, p.Models, known)
+	c.modelNames(at+".models", p.Models)
 	between(c, at+".slots", p.Slots, 0, maxSlots)
 	return key, server
 }
@@ -206,7 +198,7 @@ func (c *checker) inferencePool(at string, d *Discovery, names map[string]string
 }
 
 // podTemplate checks the settings that a DNS or Kubernetes source applies to every pod.
-func (c *checker) podTemplate(at string, d *Discovery, known []string) {
+func (c *checker) podTemplate(at string, d *Discovery) {
 	c.emptyOrOneOf(at+".family", d.Family, "ipv4", "ipv6")
 	ports := map[int]string{}
 	for _, p := range []struct {
@@ -222,20 +214,28 @@ func (c *checker) podTemplate(at string, d *Discovery, known []string) {
 			ports[p.is] = p.key
 		}
 	}
-	c.podModels(at, d.Models, known)
+	c.modelNames(at+".models", d.Models)
 	between(c, at+".slots", d.Slots, 0, maxSlots)
 }
 
 const maxPort = 65535
 
-// podModels checks that a pod's models are distinct and listed in agent.models.
-func (c *checker) podModels(at string, models []string, known []string) {
-	for i, m := range models {
-		if !slices.Contains(known, m) {
-			c.fail(index(at+".models", i), fmt.Sprintf("there is no model %q", m), "list it under agent.models")
-		}
+func (c *checker) modelNames(path string, names []string) {
+	for i, name := range names {
+		c.modelName(index(path, i), name)
 	}
-	c.distinct(at+".models", models)
+	c.distinct(path, names)
+}
+
+// served checks that agent.only_models allows a model.
+func (c *checker) served(path, name string, a *Agent) {
+	if a.excludes(name) {
+		c.fail(path, fmt.Sprintf("%q is not in agent.only_models", name), "add it there, or remove it here")
+	}
+}
+
+func (a *Agent) excludes(name string) bool {
+	return len(a.OnlyModels) > 0 && !slices.Contains(a.OnlyModels, name)
 }
 
 // maxPodsFile is the size limit that package discovery applies to a pods file.
@@ -252,7 +252,7 @@ func (c *checker) podFiles(a *Agent) {
 		}
 		text, err := userfile.ReadBytes(d.File, maxPodsFile)
 		if err == nil {
-			_, err = a.podRules().Decode(d.File, text)
+			_, err = (podsfile.Rules{Most: maxSlots}).Decode(d.File, text)
 		}
 		report := c.doc.Report
 		if c.serving {
@@ -268,10 +268,4 @@ func (c *checker) podFiles(a *Agent) {
 			report(c.at(path, err.Error(), "use a file that this user can read"))
 		}
 	}
-}
-
-// podRules returns the constraints on a pods file.
-func (a *Agent) podRules() podsfile.Rules {
-	slots, names := a.slots()
-	return podsfile.Rules{Models: names, Slots: slots, Most: maxSlots}
 }

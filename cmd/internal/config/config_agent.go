@@ -17,9 +17,11 @@ type Agent struct {
 	Location Location `mapstructure:"location"`
 	// Required in a fleet. Where clients reach the region.
 	Endpoints []Endpoint `mapstructure:"endpoints" reload:"live"`
-	// Models to serve. Empty serves those that the pods list, as `backends` always do.
+	// Settings of single models. An entry applies on the pods that have its model, and changes no other model.
 	Models []Model `mapstructure:"models" reload:"live"`
-	// Models whose requests wait for a first pod, and count as demand. Unlike `models`, this excludes no others.
+	// The only models and adapters to serve. Empty serves all that the pods list.
+	OnlyModels []string `mapstructure:"only_models" reload:"live"`
+	// Models whose requests wait for a first pod, and count as demand, as do those in `models`.
 	ExpectedModels []string `mapstructure:"expected_models" reload:"live"`
 	// Aliases, weighted splits and fallbacks for model names; see docs/models.md.
 	Routes []Route `mapstructure:"routes" reload:"live"`
@@ -103,7 +105,7 @@ type Endpoint struct {
 	Addresses []netip.Addr `mapstructure:"addresses"`
 }
 
-// Model is a model that the region serves.
+// Model holds the settings of one model.
 type Model struct {
 	// Required. The engine's name for the model.
 	Name string `mapstructure:"name"`
@@ -170,7 +172,7 @@ type Discovery struct {
 	MetricsPort int `mapstructure:"metrics_port"`
 	// For kubernetes: the Service's port names.
 	PortNames PortNames `mapstructure:"port_names"`
-	// Models that the pods serve. Defaults to all.
+	// Models that the pods must serve. Defaults to those that they list.
 	Models []string `mapstructure:"models"`
 	// Overrides the models' slots.
 	Slots int `mapstructure:"slots"`
@@ -208,7 +210,7 @@ type Pod struct {
 	OpenAI string `mapstructure:"openai"`
 	// The Prometheus endpoint, in the same form.
 	Metrics string `mapstructure:"metrics"`
-	// Models that the pod serves. Defaults to all.
+	// Models that the pod must serve. Defaults to those that it lists.
 	Models []string `mapstructure:"models"`
 	// Overrides the models' slots.
 	Slots int `mapstructure:"slots"`

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
@@ -35,19 +36,18 @@ func sourceOf(t *testing.T, item string) discovery.Source {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sources, err := cfg.Agent.sources()
-	if err != nil || len(sources) != 1 {
-		t.Fatalf("%s: %d sources, %v", item, len(sources), err)
+	var o agent.Options
+	if err := cfg.Agent.setSources(&o, nil); err != nil || len(o.Sources) != 1 {
+		t.Fatalf("%s: %d sources, %v", item, len(o.Sources), err)
 	}
-	return sources[0]
+	return o.Sources[0]
 }
 
 // TestDNSDiscovery uses localhost, which resolves on every machine.
 func TestDNSDiscovery(t *testing.T) {
-	both := []regions.PodModel{{Name: "llama", Slots: 4}, {Name: "mistral"}}
 	for item, want := range map[string]regions.Pod{
 		`{type: dns, name: localhost}`: {
-			ID: "127.0.0.1:8000", HTTP: netip.MustParseAddrPort("127.0.0.1:8000"), Models: both,
+			ID: "127.0.0.1:8000", HTTP: netip.MustParseAddrPort("127.0.0.1:8000"), Models: []regions.PodModel{{Name: regions.AnyModel}},
 		},
 		`{type: dns, name: localhost, family: ipv4, http_port: 9000, metrics_port: 9002, grpc_port: 9001, openai_port: 9003, models: [llama], slots: 16}`: {
 			ID: "127.0.0.1:9000", HTTP: netip.MustParseAddrPort("127.0.0.1:9000"),
@@ -70,7 +70,6 @@ func TestDNSDiscovery(t *testing.T) {
 	}
 }
 
-// Pods from a file default to the agent's models and slots.
 func TestFileDiscovery(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pods.yaml")
 	const pods = `pods: [{name: a, http: "10.0.0.1:8000", openai: "10.0.0.1:9000"}, {name: b, http: "10.0.0.2:8000", models: [llama], slots: 16}]`
@@ -81,7 +80,7 @@ func TestFileDiscovery(t *testing.T) {
 	defer cancel()
 	err := sourceOf(t, "{type: file, file: "+path+"}").Run(ctx, func(got []regions.Pod) {
 		want := []regions.Pod{
-			{ID: "a", HTTP: netip.MustParseAddrPort("10.0.0.1:8000"), OpenAI: netip.MustParseAddrPort("10.0.0.1:9000"), Models: []regions.PodModel{{Name: "llama", Slots: 4}, {Name: "mistral", Slots: 0}}},
+			{ID: "a", HTTP: netip.MustParseAddrPort("10.0.0.1:8000"), OpenAI: netip.MustParseAddrPort("10.0.0.1:9000"), Models: []regions.PodModel{{Name: regions.AnyModel}}},
 			{ID: "b", HTTP: netip.MustParseAddrPort("10.0.0.2:8000"), Models: []regions.PodModel{{Name: "llama", Slots: 16}}},
 		}
 		if !reflect.DeepEqual(got, want) {
@@ -108,7 +107,7 @@ func TestFileDiscoveryServing(t *testing.T) {
 			t.Fatalf("serving %t: %v", serving, err)
 		}
 		if err == nil {
-			if _, err = cfg.Agent.sources(); err != nil {
+			if err = cfg.Agent.setSources(new(agent.Options), nil); err != nil {
 				t.Error(err)
 			}
 		}

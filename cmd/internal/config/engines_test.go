@@ -9,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/podsfile"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
 func TestEngineSettings(t *testing.T) {
@@ -23,7 +25,7 @@ func TestEngineSettings(t *testing.T) {
 		{`models: [{name: "org/m:8b"}, {name: sql, base: "org/m:8b"}]`, pod, ""},
 		{`models: [{name: a/b}, {name: "a:b"}]`, pod, `DNS label "a-b"`},
 		{`models: [{name: "*"}]`, pod, "not a valid model name"},
-		{"models: [{name: a, base: a}]", pod, "no base model"},
+		{"models: [{name: a, base: a}]", pod, "is an adapter"},
 		{"models: [{name: m}, {name: a, base: m, slots: 2}]", pod, "settings of its base"},
 		{"models: [{name: m, worker_slots: -1}]", pod, "worker_slots"},
 		{"", "{type: kubernetes, inference_pool: llama-3.1, metrics_port: 9090}", ""},
@@ -37,7 +39,10 @@ func TestEngineSettings(t *testing.T) {
 		{"", "{type: dns, name: a., engine: tgi}", "must be one of triton, vllm"},
 		{"", "{type: dns, name: a., path: /a/../b}", ".path"},
 		{"", "{type: dns, name: a., serve_as: a=}", ".serve_as"},
-		{"models: [{name: ensemble}]", "{type: dns, name: a., serve_as: llama}", "not among the source's models"},
+		{"", "{type: dns, name: a., models: [ensemble], serve_as: llama}", "not among the source's models"},
+		{"models: [{name: sql, base: llama}]", pod, ""},
+		{"only_models: [a]\n  models: [{name: b}]", pod, `"b" is not in agent.only_models`},
+		{"only_models: [a]\n  expected_models: [b]", pod, `"b" is not in agent.only_models`},
 		{"expected_models: [a]", pod, ""},
 		{"expected_models: [a b]", pod, "not a valid model name"},
 		{"extra_paths: [score]", pod, "agent.extra_paths[0]"},
@@ -50,7 +55,7 @@ func TestEngineSettings(t *testing.T) {
 		text := strings.Replace(regional, "models: [{name: llama, slots: 4}, {name: mistral}]", tt.setting, 1) + "    - " + tt.source
 		cfg, err := Parse("rhumb.yaml", []byte(text), Source{SkipFiles: true})
 		if err == nil {
-			_, err = cfg.Agent.sources()
+			err = cfg.Agent.setSources(new(agent.Options), nil)
 		}
 		if (err == nil) != (tt.problem == "") || err != nil && !strings.Contains(err.Error(), tt.problem) {
 			t.Errorf("%+v: %v", tt, err)
@@ -83,7 +88,7 @@ func TestStatedSettingsReachThePods(t *testing.T) {
 }
 
 func TestOnePortPodsInAFile(t *testing.T) {
-	pods, err := new(Agent).podRules().Decode("pods.yaml", []byte(`pods: [{name: p, openai: "10.0.0.1:80"}, {name: q, openai: "10.0.0.2:80"}]`))
+	pods, err := podsfile.Rules{}.Decode("pods.yaml", []byte(`pods: [{name: p, openai: "10.0.0.1:80"}, {name: q, openai: "10.0.0.2:80"}]`))
 	if err != nil || len(pods) != 2 {
 		t.Errorf("got %v, %v", pods, err)
 	}

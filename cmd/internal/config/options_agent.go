@@ -4,21 +4,25 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/podsfile"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery/kube"
+	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -58,6 +62,8 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		}
 		if m.QueueWait > 0 {
 			waits[regions.ModelName(m.Name)] = m.QueueWait
+			fullName := regions.ModelName(m.Name + engine.Named(engine.Ollama).DefaultTag)
+			waits[fullName] = cmp.Or(waits[fullName], m.QueueWait)
 		}
 		o.Models = append(o.Models, agent.Model{
 			Name: regions.ModelName(m.Name), Host: m.Host, Balance: m.Balance, Affinity: affinity, Route: route,
@@ -70,11 +76,10 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 			o.Models = append(o.Models, agent.Model{Name: regions.ModelName(name)})
 		}
 	}
-	if o.Sources, err = a.sources(); err != nil {
+	o.OnlyModels, o.ExtraPaths = strict.Names[regions.ModelName](a.OnlyModels), a.ExtraPaths
+	if err = a.setSources(&o, nil); err != nil {
 		return o, err
 	}
-	models, _ := a.slots()
-	o.SourcesKey, o.ExtraPaths = fmt.Sprintf("%q %#v %#v", a.Backends, a.Discovery, models(nil, 0)), a.ExtraPaths
 	if o.Upstream, err = a.Upstream.options(); err != nil {
 		return o, err
 	}
@@ -222,54 +227,48 @@ func (a *Agent) endpoints(cert *fleet.Cert) ([]regions.Endpoint, error) {
 	return out, nil
 }
 
-// sources builds the pod discovery sources.
-func (a *Agent) sources() ([]discovery.Source, error) {
-	out, err := BackendSources(a.Backends)
-	if err != nil {
-		return nil, fmt.Errorf("agent.backends: %w", err)
+// MaySelectModels reports whether release 0.8.0 would serve fewer models with this configuration, which does not say what to serve.
+func (c *Config) MaySelectModels() bool {
+	return len(c.Agent.Models) > 0 && c.Agent.OnlyModels == nil && slices.ContainsFunc(c.Agent.Discovery, func(d Discovery) bool {
+		namesNone := func(p Pod) bool { return len(p.Models) == 0 }
+		return len(d.Models) == 0 && (d.Type != "static" || slices.ContainsFunc(d.Pods, namesNone))
+	})
+}
+
+// SelectModels gives the models of agent.models, and no others, to the discovered pods that name none.
+func (c *Config) SelectModels(o *agent.Options) error {
+	var names []string
+	for _, m := range c.Agent.Models {
+		names = append(names, m.Name)
+	}
+	return c.Agent.setSources(o, names)
+}
+
+// setSources builds the pod discovery sources. See [podsfile.Models] for selected.
+func (a *Agent) setSources(o *agent.Options, selected []string) (err error) {
+	if o.Sources, err = BackendSources(a.Backends); err != nil {
+		return fmt.Errorf("agent.backends: %w", err)
 	}
 	for i, d := range a.Discovery {
-		s, err := d.source(a)
+		s, err := d.source(selected)
 		if err == nil {
 			s, err = d.withStated(s)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", index("agent.discovery", i), err)
+			return fmt.Errorf("%s: %w", index("agent.discovery", i), err)
 		}
-		out = append(out, s)
+		o.Sources = append(o.Sources, s)
 	}
-	return out, nil
-}
-
-// slots returns a function that lists a pod's models with their slots, and the names of all models.
-// The function takes the pod's model names (empty selects all) and the pod's slot count, which
-// overrides each model's count unless it is zero.
-func (a *Agent) slots() (of func(only []string, own int) []regions.PodModel, names []string) {
-	slots := map[string]int{}
-	for _, m := range a.Models {
-		slots[m.Name], names = m.Slots, append(names, m.Name)
-	}
-	return func(only []string, own int) []regions.PodModel {
-		if len(names) == 0 {
-			return []regions.PodModel{{Name: regions.AnyModel, Slots: own}}
-		}
-		if len(only) == 0 {
-			only = names
-		}
-		var out []regions.PodModel
-		for _, m := range only {
-			out = append(out, regions.PodModel{Name: regions.ModelName(m), Slots: cmp.Or(own, slots[m])})
-		}
-		return out
-	}, names
+	o.SourcesKey = fmt.Sprintf("%q %#v %q", a.Backends, a.Discovery, selected)
+	return nil
 }
 
 // source builds a discovery source, which sends no queries until it runs.
-func (d Discovery) source(a *Agent) (discovery.Source, error) {
-	models, _ := a.slots()
+func (d Discovery) source(selected []string) (discovery.Source, error) {
+	models := func(names []string, slots int) []regions.PodModel { return podsfile.Models(names, selected, slots) }
 	switch d.Type {
 	case "file":
-		return discovery.NewFile(discovery.FileOptions{Path: d.File, Decode: a.podRules().Decode})
+		return discovery.NewFile(discovery.FileOptions{Path: d.File, Decode: podsfile.Rules{Selected: selected, Most: maxSlots}.Decode})
 	case "dns":
 		return d.dns(models(d.Models, d.Slots))
 	case "kubernetes":

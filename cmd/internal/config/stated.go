@@ -24,7 +24,7 @@ func parseStated(path, engine string) (regions.Pod, error) {
 	return discovery.ParseURL(u.String())
 }
 
-func (c *checker) stated(at string, d *Discovery, known []string) {
+func (c *checker) stated(at string, d *Discovery) {
 	if _, err := parseStated("", d.Engine); err != nil {
 		c.failWith(at+".engine", err, "correct it, or remove it to have the engine detected")
 	}
@@ -34,14 +34,11 @@ func (c *checker) stated(at string, d *Discovery, known []string) {
 	if d.ServeAs == "" {
 		return
 	}
-	if len(d.Models) > 0 {
-		known = d.Models
-	}
 	switch _, served, err := names.ParseServeAs(d.ServeAs); {
 	case err != nil:
 		c.failWith(at+".serve_as", err, "use a-z, A-Z, 0-9 and . _ - : / @ + in each")
-	case len(known) > 0 && !slices.Contains(known, string(served)):
-		c.fail(at+".serve_as", fmt.Sprintf("%q is not among the source's models (%.200s)", served, strings.Join(known, ", ")), "list the model by that name")
+	case len(d.Models) > 0 && !slices.Contains(d.Models, string(served)):
+		c.fail(at+".serve_as", fmt.Sprintf("%q is not among the source's models (%.200s)", served, strings.Join(d.Models, ", ")), "list the model by that name")
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // ExcessRemedy tells an operator what to do about an [Excess].
-const ExcessRemedy = "unload or remove the models and adapters that are not needed, name only those to serve in agent.models, or divide the pods among regions"
+const ExcessRemedy = "unload or remove the models and adapters that are not needed, name only those to serve in agent.only_models, or divide the pods among regions"
 
 // shownNames is how many names a message shows.
 const shownNames = 3

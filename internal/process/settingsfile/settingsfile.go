@@ -9,8 +9,8 @@ import (
 // OfAgents says, in advice, where the settings of agents belong.
 const OfAgents = "the agents' settings (agent.own.yaml on a joined machine)"
 
-// OfModels says, in advice, where the settings of a model belong. The list also selects the models that discovered pods serve.
-const OfModels = "agent.models (on a joined machine, in agent.own.yaml, where the list must name every model of the region)"
+// OfModels says, in advice, where the settings of a model belong.
+const OfModels = "agent.models (on a joined machine, in agent.own.yaml)"
 
 // Own returns the file whose settings override those of a configuration file: agent.own.yaml for agent.yaml.
 func Own(file string) string {

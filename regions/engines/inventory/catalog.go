@@ -41,16 +41,30 @@ type Adapter struct {
 }
 
 // Catalog builds a catalog from the discovered pods and their inspection results. bases maps
-// adapters to their configured base models. If pods list more than [roster.MaxNames] names, those already in last are
+// adapters to their configured base models, and only, unless empty, lists the only names to include. If pods list more than [roster.MaxNames] names, those already in last are
 // kept in preference to new ones.
-func (inv *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, last *Catalog) Catalog {
+func (inv *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, only []regions.ModelName, last *Catalog) Catalog {
+	allowed := map[regions.ModelName]bool{regions.AnyModel: true}
+	for _, name := range only {
+		allowed[name] = true
+	}
 	inv.mu.RLock()
 	states := make([]state, len(inv.entries))
 	for i, e := range inv.entries {
-		states[i] = e.underServedName()
+		if states[i] = e.underServedName(); len(only) > 0 {
+			states[i].keepOnly(allowed)
+		}
 	}
 	inv.mu.RUnlock()
 	return resolve(states, bases, last.Discovered)
+}
+
+// keepOnly makes a copy of a state look as if its pod had only the allowed models, by their full or their short names.
+func (s *state) keepOnly(allowed map[regions.ModelName]bool) {
+	s.pod.Models = slices.DeleteFunc(slices.Clone(s.pod.Models), func(m regions.PodModel) bool { return !allowed[m.Name] })
+	s.server.Models = slices.DeleteFunc(slices.Clone(s.server.Models), func(m engine.Model) bool {
+		return !allowed[m.Name] && !allowed[s.server.Engine.ShortName(m)]
+	})
 }
 
 func resolve(states []state, bases map[regions.ModelName]regions.ModelName, known map[regions.ModelName]bool) Catalog {

@@ -114,7 +114,7 @@ func TestCatalogNamesTheWeights(t *testing.T) {
 		`["m.gguf" of 9 bytes]`:   {"/v1/models": `200 {"data":[{"id":"m","owned_by":"llamacpp","meta":{"size":9}}]}`, "/props": `200 {"model_path":"m.gguf"}`},
 		`[]`:                      {"/v1/models": `200 {"data":[{"id":"m"}]}`},
 	} {
-		c := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort}).Catalog(nil, &Catalog{})
+		c := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort}).Catalog(nil, nil, &Catalog{})
 		if got := fmt.Sprint(c.Described["m"].Weights); got != want || c.Described["m:sql"].Weights != nil {
 			t.Errorf("got %s, want %s", got, want)
 		}
@@ -136,7 +136,7 @@ func TestSGLangAdapterNames(t *testing.T) {
 	f := inspected(t, network{openaiPort: {"/v1/models": sglangModels}}, regions.Pod{OpenAI: openaiPort})
 	want := func(when, want string) {
 		t.Helper()
-		c := f.Catalog(nil, &Catalog{})
+		c := f.Catalog(nil, nil, &Catalog{})
 		if got := fmt.Sprint(c.Pods[0].Models, c.Adapters, spellings(c)); got != want {
 			t.Errorf("%s: got %s, want %s", when, got, want)
 		}
@@ -184,12 +184,12 @@ func TestOllama(t *testing.T) {
 	f.round(t)
 	f.wantSights(t, "discovered", "acme/tuned:latest:ready smol:135m:ready smol:latest:ready")
 	want := map[regions.ModelName]regions.ModelName{"smol": "smol:latest", "acme/tuned": "acme/tuned:latest"}
-	if got := spellings(f.Catalog(nil, &Catalog{})); !maps.Equal(got, want) {
+	if got := spellings(f.Catalog(nil, nil, &Catalog{})); !maps.Equal(got, want) {
 		t.Errorf("synonyms %v, want %v", got, want)
 	}
 	f.configure("smol", "smol:1b")
 	f.wantSights(t, "configured", "smol:ready smol:1b:not-ready")
-	if got := spellings(f.Catalog(nil, &Catalog{})); len(got) != 0 {
+	if got := spellings(f.Catalog(nil, nil, &Catalog{})); len(got) != 0 {
 		t.Errorf("a configured name is a synonym: %v", got)
 	}
 	if _, err := f.Fingerprint(t.Context(), openaiPort, "smol"); err != nil {

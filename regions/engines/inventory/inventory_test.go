@@ -82,7 +82,7 @@ func inspected(t *testing.T, n network, pod regions.Pod) *fixture {
 	return f
 }
 
-func (f *fixture) pod() *regions.Pod { return &f.Catalog(nil, &Catalog{}).Pods[0] }
+func (f *fixture) pod() *regions.Pod { return &f.Catalog(nil, nil, &Catalog{}).Pods[0] }
 
 // round checks the pod as if it were configured with the model m, and inspects it if that is due.
 func (f *fixture) round(t *testing.T) (sight regions.Sight) {
@@ -231,7 +231,7 @@ func TestTritonAdapters(t *testing.T) {
 		httpPort:   {"/v2/models/m_lora_merged/ready": "200"},
 		openaiPort: {"/v1/models": `200 {"data":[{"id":"m"},{"id":"m_bls"},{"id":"m_lora_sql"},{"id":"m_lora_merged"},{"id":"m+x"}]}`},
 	}, regions.Pod{HTTP: httpPort, OpenAI: openaiPort})
-	c := f.Catalog(map[regions.ModelName]regions.ModelName{"m+x": "m", "absent": "m"}, &Catalog{})
+	c := f.Catalog(map[regions.ModelName]regions.ModelName{"m+x": "m", "absent": "m"}, nil, &Catalog{})
 	if got, want := fmt.Sprint(c.Adapters, c.Pods[0].Models), "map[absent:{m []} m+x:{m [p]} m_lora_sql:{m [p]}] [{m 0} {m_bls 0} {m_lora_merged 0}]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

@@ -152,7 +152,7 @@ func TestLLMDKeepsTheAdaptersOfOtherWorkers(t *testing.T) {
 		for range rounds {
 			f.wantProbe(t, "base model", regions.SawReady)
 		}
-		return len(f.Catalog(nil, &Catalog{}).Adapters["sql"].Pods) > 0
+		return len(f.Catalog(nil, nil, &Catalog{}).Adapters["sql"].Pods) > 0
 	}
 	for range 2 {
 		if !hasAdapterAfter(withAdapter, 1) || !hasAdapterAfter(listOf("vllm"), 63) {

@@ -54,7 +54,7 @@ func checkServeAs(pod *regions.Pod, server *Server) error {
 		return nil
 	}
 	if _, ok := wildcard(*pod); !ok && !namesOf(pod.Models)[pod.ServeAs] {
-		return fmt.Errorf("serve_as names %s, which is not among the pod's configured models; add it to agent.models", pod.ServeAs)
+		return fmt.Errorf("serve_as names %s, which is not among the pod's configured models; add it to those", pod.ServeAs)
 	}
 	m, listed := server.Engine.Find(engine.Index(server.Models), renamedModel(pod, server))
 	if isBase := listed && m.Base == ""; isBase || len(server.Models) == 0 {

@@ -16,7 +16,7 @@ import (
 
 func (f *fixture) wantModels(t *testing.T, when, want string) {
 	t.Helper()
-	c := f.Catalog(nil, &Catalog{})
+	c := f.Catalog(nil, nil, &Catalog{})
 	if got := fmt.Sprint(c.Pods[0].Models, c.Adapters); got != want {
 		t.Errorf("%s: got %s, want %s", when, got, want)
 	}

@@ -149,7 +149,7 @@ const (
 func TestManyModelsCostFewConnections(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		p := new(crowdedPod).start(t)
-		if got := p.Catalog(nil, &Catalog{}).Versions[regions.Seat{Pod: "p", Model: "m199"}]; fmt.Sprint(got) != "[3]" {
+		if got := p.Catalog(nil, nil, &Catalog{}).Versions[regions.Seat{Pod: "p", Model: "m199"}]; fmt.Sprint(got) != "[3]" {
 			t.Errorf("versions %v, want that of the index", got)
 		}
 		for i := 20; i < manyModels; i++ {

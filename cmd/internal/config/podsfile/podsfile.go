@@ -5,7 +5,6 @@ package podsfile
 import (
 	"fmt"
 	"regexp"
-	"slices"
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
@@ -24,7 +23,7 @@ type entry struct {
 	GRPC    string `mapstructure:"grpc"`
 	OpenAI  string `mapstructure:"openai"`
 	Metrics string `mapstructure:"metrics"`
-	// Models defaults to all of the agent's models, and Slots to each model's slots.
+	// Models defaults to those that the pod lists, and Slots to each model's slots.
 	Models []string `mapstructure:"models"`
 	Slots  int      `mapstructure:"slots"`
 	// Terminating drains the pod.
@@ -33,13 +32,25 @@ type entry struct {
 
 // Rules holds the constraints that the agent's configuration puts on pods.
 type Rules struct {
-	// Models lists the model names that a pod may use.
-	Models []string
-	// Slots returns a pod's models with their slots. It takes the pod's model names (empty selects
-	// all) and the pod's slot count, which overrides each model's count unless it is zero.
-	Slots func(models []string, own int) []regions.PodModel
+	// Selected is explained at [Models].
+	Selected []string
 	// Most is the highest slot count allowed.
 	Most int
+}
+
+// Models returns the models of a pod that names the given ones. A pod that names none has the selected ones or, without those,
+// whatever it lists.
+func Models(names, selected []string, slots int) (models []regions.PodModel) {
+	if len(names) == 0 {
+		names = selected
+	}
+	if len(names) == 0 {
+		names = []string{string(regions.AnyModel)}
+	}
+	for _, name := range names {
+		models = append(models, regions.PodModel{Name: regions.ModelName(name), Slots: slots})
+	}
+	return models
 }
 
 // Decode parses a pods file in YAML or JSON. The error is [strict.Problems].
@@ -92,8 +103,8 @@ func (c *entryChecker) pod(e entry, r Rules) regions.Pod {
 	seen := map[string]bool{}
 	for i, m := range e.Models {
 		switch key := fmt.Sprintf("models[%d]", i); {
-		case !slices.Contains(r.Models, m):
-			c.fail(key, fmt.Sprintf("there is no model %q", m), "list it under agent.models of the configuration")
+		case !regions.ModelName(m).Valid():
+			c.fail(key, fmt.Sprintf("%q is not a valid model name", m), "write the engine's name for the model")
 		case seen[m]:
 			c.fail(key, fmt.Sprintf("%q is listed twice", m), "remove one")
 		}
@@ -102,7 +113,7 @@ func (c *entryChecker) pod(e entry, r Rules) regions.Pod {
 	if e.Slots < 0 || e.Slots > r.Most {
 		c.fail("slots", fmt.Sprintf("%d is out of range", e.Slots), fmt.Sprintf("write a value from 0 to %d", r.Most))
 	}
-	p.Models = r.Slots(e.Models, e.Slots)
+	p.Models = Models(e.Models, r.Selected, e.Slots)
 	return p
 }
 

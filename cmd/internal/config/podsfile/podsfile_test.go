@@ -10,21 +10,10 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
-// rules are those of an agent with two models.
-func rules() Rules {
-	return Rules{Models: []string{"llama", "mistral"}, Most: 100, Slots: func(models []string, own int) (out []regions.PodModel) {
-		if len(models) == 0 {
-			models = []string{"llama", "mistral"}
-		}
-		for _, m := range models {
-			out = append(out, regions.PodModel{Name: regions.ModelName(m), Slots: max(own, 1)})
-		}
-		return out
-	}}
-}
+func rules() Rules { return Rules{Most: 100} }
 
 func TestDecode(t *testing.T) {
-	const want = `{a 10.0.0.1:8000 10.0.0.1:8001 10.0.0.1:9000 10.0.0.1:8002 [{llama 16}] true} {inference/b [fd00::1]:8000 invalid AddrPort invalid AddrPort invalid AddrPort [{llama 1} {mistral 1}] false}`
+	const want = `{a 10.0.0.1:8000 10.0.0.1:8001 10.0.0.1:9000 10.0.0.1:8002 [{llama 16}] true} {inference/b [fd00::1]:8000 invalid AddrPort invalid AddrPort invalid AddrPort [{* 0}] false}`
 	for what, text := range map[string]string{
 		"YAML":           "# pods\npods:\n  - name: a\n    http: 10.0.0.1:8000\n    grpc: 10.0.0.1:8001\n    openai: 10.0.0.1:9000\n    metrics: 10.0.0.1:8002\n    models: [llama]\n    slots: 16\n    terminating: true\n  - {name: inference/b, http: \"[fd00::1]:8000\"}\n",
 		"JSON":           `{"pods": [{"name": "a", "http": "10.0.0.1:8000", "grpc": "10.0.0.1:8001", "openai": "10.0.0.1:9000", "metrics": "10.0.0.1:8002", "models": ["llama"], "slots": 16, "terminating": true}, {"name": "inference/b", "http": "[fd00::1]:8000"}]}`,
@@ -64,7 +53,7 @@ func TestDecodeBroken(t *testing.T) {
 		{"pods:\n  - {name: a, http: \"10.0.0.1:8000\", metrics: \"10.0.0.1:8000\"}", "pods[0].metrics: 10.0.0.1:8000 is also the http address"},
 		{"pods:\n  - {name: a, http: \"10.0.0.1:8000\"}\n  - {name: a, http: \"10.0.0.2:8000\"}", `pods.yaml:3: pods[1].name: "a" is already the name of pods[0]`},
 		{"pods:\n  - {name: a, http: \"10.0.0.1:8000\"}\n  - {name: b, http: \"10.0.0.1:8000\"}", "pods.yaml:3: pods[1].http: 10.0.0.1:8000 is already the address of pods[0]"},
-		{"pods:\n  - {name: a, http: \"10.0.0.1:8000\", models: [lama]}", `pods[0].models[0]: there is no model "lama"`},
+		{"pods:\n  - {name: a, http: \"10.0.0.1:8000\", models: [a b]}", `pods[0].models[0]: "a b" is not a valid model name`},
 		{"pods:\n  - {name: a, http: \"10.0.0.1:8000\", models: [llama, llama]}", `pods[0].models[1]: "llama" is listed twice`},
 		{"pods:\n  - {name: a, http: \"10.0.0.1:8000\", slots: 101}", "pods[0].slots: 101 is out of range; write a value from 0 to 100"},
 		{"pods:\n  - {name: a, http: \"10.0.0.1:8000\", slots: eight}", "pods[0].slots: "},
