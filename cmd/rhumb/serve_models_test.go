@@ -44,7 +44,9 @@ func wantServed(t *testing.T, text string, want ...string) {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	exit := make(chan int, 1)
-	go func() { exit <- run(ctx, []string{"serve", "--listen", "127.0.0.1:0", "--config", file}, io.Discard, t.Output()) }()
+	go func() {
+		exit <- run(ctx, []string{"serve", "--listen", "127.0.0.1:0", "--config", file}, io.Discard, t.Output())
+	}()
 	defer func() {
 		stop()
 		if code := <-exit; code != exitOK {

@@ -131,6 +131,7 @@ func (n *Node) findings(w *routingState) []adminapi.Finding {
 	out := slices.Concat(n.warnings(), directorFindings(n.gossip.Members(), w.settings.servers, w.contact.deadRedirectors, n.expiredDirectors()))
 	if w.complete {
 		out = append(out, overview.Hosts(w.table, w.view, w.settings.hosts)...)
+		out = append(out, overview.Unlocated(w.table, &w.inputs.Demand)...)
 		out = append(out, overview.WeightsDiffer.Warnings(w.directory.DifferingWeights(w.inputs.Snapshot))...)
 	}
 	return out

@@ -157,11 +157,7 @@ const (
 )
 
 func (c *checker) overrides(list []Override) {
-	type network struct {
-		cidr netip.Prefix
-		path string
-	}
-	var sorted []network
+	first := map[netip.Prefix]string{}
 	for i, o := range list {
 		at := index("director.geo.overrides", i)
 		c.overrideLocation(at, o)
@@ -176,18 +172,11 @@ func (c *checker) overrides(list []Override) {
 			c.fail(at+".cidr", fmt.Sprintf("%v is longer than /%d", o.CIDR, longest), fmt.Sprintf("use the enclosing /%d, the granularity at which clients are located", longest))
 			continue
 		}
-		sorted = append(sorted, network{o.CIDR, at + ".cidr"})
-	}
-	slices.SortStableFunc(sorted, func(a, b network) int { return a.cidr.Compare(b.cidr) })
-	// Prefixes are either nested or disjoint, so in sorted order it is enough to compare each with the
-	// last accepted one.
-	var last network
-	for _, p := range sorted {
-		if last.cidr.IsValid() && last.cidr.Overlaps(p.cidr) {
-			c.fail(p.path, fmt.Sprintf("%v overlaps %v of %s", p.cidr, last.cidr, last.path), "keep one, or split the larger into networks that don't overlap")
+		if other, duplicate := first[o.CIDR]; duplicate {
+			c.fail(at+".cidr", fmt.Sprintf("%v is already the network of %s", o.CIDR, other), "remove one")
 			continue
 		}
-		last = p
+		first[o.CIDR] = at
 	}
 }
 

@@ -257,10 +257,10 @@ agent:
 		"aws/eu-west-1":              "",
 		`"azure/japaneast"`:          "",
 		"{lat: 53.3498, lon: -6.26}": "",
-		"aws/eu-wset-1":              `rhumb.yaml:6: agent.location: unknown cloud region "aws/eu-wset-1"; did you mean aws/eu-west-1? If not, write lat and lon`,
+		"aws/eu-wset-1":              `rhumb.yaml:6: agent.location: unknown location "aws/eu-wset-1"; did you mean aws/eu-west-1? If not, write lat and lon`,
 		"Dublin":                     "",
 		"Atlantis":                   `like aws/us-east-1`,
-		"53.35":                      `unknown cloud region`,
+		"53.35":                      `unknown location`,
 		"[53.35, -6.26]":             "is not a mapping",
 	} {
 		c, err := Parse("rhumb.yaml", fmt.Appendf(nil, regional, at), Source{SkipFiles: true})

@@ -198,11 +198,11 @@ func cloudRegion(code string) (at regions.Location, what, remedy string) {
 	for _, p := range all {
 		codes = append(codes, p.Code)
 	}
-	remedy = "write one like aws/us-east-1, gcp/europe-west4 or azure/japaneast, or lat and lon"
+	remedy = "write a cloud region like aws/us-east-1, a large city like Munich, or lat and lon"
 	if near := spelling.Nearest(code, codes); near != "" {
 		remedy = "did you mean " + near + "? If not, write lat and lon"
 	}
-	return at, fmt.Sprintf("unknown cloud region %q", code), remedy
+	return at, fmt.Sprintf("unknown location %q", code), remedy
 }
 
 // microdegrees converts coordinates in degrees to a Location, which holds millionths of a degree.

@@ -1,17 +1,19 @@
-// Package places resolves cloud region codes, country codes and coordinates to locations.
+// Package places resolves cloud region codes, cities, country codes and coordinates to locations.
 package places
 
 import (
 	"bytes"
-	_ "embed" // the cloud regions
+	_ "embed" // the tables
 	"encoding/csv"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"unicode"
+
+	"golang.org/x/text/unicode/norm"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -20,11 +22,14 @@ import (
 //go:embed data/cloud-regions.csv
 var cloudRows []byte
 
-// Place is a cloud region or a country.
+//go:embed data/cities.csv
+var cityRows []byte
+
+// Place is a cloud region, a city or a country.
 type Place struct {
-	// Code is "aws/eu-west-1", or a country's "IE".
+	// Code is "aws/eu-west-1", a city's "IE/Dublin", or a country's "IE".
 	Code string
-	// Name is a cloud region's city. It is empty for a country.
+	// Name is a cloud region's city. It is empty for other places.
 	Name     string
 	Location regions.Location
 	// People is the population; 0 for a cloud region.
@@ -32,7 +37,8 @@ type Place struct {
 }
 
 var (
-	readClouds    = sync.OnceValues(func() ([]Place, error) { return parseClouds(cloudRows) })
+	readClouds    = sync.OnceValues(func() ([]Place, error) { return parsePlaces(cloudRows) })
+	readCities    = sync.OnceValues(func() ([]Place, error) { return parsePlaces(cityRows) })
 	readCountries = sync.OnceValues(countries)
 	byCode        = sync.OnceValues(index)
 )
@@ -43,7 +49,7 @@ func Clouds() ([]Place, error) { return readClouds() }
 // World returns the populated countries, sorted by code. Callers must not modify the slice.
 func World() ([]Place, error) { return readCountries() }
 
-// Lookup resolves a cloud region ("aws/eu-west-1" or "eu-west-1"), its city ("Dublin"), a country ("IE", its population centroid) or
+// Lookup resolves a cloud region ("aws/eu-west-1" or "eu-west-1"), a city ("Dublin" or "IE/Dublin"), a country ("IE", its population centroid) or
 // "latitude,longitude" in degrees ("53.35,-6.26").
 func Lookup(at string) (regions.Location, error) {
 	if lat, lon, ok := strings.Cut(at, ","); ok {
@@ -56,33 +62,54 @@ func Lookup(at string) (regions.Location, error) {
 	if p, ok := all[at]; ok {
 		return p.Location, nil
 	}
-	return lookupLoosely(at, all)
+	// A cloud region's city takes precedence over other cities of that name.
+	for _, read := range []func() ([]Place, error){readClouds, readCities} {
+		list, err := read()
+		if err != nil {
+			return regions.Location{}, err
+		}
+		if found := named(at, list); len(found) > 0 {
+			return agree(at, found)
+		}
+	}
+	return regions.Location{}, fmt.Errorf("unknown location %q; write a cloud region like aws/eu-west-1, a large city like Munich, a country like IE, or degrees like \"53.35,-6.26\"", at)
 }
 
-// lookupLoosely resolves a cloud region without its provider, or its city, in any letter case. Places
-// that share the name must be within about 100 km of each other.
-func lookupLoosely(at string, all map[string]Place) (regions.Location, error) {
-	var found []Place
-	for _, code := range slices.Sorted(maps.Keys(all)) {
-		p := all[code]
-		_, bare, isCloud := strings.Cut(code, "/")
+// named returns the places with a code, the part of that after its slash, or a city's name, whatever its letter case and accents.
+func named(at string, list []Place) (found []Place) {
+	want := plain(at)
+	for _, p := range list {
+		_, bare, _ := strings.Cut(p.Code, "/")
 		city, _, _ := strings.Cut(p.Name, ",")
-		if isCloud && at != "" && slices.ContainsFunc([]string{bare, city}, func(name string) bool { return strings.EqualFold(name, at) }) {
+		if want != "" && slices.ContainsFunc([]string{p.Code, bare, city}, func(name string) bool { return plain(name) == want }) {
 			found = append(found, p)
 		}
 	}
-	if len(found) == 0 {
-		return regions.Location{}, fmt.Errorf("unknown location %q; write a cloud region like aws/eu-west-1, a country like IE, or degrees like \"53.35,-6.26\"", at)
-	}
+	return found
+}
+
+func plain(name string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.Is(unicode.Mn, r) {
+			return -1
+		}
+		return unicode.ToLower(r)
+	}, norm.NFD.String(name))
+}
+
+// agree returns the location of places with one name, which must be within about 100 km of each other.
+func agree(at string, found []Place) (regions.Location, error) {
 	const degree = 1e6
 	first := found[0]
 	for _, p := range found {
 		if math.Hypot(float64(p.Location.Lat-first.Location.Lat), float64(p.Location.Lon-first.Location.Lon)) > degree {
-			return regions.Location{}, fmt.Errorf("the location %q is ambiguous; write %s (%s) or %s (%s)", at, first.Code, first.Name, p.Code, p.Name)
+			return regions.Location{}, fmt.Errorf("the location %q is ambiguous; write %s or %s", at, first.label(), p.label())
 		}
 	}
 	return first.Location, nil
 }
+
+func (p Place) label() string { return strings.TrimSuffix(p.Code+" ("+p.Name+")", " ()") }
 
 func degrees(at, lat, lon string) (regions.Location, error) {
 	y, errY := strconv.ParseFloat(strings.TrimSpace(lat), 64)
@@ -126,21 +153,21 @@ func countries() ([]Place, error) {
 	return all, nil
 }
 
-func parseClouds(rows []byte) ([]Place, error) {
+func parsePlaces(rows []byte) ([]Place, error) {
 	r := csv.NewReader(bytes.NewReader(rows))
 	r.Comment, r.FieldsPerRecord = '#', 4
 	records, err := r.ReadAll()
 	if err != nil {
-		return nil, fmt.Errorf("read the cloud regions: %w", err)
+		return nil, fmt.Errorf("read the places: %w", err)
 	}
 	if len(records) == 0 {
-		return nil, fmt.Errorf("read the cloud regions: the table is empty")
+		return nil, fmt.Errorf("read the places: the table is empty")
 	}
 	var all []Place
 	for _, rec := range records[1:] {
 		at, err := degrees(rec[2]+","+rec[3], rec[2], rec[3])
 		if err != nil {
-			return nil, fmt.Errorf("read the cloud region %s: %w", rec[0], err)
+			return nil, fmt.Errorf("read the place %s: %w", rec[0], err)
 		}
 		all = append(all, Place{Code: rec[0], Name: rec[1], Location: at})
 	}

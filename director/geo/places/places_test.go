@@ -2,9 +2,12 @@ package places
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/director/geo"
+	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -60,21 +63,35 @@ func TestBrokenTables(t *testing.T) {
 		"code,place,lat,lon\na/b,c,x,0\n":      "invalid coordinates",
 		"code,place,lat,lon\n\"a/b,c,91,0\n\n": "quote",
 	} {
-		if _, err := parseClouds([]byte(rows)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := parsePlaces([]byte(rows)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", rows, err, want)
 		}
 	}
 }
 
 func TestLookupAcceptsShortNames(t *testing.T) {
-	for short, code := range map[string]string{"eu-west-1": "aws/eu-west-1", "frankfurt": "aws/eu-central-1"} {
+	for short, code := range map[string]string{"eu-west-1": "aws/eu-west-1", "frankfurt": "aws/eu-central-1", "Munich": "48.14,11.58", "dusseldorf": "DE/Düsseldorf", "gb/birmingham": "52.48,-1.9"} {
 		want, _ := Lookup(code)
 		if got, err := Lookup(short); err != nil || got != want {
 			t.Errorf("%s: got %v, %v, want %v", short, got, err, want)
 		}
 	}
-	twins := map[string]Place{"a/x": {Code: "a/x"}, "b/x": {Code: "b/x", Location: regions.Location{Lat: 5e6}}}
-	if _, err := lookupLoosely("x", twins); err == nil {
-		t.Error("accepted a name of two distant places")
+	if _, err := Lookup("Valencia"); err == nil || !strings.Contains(err.Error(), "write ES/Valencia or VE/Valencia") {
+		t.Errorf("the name of two distant cities: %v", err)
+	}
+}
+
+func TestEveryBuiltInCityIsALocation(t *testing.T) {
+	cities, err := readCities()
+	if err != nil || len(cities) < 1500 {
+		t.Fatalf("%d cities, %v", len(cities), err)
+	}
+	countries, _ := geo.Countries()
+	for _, country := range countries {
+		for _, town := range country.Towns {
+			if !slices.ContainsFunc(cities, func(p Place) bool { return latency.Distance(p.Location, town.At) < 2000 }) {
+				t.Errorf("the town at %v in %s has no name", town.At, country.ID)
+			}
+		}
 	}
 }

@@ -47,6 +47,7 @@ const (
 	billingProblem
 	memberProblem // the last, which stands for all others
 	rttsIgnored
+	unlocated
 	regionDraining
 	poolSlow
 	recovering
@@ -101,6 +102,7 @@ var kinds = [...]struct {
 	billingProblem:   {diagnostics.Billing, otherFindings, true},
 	memberProblem:    {diagnostics.Other, otherFindings, true},
 	rttsIgnored:      {"rtts-ignored", otherFindings, false},
+	unlocated:        {"unlocated", otherFindings, false},
 	regionDraining:   {"region-draining", otherFindings, false},
 	poolSlow:         {"slow", "rhumbhighttft", false},
 	recovering:       {"recovering", otherFindings, false},

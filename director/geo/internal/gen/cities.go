@@ -12,13 +12,14 @@ import (
 
 // city holds the needed fields of a protobuf record. Coordinates are delta-encoded, in 100,000ths of a degree.
 type city struct {
-	country, feature string
-	population       int64
-	lon, lat         int64
+	name, country, feature string
+	population             int64
+	lon, lat               int64
 }
 
 // The fields of a record.
 const (
+	fieldName       = 2
 	fieldCountry    = 3
 	fieldFeature    = 7
 	fieldPopulation = 9
@@ -119,6 +120,7 @@ func readCity(msg []byte) (city, error) {
 		msg = msg[n:]
 	}
 	return city{
+		name:       texts[fieldName],
 		country:    texts[fieldCountry],
 		feature:    texts[fieldFeature],
 		population: int64(numbers[fieldPopulation]),

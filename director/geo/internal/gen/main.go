@@ -74,6 +74,7 @@ func run(ctx context.Context, dir string) error {
 	return errors.Join(
 		os.WriteFile(filepath.Join(dir, "centroids.csv"), centroids(all), 0o644),
 		os.WriteFile(filepath.Join(dir, "towns.csv"), towns(all), 0o644),
+		os.WriteFile(filepath.Join(dir, "..", "places", "data", "cities.csv"), namedCities(all), 0o644),
 	)
 }
 

@@ -11,7 +11,7 @@ director:
     overrides:
       - {cidr: 10.0.0.0/8, country: DE}
       - {cidr: 10.1.0.0/16, country: FR}
-      - {cidr: "2001:db8:1::/48", country: JP}
+      - {cidr: "2001:db8::/32", country: KR}
       - {cidr: "2001:db8::/32", country: JP}
       - {cidr: 192.0.2.128/25, country: JP}
       - {cidr: "2001:db9::/56", country: JP}
