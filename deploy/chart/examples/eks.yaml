@@ -14,9 +14,9 @@ expose:
       # The default of 350 s is shorter than the 600 s that a request may wait for its next token. The
       # nodes' connection tracking timeout must be at least as long.
       service.beta.kubernetes.io/aws-load-balancer-listener-attributes.TCP-443: tcp.idle_timeout.seconds=660
-      # IP targets do not see the client's address by default. The other two attributes let a stopping
-      # agent finish its streams.
-      service.beta.kubernetes.io/aws-load-balancer-target-group-attributes: preserve_client_ip.enabled=true,deregistration_delay.timeout_seconds=780,deregistration_delay.connection_termination.enabled=false
+      # IP targets do not see the client's address by default. The other attributes let a stopping
+      # agent finish its streams, also after it has closed its port.
+      service.beta.kubernetes.io/aws-load-balancer-target-group-attributes: preserve_client_ip.enabled=true,deregistration_delay.timeout_seconds=780,deregistration_delay.connection_termination.enabled=false,target_health_state.unhealthy.connection_termination.enabled=false,target_health_state.unhealthy.draining_interval_seconds=780
 
 agent:
   # A new target can take five minutes to receive traffic, so give helm upgrade --timeout 15m. Instead

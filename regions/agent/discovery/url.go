@@ -28,6 +28,8 @@ func ParseURL(raw string) (regions.Pod, error) {
 	u, err := url.Parse(raw)
 	// The URL is not quoted in errors because it may contain a secret.
 	switch {
+	case strings.Contains(raw, ";http"):
+		return regions.Pod{}, errors.New("it has several URLs; separate them with commas, not semicolons")
 	case err != nil && strings.Contains(raw, "@"):
 		return regions.Pod{}, errors.New("the URL is not valid; percent-encode special characters in its user and password")
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":

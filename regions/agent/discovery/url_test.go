@@ -27,6 +27,12 @@ func TestParseURLRejects(t *testing.T) {
 	}
 }
 
+func TestSemicolonsBetweenURLsGetAHint(t *testing.T) {
+	if _, err := ParseURL("http://a:1;http://b:1"); err == nil || !strings.Contains(err.Error(), "commas") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestURLPrefersTheListeningAddress(t *testing.T) {
 	server := httptest.NewServer(nil)
 	defer server.Close()

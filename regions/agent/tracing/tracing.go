@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -24,7 +25,7 @@ import (
 
 // Options configures a [Tracer].
 type Options struct {
-	// Endpoint is the collector's URL. The path defaults to /v1/traces.
+	// Endpoint is the collector's URL. It gets the suffix /v1/traces, unless it ends in /traces.
 	Endpoint string
 	// Sample is the fraction of new traces to record. A request that has a trace context follows that
 	// context's decision.
@@ -53,8 +54,8 @@ func New(o Options) (*Tracer, error) {
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return nil, fmt.Errorf("the tracing endpoint %q is not an http or https URL", o.Endpoint)
 	}
-	if u.Path == "" || u.Path == "/" {
-		u.Path = "/v1/traces"
+	if !strings.HasSuffix(u.Path, "/traces") {
+		u = u.JoinPath("/v1/traces")
 	}
 	ctx := context.Background() // neither of the following calls blocks
 	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(u.String()))
@@ -74,11 +75,11 @@ func New(o Options) (*Tracer, error) {
 		log:          o.Logger,
 		sometimes:    rate.Sometimes{Interval: time.Minute},
 	}
-	provider := sdktrace.NewTracerProvider(
-		sdktrace.WithBatcher(counting, sdktrace.WithMaxQueueSize(maxQueued)),
-		sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.TraceIDRatioBased(o.Sample))),
-		sdktrace.WithResource(process),
-	)
+	options := []sdktrace.TracerProviderOption{sdktrace.WithBatcher(counting, sdktrace.WithMaxQueueSize(maxQueued)), sdktrace.WithResource(process)}
+	if o.Sample < 1 { // otherwise the SDK follows OTEL_TRACES_SAMPLER, whose default records all
+		options = append(options, sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.TraceIDRatioBased(o.Sample))))
+	}
+	provider := sdktrace.NewTracerProvider(options...)
 	return &Tracer{provider, provider.Tracer("github.com/rhumb-lb/rhumb"), counting}, nil
 }
 

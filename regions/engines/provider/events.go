@@ -57,7 +57,7 @@ func (f *eventFilter) pass(event []byte) {
 			f.claim.failure.Store(failed)
 			public := failed.forClient()
 			detail := map[string]any{"message": public.Text, "type": "server_error"}
-			if failed.blamesRequest() {
+			if public.Status != http.StatusBadGateway {
 				detail = map[string]any{"message": public.Text, "type": "invalid_request_error", "code": public.Code, "param": public.Param}
 			}
 			data, _ := json.Marshal(map[string]any{"error": detail}) // strings always marshal

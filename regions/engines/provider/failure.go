@@ -24,11 +24,11 @@ type failure struct {
 const maxErrorText = 500
 
 var (
-	// deadAccount matches what Gemini and Anthropic report with status 400. It is anchored, because the rest of a message
+	// deadAccount matches what providers report with status 400. It is anchored, because the rest of a message
 	// may quote the request.
-	deadAccount = regexp.MustCompile(`(?i)^(the |your |incorrect |please pass a valid )?(API key|credit balance)\b`)
+	deadAccount = regexp.MustCompile(`(?i)^((the|this|your|incorrect|please pass a valid) )?(API key|credit balance|billing|organization has)\b|^You have reached your `)
 	// aboutAccount matches the messages that only operators may read.
-	aboutAccount = regexp.MustCompile(`(?i)\b(api.?key|account|organi[sz]ation|project|subscription|team|billing|credit|quota|budget)s?\b`)
+	aboutAccount = regexp.MustCompile(`(?i)\b(api.?key|account|organi[sz]ation|project|subscription|team|billing|credit|quota|budget|(usage|spend) limit)s?\b`)
 	// identifier matches URLs, mail addresses, keys, even masked ones, and the IDs of accounts.
 	identifier = regexp.MustCompile(`\S+(://|@|\*\*\*)\S+|\b(sk|gsk|org|proj)[-_][\w-]+|[A-Za-z0-9-]{32,}`)
 )
@@ -89,16 +89,12 @@ func (f *failure) needsOperator() bool {
 	return f.Status >= http.StatusUnauthorized && f.Status <= http.StatusMethodNotAllowed
 }
 
-// forClient returns as much of the error as a client may see.
+// forClient returns as much of the error as a client may see. Trouble with the account is never the client's mistake.
 func (f *failure) forClient() *shape.Error {
-	if !f.blamesRequest() {
+	if !f.blamesRequest() || aboutAccount.MatchString(f.Text) {
 		return &shape.Error{Status: http.StatusBadGateway, Text: "the hosted provider failed"}
 	}
-	public := f.Error
-	if aboutAccount.MatchString(public.Text) {
-		public.Text = "the hosted provider rejected the request"
-	}
-	return &public
+	return new(f.Error)
 }
 
 // String describes the error for operators.

@@ -16,6 +16,11 @@ type file struct {
 	Pods []entry `mapstructure:"pods"`
 }
 
+// Sample implements [strict.Sampler], for a file that is a plain list of addresses or one of Prometheus's targets.
+func (file) Sample() string {
+	return "a list under the key pods, with a name and an address for each: pods: [{name: pod-1, http: 10.0.0.1:8000}]"
+}
+
 // entry is one pod. See [Addresses] for the form of its addresses.
 type entry struct {
 	Name    string `mapstructure:"name"`

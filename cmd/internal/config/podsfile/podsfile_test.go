@@ -59,7 +59,8 @@ func TestDecodeBroken(t *testing.T) {
 		{"pods:\n  - {name: a, http: \"10.0.0.1:8000\", slots: eight}", "pods[0].slots: "},
 		{"pods:\n  - {name: a, name: b, http: \"10.0.0.1:8000\"}", "pods[0].name: is already set on line 2"},
 		{"pods: []\n---\npods: []\n", "pods.yaml:2: a second YAML document"},
-		{"- {name: a}\n", "is not a mapping"},
+		{`[{"targets": ["10.0.0.1:8000"]}]`, "is not a mapping; set it to a list under the key pods, with a name and an address"},
+		{"10.0.0.1:8000\n10.0.0.2:8000\n", "pods: [{name: pod-1, http: 10.0.0.1:8000}]"},
 		{"pods:\n", "pods"},
 	} {
 		pods, err := rules().Decode("pods.yaml", []byte(c.text))
