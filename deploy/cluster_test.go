@@ -143,11 +143,25 @@ func TestChartNamesTheModelsThatScaleToZero(t *testing.T) {
 	for set, want := range map[string]bool{
 		"autoscaling.targets[0].minReplicas=0":    true,
 		"autoscaling.targets[0].minReplicas=1":    false,
-		"agent.config.agent.models[0].name=llama": false,
+		"agent.config.agent.models[0].name=other": true,
 	} {
 		out, err := helmTemplate(t, append(oneCluster(set), "-f", "chart/examples/keda.yaml", "--set", "secrets.metrics.name=own")...)
 		if err != nil || expected.MatchString(out) != want {
 			t.Errorf("--set %s: error %v in:\n%s", set, err, out)
+		}
+	}
+}
+
+func TestChartUpgradeExposesNoHiddenModel(t *testing.T) {
+	upgrade := append(oneCluster("agent.config.agent.models[0].name=llama"), "--is-upgrade")
+	if out, err := helmTemplate(t, upgrade...); err == nil || !strings.Contains(out, "say which models to serve") {
+		t.Errorf("error %v in:\n%s", err, out)
+	}
+	for _, values := range [][]string{
+		append(upgrade, "--set-json", "agent.config.agent.only_models=[]"), newFleet(t).values("us-east", "--is-upgrade"),
+	} {
+		if out, err := helmTemplate(t, values...); err != nil {
+			t.Errorf("%v: %s", values, out)
 		}
 	}
 }

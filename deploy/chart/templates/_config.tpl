@@ -34,7 +34,7 @@ agent:
   {{- end }}
   {{- $fromZero := list }}
   {{- range .Values.autoscaling.targets }}{{ if not .minReplicas }}{{ $fromZero = append $fromZero .model }}{{ end }}{{ end }}
-  {{- if and $fromZero (eq .Values.autoscaling.kind "keda") (not $config.agent.models) }}
+  {{- if and $fromZero (eq .Values.autoscaling.kind "keda") }}
   expected_models: {{ uniq $fromZero | toJson }}
   {{- end }}
   {{- if .Values.expose.loadBalancer.enabled }}
