@@ -36,7 +36,7 @@ type virtualNetwork struct {
 	conns      []virtualConn
 }
 
-// virtualConn is the dialing end of a connection between two machines, or within one.
+// virtualConn is one end of a connection between two machines, or within one.
 type virtualConn struct {
 	net.Conn
 	from, to netip.Addr
@@ -126,7 +126,26 @@ func (n *virtualNetwork) listenAt(at, bound netip.AddrPort) net.Listener {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.listeners[at] = memnet.Listen(net.TCPAddrFromAddrPort(bound))
-	return n.listeners[at]
+	return virtualListener{n.listeners[at], n, at.Addr()}
+}
+
+// virtualListener records the ends that it accepts, which a daemon may leave open when it exits.
+type virtualListener struct {
+	net.Listener
+	network *virtualNetwork
+	machine netip.Addr
+}
+
+func (l virtualListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	from := netip.MustParseAddrPort(conn.RemoteAddr().String()).Addr()
+	l.network.mu.Lock()
+	defer l.network.mu.Unlock()
+	l.network.conns = append(l.network.conns, virtualConn{conn, from, l.machine})
+	return conn, nil
 }
 
 func (n *virtualNetwork) dialerOf(machine netip.Addr) hostnet.DialFunc {
