@@ -19,6 +19,9 @@ const busyPart = 4
 // floodLevel is the fleet's utilization, in millionths and with its queues, from which no client leaves a pooled region.
 const floodLevel = 1_500_000
 
+// plainlySlower is how many times as long as elsewhere finished requests must take to confirm a slowdown, whatever their sizes.
+const plainlySlower = 3
+
 // markPooled marks the regions in a model's supply that help and that seek help, the pooled ones, their anchors, and the networks that
 // stay. A region that both helps and seeks help is pooled, if another region helps too.
 func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
@@ -60,7 +63,12 @@ func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 // isSlow reports whether a region's slowdown takes clients from it. Cache misses delay first tokens too, and moving the clients
 // would cause more misses. Where requests rely on the caches, finished requests must therefore confirm the slowdown.
 func (s *Supply) isSlow(all []Supply) bool {
-	isFaster := func(other Supply) bool { return other.Tier == Fit && s.status.Speed.Slowdown(other.status.Speed) > 1 }
+	isFaster := func(other Supply) bool {
+		if other.Tier != Fit || !other.status.Speed.IsKnown() {
+			return false
+		}
+		return s.status.Speed.Slowdown(other.status.Speed) > 1 || s.status.Speed.Took > plainlySlower*other.status.Speed.Took
+	}
 	return s.Slowdown > 0 && (!s.usesCaches || slices.ContainsFunc(all, isFaster))
 }
 

@@ -101,7 +101,7 @@ func (s *Spiller) Join(now time.Time, req regions.Request, region regions.ID) (*
 	return nil, false
 }
 
-// CountRequest records a request of the region's own clients. It is not portable unless it can reach one of its targets cheaply.
+// CountRequest records a request of the region's own clients. It is not portable unless it can reach its targets cheaply.
 func (s *Spiller) CountRequest(now time.Time, req *regions.Request, sample soonest.Sample) {
 	scope := s.scopeOf(req)
 	s.mu.Lock()
@@ -115,20 +115,25 @@ func (s *Spiller) CountRequest(now time.Time, req *regions.Request, sample soone
 // cheapPart is the share of a service time, as a divisor, that an upload may take and still be cheap. So is any of up to [slowUpload].
 const cheapPart = 10
 
-// isLinkedLocked reports whether one of a request's targets has the same weights, and a working link on which its upload is cheap.
-// Without one, directors must move the region's excess load by DNS.
+// isLinkedLocked reports whether most pods of a request's targets with the same weights are behind working links on which its
+// upload is cheap. Otherwise directors must move the region's excess load by DNS.
 func (s *Spiller) isLinkedLocked(now time.Time, scope scope) bool {
+	var linked, all int
 	row, _ := s.rowLocked(now, nameOf(scope.req))
 	for _, t := range scope.targets(&row) {
-		cheap, l := slowUpload, s.linkLocked(t.Region)
-		if t.Status != nil {
-			cheap = max(cheap, t.Status.Residence.Duration()/cheapPart)
+		if s.hasOtherWeightsLocked(t.Region, scope.req) {
+			continue
 		}
-		if l.works() && l.expected(now, scope.req.BodyBytes, l.rtt) <= cheap && !s.hasOtherWeightsLocked(t.Region, scope.req) {
-			return true
+		cheap, pods, l := slowUpload, 1, s.linkLocked(t.Region)
+		if t.Status != nil {
+			cheap, pods = max(cheap, t.Status.Residence.Duration()/cheapPart), t.Status.Pods.Taking()
+		}
+		all += pods
+		if l.works() && l.expected(now, scope.req.BodyBytes, l.rtt) <= cheap {
+			linked += pods
 		}
 	}
-	return false
+	return 2*linked > all
 }
 
 // DescribeTraffic adds what the counted requests show to the statuses of all the agent's models.

@@ -165,6 +165,23 @@ func TestOnlyACheapUploadIsPortable(t *testing.T) {
 	}
 }
 
+func TestPortableRequestsReachMostOfTheTargetsPods(t *testing.T) {
+	for farPods, want := range map[uint16]bool{1: true, 20: false} {
+		l, far := newLinkToEU(10e6), helper("ap")
+		far.Status.Pods.Ready = farPods
+		l.Heard(l.now, rowFrom("us", "llama", helper("eu"), far))
+		l.Probed(l.now.Add(10*time.Second), Probe{Region: "ap", Bytes: ProbeBytes, Sent: l.now}, true)
+		models, req := []regions.ModelStatus{{Name: "llama"}}, withBody(400e3)
+		l.DescribeTraffic(l.now, models)
+		for range 20 {
+			l.CountRequest(l.now, &req, soonest.Sample{IsPortable: true})
+		}
+		if l.DescribeTraffic(l.now, models); models[0].Portable != want {
+			t.Errorf("with %d pods behind a slow link, portable is %t", farPods, models[0].Portable)
+		}
+	}
+}
+
 func TestAShortFailureBlocksNoLink(t *testing.T) {
 	l := newLinkToEU(10e6)
 	for range 3 {
