@@ -37,7 +37,7 @@ func slowdown(ms *regions.ModelStatus, references []*regions.ModelStatus, speedO
 	for _, other := range references {
 		if theirs := speedOf(other); other != ms && theirs.IsKnown() {
 			compared++
-			extra := delay(own.Took, own.Slowdown(theirs), ignoredSlowdown)
+			extra := delay(own.Took, own.LikelySlowdown(theirs), ignoredSlowdown)
 			most, second = max(most, extra), max(second, min(most, extra))
 		}
 	}

@@ -33,8 +33,25 @@ func (s Speed) Slowdown(other Speed) float64 {
 	for i, pace := range s.Paces {
 		least = min(least, float64(pace)/float64(max(1, other.Paces[i])))
 	}
-	chance := math.Hypot(float64(s.Chance), float64(other.Chance)) / float64(Whole)
-	return max(1, least/math.Exp(chance))
+	return max(1, least/math.Exp(s.chanceWith(other)))
+}
+
+// LikelySlowdown is like [Speed.Slowdown], but takes the mean of the ways to count work. A slow region has fuller batches and other
+// requests than a fast one, so the proven factor can be far too low. The result is at most the square of that factor.
+func (s Speed) LikelySlowdown(other Speed) float64 {
+	proven := s.Slowdown(other)
+	if proven == 1 {
+		return 1
+	}
+	var sum float64
+	for i, pace := range s.Paces {
+		sum += math.Log(float64(pace) / float64(max(1, other.Paces[i])))
+	}
+	return min(proven*proven, math.Exp(sum/float64(len(s.Paces))-s.chanceWith(other)))
+}
+
+func (s Speed) chanceWith(other Speed) float64 {
+	return math.Hypot(float64(s.Chance), float64(other.Chance)) / float64(Whole)
 }
 
 // SinceUsual returns how many times as long as they used to the pods take, which is 1 unless they have slowed down.

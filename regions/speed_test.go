@@ -1,6 +1,7 @@
 package regions
 
 import (
+	"math"
 	"testing"
 	"time"
 )
@@ -26,6 +27,20 @@ func TestSlowdownMustHoldForEveryPace(t *testing.T) {
 	} {
 		if got := c.own.Slowdown(c.other); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestLikelySlowdownNeedsAProvenOne(t *testing.T) {
+	fast := Speed{Paces: [4]time.Duration{100, 100, 100, 100}, Took: 1}
+	for paces, want := range map[[4]time.Duration]float64{
+		{200, 200, 200, 200}: 2,
+		{800, 800, 200, 200}: 4,
+		{900, 900, 900, 150}: 2.25,
+		{900, 900, 900, 100}: 1,
+	} {
+		if got := (Speed{Paces: paces, Took: 1}).LikelySlowdown(fast); math.Abs(got-want) > 1e-9 {
+			t.Errorf("%d: got %v, want %v", paces, got, want)
 		}
 	}
 }

@@ -42,6 +42,7 @@ func TestNoClassIsLeftInASlowOrFullRegion(t *testing.T) {
 		"large bodies cannot leave full pods":     6010,
 		"the faster pods have the fuller batches": 6147,
 		"a few odd samples hide a slowdown":       8025,
+		"a full batch hides most of a slowdown":   9007,
 	} {
 		if v := judge(t, generateFleet(seed)); v.ratio() > usualRatio {
 			t.Errorf("%s: %s take %.2f times as long as under spillover: full\nfleet %s\nfull  %s", name, v.class, v.ratio(), v.fleet, v.full)
