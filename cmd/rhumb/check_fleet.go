@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,8 +31,8 @@ func newCheckFleet() *cobra.Command {
 		Short: "Test every director, region and model of a fleet from rhumb init",
 		Long: `Request one token from each model in each region that rhumb init has recorded in
 --dir or DIRECTORY, once with each director as the name server. This
-tests that the region has joined the director, and its address, TLS certificate
-and API keys. Directors are queried directly, so the zone need not be delegated
+tests that the region has joined the director, and its address and TLS
+certificate. Directors are queried directly, so the zone need not be delegated
 yet. Exits with 1 if any request fails, or is answered by another region.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := c.load(home.FleetDir(append(args, dir)[0]), keyFile); err != nil {
@@ -51,7 +50,7 @@ yet. Exits with 1 if any request fails, or is answered by another region.`,
 	cmd.Flags().DurationVar(&wait, "wait", 0, "repeat the check for up to this `duration` until it passes")
 	cmd.Flags().StringArrayVar(&c.models, "model", nil, "a `model` to test, if rhumb init has recorded none; can be repeated")
 	cmd.Flags().StringVar(&c.region, "region", "", "test only the region with this `name`, as for a model that others lack")
-	cmd.Flags().StringVar(&keyFile, "key-file", "", "`file` with an API key (default: keys/api.token in --dir)")
+	cmd.Flags().StringVar(&keyFile, "key-file", "", keyFileHelp)
 	cmd.Flags().Uint16Var(&c.options.Port, "port", 443, "`port` of the gateways")
 	cmd.Flags().Uint16Var(&c.dnsPort, "dns-port", 53, "DNS `port` of the directors")
 	return cmd
@@ -66,7 +65,7 @@ type fleetCheck struct {
 	dnsPort uint16
 }
 
-// load reads the fleet's description, an API key and the private CA, if there is one.
+// load reads the fleet's description, its operator or an API key, and the private CA, if there is one.
 func (c *fleetCheck) load(dir, keyFile string) (err error) {
 	if c.spec, err = scaffold.Load(dir); errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s has no %s; give the directory that rhumb init wrote with --dir", dir, scaffold.StateFile)
@@ -89,8 +88,16 @@ func (c *fleetCheck) load(dir, keyFile string) (err error) {
 		}
 	}
 	c.options.Zone = c.spec.Zone
-	if c.options.Key, err = userfile.ReadLine(cmp.Or(keyFile, filepath.Join(dir, scaffold.TokenFile))); err != nil {
-		return fmt.Errorf("read an API key (--key-file): %w", err)
+	if keyFile != "" {
+		if c.options.Key, err = userfile.ReadLine(keyFile); err != nil {
+			return fmt.Errorf("--key-file: %w", err)
+		}
+	} else {
+		op := issuer{as: scaffold.Dir(dir).Keys().Operator()}
+		if c.options.Operator, err = op.identity(); err != nil {
+			return fmt.Errorf("give --key-file, because the operator cannot sign the requests: %w", err)
+		}
+		c.options.Key, _ = userfile.ReadLine(filepath.Join(dir, scaffold.TokenFile)) // gateways of release 0.8.0 know no passes
 	}
 	if caFile := filepath.Join(dir, scaffold.CAFile); !home.IsAbsent(caFile) {
 		c.options.Roots, err = config.TrustAlso(caFile)

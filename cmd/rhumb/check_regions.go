@@ -15,6 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
 
+const keyFileHelp = "`file` with an API key, to test as that client (default: sign as the operator, whose requests count nowhere)"
+
 func newCheckRegions() *cobra.Command {
 	var o smoketest.Options
 	var key, metrics string
@@ -24,7 +26,7 @@ func newCheckRegions() *cobra.Command {
 		Short: "Send a one-token test request to every model in every region",
 		Long: `Request one token from each model in each region known to a director, one at a
 time. Requests go to REGION.route.ZONE like those of redirected clients, so they
-test DNS, the connection, TLS, the API key and generation. The rows for region
+test DNS, the connection, TLS and generation. The rows for region
 (any) use the model's own DNS name.
 
 In place of "ok", a result names any other region that answered, and a lookup
@@ -32,18 +34,23 @@ that took over two seconds. Failures in a drained region do not count. Exits
 with 1 if any other request fails, which suits periodic monitoring.`,
 	}
 	daemon := addAdminFlags(cmd)
+	var op issuer
+	op.addIdentityFlags(cmd)
 	cmd.Flags().StringVar(&o.Scheme, "scheme", "https", "scheme of the gateways: http or https")
 	cmd.Flags().Uint16Var(&o.Port, "port", 0, "`port` of the gateways (default: 80 or 443, by scheme)")
-	cmd.Flags().StringVar(&key, "key-file", "", "`file` with an API key")
+	cmd.Flags().StringVar(&key, "key-file", "", keyFileHelp)
 	cmd.Flags().StringVar(&metrics, "metrics", "", "also export Prometheus metrics to a node exporter text `file` or a Pushgateway URL")
 	cmd.Flags().TextVar(&o.Resolver, "resolver", netip.AddrPort{}, "`ADDRESS:PORT` of the DNS resolver (default: system resolver)")
 	cmd.Flags().BoolVar(&skipNames, "skip-names", false, "do not test the models' DNS names, if clients use only redirects")
 	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
+		var err error
 		if o.Zone = args[0]; key != "" {
-			var err error
-			if o.Key, err = userfile.ReadLine(key); err != nil {
-				return badInput{err}
-			}
+			o.Key, err = userfile.ReadLine(key)
+		} else if op.as != "" {
+			o.Operator, err = op.identity()
+		}
+		if err != nil {
+			return badInput{err}
 		}
 		known, err := c.Regions(cmd.Context())
 		if err != nil {

@@ -30,7 +30,7 @@ var examples = map[string][]string{
 	"check config":     {"check config agent.yaml", "check config director.yaml --skip-files --print"},
 	"check delegation": {"check delegation --config director.yaml"},
 	"check fleet":      {"check fleet --wait 5m"},
-	"check regions":    {"check regions inference.example.com --key-file api.token"},
+	"check regions":    {"check regions inference.example.com"},
 	"demo":             {"demo", "demo --check"},
 	"demo weather":     {"demo weather --delay 200ms --loss 5"},
 	"drill check":      {"drill check outage.yaml"},

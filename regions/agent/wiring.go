@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
+	"github.com/rhumb-lb/rhumb/internal/access/checkpass"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
@@ -229,6 +230,10 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Registry = o.Registry
 	if !o.Standalone {
 		gw.Guest = a.spillVerifier(voucher.NewChecker(o.Region, o.Gossip.Roots))
+		operators := fleet.NewTokenVerifier(o.Gossip.Roots)
+		gw.Check = func(pass string, now time.Time) (regions.ModelName, error) {
+			return checkpass.Verify(operators, pass, now)
+		}
 		gw.Geographies, gw.BoundHosts = a.geographies, a.boundHosts.get
 		gw.LedgerWait = ledgerWait
 		gw.Status = a.statusResponder()

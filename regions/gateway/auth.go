@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/access/checkpass"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/access/ticket"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -153,6 +154,9 @@ func notStarted(text string) error {
 // issuer, too.
 func (g *Gateway) identify(policy *accessPolicy, inbound *requestState, r *http.Request, path string) error {
 	sealed := takeTicket(r)
+	if pass := r.Header[checkpass.Header]; len(pass) > 0 && g.opts.Check != nil {
+		return g.identifyCheck(inbound, pass[0])
+	}
 	if _, ok := r.Header[spillHeader]; !ok {
 		return g.authenticate(policy, inbound, r, path, sealed)
 	}

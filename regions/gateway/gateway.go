@@ -22,6 +22,7 @@
 //   - grpc_prompt.go: placing a gRPC request by its prompt. Package lanes splits a gRPC stream by model.
 //   - uses.go: counting the adapters, versions, context sizes and geographies that requests need.
 //   - probe.go: the probes with which other regions test their links.
+//   - check.go: operators' test requests.
 //   - subjects.go: the models and keys whose metric series still exist.
 //
 // Package fields decides which fields and headers of a request are read, refused or dropped.
@@ -135,6 +136,8 @@ type Options struct {
 	// Guest verifies the Rhumb-Spill token of a request spilled over from another
 	// region. If it is nil, all such requests are rejected.
 	Guest func(r *http.Request, now time.Time) (regions.Guest, error)
+	// Check verifies the pass of an operator's test request, and returns its model. If it is nil, passes are ignored.
+	Check func(pass string, now time.Time) (regions.ModelName, error)
 	// Redeem decrypts the ticket that the HTTP redirector added to a request and
 	// returns the API key in the ticket. If it is nil, tickets are rejected.
 	Redeem func(ticket string, r *http.Request, now time.Time) (token string, err error)
@@ -530,7 +533,7 @@ func (g *Gateway) request(inbound *requestState, r *http.Request) regions.Reques
 		Affinity:    affinityOf(g.opts.Affinity(inbound.route.model), r, inbound.client, keyLabel(inbound.key), inbound.prompt),
 		Frontend:    inbound.route.frontend,
 		Engine:      inbound.route.engine,
-		Aside:       inbound.route.takesNoSlot(),
+		Aside:       inbound.route.takesNoSlot() || inbound.rec.IsCheck,
 		Class:       inbound.class,
 		UsesReserve: inbound.usesReserve,
 		MaxWait:     inbound.maxWait,

@@ -25,7 +25,7 @@ const maxBudgetWait = 5 * time.Minute
 func (g *Gateway) reserve(ctx context.Context, inbound *requestState) error {
 	inbound.chosen = inbound.route.model
 	engineWorks := !inbound.route.takesNoSlot() || inbound.route.name == routeTokenize
-	if inbound.isSpilledIn() || !engineWorks {
+	if inbound.isSpilledIn() || inbound.rec.IsCheck || !engineWorks {
 		return nil
 	}
 	if err := g.expectBackground(inbound); err != nil || inbound.key == nil {

@@ -15,7 +15,7 @@ type permit struct {
 
 // grantPermit skips JSON Web Tokens. They cannot be revoked, and their short lifetimes would fail honest requests.
 func (g *Gateway) grantPermit(policy *accessPolicy, inbound *requestState) {
-	if inbound.key != nil && !isSubject(inbound.key.ID) {
+	if inbound.key != nil && !inbound.rec.IsCheck && !isSubject(inbound.key.ID) {
 		inbound.permit = permit{g, policy, inbound.key}
 		inbound.rec.Permit = &inbound.permit
 	}

@@ -107,6 +107,10 @@ func (g *Gateway) record(inbound *requestState, r *http.Request) {
 		g.recordDeclined(inbound, r, model)
 		return
 	}
+	if inbound.rec.IsCheck {
+		g.logRequest(slog.LevelInfo, inbound, r)
+		return
+	}
 	g.metrics.observe(rec.Route, model, inbound.key.Label(), inbound.status, time.Duration(rec.Took))
 	if rpc.IsCall(r) {
 		rec.GRPCStatus = "none"

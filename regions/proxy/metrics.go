@@ -147,7 +147,7 @@ func (x *exchange) countEnd() {
 		return // the exchange with the provider counts
 	}
 	x.account.Declined = x.declined()
-	if x.account.Declined {
+	if x.account.Declined || x.account.IsCheck {
 		return
 	}
 	if x.end == regions.EndNotStarted && x.failure.client { // the client left the queue, to which a refusal had returned it

@@ -42,6 +42,8 @@ type Account struct {
 	Recall func() bool
 	// ReportsUnmet marks a request of the proxy's own, which only tells another region of demand.
 	ReportsUnmet bool
+	// IsCheck marks an operator's test request, which counts nowhere.
+	IsCheck bool
 
 	// IsKnownModel reports that some region has the request's model, so that the client has not made its name up.
 	IsKnownModel bool

@@ -19,6 +19,10 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/access/checkpass"
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // timeout is the time limit for one request. A ready model produces one token within a second, so a request
@@ -35,6 +39,8 @@ type Options struct {
 	Scheme string // https or http
 	Port   uint16 // 0 uses the scheme's default
 	Key    string // an API key; empty sends none
+	// Operator, if set, signs the requests, which then need no key and count nowhere.
+	Operator *fleet.Identity
 	// Resolver is the DNS server to query. The zero value uses the system resolver.
 	Resolver netip.AddrPort
 	Roots    *tls.Config // nil trusts the system's roots
@@ -122,9 +128,8 @@ func (o *Options) CheckName(ctx context.Context, label, model string) Result {
 	return o.check(ctx, label, Result{Region: anyRegion, Model: model})
 }
 
-// check tries Triton's API, then OpenAI's for text and for embeddings, until one serves the model. It asks no further,
-// because gateways count a request to an API that no pod offers as an error. If all reject the request, it returns
-// the most specific rejection: 400, then 404, then 501.
+// check tries Triton's API, then OpenAI's for text and for embeddings, until one serves the model. If all reject the
+// request, it returns the most specific rejection: 400, then 404, then 501.
 func (o *Options) check(ctx context.Context, label string, blank Result) Result {
 	name, _ := json.Marshal(blank.Model) // strings always marshal
 	var rejected Result
@@ -156,14 +161,14 @@ func (o *Options) measure(ctx context.Context, t *Result, label, path, request s
 		GotConn:              func(httptrace.GotConnInfo) { t.Ready = since() },
 		GotFirstResponseByte: func() { t.First = since() },
 	})
-	status, servedBy, err := o.send(ctx, label, path, request)
+	status, servedBy, err := o.send(ctx, label, t.Model, path, request)
 	if t.All, t.ServedBy = since(), servedBy; err != nil {
 		t.Failed = err.Error()
 	}
 	return status
 }
 
-func (o *Options) send(ctx context.Context, label, path, request string) (status int, servedBy string, err error) {
+func (o *Options) send(ctx context.Context, label, model, path, request string) (status int, servedBy string, err error) {
 	host := label + "." + strings.TrimSuffix(o.Zone, ".")
 	if o.Port != 0 {
 		host = net.JoinHostPort(host, strconv.Itoa(int(o.Port)))
@@ -176,6 +181,9 @@ func (o *Options) send(ctx context.Context, label, path, request string) (status
 	req.Header.Set("Content-Type", "application/json")
 	if o.Key != "" {
 		req.Header.Set("Authorization", "Bearer "+o.Key)
+	}
+	if o.Operator != nil {
+		req.Header.Set(checkpass.Header, checkpass.Issue(o.Operator, regions.ModelName(model), time.Now()))
 	}
 	c := http.Client{
 		Transport:     &http.Transport{DisableKeepAlives: true, DialContext: o.dial, TLSClientConfig: o.Roots, ForceAttemptHTTP2: true},
