@@ -39,7 +39,7 @@ their latest usage records. The command exits with 1 if none has the ID.`,
 	cmd.MarkFlagsMutuallyExclusive("slowest", "errors")
 	addFilterFlags(cmd, "region", "model", "key", "user", "limit")
 	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
-		params := url.Values{"id": args}
+		params := url.Values{"id": args, "files": {"true"}}
 		switch {
 		case len(args) == 1 && args[0] == "":
 			return badInput{errors.New("rhumb requests: the ID is empty; copy it from the response's X-Request-Id header")}
@@ -63,8 +63,7 @@ their latest usage records. The command exits with 1 if none has the ID.`,
 		case len(args) == 0:
 			return show(cmd, requestList(found))
 		case len(found.Requests) == 0:
-			return fmt.Errorf("no record of request %s; it may still be running. If it is old, or its agent has restarted since, "+
-				"only that agent's log and usage file have it", args[0])
+			return fmt.Errorf("no record of request %s; it may still be running. If it is old, only its agent's log and older usage files have it", args[0])
 		default:
 			return show(cmd, requestPath(found))
 		}

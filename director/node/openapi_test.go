@@ -99,6 +99,7 @@ var operations = []operation{
 		params: []string{"correction: The correction in JSON, as rhumb prices set sends it"}},
 	{pattern: "GET /api/v1/requests", id: "listRequests", summary: "List recent requests with their steps", response: usage.Requests{}, params: []string{
 		"id: List only the records with this request ID or trace ID", "show: latest, slowest or errors; by default latest",
+		"files: true to search the usage files if no agent has the ID in memory",
 		"adapters: true to include the requests for the model's adapters",
 		"since: List only the requests that have ended since this time (RFC 3339)",
 		onlyRegion, onlyModel, onlyKey, listLimit,

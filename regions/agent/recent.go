@@ -39,7 +39,7 @@ func (a *Agent) mountRecent(handle func(pattern string, h admin.Handler)) {
 
 func (a *Agent) recentRequests(f usage.Filter) any {
 	all := a.gateway.Requests(f)
-	if len(all) == 0 && f.ID != "" && a.opts.Usage.File != "" {
+	if len(all) == 0 && f.Files && a.opts.Usage.File != "" {
 		for _, record := range usagefile.Find(a.opts.Usage.File, f.ID) {
 			all = append(all, usage.Request{Record: record, Steps: []usage.Step{}})
 		}

@@ -2,11 +2,14 @@ package agent
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -60,6 +63,16 @@ func TestUsageSurvivesRestart(t *testing.T) {
 		const want = `"rows":[{"model":"llama","requests":1,"input_tokens":7,"cached_tokens":0,"output_tokens":2,"estimated_tokens":0}]`
 		if got := get(s.admin, "/api/v1/usage?since="+copied.Rows[0].Day).Body.String(); !strings.Contains(got, want) {
 			t.Errorf("got %s, want %s", got, want)
+		}
+		var served usage.Record
+		if text, err := os.ReadFile(file); err != nil || json.Unmarshal(text, &served) != nil {
+			t.Fatalf("the usage file has %q, %v", text, err)
+		}
+		for _, files := range []bool{false, true} {
+			got := get(s.admin, fmt.Sprintf("/api/v1/requests?id=%s&files=%t", served.ID, files)).Body.String()
+			if strings.Contains(got, served.ID) != files {
+				t.Errorf("with files=%t, the request from before the restart is %s", files, got)
+			}
 		}
 		if status := get(s.admin, "/api/v1/usage?by=pod").Code; status != http.StatusBadRequest {
 			t.Errorf("got status %d for an invalid query, want 400", status)

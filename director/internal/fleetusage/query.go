@@ -42,7 +42,7 @@ func query[T any](ctx context.Context, c *Collector, path string, f usage.Filter
 	target := path + "?" + url.Values{
 		"id": {f.ID}, "region": {f.Region}, "model": {f.Model}, "key": {f.Key}, "user": {f.User}, "show": {f.Show},
 		"limit": {strconv.Itoa(f.Limit)}, "minutes": {strconv.Itoa(f.Minutes)}, "adapters": {strconv.FormatBool(f.Adapters)},
-		"since": {f.Since.Format(time.RFC3339)},
+		"since": {f.Since.Format(time.RFC3339)}, "files": {strconv.FormatBool(f.Files)},
 	}.Encode()
 	isAsked := func(id regions.ID) bool { return f.Region == "" || f.Region == string(id) }
 	shared, _, _ := c.queries.Do(target, func() (any, error) {

@@ -16,8 +16,15 @@ import (
 // The methods in this file label each row with the region and name that the director knows its agent by, so that an
 // agent cannot report for another.
 
-// Requests returns the fleet's recent requests that f selects.
+// Requests returns the fleet's recent requests that f selects. Agents search their files only if none has the ID in memory.
 func (c *Collector) Requests(ctx context.Context, f usage.Filter) usage.Requests {
+	if f.Files {
+		inMemory := f
+		inMemory.Files = false
+		if found := c.Requests(ctx, inMemory); len(found.Requests) > 0 {
+			return found
+		}
+	}
 	replies, warnings := query[usage.Requests](ctx, c, "/api/v1/requests", f)
 	all := []usage.Request{}
 	for _, r := range replies {

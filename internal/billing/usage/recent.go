@@ -26,13 +26,16 @@ type Filter struct {
 	Since time.Time
 	// Adapters adds the requests for the adapters of Model to a list of requests.
 	Adapters bool
+	// Files has the usage files searched for ID if it is not in memory, which is slow.
+	Files bool
 }
 
-// ParseFilter reads the parameters id, region, model, key, user, show, limit, minutes, since and adapters.
+// ParseFilter reads the parameters id, region, model, key, user, show, limit, minutes, since, adapters and files.
 func ParseFilter(v url.Values) (Filter, error) {
 	f := Filter{ID: v.Get("id"), Region: v.Get("region"), Model: v.Get("model"), Key: v.Get("key"), Show: cmp.Or(v.Get("show"), "latest")}
 	f.User = v.Get("user")
 	f.Adapters = v.Get("adapters") == "true"
+	f.Files = v.Get("files") == "true" && f.ID != ""
 	if len(f.ID) > maxID || strings.ContainsFunc(f.ID, notInID) {
 		return f, fmt.Errorf("%.140q is not a request ID; copy it from the response's %s header", f.ID, IDHeader)
 	}

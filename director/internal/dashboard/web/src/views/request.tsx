@@ -110,7 +110,8 @@ export function RequestView({ id, lookup }: { id: string; lookup: ComponentChild
   // The request may still be running. Once it is shown, it stays, even after the agents have dropped it.
   const [found, setFound] = useState<UsageRequests>();
   const isDone = found !== undefined && isWholePath(found);
-  const latest = useResource<UsageRequests>(isDone ? null : withQuery("requests", { id }), { every: 2000 });
+  const files = found ? "" : "true"; // a request that ends later is in memory, so one search of the files is enough
+  const latest = useResource<UsageRequests>(isDone ? null : withQuery("requests", { id, files }), { every: 2000, id });
   const data = latest.data && latest.data.requests.length >= (found?.requests.length ?? 0) ? latest.data : found;
   useEffect(() => setFound(data), [data]);
   return (
