@@ -1,6 +1,7 @@
 package cachesize
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -196,5 +197,31 @@ func TestRecordOfTextIsBounded(t *testing.T) {
 	e.run(1<<30, time.Hour)
 	if len(e.recency.uses) > maxUses || len(e.recency.blocks) > 2*maxUses {
 		t.Errorf("the record has %d uses and %d blocks", len(e.recency.uses), len(e.recency.blocks))
+	}
+}
+
+// BenchmarkSend times a turn of 50,000 tokens on a pod that has other turns pending. Each reuses a shared prompt and its own text.
+func BenchmarkSend(b *testing.B) {
+	const blocks, sharedBlocks = 50, 5
+	for _, pending := range []int{16, 128, maxUses} {
+		for _, reports := range []bool{true, false} {
+			b.Run(fmt.Sprintf("pending=%d/reports=%t", pending, reports), func(b *testing.B) {
+				m := Meter{Estimate: new(Estimate), counting: true, reports: reports}
+				prompts := make([]Prompt, pending)
+				for i := range prompts {
+					prompts[i].TokensIn = func(n int) int64 { return int64(n) * turnTokens / blocks }
+					for n := range blocks {
+						prompts[i].Blocks = append(prompts[i].Blocks, uint32(n+min(1, n/sharedBlocks)*i*blocks))
+					}
+				}
+				rng := rand.New(rand.NewPCG(1, 2))
+				for b.Loop() {
+					p := prompts[rng.IntN(pending)]
+					m.Send(0, p)
+					m.Finish(p)
+					m.pending = m.pending[max(0, len(m.pending)-pending):]
+				}
+			})
+		}
 	}
 }
