@@ -115,6 +115,33 @@ func TestImportedLedgerIsCountedOnce(t *testing.T) {
 	})
 }
 
+func TestDirectorCopiesWhatAnAgentRebuildsFromItsRecords(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		w := newWorld(t, "ns1")
+		w.cutOff = "eu"
+		lost := w.start("eu/a", t.TempDir())
+		w.serve(lost, usage.Record{})
+		w.kill(lost)
+		w.must(os.RemoveAll(lost.file() + totals.DirSuffix))
+		w.must(os.Remove(lost.file() + totals.LedgerSuffix))
+		w.cutOff = ""
+		w.start(lost.Name, lost.dir)
+		w.want(1, "no final count")
+	})
+}
+
+// Records without a run are from release 0.4.0 or earlier. A director may have them under the ID of their lost ledger.
+func TestOldRecordsWithoutTheirLedgerAreNamedAsAGap(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		w := newWorld(t, "ns1")
+		stopped := &testAgent{dir: t.TempDir()}
+		record, _ := json.Marshal(usage.Record{Time: w.time, Region: "eu", Pod: "p", Outcome: usage.Served})
+		w.must(os.WriteFile(stopped.file(), append(record, '\n'), 0o600))
+		w.start("eu/a", stopped.dir)
+		w.want(0, "eu/a in 2026-11-01 is incomplete")
+	})
+}
+
 func TestRestartedDirectorWarnsUntilItKnowsTheAgents(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		for want, known := range map[string][]regions.ID{"has not heard from all agents": nil, "region eu is missing": {"eu"}} {
