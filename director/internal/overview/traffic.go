@@ -20,30 +20,15 @@ const (
 
 // Traffic returns each model's load and client flows under a plan. all holds the annotated regions.
 func Traffic(t *director.Table, in *director.Inputs, all []adminapi.Region) []adminapi.Traffic {
+	// After a loss, only DNS queries count until all live agents can be read again. So many would miss a region with 5% of the
+	// clients once in 170 times.
+	const enough = 100
 	out := Loads(t, in, all)
 	for i := range out {
 		x := &out[i]
-		m := regions.ModelName(x.Model)
-		x.Flows, x.Moves, x.Estimated = flows(t, in, m)
-		if len(x.Moves) == 0 && mayMissReroutedClients(t.Services[m], in.Demand.Cells[m]) {
-			byPopulation := *in
-			byPopulation.Demand.Cells = nil
-			x.Flows, x.Moves, x.Estimated = flows(t, &byPopulation, m)
-		}
+		x.Flows, x.Moves, x.Estimated = flows(t, in, regions.ModelName(x.Model), enough)
 	}
 	return out
-}
-
-// mayMissReroutedClients reports whether a region is out, while too few requests are counted to show where its clients go. That
-// is usual after a loss, because only DNS queries count until all live agents can be read again.
-func mayMissReroutedClients(s *director.Service, cells map[regions.CellID]int64) bool {
-	const enough = 100 // would miss a region with 5% of the clients once in 170 times
-	var counted int64
-	for _, n := range cells {
-		counted += n
-	}
-	isOut := func(have director.Supply) bool { return have.Tier > director.Shaky && have.Tier != director.Absent }
-	return counted < enough && slices.ContainsFunc(s.Supply, isOut)
 }
 
 // Loads is like [Traffic], but leaves out the flows, which take most of its time.
@@ -104,8 +89,8 @@ func usableCapacity(s *director.Service, i int) regions.MilliSlots {
 }
 
 // cellShares returns each cell's fraction of a model's recent requests, indexed like in.Cells. If no recent request
-// came from a known location, it returns the cells' fractions of the population, and estimated is set.
-func cellShares(in *director.Inputs, m regions.ModelName) (shares []float64, estimated bool) {
+// came from a known location, or there are fewer than fewest, it returns the cells' fractions of the population, and estimated is set.
+func cellShares(in *director.Inputs, m regions.ModelName, fewest float64) (shares []float64, estimated bool) {
 	var requests, people float64
 	estimated = true
 	for _, c := range in.Cells {
@@ -114,6 +99,7 @@ func cellShares(in *director.Inputs, m regions.ModelName) (shares []float64, est
 		people += float64(c.Weight)
 		estimated = estimated && (n == 0 || !c.Known)
 	}
+	estimated = estimated || requests < fewest
 	shares = make([]float64, len(in.Cells))
 	for i, c := range in.Cells {
 		if estimated {
@@ -128,7 +114,7 @@ func cellShares(in *director.Inputs, m regions.ModelName) (shares []float64, est
 // Places returns the largest known locations of a model's recent clients.
 func Places(in *director.Inputs, m regions.ModelName) (out []peaks.Place) {
 	const most = 16
-	shares, estimated := cellShares(in, m)
+	shares, estimated := cellShares(in, m, 0)
 	for i, c := range in.Cells {
 		if !estimated && c.Known && shares[i] > 0 {
 			out = append(out, peaks.Place{Cell: string(c.ID), Lat: round(float64(c.Location.Lat) / 1e6), Lon: round(float64(c.Location.Lon) / 1e6), Share: round(shares[i])})
@@ -139,12 +125,16 @@ func Places(in *director.Inputs, m regions.ModelName) (out []peaks.Place) {
 }
 
 // flows returns where a plan sends a model's clients, and which of them it sends past their nearest region. It follows
-// the rules of the model's primary host, and skips clients of unknown location.
-func flows(t *director.Table, in *director.Inputs, m regions.ModelName) (all []adminapi.Flow, moves []adminapi.Move, estimated bool) {
+// the rules of the model's primary host, and skips clients of unknown location. While a region is out, it estimates them
+// unless at least fewest requests are counted.
+func flows(t *director.Table, in *director.Inputs, m regions.ModelName, fewest float64) (all []adminapi.Flow, moves []adminapi.Move, estimated bool) {
 	limit := min(maxFlows, max(minFlows, allFlows/len(t.Services)))
 	t = t.At(t.Ruling("", m))
 	s := t.Services[m]
-	shares, estimated := cellShares(in, m)
+	if !slices.ContainsFunc(s.Supply, func(have director.Supply) bool { return have.Tier > director.Shaky && have.Tier != director.Absent }) {
+		fewest = 0
+	}
+	shares, estimated := cellShares(in, m, fewest)
 	all, moves = []adminapi.Flow{}, []adminapi.Move{}
 	moved := map[[2]int]float64{}
 	for c, cell := range in.Cells {

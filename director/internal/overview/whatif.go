@@ -48,7 +48,7 @@ func WhatIf(in *director.Inputs, loads whatif.Loads, planned time.Time, id regio
 		}
 		x := adminapi.ModelWhatIf{Model: string(m), Regions: o.shifts(m)}
 		x.Loss = o.loss(m, x.Regions)
-		x.Flows, x.Moves, _ = flows(o.after, in, m)
+		x.Flows, x.Moves, _ = flows(o.after, in, m, 0)
 		out.Models = append(out.Models, x)
 	}
 	slices.SortStableFunc(out.Models, func(a, b adminapi.ModelWhatIf) int { return adminapi.WorstFirst(&a.Loss, &b.Loss) })
