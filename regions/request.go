@@ -11,6 +11,8 @@ type Request struct {
 	Model  ModelName
 	Client netip.Addr // original client, resolved through trusted proxies
 	URI    string     // path and query as the client sent them, for hashing
+	// IsListed reports that some region has the model, so that the client has not made its name up.
+	IsListed bool
 	// Affinity is the session affinity key: a header value, cookie, API key ID
 	// or prompt prefix, depending on the route. Empty means no preference.
 	Affinity string

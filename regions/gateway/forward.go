@@ -63,7 +63,7 @@ func (g *Gateway) forward(policy *accessPolicy, inbound *requestState, r *http.R
 // plan fills in req, and returns the request's itinerary, or nil if the request is sent once and as it is.
 func (g *Gateway) plan(policy *accessPolicy, inbound *requestState, r *http.Request, req *regions.Request) *itinerary {
 	*req = g.request(inbound, r)
-	if !inbound.isSpilledIn() && inbound.rec.IsKnownModel {
+	if !inbound.isSpilledIn() && req.IsListed {
 		g.opts.Arrived(r, *req, inbound.direct)
 	}
 	if inbound.route.name == routeChat && !inbound.route.isOllama() && g.opts.Fields != nil {

@@ -518,12 +518,12 @@ func (g *Gateway) admit(policy *accessPolicy, inbound *requestState, r *http.Req
 
 // request collects the inputs for choosing a pod.
 func (g *Gateway) request(inbound *requestState, r *http.Request) regions.Request {
-	inbound.rec.IsKnownModel = inbound.names.Model(inbound.route.model) != nil
 	state := inbound.state.of(inbound.route)
 	req := regions.Request{
 		MaxTokens:   inbound.fields.MaxTokens(),
 		State:       state,
 		Model:       inbound.route.model,
+		IsListed:    inbound.names.Model(inbound.route.model) != nil,
 		Version:     inbound.modelVersion(),
 		Client:      inbound.client,
 		URI:         r.RequestURI,

@@ -43,8 +43,6 @@ type Account struct {
 	// ReportsUnmet marks a request of the proxy's own, which only tells another region of demand.
 	ReportsUnmet bool
 
-	// IsKnownModel reports that some region has the request's model, so that the client has not made its name up.
-	IsKnownModel bool
 	// ArrivedFor and FailedFor are the models under which the proxy has counted the request's arrival and its failure, if any.
 	ArrivedFor, FailedFor regions.ModelName
 
