@@ -118,7 +118,7 @@ func routeWarnings(live []*regions.Status) []string {
 	if sets == "" {
 		return nil
 	}
-	return []string{fmt.Sprintf("agents hold different model routes (%s); give all of them the same agent.routes, or use rhumb routes set", sets)}
+	return []string{fmt.Sprintf("agents hold different model routes (%s); give all of them the same agent.routes, or use `rhumb routes set`", sets)}
 }
 
 // uncoveredWarnings names the agents that cannot apply the operators' changes, if there are any changes.

@@ -90,7 +90,7 @@ func unknownGeographies(hosts []director.Host, t *director.Table) (out []string)
 		for _, label := range h.Geographies {
 			if !slices.ContainsFunc(t.Regions, func(p director.Place) bool { return slices.Contains(p.Geographies, label) }) {
 				out = append(out, fmt.Sprintf("host %q names the geography %q, which no region has reported; "+
-					"correct the name, or issue certificates with rhumb keygen region --geography %[2]s", h.Label, label))
+					"correct the name, or issue certificates with `rhumb keygen region --geography %[2]s`", h.Label, label))
 			}
 		}
 	}

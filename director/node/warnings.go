@@ -120,7 +120,7 @@ func unlistedDirectors(self string, members []gossip.Member, servers []dnsserver
 		_, isListed := addrsOfDirector(m.Name, m.Addr.Addr(), servers)
 		if m.Role == gossip.RoleDirector && m.State == gossip.MemberAlive && !isListed {
 			out = append(out, fmt.Sprintf("the zone of %s lacks the director %s, so lookups of that name server fail; "+
-				"on a joined machine run rhumb invite %s and join again, or else add it to zone.ns", mark.Name(self), mark.Name(m.Name), self))
+				"on a joined machine run `rhumb invite %s` and join again, or else add it to zone.ns", mark.Name(self), mark.Name(m.Name), self))
 		}
 	}
 	return out

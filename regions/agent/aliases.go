@@ -122,6 +122,6 @@ func (a *Agent) reportDanglingRoutes(now time.Time) {
 		err = fmt.Errorf("no pod or provider has the model %s", roster.Summary(dangling))
 	}
 	diagnostics.Set(a.log, "route targets", diagnostics.Problem{
-		Kind: diagnostics.Other, Title: "A route leads to an unknown model", Remedy: "Start the model, or change the route with rhumb routes set or in agent.routes.",
+		Kind: diagnostics.Other, Title: "A route leads to an unknown model", Remedy: "Start the model, or change the route with `rhumb routes set` or in agent.routes.",
 	}, err)
 }

@@ -44,7 +44,7 @@ func TestWarnings(t *testing.T) {
 	}{
 		{what: "all is well", fleet: "eu-west", gateway: "gateway", keys: "good.yaml"},
 		{what: "fleet soon", fleet: "soon", gateway: "gateway", keys: "good.yaml",
-			warns: "rhumb.yaml:2: fleet.cert_file: the certificate in soon.pem expires on 2026-06-14 12:00 UTC; issue a new one: run rhumb renew"},
+			warns: "rhumb.yaml:2: fleet.cert_file: the certificate in soon.pem expires on 2026-06-14 12:00 UTC; issue a new one: run `rhumb renew`"},
 		{what: "gateway soon", fleet: "eu-west", gateway: "gateway-soon", keys: "good.yaml",
 			warns: "rhumb.yaml:11: agent.tls.cert_file: the certificate in gateway-soon.pem expires on 2026-06-02 12:00 UTC; replace the certificate"},
 		{what: "no keys", fleet: "eu-west", gateway: "gateway", keys: "none.yaml",

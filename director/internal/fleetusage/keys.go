@@ -39,7 +39,7 @@ func (c *Collector) readKeys(ctx context.Context, f usage.Filter) keylist.List {
 	agent := slices.MaxFunc(counts, func(a, b reply[keylist.List]) int { return cmp.Compare(a.body.Total, b.body.Total) }).from
 	raw := c.getFromAll(ctx, []Agent{agent}, path+"?key="+url.QueryEscape(f.Key))[0]
 	if err := cmp.Or(raw.err, json.Unmarshal(raw.body, &list)); err != nil {
-		list.Warnings = []string{fmt.Sprintf("cannot read the keys of agent %s: %v; use rhumb keys list", agent.Name, err)}
+		list.Warnings = []string{fmt.Sprintf("cannot read the keys of agent %s: %v; use `rhumb keys list`", agent.Name, err)}
 	}
 	return list
 }

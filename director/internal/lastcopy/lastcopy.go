@@ -111,7 +111,7 @@ func (t *Trial) forwardsToLastCopy(region regions.ID, model regions.ModelName) b
 // obstacles says why other regions could not forward requests to a last copy.
 func (t *Trial) obstacles(e *names.Entry, holder regions.ID) (out []string) {
 	if t.After.Place(holder).Verdict.Confidence == 0 {
-		out = append(out, fmt.Sprintf("%s has a last copy, but is unreachable; see rhumb status", holder))
+		out = append(out, fmt.Sprintf("%s has a last copy, but is unreachable; see `rhumb status`", holder))
 	}
 	known := t.Names.Holders(&regions.Request{Model: e.Name}, names.NewScope(nil, "", nil))
 	for _, p := range t.After.Regions {

@@ -74,7 +74,7 @@ func (f *findings) addCaches(o *adminapi.Overview, of scope, m *adminapi.Model) 
 	}
 	needed := max(m.Pods+1, int(math.Ceil(*c.Fill*float64(m.Pods)/regionloss.UsableCache)))
 	need := fmt.Sprintf("They need about %s of the caches of %s; %d pods would hold them.", percent(*c.Fill), plural(m.Pods, "pod"), needed)
-	advice := "If you cannot add pods, pass --cache-overflow wait to rhumb serve, or set agent.cache_overflow: wait in " + settingsfile.OfAgents + ". " +
+	advice := "If you cannot add pods, pass `--cache-overflow wait` to `rhumb serve`, or set agent.cache_overflow: wait in " + settingsfile.OfAgents + ". " +
 		"Most turns then stay cached, " +
 		"but prompts of 32,000 tokens or more may wait up to five minutes."
 	if c.HoldsBack {

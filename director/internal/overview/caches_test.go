@@ -58,7 +58,7 @@ func TestOverflowFinding(t *testing.T) {
 		{"a burst", 9, 150, false, ""},
 		{"its end", 1, 95, false, ""},
 		{"the onset", 10, 130, false, ""},
-		{"overflow", 5, 130, false, "130% of the caches of 4 pods; 6 pods would hold them.\nIf you cannot add pods, pass --cache-overflow wait"},
+		{"overflow", 5, 130, false, "130% of the caches of 4 pods; 6 pods would hold them.\nIf you cannot add pods, pass `--cache-overflow wait`"},
 		{"a dip", 20, 95, false, "5 pods"},
 		{"with the setting", 1, 130, true, "hold them.\nSome long conversations wait for room"},
 		{"a close fit", 59, 95, false, "5 pods"},

@@ -175,6 +175,6 @@ func (b *Bill) Annotate(report *usage.Report) {
 	}
 	for _, model := range slices.Sorted(maps.Keys(b.unpriced)) {
 		s := b.unpriced[model]
-		warn("%d tokens of %q had no price, and are not in the cost; set one, even 0, with rhumb prices set MODEL --input PRICE --output PRICE --since %s", s.tokens, model, s.since)
+		warn("%d tokens of %q had no price, and are not in the cost; set one, even 0, with `rhumb prices set MODEL --input PRICE --output PRICE --since %s`", s.tokens, model, s.since)
 	}
 }

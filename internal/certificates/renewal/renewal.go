@@ -42,16 +42,16 @@ func (i Installation) Member(member string, expires, caExpires time.Time) string
 	case i == Joined:
 		return invite(member)
 	default:
-		return "run rhumb renew where the fleet's key is, and deliver the new files"
+		return "run `rhumb renew` where the fleet's key is, and deliver the new files"
 	}
 }
 
 // CA returns the remedy for the expiry of the fleet's CA.
 func (i Installation) CA() string {
 	if i == Joined {
-		return "replace the fleet's CA with rhumb init --recover, as docs/recovery.md describes"
+		return "replace the fleet's CA with `rhumb init --recover`, as docs/recovery.md describes"
 	}
-	return "replace the fleet's CA with rhumb keygen fleet, as docs/certificates.md#replace-the-ca describes"
+	return "replace the fleet's CA with `rhumb keygen fleet`, as docs/certificates.md#replace-the-ca describes"
 }
 
 // Listener returns the remedy for the expiry of a member's TLS certificate with the given common name.
@@ -62,12 +62,12 @@ func (i Installation) Listener(member, subject string) string {
 	case i == Joined:
 		return invite(member)
 	default:
-		return "run rhumb init where the fleet's directory is, and deliver the new files"
+		return "run `rhumb init` where the fleet's directory is, and deliver the new files"
 	}
 }
 
 func invite(member string) string {
 	name, _, _ := strings.Cut(member, "/")
-	return "run rhumb invite " + name + " where the fleet's directory is, and the printed rhumb join on " + name +
+	return "run `rhumb invite " + name + "` where the fleet's directory is, and the printed `rhumb join` on " + name +
 		"; if that directory is lost, see docs/recovery.md"
 }

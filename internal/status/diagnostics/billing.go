@@ -16,13 +16,13 @@ const nameSeparator = ", "
 // Unpriced records the models that are in use without a price.
 func Unpriced(log *slog.Logger, models []string) {
 	setNames(log, "Models in use have no price", models,
-		"Keys under a budget get 403, and others are not charged. Use rhumb prices set, with --since for the past.")
+		"Keys under a budget get 403, and others are not charged. Use `rhumb prices set`, with `--since` for the past.")
 }
 
 // SpentBudgets records the teams and keys that have used up their budgets.
 func SpentBudgets(log *slog.Logger, accounts []string) {
 	setNames(log, "Budgets are used up", accounts,
-		"Only free models serve them until next month. See rhumb status limits; raise the budget, or correct a wrong price with rhumb prices set --since.")
+		"Only free models serve them until next month. See `rhumb status limits`; raise the budget, or correct a wrong price with `rhumb prices set --since`.")
 }
 
 func setNames(log *slog.Logger, title string, names []string, remedy string) {

@@ -164,12 +164,17 @@ await describe("rhumb serve", () => {
     }
   });
 
-  void it("usage notes a correction of prices", async () => {
+  void it("usage notes a correction of prices, and keeps a key on one line beside a long user name", async () => {
     const rows = [{ key: "support-portal", user: "u".repeat(250), requests: 1, input_tokens: 2, cached_tokens: 0, output_tokens: 0 }];
     await page.route(/usage.*by=key%2Cuser$/, (route) => route.fulfill({ json: { rows, corrections: ["prices were corrected"] } }));
     await page.goto(`${gateway.url}#/usage?by=user`);
     await page.getByText("Prices were corrected.").waitFor();
     await photograph("3-usage-corrected");
+    for (const size of [phone, desktop]) {
+      await display("usage", "light", size);
+      const lines = await page.getByRole("link", { name: "support-portal" }).evaluate((link) => link.getClientRects().length);
+      assert.equal(lines, 1, `a long user name squeezes the key's column at ${size.width} px`);
+    }
     await page.unrouteAll({ behavior: "wait" });
   });
 
@@ -279,9 +284,11 @@ await describe("rhumb demo", () => {
     await card("Accepted in ap-northeast").getByText("Because no local pod could serve the request").waitFor();
     assert.ok(!(await page.content()).includes(prompt));
     await audit("request");
+    const lookups = Promise.all([page.waitForRequest(/id=unknown&files=true$/), page.waitForRequest(/id=unknown$/)]); // only the first searches files
     await page.getByLabel("Request ID").fill("unknown");
     await page.keyboard.press("Enter");
     await page.getByText("There is no record of this request").waitFor();
+    await lookups;
   });
 
   void it("a dead pod is listed first, with the reason", async () => {

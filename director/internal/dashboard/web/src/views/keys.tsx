@@ -80,7 +80,7 @@ export function KeysView({ overview, params }: ViewProps) {
       </Heading>
       <Progress of={limits.error ? limits : keys} />
       <Warnings of={warnings} />
-      {unlisted > 0 && <Warnings of={[`this list lacks ${plural(unlisted, "key")}; rhumb keys list shows all`]} />}
+      {unlisted > 0 && <Warnings of={[`this list lacks ${plural(unlisted, "key")}; \`rhumb keys list\` shows all`]} />}
       <Teams teams={(limits.data?.teams ?? []).filter(({ team }) => matches(filter, team ?? ""))} now={overview.time} since={since} />
       <RefusedUsers users={(limits.data?.users ?? []).filter(({ key, user }) => matches(filter, key, user))} since={since} />
       {keys.data && (
