@@ -235,7 +235,7 @@ func withoutEstimate(t usage.Tokens) usage.Tokens {
 func (a *attempt) addTokens(out *regions.Outcome) {
 	x := a.x
 	out.Resumed = a.resuming || a != x.current
-	if len(x.req.Prefix) == 0 && x.req.Frontend != regions.OpenAI || out.End != regions.EndServed || out.Resumed {
+	if out.End != regions.EndServed || out.Resumed {
 		return
 	}
 	t := x.reportedTokens()
