@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -128,8 +127,5 @@ func fetchLastHour(ctx context.Context, c *adminclient.Client, f *drillexport.Fl
 			})
 		}
 	}
-	err := g.Wait()
-	slices.Sort(f.Unread)
-	f.Unread = slices.Compact(f.Unread)
-	return err
+	return g.Wait()
 }

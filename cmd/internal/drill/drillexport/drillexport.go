@@ -51,7 +51,7 @@ func (w *writer) warn(format string, args ...any) {
 // Write returns a valid drill in which the fleet loses its largest region, or a pod if it has only one region. The
 // warnings say what the drill leaves out or assumes.
 func Write(f *Fleet) (drill []byte, warnings []string, err error) {
-	w := &writer{Fleet: f, warnings: slices.Concat(f.Unread, f.Peaks.Warnings)}
+	w := &writer{Fleet: f, warnings: slices.Compact(slices.Sorted(slices.Values(slices.Concat(f.Unread, f.Peaks.Warnings))))}
 	w.checkHistory()
 	w.selectLoads()
 	if len(w.loads) == 0 && len(f.Peaks.Excluded) > 0 {

@@ -64,7 +64,8 @@ func TestFleet(t *testing.T) {
 	f := recordedFleet(1)
 	f.Overview.Models = []adminapi.Traffic{{Model: "other"}}
 	f.Overview.Regions = append(f.Overview.Regions, adminapi.Region{ID: "sa"})
-	d := write(t, f, "model other is left out", "region sa is left out")
+	f.Unread, f.Peaks.Warnings = []string{"eu is unread", "eu is unread"}, []string{"eu is unread"}
+	d := write(t, f, "eu is unread", "model other is left out", "region sa is left out")
 	l := d.Load[0]
 	for _, test := range [][2]any{
 		{[]any{len(d.World.Regions), d.World.Regions[0].Drained, d.World.TTL}, []any{3, true, 10 * time.Second}},

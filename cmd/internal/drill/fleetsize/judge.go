@@ -186,12 +186,13 @@ func (m *model) addEvidence(c *regionloss.Case, f finding, recorded, simulated f
 	case !hasFailed && isFarAbove(recorded, simulated):
 		c.Guesses = append(slices.Clip(c.Guesses), "it was much slower at its peak than the simulator predicts")
 	}
+	unproven := slices.DeleteFunc(slices.Clone(m.peak.Unproven), func(region string) bool { return slices.Contains(c.Lost, region) })
 	switch {
 	case f.missed == "":
 	case len(c.Guesses) > 0:
 		add(regionloss.Unproven, f.missed)
 	case slices.ContainsFunc(c.Regions, func(r regionloss.Region) bool { return r.Throughput.Unproven }):
-		add(regionloss.Unproven, fmt.Sprintf("%s, but the pods in %s may carry more than they have shown", f.missed, mark.List(m.peak.Unproven)))
+		add(regionloss.Unproven, fmt.Sprintf("%s, but the pods in %s may carry more than they have shown", f.missed, mark.List(unproven)))
 	case f.isClose():
 		add(regionloss.Unproven, f.missed+", but other random runs meet the objective")
 	default:

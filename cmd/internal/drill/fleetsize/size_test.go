@@ -55,7 +55,7 @@ func TestSize(t *testing.T) {
 		{nil, "survives [2 2 1]", ""},
 		{[]string{"rate: 4", "rate: 9.6"}, "fails [3 3 3]", "can complete 8.0 requests a second"},
 		{[]string{"rate: 4", "rate: 9.6", "ttft_p50", "unproven: [b], ttft_p50"}, "fails [3 3 3]", "the pods of `m` can complete 8.0"},
-		{[]string{"rate: 4", "rate: 9.6", "ttft_p50", "unproven: [a, b], ttft_p50"}, "unproven [3 3 3]", "may carry more than they have shown"},
+		{[]string{"rate: 4", "rate: 9.6", "ttft_p50", "unproven: [a, b], ttft_p50"}, "unproven [3 3 3]", "under 4 s, but the pods in `b` may carry more"},
 		{[]string{"ttft_p50", "unproven: [b], ttft_p50"}, "survives [2 2 1]", ""},
 		{[]string{"ttft_p50", "guesses: [no speed], ttft_p50"}, "unproven [2 2 1]", "`m`: no speed"},
 		{[]string{"210ms", "2s"}, "unproven [2 2 1]", "much slower at its peak"},
