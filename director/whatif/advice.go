@@ -1,6 +1,7 @@
 package whatif
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -49,15 +50,11 @@ func advise(c *regionloss.Case, v *regionloss.Verdict, loads Loads) Advice {
 	isUnsized := func(p peaks.Pool) bool { return p.CacheTokens == 0 }
 	if v.LacksCacheProof || peaks.NeedsCacheSize(&load.Shape, load.ContextTokens) && slices.ContainsFunc(load.Pools, isUnsized) {
 		sentences = append(sentences, regionloss.HowToProveCaches)
+	} else if v.IsClose {
+		sentences = append(sentences, "The pods have the throughput, and a simulation decides whether requests would wait too long.")
+		out.Commands = append(out.Commands, adminapi.SimulationCommands()...)
 	}
-	switch {
-	case len(sentences) > 0:
-		out.Text = strings.Join(sentences, " ")
-	case v.IsClose:
-		out = Advice{"The pods have the throughput, and a simulation decides whether requests would wait too long.", adminapi.SimulationCommands()}
-	default:
-		out.Text = "The load has just risen. The verdict follows once the director has measured it, within a minute."
-	}
+	out.Text = cmp.Or(strings.Join(sentences, " "), "The load has just risen. The verdict follows once the director has measured it, within a minute.")
 	return out
 }
 

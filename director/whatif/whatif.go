@@ -191,6 +191,6 @@ func Basis(loads Loads, m regions.ModelName) string {
 	case load.Rate > 0:
 		return fmt.Sprintf("This verdict is for the present %.1f requests a second, which exceed any recorded peak of the last 7 days.", load.Rate)
 	default:
-		return "This verdict is for an idle model, because no peak is recorded in the last 7 days."
+		return "This verdict is for the requests that run now, because no peak is recorded in the last 7 days."
 	}
 }

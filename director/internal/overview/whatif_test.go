@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
@@ -84,6 +85,16 @@ func TestAnUnprovenPeakIsNamedAlertedAndTestable(t *testing.T) {
 	}
 	if !whatif.RiskOf(plan(in), in, loads, "llama").IsUnproven || whatif.RiskOf(plan(in), in, afterPeak(150, true), "llama").IsUnproven {
 		t.Error("only the higher peak should be unproven")
+	}
+}
+
+func TestTheAdviceForACloseCallEndsWithASimulation(t *testing.T) {
+	for isUnproven, tests := range map[bool][]string{false: nil, true: {"rhumb drill load llama --prompt-tokens 900 --output-tokens 40"}} {
+		loads := afterPeak(170, isUnproven)
+		loads["llama"].Peak.Objective = time.Millisecond
+		if loss := llamaIn(WhatIf(fleet(3), loads, noon, "us")).Loss; !slices.Equal(loss.Commands, append(tests, adminapi.SimulationCommands()...)) {
+			t.Errorf("got %+v", loss)
+		}
 	}
 }
 

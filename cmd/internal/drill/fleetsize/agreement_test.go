@@ -51,7 +51,7 @@ func TestWhatIfAgreesWithTheExportedDrill(t *testing.T) {
 		if isTested {
 			verdict, commands = f.judge(t)
 		}
-		if slices.Equal(commands, adminapi.SimulationCommands()) { // as the load test does by itself
+		if slices.Contains(commands, adminapi.SimulationCommands()[0]) { // as the load test does by itself
 			verdict = f.drill(t).Verdict
 			simulated++
 		}

@@ -151,10 +151,13 @@ func (r *Result) conclude(ctx context.Context, p *Plan, worst *adminapi.Loss) (e
 		reason = "no region would be left for it, or for one of its host names"
 	case worst.Fails():
 		r.Verdict = drillverdict.Fails
-	case slices.Equal(r.Commands, adminapi.SimulationCommands()):
+	case slices.Contains(r.Commands, adminapi.SimulationCommands()[0]):
 		var simulated *drillverdict.Answer
 		if simulated, err = p.Simulate(ctx); err != nil {
 			err = fmt.Errorf("simulate the loss: %w", err)
+			break
+		}
+		if hasTestsLeft := r.Commands[0] != adminapi.SimulationCommands()[0]; hasTestsLeft && simulated.Verdict == drillverdict.Unproven {
 			break
 		}
 		r.Verdict = simulated.Verdict

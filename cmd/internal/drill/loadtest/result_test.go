@@ -12,6 +12,8 @@ import (
 
 func TestTheVerdictNeverAdvisesTheSameTest(t *testing.T) {
 	const own, other = "rhumb drill load big --prompt-tokens 9", "rhumb drill load bigger"
+	simulation := adminapi.SimulationCommands()
+	otherFirst := append([]string{other}, simulation...)
 	open := func(commands ...string) adminapi.Loss {
 		return adminapi.Loss{Region: "us", Unproven: "Run it.", Commands: commands}
 	}
@@ -25,10 +27,14 @@ func TestTheVerdictNeverAdvisesTheSameTest(t *testing.T) {
 		{open(own), false, "unproven []", "another test would not settle"},
 		{open(own), true, "unproven [" + own + "]", "Run it.\n  " + own},
 		{open(own, other), false, "unproven [" + other + "]", "Run it."},
-		{open(adminapi.SimulationCommands()...), false, "fails []", "in a simulation, too slow"},
+		{open(simulation...), false, "fails []", "in a simulation, too slow"},
+		{open(simulation...), false, "unproven []", "in a simulation, too slow"},
+		{open(otherFirst...), false, "survives []", "in a simulation"},
+		{open(otherFirst...), false, fmt.Sprint("unproven ", otherFirst), "Run it."},
 	} {
+		simulated, _, _ := strings.Cut(c.want, " ")
 		p := &Plan{isPartial: c.isPartial, Simulate: func(context.Context) (*drillverdict.Answer, error) {
-			return &drillverdict.Answer{Verdict: drillverdict.Fails, Models: []drillverdict.Model{{Reason: "too slow"}}}, nil
+			return &drillverdict.Answer{Verdict: drillverdict.Verdict(simulated), Models: []drillverdict.Model{{Reason: "too slow"}}}, nil
 		}}
 		r := &Result{Model: "big", Verdict: drillverdict.Unproven}
 		err := r.conclude(t.Context(), p, &c.loss)

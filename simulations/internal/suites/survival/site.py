@@ -14,8 +14,8 @@ EXIT_CODES = {"survives": 0, "fails": 1, "unproven": 3}
 
 
 def verdict_of(loss: Any) -> str:
-    """Returns What if's verdict on a loss, or "close" if it leaves that to a drill."""
-    if any(command.startswith("rhumb drill run") for command in loss.get("commands", [])):
+    """Returns What if's verdict on a loss, or "close" if it leaves that to a drill alone."""
+    if loss.get("commands", [""])[0].startswith("rhumb drill export"):
         return "close"
     if "unproven" in loss:
         return "unproven"
