@@ -7,7 +7,7 @@ import { after, afterEach, before, describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import axe from "axe-core";
 import { type Browser, type Page, chromium } from "playwright-core";
-import type { Overview, Plan, UsageLimits } from "../src/schema";
+import type { Overview, Plan, UsageLimits, WhatIf } from "../src/schema";
 import { Daemons, Demo, type Fleet, KeyedDaemons, Standalone, eventually, patience, prompt, regionNames } from "./fleets";
 import { Load, meanOpen } from "./load";
 import { magnify } from "./magnifier";
@@ -436,9 +436,25 @@ await describe("separate daemons", () => {
     await assert.rejects(fleet.shell(await command()), /no region would be left for mistral/);
   });
 
+  void it("advised commands have their own lines, and this director's address", async () => {
+    const whatIf = await fleet.get<WhatIf>("whatif?region=ap-northeast");
+    Object.assign(whatIf.models[0]!.loss, {
+      survives: false, unproven: "A load test at a quiet time shows what the pods can carry.",
+      commands: ["rhumb drill load llama --prompt-tokens 2000", "rhumb drill export --since 7d > fleet.yaml", "rhumb drill run fleet.yaml --size"],
+    });
+    await page.route(/whatif\?region=ap-northeast/, (route) => route.fulfill({ json: whatIf }));
+    await page.getByRole("combobox", { name: "Region" }).selectOption("ap-northeast");
+    await card("Without ap-northeast").getByText("It is unproven that").waitFor();
+    const admin = `--admin ${new URL(fleet.url).host}`;
+    assert.deepEqual(await card("Without ap-northeast").locator(".command code").allInnerTexts(),
+      [`rhumb drill load llama --prompt-tokens 2000 ${admin}`, `rhumb drill export --since 7d ${admin} > fleet.yaml`, "rhumb drill run fleet.yaml --size"]);
+    await photograph("3-whatif-unproven");
+    await page.unrouteAll({ behavior: "wait" });
+  });
+
   void it("What if agrees with what the pasted drain then does", async () => {
     await page.getByRole("combobox", { name: "Region" }).selectOption("eu-west");
-    const verdict = card("Without eu-west").getByText(/The clients of eu-west would go to us-east.*would use 5 of 16 slots/);
+    const verdict = card("Without eu-west").getByText(/survives the loss of eu-west\. This verdict is for the (requests that run now|present|recorded peak).*The clients of eu-west would go to us-east.*would use 5 of 16 slots/);
     const predicted = await eventually(async () => {
       await verdict.waitFor();
       const rows = await card("Without eu-west").locator("tbody tr:visible").allInnerTexts();

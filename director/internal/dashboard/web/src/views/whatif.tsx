@@ -77,7 +77,7 @@ function Verdict({ overview, result }: { overview: Overview; result: ModelWhatIf
     const stranded = loss.capacity > 0 ? `a host that restricts ${model} to ${marked(loss.region)}` : model;
     return <Notice tone="critical"><strong><Text of={`No region would be left for ${stranded}.`} /></strong> <Text of={remedy(loss)} />.</Notice>;
   }
-  const event = `the loss of ${marked(loss.region)} at its recorded peak.`;
+  const event = `the loss of ${marked(loss.region)}.`;
   const proven = loss.survives ? { tone: "good", title: `${model} survives ${event}` } as const : { tone: "critical", title: `${model} does not survive ${event}` } as const;
   const { tone, title } = loss.unproven ? { tone: "neutral", title: `It is unproven that ${model} survives ${event}` } as const : proven;
   const details = [
