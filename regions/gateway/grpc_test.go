@@ -112,7 +112,7 @@ func TestCalls(t *testing.T) {
 		if err != nil || out.GetId() != id {
 			t.Errorf("%s: %v, %v", id, out, err)
 		}
-		want := regions.Request{Model: "mistral", URI: "/inference.GRPCInferenceService/ModelInfer", Frontend: regions.GRPC, Affinity: "s1", Class: regions.ClassLow}
+		want := regions.Request{Model: "mistral", IsListed: true, URI: "/inference.GRPCInferenceService/ModelInfer", Frontend: regions.GRPC, Affinity: "s1", Class: regions.ClassLow}
 		got := pods.last()
 		want.Client, want.PromptBytes = got.Client, 5+proto.Size(in)
 		want.State = regions.State{Kind: regions.StateRequest, ID: id, Creates: true}

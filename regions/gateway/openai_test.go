@@ -99,7 +99,7 @@ func TestOpenAI(t *testing.T) {
 				t.Errorf("%s: %d %.200s, want %.200s", tt.path, status, text, want)
 			}
 			got := pods.last()
-			want := regions.Request{Model: tt.model, Client: got.Client, URI: tt.path, Frontend: regions.OpenAI, Replayable: true, Streams: tt.streams, PromptBytes: tt.prompt}
+			want := regions.Request{Model: tt.model, IsListed: tt.model != "a/b c", Client: got.Client, URI: tt.path, Frontend: regions.OpenAI, Replayable: true, Streams: tt.streams, PromptBytes: tt.prompt}
 			if fmt.Sprint(got) != fmt.Sprint(want) {
 				t.Errorf("%s: %+v, want %+v", tt.path, got, want)
 			}
