@@ -45,8 +45,6 @@ type Account struct {
 	// IsCheck marks an operator's test request, which counts nowhere.
 	IsCheck bool
 
-	// IsKnownModel reports that some region has the request's model, so that the client has not made its name up.
-	IsKnownModel bool
 	// ArrivedFor and FailedFor are the models under which the proxy has counted the request's arrival and its failure, if any.
 	ArrivedFor, FailedFor regions.ModelName
 

@@ -7,7 +7,7 @@ import { after, afterEach, before, describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import axe from "axe-core";
 import { type Browser, type Page, chromium } from "playwright-core";
-import type { Overview, Plan, UsageLimits } from "../src/schema";
+import type { Overview, Plan, UsageLimits, WhatIf } from "../src/schema";
 import { Daemons, Demo, type Fleet, KeyedDaemons, Standalone, eventually, patience, prompt, regionNames } from "./fleets";
 import { Load, meanOpen } from "./load";
 import { magnify } from "./magnifier";
@@ -164,12 +164,17 @@ await describe("rhumb serve", () => {
     }
   });
 
-  void it("usage notes a correction of prices", async () => {
+  void it("usage notes a correction of prices, and keeps a key on one line beside a long user name", async () => {
     const rows = [{ key: "support-portal", user: "u".repeat(250), requests: 1, input_tokens: 2, cached_tokens: 0, output_tokens: 0 }];
     await page.route(/usage.*by=key%2Cuser$/, (route) => route.fulfill({ json: { rows, corrections: ["prices were corrected"] } }));
     await page.goto(`${gateway.url}#/usage?by=user`);
     await page.getByText("Prices were corrected.").waitFor();
     await photograph("3-usage-corrected");
+    for (const size of [phone, desktop]) {
+      await display("usage", "light", size);
+      const lines = await page.getByRole("link", { name: "support-portal" }).evaluate((link) => link.getClientRects().length);
+      assert.equal(lines, 1, `a long user name squeezes the key's column at ${size.width} px`);
+    }
     await page.unrouteAll({ behavior: "wait" });
   });
 
@@ -279,9 +284,11 @@ await describe("rhumb demo", () => {
     await card("Accepted in ap-northeast").getByText("Because no local pod could serve the request").waitFor();
     assert.ok(!(await page.content()).includes(prompt));
     await audit("request");
+    const lookups = Promise.all([page.waitForRequest(/id=unknown&files=true$/), page.waitForRequest(/id=unknown$/)]); // only the first searches files
     await page.getByLabel("Request ID").fill("unknown");
     await page.keyboard.press("Enter");
     await page.getByText("There is no record of this request").waitFor();
+    await lookups;
   });
 
   void it("a dead pod is listed first, with the reason", async () => {
@@ -429,9 +436,25 @@ await describe("separate daemons", () => {
     await assert.rejects(fleet.shell(await command()), /no region would be left for mistral/);
   });
 
+  void it("advised commands have their own lines, and this director's address", async () => {
+    const whatIf = await fleet.get<WhatIf>("whatif?region=ap-northeast");
+    Object.assign(whatIf.models[0]!.loss, {
+      survives: false, unproven: "A load test at a quiet time shows what the pods can carry.",
+      commands: ["rhumb drill load llama --prompt-tokens 2000", "rhumb drill export --since 7d > fleet.yaml", "rhumb drill run fleet.yaml --size"],
+    });
+    await page.route(/whatif\?region=ap-northeast/, (route) => route.fulfill({ json: whatIf }));
+    await page.getByRole("combobox", { name: "Region" }).selectOption("ap-northeast");
+    await card("Without ap-northeast").getByText("It is unproven that").waitFor();
+    const admin = `--admin ${new URL(fleet.url).host}`;
+    assert.deepEqual(await card("Without ap-northeast").locator(".command code").allInnerTexts(),
+      [`rhumb drill load llama --prompt-tokens 2000 ${admin}`, `rhumb drill export --since 7d ${admin} > fleet.yaml`, "rhumb drill run fleet.yaml --size"]);
+    await photograph("3-whatif-unproven");
+    await page.unrouteAll({ behavior: "wait" });
+  });
+
   void it("What if agrees with what the pasted drain then does", async () => {
     await page.getByRole("combobox", { name: "Region" }).selectOption("eu-west");
-    const verdict = card("Without eu-west").getByText(/The clients of eu-west would go to us-east.*would use 5 of 16 slots/);
+    const verdict = card("Without eu-west").getByText(/survives the loss of eu-west\. This verdict is for the (requests that run now|present|recorded peak).*The clients of eu-west would go to us-east.*would use 5 of 16 slots/);
     const predicted = await eventually(async () => {
       await verdict.waitFor();
       const rows = await card("Without eu-west").locator("tbody tr:visible").allInnerTexts();
