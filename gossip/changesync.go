@@ -127,7 +127,7 @@ func (n *Node) changeSyncLoop(ctx context.Context, allReached func() bool) {
 	s, started := n.changeSync, n.now()
 	s.progressed = started
 	s.search = changeSearch{started: started, doubted: started, stage: n.changeStore.initialStage}
-	hasSeeds := n.opts.Seeds != nil && len(n.opts.Seeds()) > 0
+	hasSeeds := len(n.seeds()) > 0
 	isOnlyDirector := n.opts.role() == RoleDirector && !hasSeeds
 	timer := time.NewTimer(catchUpPoll)
 	defer timer.Stop()

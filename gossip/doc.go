@@ -17,7 +17,8 @@
 //   - Security: identity.go, certs.go, revocation.go, transport.go, keys.go.
 //   - Changes to API keys and model routes: changes.go, changesync.go, changeorigin.go.
 //   - Other features: overrides.go, links.go, linksync.go, coordinates.go, views.go, usage.go, rosters.go (adapters and idle
-//     models), reports.go (a member's own problems), laststatus.go (a region that outlasts its certificate).
+//     models), reports.go (a member's own problems), addresses.go (a director that moves),
+//     laststatus.go (a region that outlasts its certificate).
 //
 // # Subpackages
 //

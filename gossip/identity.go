@@ -27,8 +27,8 @@ func (n *Node) Identity() *fleet.Identity { return n.identity.Load() }
 
 func (n *Node) cert() *fleet.Cert { return n.identity.Load().Cert }
 
-// Reload applies the options that can change at run time: a renewed certificate, the gossip keys
-// and newer revocation lists. The options compared by [Options.Fixed] must be unchanged. On error,
+// Reload applies the options that can change at run time: a renewed certificate, the gossip keys,
+// seeds, links and newer revocation lists. The options compared by [Options.Fixed] must be unchanged. On error,
 // revocation lists and gossip keys may already have been applied. That is acceptable because a peer
 // could have delivered the same changes.
 func (n *Node) Reload(o *Options) error {
@@ -45,6 +45,7 @@ func (n *Node) Reload(o *Options) error {
 		return err
 	}
 	n.save.Store(&o.SaveKeys)
+	n.peers.Store(o.peers())
 	return n.Renew(o.Identity)
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/uplink"
 	"github.com/rhumb-lb/rhumb/internal/fleet/operatorport"
+	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
 // Serve returns a listener for mutual TLS connections to this agent's gossip port from members
@@ -129,10 +130,52 @@ func (n *Node) linkLoop(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer n.links.Close()
-	for _, address := range n.opts.Links {
-		wg.Go(func() { n.links.Keep(ctx, address, n.dial) })
+	wg.Go(func() { n.syncLinks(ctx) })
+	kept := map[string]context.CancelFunc{}
+	unlinked := map[string]time.Time{}
+	for range wakeup.Every(ctx, linkPoll) {
+		wanted := n.wantedLinks(kept, unlinked)
+		for address, stop := range kept {
+			if !slices.Contains(wanted, address) {
+				stop()
+				delete(kept, address)
+			}
+		}
+		for _, address := range wanted {
+			if kept[address] == nil {
+				keeping, stop := context.WithCancel(ctx)
+				kept[address] = stop
+				wg.Go(func() { n.links.Keep(keeping, address, n.dial) })
+			}
+		}
 	}
-	n.syncLinks(ctx)
+}
+
+const (
+	// linkPoll is how often an agent compares its links with its options and the directors' addresses.
+	linkPoll = time.Second
+	// followAfter is how long a director may have no link before an agent tries the address that it announces. By then, a
+	// configured link that reaches it at another address, as through a load balancer, has had two attempts.
+	followAfter = 4 * time.Second
+)
+
+// wantedLinks returns the configured links and, for an agent that has any, the addresses of the directors that those do not
+// reach. unlinked holds since when each director has had no link.
+func (n *Node) wantedLinks(kept map[string]context.CancelFunc, unlinked map[string]time.Time) []string {
+	wanted := slices.Clone(n.peers.Load().links)
+	if len(wanted) == 0 {
+		return nil
+	}
+	now := time.Now()
+	for name, a := range n.Addresses() {
+		if n.members.find(name) != nil || unlinked[name].IsZero() {
+			unlinked[name] = now
+		}
+		if address := a.Gossip.String(); a.Gossip.IsValid() && (kept[address] != nil || now.Sub(unlinked[name]) >= followAfter) {
+			wanted = append(wanted, address)
+		}
+	}
+	return wanted
 }
 
 // sendLinkState sends the full local state to a linked peer.

@@ -59,6 +59,8 @@ type Node struct {
 	box      *ring.Box
 	save     atomic.Pointer[func(ring.Ring) error]
 
+	peers atomic.Pointer[peerOptions]
+
 	keysReadOnly  atomic.Bool // current Options.KeysReadOnly
 	keyFileMu     sync.Mutex
 	keyFileChange keyFileChange // guarded by keyFileMu
@@ -142,6 +144,7 @@ func (n *Node) open() error {
 	}
 	n.identity.Store(n.opts.Identity)
 	n.save.Store(&n.opts.SaveKeys)
+	n.peers.Store(n.opts.peers())
 	n.keysReadOnly.Store(n.opts.KeysReadOnly)
 	n.keys = ring.NewHolder(ringOf(n.opts.Keys))
 	var err error
@@ -231,7 +234,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	wg.Go(func() { n.dispatch(work) })
 	look := rejoin.New(rejoin.Options{
-		Seeds: n.opts.Seeds, Members: n.rejoinAddrs, Back: n.resyncs, Self: n.addr, Join: n.join, Now: n.now, Log: n.log,
+		Seeds: n.seeds, Members: n.rejoinAddrs, Back: n.resyncs, Self: n.addr, Join: n.join, Now: n.now, Log: n.log,
 		Alone: func() bool { return len(n.members.alive(n.opts.Name)) == 0 },
 	})
 	wg.Go(func() { look.Run(work) })

@@ -143,6 +143,21 @@ func StaticSeeds(addrs ...string) func() []string {
 	return func() []string { return addrs }
 }
 
+// peerOptions are the options that name other members. A reload replaces them.
+type peerOptions struct {
+	seeds func() []string
+	links []string
+}
+
+func (o *Options) peers() *peerOptions { return &peerOptions{seeds: o.Seeds, links: o.Links} }
+
+func (n *Node) seeds() []string {
+	if seeds := n.peers.Load().seeds; seeds != nil {
+		return seeds()
+	}
+	return nil
+}
+
 // Check returns an error if peers could not reach or authenticate a member with these options. It accepts an expired
 // certificate, with which the member keeps its saved state and is refused by its peers until [Node.Renew].
 func (o *Options) Check(now time.Time) error {
@@ -211,7 +226,6 @@ func (o *Options) Fixed(other *Options) []string {
 		{"the fleet CA certificate", !o.Roots.Equal(other.Roots)},
 		{"the gossip addresses", o.Bind != other.Bind || o.Advertise != other.Advertise},
 		{"gossip encryption", len(o.Keys) == 0 != (len(other.Keys) == 0) || o.AllowPlaintext != other.AllowPlaintext},
-		{"gossip.links", !slices.Equal(o.Links, other.Links)},
 		{"gossip.allow", !slices.Equal(o.Allowed, other.Allowed)},
 		{"gossip.require_changes", o.RequireChanges != other.RequireChanges},
 		{"the gossip label", o.Label != other.Label},

@@ -351,8 +351,8 @@ func (i *receiver) dispatchRecord(body *wire.Body, cert *fleet.Cert, received ti
 	case body.GetKind() == wire.Kind_RECORD && body.GetKey() == challengesKey:
 		i.handleChallenges(body, cert, received)
 		return
-	case body.GetKind() == wire.Kind_RECORD && body.GetKey() == reportKey:
-		return // Reports reads it from the store
+	case body.GetKind() == wire.Kind_RECORD && (body.GetKey() == reportKey || body.GetKey() == addressKey):
+		return // Reports and Addresses read them from the store
 	case j.Row != nil && i.opts.role() == RoleAgent && j.Row.Source != i.opts.region():
 		//  These spillover targets are meant for another region.
 		return

@@ -106,6 +106,19 @@ func (s *store) get(k recordKey) *record {
 	return s.records[k]
 }
 
+// ofDirectors returns the directors' RECORDs with a key, by origin.
+func (s *store) ofDirectors(key string) map[string]*record {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := map[string]*record{}
+	for k, r := range s.records {
+		if k.role == fleet.RoleDirector && k.kind == wire.Kind_RECORD && k.key == key {
+			all[k.origin] = r
+		}
+	}
+	return all
+}
+
 // raw returns the envelope for k, or nil.
 func (s *store) raw(k recordKey) []byte {
 	if r := s.get(k); r != nil {

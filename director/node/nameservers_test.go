@@ -97,3 +97,57 @@ func TestAllDirectorsDropARetiredNameServer(t *testing.T) {
 		t.Errorf("a reload of the old configuration failed or restored ns3: %v", err)
 	}
 }
+
+func TestADirectorSpeaksOnlyForItsOwnAddress(t *testing.T) {
+	o := &Options{}
+	o.Zone.Serial = 7
+	addNameServer(o, "ns1", "192.0.2.1")
+	addNameServer(o, "ns2", "192.0.2.2")
+	const (
+		same      = 1 // the digest of the other settings
+		unchanged = "7 [192.0.2.1] [192.0.2.2] [192.0.2.1 192.0.2.2]"
+	)
+	moved := []netip.Addr{netip.MustParseAddr("192.0.2.9")}
+	for name, c := range map[string]struct {
+		from string
+		says gossip.Address
+		want string
+	}{
+		"it has moved":          {"ns2", gossip.Address{NameServer: moved, Serial: 8, Rest: same}, "8 [192.0.2.1] [192.0.2.9] [192.0.2.1 192.0.2.9]"},
+		"it has moved back":     {"ns2", gossip.Address{NameServer: o.Zone.NS[1].Addrs, Serial: 9, Rest: same}, "9 [192.0.2.1] [192.0.2.2] [192.0.2.1 192.0.2.2]"},
+		"more differs":          {"ns2", gossip.Address{NameServer: moved, Serial: 8}, "7 [192.0.2.1] [192.0.2.9] [192.0.2.1 192.0.2.9]"},
+		"its zone is not newer": {"ns2", gossip.Address{NameServer: moved, Serial: 7, Rest: same}, unchanged},
+		"another director":      {"ns3", gossip.Address{NameServer: moved, Serial: 8}, unchanged},
+		"no valid address":      {"ns2", gossip.Address{NameServer: make([]netip.Addr, 1), Serial: 8}, unchanged},
+	} {
+		served := o.following(map[string]gossip.Address{c.from: c.says}, same)
+		if got := fmt.Sprint(served.Zone.Serial, served.Zone.NS[0].Addrs, served.Zone.NS[1].Addrs, served.RouteAddrs); got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestADirectorServesTheNewAddressOfAnother(t *testing.T) {
+	t.Parallel()
+	m := newMembers(t)
+	stale := m.options()
+	addNameServer(&stale, "ns2", "127.0.0.2")
+	ns1 := m.director(stale)
+	moved := m.options()
+	moved.Gossip = m.gossip("ns2", fleet.Request{Role: fleet.RoleDirector, Name: "ns2"})
+	moved.Zone.Serial++
+	addNameServer(&moved, "ns2", "127.0.0.9")
+	m.director(moved)
+	m.agent("eu-west", dublin, serves("llama", 24, 2))
+	follows := func() bool {
+		reply, err := ns1.ask(dnstest.Query{Name: "ns2.inference.test"})
+		ns1.zoneMu.Lock()
+		defer ns1.zoneMu.Unlock()
+		return err == nil && fmt.Sprint(reply.Addrs) == "[127.0.0.9]" && ns1.served.Serial == moved.Zone.Serial
+	}
+	regionstest.Eventually(t, waitLimit, follows, "ns1 serves the new address and serial")
+	if err := ns1.Reload(stale); err != nil {
+		t.Fatal(err)
+	}
+	regionstest.Eventually(t, waitLimit, follows, "a reload of the old configuration keeps them")
+}

@@ -74,9 +74,11 @@ type Node struct {
 	stage  *rollout.Stage // config rollout state
 	before *Options       // options to restore if the last reload is rolled back, or nil
 
-	zoneMu   sync.Mutex             // held by Reload, Review and updateNameServers; guards the following
-	current  Options                // last applied options
-	servedNS []dnsserver.NameServer // those of current that are not retired
+	zoneMu      sync.Mutex     // held by Reload, Review and updateNameServers; guards the following
+	current     Options        // last applied options
+	served      dnsserver.Zone // that of current, with the name servers that the fleet has now
+	address     gossip.Address // that of current
+	addressSent time.Time
 
 	warned []string // unknown regions already logged; used only by the planning loop
 	hidden []string // hidden models already logged; used only by the planning loop
@@ -104,7 +106,7 @@ func New(o Options) (*Node, error) {
 		wake: make(chan struct{}, 1), planned: make(chan struct{}, 1), changed: make(chan struct{}, 1), killed: make(chan struct{}),
 	}
 	n.current, n.stage = o, rollout.New(o.Gossip.Name, o.digest(), o.Now())
-	n.servedNS = o.Zone.NS
+	n.served, n.address = o.Zone, o.address()
 	err := n.assemble()
 	if err == nil {
 		err = n.bind()
@@ -254,7 +256,7 @@ func (n *Node) Run(ctx context.Context) error {
 	} else {
 		g.Go(func() error { return n.shadow.Run(parts) })
 	}
-	g.Go(func() error { return n.followRetirements(parts) })
+	g.Go(func() error { return n.followNameServers(parts) })
 	g.Go(func() error { return n.saveLoop(parts) })
 	g.Go(func() error { return n.counts.Run(parts) })
 	g.Go(func() error { return metricseries.SweeperOf(n.opts.Registry).Run(parts, n.opts.Now) })

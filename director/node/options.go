@@ -10,7 +10,7 @@
 //   - prober.go: probing the regions' endpoints.
 //   - cutoff.go: what a director does while it is cut off from the fleet.
 //   - expiry.go: keeping a region whose certificate has expired, for as long as it passes its probes.
-//   - nameservers.go: removing a retired director from the zone.
+//   - nameservers.go: following a director that has moved or is retired.
 package node
 
 import (

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
@@ -122,8 +121,7 @@ func (r *peerList) deadAddrs(name string, self peer, servers []dnsserver.NameSer
 func addrsOfDirector(name string, gossipIP netip.Addr, servers []dnsserver.NameServer) (addrs []netip.Addr, placed bool) {
 	addrs = []netip.Addr{gossipIP}
 	for _, server := range servers {
-		label, _, _ := strings.Cut(server.Name, ".")
-		if strings.EqualFold(label, name) || slices.Contains(server.Addrs, gossipIP) {
+		if isNamed(server, name) || slices.Contains(server.Addrs, gossipIP) {
 			addrs = append(addrs, server.Addrs...)
 			placed = true
 		}

@@ -117,10 +117,10 @@ type Gossip struct {
 	// Host and port that other members connect to. A name is resolved at startup. Required if `bind` is a wildcard.
 	Advertise string `mapstructure:"advertise"`
 	// Members to join, as host:port.
-	Seeds []string `mapstructure:"seeds"`
+	Seeds []string `mapstructure:"seeds" reload:"live"`
 	// Gossip addresses of directors that cannot connect to this agent. The agent opens a TLS stream to each
-	// of them instead.
-	Links []string `mapstructure:"links"`
+	// of them instead, and to any other director that it learns of from those.
+	Links []string `mapstructure:"links" reload:"live"`
 	// Required in a fleet. File of gossip keys, one per line. The first key encrypts. The daemon rewrites the file when keys are
 	// rotated.
 	KeyFile string `mapstructure:"key_file" reload:"live"`

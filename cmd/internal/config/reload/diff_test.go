@@ -24,7 +24,7 @@ var live = []string{
 	"agent.limits.low_share", "agent.limits.connections", "agent.limits.connections_per_client", "agent.limits.connection_age", "agent.limits.memory", "agent.limits.http2_buffer",
 	"agent.auth.mode", "agent.auth.keys_file", "agent.auth.pepper_file",
 	"agent.auth.issuers", "agent.auth.issuer_cache", "agent.auth.share_responses", "agent.auth.share_caches", "agent.auth.share_sequences",
-	"agent.routes", "agent.providers", "cors_origins",
+	"agent.routes", "agent.providers", "cors_origins", "gossip.seeds", "gossip.links",
 	"director.redirect.tickets", "agent.endpoints", "agent.cache_overflow", "agent.spillover", "agent.models", "agent.expected_models", "agent.backends", "agent.discovery", "agent.extra_paths",
 	"agent.allow_controls", "agent.upstream.header", "agent.upstream.tls.server_name",
 	"agent.upstream.credential_file", "agent.upstream.tls.ca_file", "agent.upstream.tls.cert_file", "agent.upstream.tls.key_file",
