@@ -305,7 +305,9 @@ func setDelegationTarget(o *delegation.Options, file, parent string, args []stri
 
 // addDelegationRegions fetches the regions' endpoints from a director and adds them to o.
 func addDelegationRegions(cmd *cobra.Command, o *delegation.Options, daemon *adminclient.Options) error {
-	useLocalToken(daemon)
+	if _, err := applyContext(cmd, daemon); err != nil {
+		return err
+	}
 	c, err := adminclient.New(*daemon)
 	if err != nil {
 		return err

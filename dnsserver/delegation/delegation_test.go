@@ -321,3 +321,42 @@ func certificate(t *testing.T, names []string, life time.Duration) tls.Certifica
 	}
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
+
+// TestAMovedDirector follows ns2 from 192.0.2.2, which is dead, to 192.0.2.9. ns1 still has the old zone.
+func TestAMovedDirector(t *testing.T) {
+	const glue = "\n           ns2." + zone + " 3600 IN A "
+	for name, c := range map[string]struct {
+		hasRestarted, isAtParent bool
+		want                     []string
+	}{
+		"only the parent knows":   {false, true, []string{"if it has moved, join it again"}},
+		"only the director knows": {true, false, []string{"add at the parent" + glue + "192.0.2.9", "remove at the parent" + glue + "192.0.2.2"}},
+		"both know":               {true, true, []string{"is delegated to ns1"}},
+	} {
+		r := newRig(t)
+		delete(r.at, "udp192.0.2.2:53")
+		delete(r.at, "tcp192.0.2.2:53")
+		if c.hasRestarted {
+			moved := func(o *dnsserver.Options) {
+				o.Zone.Serial++
+				o.Zone.NS[1].Addrs = []netip.Addr{netip.MustParseAddr("192.0.2.9")}
+			}
+			r.director("192.0.2.9", moved)
+			if !c.isAtParent {
+				r.director("192.0.2.1", moved) // it has followed
+			}
+		}
+		if c.isAtParent {
+			r.records[5] = "ns2." + zone + " A 192.0.2.9"
+		}
+		got := r.check()
+		if strings.Contains(got, "add at the parent"+glue+"192.0.2.2") || strings.Contains(got, "remove at the parent"+glue+"192.0.2.9") {
+			t.Errorf("%s: the dead address is advised:\n%s", name, got)
+		}
+		for _, want := range c.want {
+			if !strings.Contains(got, want) {
+				t.Errorf("%s: want %q in\n%s", name, want, got)
+			}
+		}
+	}
+}

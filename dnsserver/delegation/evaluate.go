@@ -46,6 +46,28 @@ func (obs *observations) authoritative() (out []child) {
 	return out
 }
 
+// newest returns the authoritative server with the highest serial, or nil.
+func (obs *observations) newest() *child {
+	good := obs.authoritative()
+	if len(good) == 0 {
+		return nil
+	}
+	return new(slices.MaxFunc(good, func(a, b child) int { return int(int32(a.serial - b.serial)) })) // serials wrap around (RFC 1982)
+}
+
+func (c *child) isSilent() bool { return c.err != nil && c.tcpErr != nil && !c.noRoute }
+
+// isElsewhere reports whether a name server is wanted only at other addresses.
+func (obs *observations) isElsewhere(c *child) bool {
+	wanted := obs.wanted()[c.name]
+	return len(wanted) > 0 && !slices.Contains(wanted, c.addr)
+}
+
+// isSilentAt reports whether a name server was queried at an address, and did not answer.
+func (obs *observations) isSilentAt(name string, addr netip.Addr) bool {
+	return slices.ContainsFunc(obs.children, func(c child) bool { return c.name == name && c.addr == addr && c.isSilent() })
+}
+
 func (c *child) String() string {
 	return fmt.Sprintf("%s (%s)", strings.TrimSuffix(c.name, "."), c.addr)
 }
@@ -59,8 +81,10 @@ func (obs *observations) checkServers(f *findings) {
 		switch {
 		case c.noRoute:
 			f.add(Warning, fmt.Sprintf("%v was not queried: this machine has no IPv6 connectivity", &c), "")
-		case c.err != nil && c.tcpErr != nil:
-			f.add(Wrong, fmt.Sprintf("%v does not answer: %v", &c, c.err), "start that director or open UDP and TCP port 53; if it was decommissioned, remove it from zone.ns and the parent")
+		case c.isSilent() && obs.isElsewhere(&c):
+			f.add(Wrong, fmt.Sprintf("%v does not answer: %v", &c, c.err), "the zone has another address for it; if this is the new one, join the machine again and restart it")
+		case c.isSilent():
+			f.add(Wrong, fmt.Sprintf("%v does not answer: %v", &c, c.err), "start that director or open UDP and TCP port 53; if it has moved, join it again and restart it; if it was decommissioned, remove it from zone.ns and the parent")
 		case c.err != nil:
 			f.add(Wrong, fmt.Sprintf("%v answers over TCP, but not over UDP: %v", &c, c.err), "open UDP port 53 to all sources")
 		case c.rcode != dns.RcodeSuccess || !c.auth:
@@ -77,19 +101,18 @@ func (obs *observations) checkServers(f *findings) {
 
 // checkConsistency compares the zone's servers with each other and with the configuration.
 func (obs *observations) checkConsistency(f *findings) {
-	good := obs.authoritative()
-	if len(good) == 0 {
+	newest := obs.newest()
+	if newest == nil {
 		return
 	}
-	newest := slices.MaxFunc(good, func(a, b child) int { return int(int32(a.serial - b.serial)) }) // serials wrap around (RFC 1982)
-	for _, c := range good {
+	for _, c := range obs.authoritative() {
 		switch {
 		case c.serial != newest.serial:
-			f.add(Wrong, fmt.Sprintf("%v has serial %d but %v has %d", &c, c.serial, &newest, newest.serial), "deploy the same zone section to all directors and increase its serial")
+			f.add(Wrong, fmt.Sprintf("%v has serial %d but %v has %d", &c, c.serial, newest, newest.serial), "deploy the same zone section to all directors and increase its serial")
 		case !same(c.found, newest.found):
-			f.add(Wrong, fmt.Sprintf("%v and %v list different name servers under the same serial", &c, &newest), "deploy the same zone section to all directors and increase its serial")
+			f.add(Wrong, fmt.Sprintf("%v and %v list different name servers under the same serial", &c, newest), "deploy the same zone section to all directors and increase its serial")
 		case !slices.Equal(tags(c.keys.all), tags(newest.keys.all)):
-			f.add(Wrong, fmt.Sprintf("%v has the DNSSEC keys %v but %v has %v", &c, tags(c.keys.all), &newest, tags(newest.keys.all)), "copy the same files into zone.dnssec.key_dir on all directors")
+			f.add(Wrong, fmt.Sprintf("%v has the DNSSEC keys %v but %v has %v", &c, tags(c.keys.all), newest, tags(newest.keys.all)), "copy the same files into zone.dnssec.key_dir on all directors")
 		}
 	}
 	if obs.expected != nil && !same(obs.expected, newest.found) {
@@ -111,15 +134,28 @@ func (obs *observations) checkClocks(f *findings, now time.Time) {
 	}
 }
 
-// wanted returns the expected delegation: the configured one, or else the zone's own NS set.
+// wanted returns the expected delegation: the configured one, or else the NS set of the newest zone.
 func (obs *observations) wanted() hosts {
 	if obs.expected != nil {
 		return obs.expected
 	}
-	if good := obs.authoritative(); len(good) > 0 {
-		return good[0].found
+	if newest := obs.newest(); newest != nil {
+		return newest.found
 	}
 	return nil
+}
+
+// wantedAt returns what a parent should have. It keeps the parent's glue for a name server that is silent at all wanted
+// addresses, because the parent may know of a move before the zone does.
+func (obs *observations) wantedAt(p *parent) hosts {
+	wanted := maps.Clone(obs.wanted())
+	for name, addrs := range wanted {
+		mayAnswer := func(a netip.Addr) bool { return !obs.isSilentAt(name, a) }
+		if len(p.found[name]) > 0 && len(addrs) > 0 && !slices.ContainsFunc(addrs, mayAnswer) {
+			wanted[name] = p.found[name]
+		}
+	}
+	return wanted
 }
 
 // view is a group of parent servers that need the same record changes.
@@ -135,7 +171,7 @@ func (obs *observations) views() (out []*view) {
 		if p.err != nil {
 			continue
 		}
-		add, remove := differences(obs.zone, obs.wanted(), p.found)
+		add, remove := differences(obs.zone, obs.wantedAt(&p), p.found)
 		at := slices.IndexFunc(out, func(v *view) bool { return slices.Equal(v.add, add) && slices.Equal(v.remove, remove) })
 		if at < 0 {
 			at, out = len(out), append(out, &view{found: p.found, add: add, remove: remove})
@@ -195,7 +231,7 @@ func differences(zone string, want, have hosts) (add, remove []string) {
 			out[fmt.Sprintf("%s 3600 IN NS %s", zone, name)] = true
 			for _, addr := range addrs {
 				if dns.IsSubDomain(zone, name) {
-					out[glue(name, addr)] = true
+					out[Glue(name, addr)] = true
 				}
 			}
 		}
@@ -207,7 +243,8 @@ func differences(zone string, want, have hosts) (add, remove []string) {
 	return add, remove
 }
 
-func glue(name string, addr netip.Addr) string {
+// Glue returns the parent's record for one address of a name server, whose name is absolute.
+func Glue(name string, addr netip.Addr) string {
 	rtype := "A"
 	if addr.Is6() {
 		rtype = "AAAA"

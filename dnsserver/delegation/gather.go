@@ -100,17 +100,33 @@ func (cl *dnsClient) gather(ctx context.Context, o *Options) *observations {
 			addrs, _ := cl.addresses(ctx, name) // a server that does not resolve is not queried
 			targets.add(name, addrs...)
 		}
+	}
+	cl.gatherChildren(ctx, targets, obs)
+	moved := hosts{} // the zone may have other addresses for the same servers
+	for name, addrs := range obs.wanted() {
+		if len(targets[name]) > 0 {
+			moved.add(name, slices.DeleteFunc(slices.Clone(addrs), func(a netip.Addr) bool { return slices.Contains(targets[name], a) })...)
+		}
+	}
+	cl.gatherChildren(ctx, moved, obs)
+	obs.regions = cl.gatherRegions(ctx, o, obs)
+	return obs
+}
+
+// gatherChildren queries further servers of the zone at each of their addresses.
+func (cl *dnsClient) gatherChildren(ctx context.Context, targets hosts, obs *observations) {
+	var added []child
+	for _, name := range targets.names() {
 		for _, addr := range targets[name] {
-			obs.children = append(obs.children, child{name: name, addr: addr})
+			added = append(added, child{name: name, addr: addr})
 		}
 	}
 	var all sync.WaitGroup
-	for i, c := range obs.children {
-		all.Go(func() { obs.children[i] = cl.queryChild(ctx, o.Zone, c.name, c.addr) })
+	for i, c := range added {
+		all.Go(func() { added[i] = cl.queryChild(ctx, obs.zone, c.name, c.addr) })
 	}
 	all.Wait()
-	obs.regions = cl.gatherRegions(ctx, o, obs)
-	return obs
+	obs.children = append(obs.children, added...)
 }
 
 // gatherParents queries each parent server at one address. Failing to resolve one does not affect
