@@ -200,7 +200,7 @@ func (e oneLine) Unwrap() error { return e.error }
 func trustPrivateCA(fleetCert, other string) (*tls.Config, error) {
 	name := filepath.Base(scaffold.CAFile)
 	ca := filepath.Join(filepath.Dir(fleetCert), name)
-	if member, err := home.MemberDir(); err == nil && home.IsAbsent(ca) && other == "" {
+	if member, err := home.JoinedDir(); err == nil && home.IsAbsent(ca) && other == "" {
 		ca = filepath.Join(member, name)
 	}
 	if home.IsAbsent(ca) {

@@ -11,7 +11,7 @@ import (
 // helpGroups sorts the top-level commands in rhumb --help. Scripts find the lists by titles that end in "Commands:".
 var helpGroups = []struct{ title, commands string }{
 	{"First Commands:", "serve demo status"},
-	{"Gateway Commands:", "keys teams prices routes apply export usage requests restart backup restore"},
+	{"Gateway Commands:", "keys teams prices routes apply export usage requests service restart backup restore"},
 	{"Fleet Commands:", "invite join run init check changes retire agent director"},
 	{"Traffic Commands:", "explain drain undrain weight pin unpin freeze unfreeze overrides"},
 	{"Certificate and Secret Commands:", "keygen renew gossip"},

@@ -69,7 +69,7 @@ merged and deleted it. See deploy/README.md for the fields and files.`,
 	flags.StringVar(&change.Namespace, "namespace", "", "Kubernetes `namespace` (default: inference)")
 	flags.BoolVar(&f.routed, "routed", false, "directors can connect to agents, so agents need no gossip.links")
 	flags.BoolVar(&f.usage, "usage", false, "agents write a record of each request to a usage file; a new fleet has this unless you give --usage=false")
-	flags.BoolVar(&f.prometheus, "prometheus", false, "machines serve their metrics with TLS and a token, and prometheus/ gets the scrape settings and alerts")
+	flags.BoolVar(&f.prometheus, "prometheus", false, "machines serve their metrics with TLS and a token, and prometheus/ gets the scrape settings and alerts; a new fleet that is joined has this unless you give --prometheus=false")
 	flags.DurationVar(&f.certLifetime, "cert-expires", 0, "`lifetime` of members' and operators' certificates from now on, such as 365d (default: until the fleet's CA expires)")
 	flags.BoolVar(&f.invite, "invite", false, "deploy by join, and continue with rhumb invite")
 	flags.BoolVar(&f.fromServe, "from-serve", false, "start a new fleet with the API keys and routes of this machine's gateway (default: true for --deploy join)")
@@ -128,6 +128,9 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 		return badInput{err}
 	}
 	isNew := !scaffold.Dir(f.dir).HasFleet()
+	if isNew && f.change.Deploy == scaffold.DeployJoin && f.change.Prometheus == nil && !f.invitations.recovers {
+		f.change.Prometheus = new(true) // adding it later would take a join on every machine
+	}
 	before, _ := scaffold.Load(f.dir) // a new fleet has no directors yet, and Run reports a damaged file
 	result, err := scaffold.Run(f.dir, f.change, time.Now())
 	if err != nil {
@@ -151,7 +154,7 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 		}
 	}
 	result.Warnings = append(result.Warnings, warnOfOlderDirectors(&before, &result.Spec)...)
-	out := initResult{Result: result, Dir: f.dir, inviting: f.invite}
+	out := initResult{Result: result, Dir: f.dir, inviting: f.invite, moved: findMoves(&before, &result.Spec)}
 	for _, name := range f.change.Remove {
 		if len(scaffold.CertificatesOf(filepath.Join(f.dir, scaffold.KeysDir), name)) > 0 && !result.Spec.HasMember(name) {
 			out.removed = append(out.removed, name)
@@ -163,7 +166,14 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 	if err := conflictError(result.Conflicts); err != nil || !f.invite {
 		return err
 	}
-	return f.invitations.run(cmd, f.dir, nil)
+	var names []string // none stands for the machines that have not joined
+	for _, m := range result.Spec.Machines() {
+		hasMoved := slices.ContainsFunc(out.moved, func(moved move) bool { return moved.machine == m.Name() })
+		if hasMoved || len(out.moved) > 0 && !slices.Contains(scaffold.Joined(filepath.Join(f.dir, scaffold.KeysDir)), m.Name()) {
+			names = append(names, m.Name())
+		}
+	}
+	return f.invitations.run(cmd, f.dir, names)
 }
 
 func (f *initFlags) saveContext(deploy string) error {

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"path"
 	"path/filepath"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
+	"github.com/rhumb-lb/rhumb/dnsserver/delegation"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
 	"github.com/rhumb-lb/rhumb/internal/text/shell"
 )
@@ -21,6 +23,7 @@ type initResult struct {
 
 	removed  []string // regions and directors that this run removed
 	inviting bool     // the invitations follow
+	moved    []move
 }
 
 func (r initResult) path(name string) string { return shell.Word(filepath.Join(r.Dir, name)) }
@@ -42,9 +45,13 @@ func (r initResult) String() string {
 	if len(r.Conflicts) > 0 {
 		return strings.TrimSuffix(b.String(), "\n")
 	}
+	if len(r.moved) > 0 && r.Spec.Deploy == scaffold.DeployJoin {
+		r.moveSteps(&b)
+		return strings.TrimSuffix(b.String(), "\n")
+	}
 	fmt.Fprintf(&b, "\nAdd the records in %s to the parent zone. Once the fleet runs, save it with rhumb backup.\n", r.path("dns"))
 	if r.Spec.Prometheus {
-		fmt.Fprintf(&b, "Give Prometheus the directory %s, and let it reach the machines' ports 9088 and 9089.\n", r.path(scaffold.PrometheusDir))
+		fmt.Fprintf(&b, "For metrics, give Prometheus the directory %s, and let it reach the machines' ports 9088 and 9089.\n", r.path(scaffold.PrometheusDir))
 	}
 	switch r.Spec.Deploy {
 	case scaffold.DeployJoin:
@@ -138,4 +145,66 @@ func warnOfOlderDirectors(before, after *scaffold.Spec) []string {
 		remedy = "run rhumb invite " + strings.Join(older, " ") + ", and join again there"
 	}
 	return []string{fmt.Sprintf("the other directors do not know the name server %s yet; before you change the delegation, %s", mark.List(added), remedy)}
+}
+
+// move is a machine whose addresses have changed, with the parent zone's records that change too.
+type move struct {
+	machine     string
+	add, remove []string
+}
+
+func findMoves(before, after *scaffold.Spec) (all []move) {
+	for _, now := range after.Machines() {
+		for _, was := range before.Machines() {
+			if was.Name() != now.Name() {
+				continue
+			}
+			old, current := glueOf(before.Zone, was.Director), glueOf(after.Zone, now.Director)
+			hasMoved := was.Region != nil && now.Region != nil && !slices.Equal(was.Region.Addresses, now.Region.Addresses)
+			if hasMoved || len(old) > 0 && len(current) > 0 && !slices.Equal(was.Director.Addresses, now.Director.Addresses) {
+				all = append(all, move{now.Name(), without(current, old), without(old, current)})
+			}
+		}
+	}
+	return all
+}
+
+func without(all, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(others, s) })
+}
+
+// glueOf returns the parent zone's address records for a director, which may be nil.
+func glueOf(zone string, d *scaffold.Director) []string {
+	if d == nil {
+		return nil
+	}
+	return mapSlice(d.Addresses, func(a netip.Addr) string { return delegation.Glue(d.Name+"."+zone+".", a) })
+}
+
+// moveSteps lists what is left to do for the machines that have moved. Resolvers get a new address only once it answers.
+func (r initResult) moveSteps(b *strings.Builder) {
+	for _, m := range r.moved {
+		join := "Run rhumb invite " + m.machine + " here, and join again there."
+		if r.inviting {
+			join = "Join it again, with the line below."
+		}
+		steps := []string{"Give the machine its new address. " + join + " Then restart Rhumb on it."}
+		if len(m.add) > 0 {
+			steps = append(steps, "Add at the parent zone:\n       "+strings.Join(m.add, "\n       "))
+		}
+		if len(m.remove) > 0 {
+			steps = append(steps, "Remove at the parent zone:\n       "+strings.Join(m.remove, "\n       "))
+		}
+		steps = append(steps, "Run rhumb check delegation "+r.Spec.Zone+".")
+		fmt.Fprintf(b, "\n%s has a new address. The other machines need no join and no restart. In this order:\n", m.machine)
+		for i, step := range steps {
+			fmt.Fprintf(b, "  %d. %s\n", i+1, step)
+		}
+	}
+	if r.Spec.Prometheus {
+		fmt.Fprintf(b, "If Prometheus scrapes the fleet, give it %s again.\n", r.path(scaffold.PrometheusDir))
+	}
+	if r.inviting {
+		b.WriteString("\n")
+	}
 }

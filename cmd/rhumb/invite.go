@@ -91,7 +91,7 @@ func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error 
 
 // invite is run with the fleet's changes to keys and routes at hand. allLost means that no member is left.
 func (f *inviteFlags) invite(cmd *cobra.Command, dir string, names []string, changes []changeset.Change, allLost bool) error {
-	local, _ := home.MemberDir() // without a state directory, this machine has not joined
+	local, _ := home.JoinedDir() // without a state directory, this machine has not joined
 	inviter, err := scaffold.NewInviter(dir, local)
 	if _, missing := scaffold.Load(dir); errors.Is(missing, fs.ErrNotExist) {
 		err = fmt.Errorf("%s has no %s; run rhumb init --deploy join first, or give its directory with --dir; if that is lost, see docs/recovery.md", dir, scaffold.StateFile)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,11 +34,12 @@ func newJoin() *cobra.Command {
 		Use:   "join INVITATION",
 		Short: "Join a fleet with an invitation",
 		Long: `Make this machine's private keys, and get its certificates and settings from the
-machine that runs rhumb invite. Then start it with rhumb run. If INVITATION is -,
-it is read from standard input.
+machine that runs rhumb invite. Then start it with rhumb service install, or with
+rhumb run. If INVITATION is -, it is read from standard input.
 
-The files are in member/ under $RHUMB_HOME, by default ~/.local/state/rhumb. Put
-your own settings in agent.own.yaml and director.own.yaml there.
+The files are in member/ under $RHUMB_HOME, by default ~/.local/state/rhumb, or
+under /var/lib/rhumb for a service. Put your own settings in agent.own.yaml and
+director.own.yaml there.
 
 Joining again renews the certificates and updates the settings and API keys. Your
 edits to the generated files are kept too; an update moves them to the own files.
@@ -63,7 +65,7 @@ func runJoin(cmd *cobra.Command, text string, backends []string, recovers bool) 
 	if err := checkBackendFlags(backends); err != nil {
 		return badInput{err}
 	}
-	dir, err := home.MemberDir()
+	dir, err := home.JoinedDir()
 	if err != nil {
 		return badInput{err}
 	}
@@ -82,22 +84,36 @@ func runJoin(cmd *cobra.Command, text string, backends []string, recovers bool) 
 		}
 		join.Recover = func(seed *changeset.Batch) error { return backup.CheckSeed(dir, seed) }
 	}
-	machine, result, err := join.Run()
-	if err == nil && recovers {
-		err = backup.SetAsideSigned(dir, time.Now())
-	}
+	member := home.MemberIn(filepath.Dir(dir))
+	var machine scaffold.Machine
+	var result *scaffold.Result
+	err = member.AsOwner(func() (err error) {
+		if machine, result, err = join.Run(); err == nil && recovers {
+			err = backup.SetAsideSigned(dir, time.Now())
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
 	out := joined{Zone: result.Spec.Zone, Roles: machine.Roles(), Dir: dir, Again: len(before) > 0, Edited: result.Edited, Moved: result.Moved, Unused: result.Unused, stopped: recovers}
+	out.Conflicts = result.Conflicts
 	if machine.Region == nil && len(backends) > 0 {
 		out.Warnings = append(out.Warnings, "--backend has no effect, because this machine is not a region")
 	}
 	if home.ServeIsRunning() {
-		out.Warnings = append(out.Warnings, "rhumb serve is running; stop it before you start rhumb run, which can then take over its usage")
+		out.Warnings = append(out.Warnings, "rhumb serve is running; stop it before you start rhumb run, which can then take over its usage; rhumb service install does both")
 	}
 	out.NoPods = machine.Region != nil && len(backends) == 0 && !out.Again
-	if err := out.inspect(machine, before, result.Seed); err != nil {
+	var cfg *config.Config
+	err = member.AsOwner(func() (err error) {
+		cfg, err = out.inspect(machine, before, result.Seed)
+		return err
+	})
+	if err == nil {
+		err = out.saveContext(cfg)
+	}
+	if err != nil {
 		return err
 	}
 	if err := show(cmd, out); err != nil {
@@ -152,22 +168,22 @@ type joined struct {
 	Moved    []string `json:"moved,omitempty"`
 	Unused   []string `json:"unused,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Conflicts are the edited files that were not updated.
+	Conflicts []string `json:"conflicts,omitempty"`
 
 	stopped bool // the daemons are known not to run
 }
 
-// inspect checks the machine's new files, compares them with the earlier configurations, and points the admin commands
-// at the machine's director or, without one, its agent.
-func (j *joined) inspect(machine scaffold.Machine, before map[string]*config.Config, seed *changeset.Batch) error {
-	var cfg *config.Config
+// inspect checks the machine's new files, and compares them with the earlier configurations. It returns that of the machine's
+// director or, without one, its agent.
+func (j *joined) inspect(machine scaffold.Machine, before map[string]*config.Config, seed *changeset.Batch) (cfg *config.Config, err error) {
 	for _, daemon := range machine.Daemons() {
-		var err error
 		if cfg, err = config.Load(filepath.Join(j.Dir, daemon+".yaml"), config.Source{}); err != nil {
-			return fmt.Errorf("this machine has joined, but its configuration needs a correction:\n%w", err)
+			return nil, fmt.Errorf("this machine has joined, but its configuration needs a correction:\n%w", err)
 		}
 		if seed != nil {
 			if err := backup.SeedMember(cfg, seed); err != nil {
-				return fmt.Errorf("save the fleet's keys and routes: %w; do not start this machine before it has joined again", err)
+				return nil, fmt.Errorf("save the fleet's keys and routes: %w; do not start this machine before it has joined again", err)
 			}
 		}
 		if old := before[daemon]; old != nil {
@@ -177,16 +193,23 @@ func (j *joined) inspect(machine scaffold.Machine, before map[string]*config.Con
 			j.Restart = append(j.Restart, "the new "+daemon)
 		}
 	}
+	j.Restart = slices.Compact(slices.Sorted(slices.Values(j.Restart)))
+	return cfg, nil
+}
+
+// saveContext points the admin commands at a daemon.
+func (j *joined) saveContext(cfg *config.Config) error {
+	state := filepath.Dir(j.Dir)
 	c := home.Context{Source: "join", Admin: []string{cfg.Admin.Listen}, TokenFile: cfg.Admin.TokenFile}
 	// On the machine that ran rhumb init, overrides stay signed with the fleet's operator certificate.
-	if old, err := home.LoadContext(); err == nil && home.SameContent(old.Fleet, cfg.Fleet.CAFile) {
+	if old, err := home.LoadContextIn(state); err == nil && home.SameContent(old.Fleet, cfg.Fleet.CAFile) {
 		c.Operator, c.Fleet = old.Operator, old.Fleet
 	}
 	if cfg.Admin.TLS.CertFile != "" {
 		j.Warnings = append(j.Warnings, "the admin API uses TLS, so the stored context was left as it is")
 		return nil
 	}
-	return c.Save()
+	return c.SaveIn(state)
 }
 
 // String reports the result and the next step.
@@ -204,12 +227,18 @@ func (j joined) String() string {
 	if j.NoPods {
 		text += "List the region's inference servers in " + scaffold.PodsFile + " there.\n"
 	}
+	daemon, start, restart := "rhumb run", "rhumb run, or as a service: rhumb service install", "Restart rhumb run."
+	if filepath.Dir(j.Dir) == home.ServiceDir {
+		daemon, start, restart = "the service", "rhumb service install", "Run systemctl restart rhumb."
+	}
 	switch {
+	case len(j.Conflicts) > 0:
+		return text + "The update is incomplete until you have merged " + strings.Join(j.Conflicts, ".new and ") + ".new."
 	case j.stopped || !j.Again:
-		return text + "Start it: rhumb run"
+		return text + "Start it: " + start
 	case len(j.Restart) > 0:
-		return text + "Restart rhumb run. Until then it applies none of the changes, because of " + strings.Join(j.Restart, ", ") + "."
+		return text + restart + " Until then it applies none of the changes, because of " + strings.Join(j.Restart, ", ") + "."
 	default:
-		return text + "If rhumb run is running, it loads the changes within four seconds."
+		return text + "If " + daemon + " is running, it loads the changes within four seconds."
 	}
 }

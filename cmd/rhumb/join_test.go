@@ -81,6 +81,7 @@ func TestJoinRunRenewRevoke(t *testing.T) {
 	}
 	// Move the listeners to unprivileged ports of the test's own address.
 	local := strings.NewReplacer(`":443"]`, `"`+at+`:9443"]`+"\n  linger: 0s", `":8443"`, `"`+at+`:8443"`, "127.0.0.1:808", at+":808", "0.0.0.0:", at+":",
+		`":908`, `"`+at+":908",
 		"ns1-gossip.key", "ns1-gossip.key\n  bind: "+at+":7946")
 	for _, name := range []string{"home/member/agent.yaml", "home/member/director.yaml", "home/context.json"} {
 		text, err := os.ReadFile(name)
@@ -92,6 +93,10 @@ func TestJoinRunRenewRevoke(t *testing.T) {
 	background(t, "run")
 	mustRun(t, "llama", "check", "fleet", "--model", "llama", "--dns-port", "5300", "--port", "9443", "--wait", waitTimeout.String())
 	mustRun(t, "eu", "status")
+	closed := closedAddr(t)
+	if _, stdout, _ := rhumb(t, "check", "delegation", "inference.test", "--parent", closed, "--resolver", closed); !strings.Contains(stdout, "the certificate of region eu") {
+		t.Errorf("check delegation has not used the stored context:\n%s", stdout)
+	}
 	mustRun(t, "eu", "weight", "eu", "90", "--force", "--reason", "the context has the operator")
 	changeKeysAndRoutes(t, "https://"+at+":9443")
 	checkRedirectsOn(t, "https://"+at+":9443")

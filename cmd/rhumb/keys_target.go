@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -31,8 +33,8 @@ func (t *keyTarget) find(cmd *cobra.Command) (target, error) {
 	}
 	found := findTarget(cmd, s)
 	if found.Kind == home.Stopped && found.Keys == "" {
-		_, err := home.Dir()
-		return found, err
+		dir, err := home.Dir()
+		return found, cmp.Or(err, fmt.Errorf("this user cannot read %s; run this command with sudo", dir))
 	}
 	found.warnOfOthers(cmd)
 	return found, nil

@@ -106,7 +106,7 @@ func newRoot() *cobra.Command {
 	root.PersistentFlags().StringP("output", "o", "text", "`format` of the output: text or json")
 	root.AddCommand(newAgent(), newCheck(), newDemo(), newDirector(), newDrill(), newGossip(), newInit(), newInvite(), newJoin(), newRun(), newKeygen(), newKeys(), newPod(), newRenew(), newRetire(), newServe(), newVersion(), newWAN(),
 		newDrain(), newUndrain(), newWeight(), newPin(), newUnpin(), newFreeze(false), newFreeze(true), newOverrides(), newExplain(), newStatus())
-	root.AddCommand(newUsage(), newRequests(), newConnect(), newRestart())
+	root.AddCommand(newUsage(), newRequests(), newConnect(), newRestart(), newService())
 	root.AddCommand(newRoutes(), newTeams(), newPrices(), newApply(), newExport(), newChanges(), newBackup(), newRestore())
 	groupCommands(root)
 	addExamples(root)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,7 @@ both.`,
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir, err := home.MemberDir()
+			err = cmp.Or(err, home.CheckNoService())
 			if len(args) > 0 {
 				dir, err = args[0], nil
 			}

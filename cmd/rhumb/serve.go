@@ -37,8 +37,9 @@ type serveFlags struct {
 	pages         pageFlags
 }
 
-func newServe() *cobra.Command {
-	var f serveFlags
+func newServe() *cobra.Command { return new(serveFlags).command() }
+
+func (f *serveFlags) command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve --backend URL [--backend URL ...]",
 		Short: "Run a gateway for inference servers, with keys, usage and a dashboard",
@@ -125,6 +126,9 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 	}
 	if cmd.Flags().Changed("keys") && f.keysFile == "" {
 		return badInput{errors.New("--keys is empty; name a file, or leave the flag out")}
+	}
+	if err := home.CheckNoService(); err != nil {
+		return badInput{err}
 	}
 	isWatched := isInteractive(cmd.OutOrStdout())
 	queueStreams(cmd)

@@ -144,3 +144,13 @@ func envRemedy(name string, known []string) string {
 	}
 	return "unset it, or use the form RHUMB_SECTION_KEY"
 }
+
+// SettingOf returns the path of the setting that an environment variable gives, or "".
+func SettingOf(variable string) string {
+	for _, s := range settings {
+		if envName(s.Path) == variable {
+			return s.Path
+		}
+	}
+	return ""
+}

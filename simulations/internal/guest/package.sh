@@ -16,7 +16,7 @@ remove_services() {
     sudo sh -c "rm -rf fleet ~/.local/state/rhumb /var/lib/rhumb/*"'
 }
 
-# start_gateway FOLDER follows "Run as a service" in docs/production.md.
+# start_gateway FOLDER starts the package's unit by hand, which works with every release.
 start_gateway() {
   remove_services
   install_package "$1"
@@ -96,7 +96,7 @@ step_power_cut() {
   echo "$billed of $(count_served) requests were billed; $durable had ended 2 s before the cut"
 }
 
-# start_member FLAG... makes the guest a fleet of one machine, as in docs/production.md.
+# start_member FLAG... makes the guest a fleet of one machine.
 start_member() {
   remove_services
   install_package "$release"

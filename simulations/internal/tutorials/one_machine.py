@@ -13,6 +13,7 @@ from harness.pages import Step, Terminal, read_steps
 
 PAGE = ROOT / "docs/tutorial-one-machine.md"
 FIRST_SECTION = "Serve a request"
+SERVICE_SECTION = "Make it a service"  # it needs systemd, so make test-guest runs it
 MOST_COMMANDS = 3
 
 
@@ -55,7 +56,8 @@ def main() -> None:
         if problems := get_json(urljoin(dashboard, "/api/v1/overview"))["attention"]:
             raise Failure(f"the dashboard reports problems: {problems}")
         for step in steps[len(first) :]:
-            terminal.run(step)
+            if step.section != SERVICE_SECTION:
+                terminal.run(step)
 
         # The limit is enforced.
         small = "export OPENAI_API_KEY=$(rhumb keys create small --tokens-per-day 1)"

@@ -5,23 +5,19 @@ import re
 import shutil
 import urllib.parse
 import urllib.request
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from typing import Any
 
 from harness.fleet import ROOT, Failure, Fleet
-from harness.pages import Step, Terminal
+from harness.pages import Terminal
 
 PAGE = ROOT / "docs/monitoring.md"
 ADDRESS = "127.0.0.1:9090"
 
 
-def start_prometheus(fleet: Fleet, machines: Mapping[str, Terminal]) -> None:
-    """Follows the page's three steps."""
-    invite, start = re.findall(r"(?m)^   ```sh\n   (.*)", PAGE.read_text())
-    first = machines["us-east"]
-    invitations = first.run(Step("", invite + " &", ["Each works once.…"]))
-    for command, name in re.findall(r"(rhumb join (\S+)@\S+)", invitations):
-        machines[name].run(Step("", command, ["…loads the changes…"]))
+def start_prometheus(fleet: Fleet, first: Terminal) -> None:
+    """Follows the page, which touches no machine of the fleet."""
+    (start,) = re.findall(r"(?m)^prometheus .*", PAGE.read_text())
     shutil.copytree(first.home / "fleet/prometheus", fleet.folder / "prometheus")
     fleet.start("prometheus", *start.split(), f"--web.listen-address={ADDRESS}")
 

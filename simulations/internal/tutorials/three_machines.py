@@ -24,7 +24,9 @@ from harness.retrying import eventually
 from tutorials.scraping import check_metrics, start_prometheus
 
 PAGE = ROOT / "docs/tutorial-fleet.md"
-MOST_COMMANDS = 9
+COMMANDS = 15
+# The namespaces have no systemd, so they run what the page offers instead. make test-guest runs the service.
+INSTALL = "rhumb service install"
 CERTIFICATE_SECONDS = 90
 FAILOVER_SECONDS = 30
 
@@ -56,9 +58,8 @@ def start_authority(fleet: Fleet, dns_port: int = 53, **overrides: object) -> Pa
 
 def follow_page(fleet: Fleet, terminals: dict[str, Terminal]) -> None:
     steps = read_steps(PAGE)
-    until_first_chat = 1 + next(i for i, step in enumerate(steps) if "openai" in step.command)
-    if until_first_chat > MOST_COMMANDS:
-        raise Failure(f"the first chat takes {until_first_chat} commands, more than {MOST_COMMANDS}")
+    if len(steps) != COMMANDS or "Fifteen commands" not in PAGE.read_text():
+        raise Failure(f"the page has {len(steps)} commands, and must have and claim {COMMANDS}")
     terminals["us-east"].run(Step("", 'scp() { cp "${@:1:$#-1}" ../eu-west; }'))  # the machines run no SSH server
     invitations = terminals["us-east"].run(steps[0])
     start_resolver(fleet, (terminals["us-east"].home / "fleet/dns/delegation.zone").read_text())
@@ -66,7 +67,9 @@ def follow_page(fleet: Fleet, terminals: dict[str, Terminal]) -> None:
         terminal = terminals[step.section.split()[-1]]
         for inviter, code in re.findall(r"rhumb join (\S+/)(\S+)", invitations):
             step.command = step.command.replace(inviter + "CODE", inviter + code)
-        if step.command == "rhumb status":
+        if step.command == INSTALL:
+            terminal.run(Step(step.section, "rhumb run &", ['… msg="obtained a TLS certificate" …']))
+        elif step.command == "rhumb status":
             terminal.run(Step(step.section, step.command))  # it works at the first try, although regions are starting
             eventually(fleet, functools.partial(terminal.run, step), 60)
         else:
@@ -109,7 +112,7 @@ def stream_through_renewal(fleet: Fleet, key: str, machines: list[str]) -> None:
 
 def monitor(fleet: Fleet, terminals: dict[str, Terminal], key: str) -> None:
     """Adds Prometheus, which must see a request at each gateway. The operator's commands must keep working."""
-    start_prometheus(fleet, terminals)
+    start_prometheus(fleet, terminals["us-east"])
     for name, terminal in terminals.items():
         eventually(fleet, functools.partial(stream, key, f"https://{name}.region.{ZONE}"))
         eventually(fleet, functools.partial(terminal.run, Step("", "rhumb status")))
@@ -133,7 +136,8 @@ def main() -> None:
             terminals[name] = Terminal(fleet, name, inside, {"SSL_CERT_FILE": bundle})
         follow_page(fleet, terminals)
 
-        key = (terminals["us-east"].home / "fleet/keys/api.token").read_text().strip()
+        terminals["us-east"].run(Step("", "echo $OPENAI_API_KEY >key"))
+        key = (terminals["us-east"].home / "key").read_text().strip()
         stream(key, f"https://route.{ZONE}")
         monitor(fleet, terminals, key)
         stream_through_renewal(fleet, key, list(MACHINES))

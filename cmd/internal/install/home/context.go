@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
@@ -41,20 +42,21 @@ func LoadContext() (Context, error) {
 	if err != nil {
 		return Context{}, nil //nolint:nilerr // without a state directory there is no context
 	}
-	return loadContext(dir)
+	return LoadContextIn(dir)
 }
 
 // findContext is like [LoadContext], but returns the first context in the directories of [Searched]. file is its path.
 func findContext() (c Context, file string, err error) {
 	for _, dir := range Searched() {
-		if c, err = loadContext(dir); err != nil || len(c.Admin) > 0 {
+		if c, err = LoadContextIn(dir); err != nil || len(c.Admin) > 0 {
 			return c, filepath.Join(dir, contextName), err
 		}
 	}
 	return c, "", nil
 }
 
-func loadContext(dir string) (Context, error) {
+// LoadContextIn returns the context of a state directory.
+func LoadContextIn(dir string) (Context, error) {
 	var c Context
 	file := filepath.Join(dir, contextName)
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
@@ -70,27 +72,41 @@ func loadContext(dir string) (Context, error) {
 	return c, nil
 }
 
-// Save atomically replaces the stored context. It makes paths absolute, so that commands work in any directory.
+// Save atomically replaces the stored context.
 func (c Context) Save() error {
-	for _, path := range []*string{&c.TokenFile, &c.CAFile, &c.Operator, &c.Fleet} {
-		if *path == "" {
-			continue
-		}
-		absolute, err := filepath.Abs(*path)
-		if err != nil {
-			return fmt.Errorf("save the context: %w", err)
-		}
-		*path = absolute
-	}
-	text, _ := json.MarshalIndent(c, "", "  ") // strings always marshal
 	dir, err := Create()
-	if err == nil {
-		err = atomicfile.Write(filepath.Join(dir, contextName), append(text, '\n'))
-	}
 	if err != nil {
 		return fmt.Errorf("save the context: %w", err)
 	}
+	return c.SaveIn(dir)
+}
+
+// SaveIn replaces the context of a state directory. It makes paths absolute, so that commands work in any directory.
+func (c Context) SaveIn(dir string) error {
+	for _, path := range c.paths() {
+		*path = absolute(*path)
+	}
+	text, _ := json.MarshalIndent(c, "", "  ") // strings always marshal
+	if err := atomicfile.Write(filepath.Join(dir, contextName), append(text, '\n')); err != nil {
+		return fmt.Errorf("save the context: %w", err)
+	}
 	return nil
+}
+
+func (c *Context) paths() []*string { return []*string{&c.TokenFile, &c.CAFile, &c.Operator, &c.Fleet} }
+
+// MoveContext corrects the paths in the context of a state directory that has been moved.
+func MoveContext(from, to string) error {
+	c, _ := LoadContextIn(to) // the commands report a damaged one
+	if len(c.Admin) == 0 {
+		return nil
+	}
+	for _, path := range c.paths() {
+		if inside, ok := strings.CutPrefix(*path, from+"/"); ok {
+			*path = filepath.Join(to, inside)
+		}
+	}
+	return c.SaveIn(to)
 }
 
 // StoredContext returns the first context in the directories of [Searched], or the zero value if that is damaged.

@@ -2,6 +2,7 @@ package home
 
 import (
 	"cmp"
+	"os"
 	"path/filepath"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
@@ -21,6 +22,17 @@ func MemberDir() (string, error) {
 		return "", err
 	}
 	return filepath.Join(dir, MemberName), nil
+}
+
+// JoinedDir is like [MemberDir], but root gets the directory of the service if it has no member of its own.
+func JoinedDir() (string, error) {
+	dir, err := MemberDir()
+	isRoot := os.Geteuid() == 0 && os.Getenv(Variable) == ""
+	_, hasServed := Recorded(Serve, ServiceDir)
+	if service := filepath.Join(ServiceDir, MemberName); isRoot && scaffold.JoinedAs(dir) == "" && (hasServed || scaffold.JoinedAs(service) != "") {
+		return service, nil
+	}
+	return dir, err
 }
 
 // FleetDir returns the directory of rhumb init, given the value of --dir.

@@ -92,6 +92,31 @@ func TakeOverUsage(warnings io.Writer, dir string) error {
 	return nil
 }
 
+// ReturnUsage undoes [TakeOverUsage] for a member that has failed its first start, so that rhumb serve can run again.
+func ReturnUsage(state string) error {
+	gateway, member := InDir(Serve, state), MemberIn(state)
+	if !gateway.HasPepperOf(scaffold.Keys(member.member)) {
+		return nil
+	}
+	return gateway.AsOwner(func() error {
+		for _, f := range slices.DeleteFunc(member.Files(), func(f File) bool { return !f.Role.IsUsage() }) {
+			parts, err := f.Parts()
+			for name, source := range parts {
+				for _, heir := range gateway.Files() {
+					to, inherits := heir.PathOf(strings.TrimPrefix(name, MemberName+"/"))
+					if (inherits || f.Role == Counts && heir.Role == Counts) && IsAbsent(to) {
+						err = errors.Join(err, os.MkdirAll(filepath.Dir(to), 0o700), os.Rename(source, to))
+					}
+				}
+			}
+			if err != nil {
+				return fmt.Errorf("return the usage to rhumb serve: %w", err)
+			}
+		}
+		return nil
+	})
+}
+
 // moveUsage gives each file of a gateway's usage to the member's file of the same name, and the counts to both of its
 // daemons. It removes the originals last, so that a failure changes nothing.
 func moveUsage(from, member *Installation) error {

@@ -3,7 +3,9 @@
 package home
 
 import (
+	"errors"
 	"os"
+	"slices"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home/statedir"
 )
@@ -12,9 +14,29 @@ import (
 const Variable = statedir.Variable
 
 // Dir returns the absolute path of the state directory. It does not create the directory.
-func Dir() (string, error) { return statedir.Path() }
+func Dir() (string, error) {
+	if hasMovedToService() {
+		return ServiceDir, nil
+	}
+	return statedir.Path()
+}
 
-// ServiceDir is the state directory of the Debian package's services. Only tests change it.
+// hasMovedToService reports whether the state directory is the link that rhumb service install has left.
+func hasMovedToService() bool {
+	dir, _ := statedir.Path() // without one, there is no link
+	link, _ := os.Readlink(dir)
+	return link == ServiceDir
+}
+
+// CheckNoService keeps a daemon out of a state directory that a service has taken over, where it would leave files of another owner.
+func CheckNoService() error {
+	if hasMovedToService() {
+		return errors.New("this installation is a service; start it with sudo rhumb service install, or take it back with sudo rhumb service uninstall")
+	}
+	return nil
+}
+
+// ServiceDir is the state directory of the systemd services. Only tests change it.
 var ServiceDir = "/var/lib/rhumb"
 
 // Searched returns the directories in which commands look for daemons: the state directory and then, unless
@@ -26,7 +48,7 @@ func Searched() (dirs []string) {
 	if os.Getenv(Variable) == "" {
 		dirs = append(dirs, ServiceDir)
 	}
-	return dirs
+	return slices.Compact(dirs)
 }
 
 // Create is like [Dir], but also creates the directory. Only its owner can enter it, because it holds secrets.

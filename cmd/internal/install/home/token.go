@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home/statedir"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
@@ -55,7 +56,7 @@ func FindToken(address string) string {
 	}
 	dirs := Searched()
 	if os.Getenv(Variable) == "" {
-		dirs = append(dirs, filepath.Join(ServiceDir, ".local", "state", "rhumb")) // of the units that set no $RHUMB_HOME
+		dirs = append(dirs, statedir.Below(ServiceDir)) // of the units that set no $RHUMB_HOME
 	}
 	for _, dir := range dirs {
 		file := filepath.Join(dir, TokenNameAt(address))

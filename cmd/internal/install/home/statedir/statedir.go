@@ -23,5 +23,8 @@ func Path() (string, error) {
 	if err != nil {
 		return "", errors.New("there is no state directory, because $HOME is not set; set $" + Variable)
 	}
-	return filepath.Abs(filepath.Join(user, ".local", "state", "rhumb"))
+	return filepath.Abs(Below(user))
 }
+
+// Below returns the default state directory of the account with the given home directory.
+func Below(home string) string { return filepath.Join(home, ".local", "state", "rhumb") }
