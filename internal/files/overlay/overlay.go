@@ -28,6 +28,37 @@ func Merge(base, own *yaml.Node) *yaml.Node {
 	}
 }
 
+// At returns settings that hold one value, at a path such as agent.listen.
+func At(path string, value any) *yaml.Node {
+	for _, key := range slices.Backward(strings.Split(path, ".")) {
+		value = map[string]any{key: value}
+	}
+	node := new(yaml.Node)
+	_ = node.Encode(value) // plain values always encode
+	return node
+}
+
+// ReplaceStrings changes each string in settings. The items of a list have the list's path.
+func ReplaceStrings(settings *yaml.Node, replace func(path, value string) (string, error)) error {
+	return replaceStrings(settings, "", replace)
+}
+
+func replaceStrings(n *yaml.Node, path string, replace func(path, value string) (string, error)) (err error) {
+	switch {
+	case isMapping(n):
+		for key, value := range entries(n) {
+			err = errors.Join(err, replaceStrings(value, strings.TrimPrefix(path+"."+key.Value, "."), replace))
+		}
+	case n.ShortTag() == "!!str":
+		n.Value, err = replace(path, n.Value)
+	default:
+		for _, item := range n.Content {
+			err = errors.Join(err, replaceStrings(item, path, replace))
+		}
+	}
+	return err
+}
+
 // Format returns settings as YAML text, which is empty for nil.
 func Format(settings *yaml.Node) (string, error) {
 	if settings == nil {

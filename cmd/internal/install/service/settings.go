@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/internal/files/overlay"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
@@ -99,7 +97,7 @@ func (j *installation) unitEnviron() (all []string) {
 // keepSettings writes the configuration with which the service does what the running rhumb serve does. base is the
 // directory of its relative paths.
 func (j *installation) keepSettings(base string) error {
-	var settings *yaml.Node
+	settings := overlay.At("agent", map[string]any{})
 	if file := j.flags.Config; file != "" {
 		if file == j.path(serveFile) && len(j.flags.Settings)+len(j.flags.Origins) == 0 {
 			return nil
@@ -126,16 +124,19 @@ func (j *installation) keepSettings(base string) error {
 		var own struct {
 			Origins []string `yaml:"cors_origins"`
 		}
-		if settings != nil {
-			_ = settings.Decode(&own) // the configuration is checked later
-		}
+		_ = settings.Decode(&own) // the configuration is checked later
 		fromFlags["cors_origins"] = append(own.Origins, j.flags.Origins...)
 	}
-	settings = overlay.Merge(nodeAt("agent", map[string]any{}), settings)
 	for _, path := range slices.Sorted(maps.Keys(fromFlags)) {
-		settings = overlay.Merge(settings, nodeAt(path, fromFlags[path]))
+		settings = overlay.Merge(settings, overlay.At(path, fromFlags[path]))
 	}
-	if err := j.keepFiles(settings, "", base); err != nil {
+	err := overlay.ReplaceStrings(settings, func(setting, value string) (string, error) {
+		if !namesFile(setting) {
+			return value, nil
+		}
+		return j.keepFile(setting, base, value)
+	})
+	if err != nil {
 		return err
 	}
 	text, err := overlay.Format(settings)
@@ -145,35 +146,10 @@ func (j *installation) keepSettings(base string) error {
 	return errors.Join(j.setAside(settingsfile.Own(j.path(serveFile))), j.writeSetting(j.path(serveFile), []byte(text)))
 }
 
-// nodeAt returns a configuration with one setting.
-func nodeAt(path string, value any) *yaml.Node {
-	for _, key := range slices.Backward(strings.Split(path, ".")) {
-		value = map[string]any{key: value}
-	}
-	node := new(yaml.Node)
-	_ = node.Encode(value) // strings and their lists always encode
-	return node
-}
-
 const issuerCache = "agent.auth.issuer_cache"
 
 func namesFile(setting string) bool {
 	return strings.HasSuffix(setting, "_file") || strings.HasSuffix(setting, ".file") || setting == issuerCache
-}
-
-// keepFiles replaces the path of each file that the settings under node name.
-func (j *installation) keepFiles(node *yaml.Node, setting, base string) (err error) {
-	if node.Kind == yaml.ScalarNode && node.ShortTag() == "!!str" && namesFile(setting) {
-		node.Value, err = j.keepFile(setting, base, node.Value)
-	}
-	for i, child := range node.Content {
-		if node.Kind != yaml.MappingNode {
-			err = errors.Join(err, j.keepFiles(child, setting, base))
-		} else if i%2 == 1 {
-			err = errors.Join(err, j.keepFiles(child, strict.Join(setting, node.Content[i-1].Value), base))
-		}
-	}
-	return err
 }
 
 // keepFile returns the path at which the service finds the file of a setting. It copies one that is out of its reach, unless
