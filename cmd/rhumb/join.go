@@ -182,7 +182,7 @@ func (j *joined) inspect(machine scaffold.Machine, before map[string]*config.Con
 			return nil, fmt.Errorf("this machine has joined, but its configuration needs a correction:\n%w", err)
 		}
 		if seed != nil {
-			if err := backup.SeedMember(cfg, seed); err != nil {
+			if err := backup.SeedMember(cfg, filepath.Dir(j.Dir), seed); err != nil {
 				return nil, fmt.Errorf("save the fleet's keys and routes: %w; do not start this machine before it has joined again", err)
 			}
 		}

@@ -48,11 +48,18 @@ func TestCommandsFollowTheStateDirectoryToTheService(t *testing.T) {
 	own := filepath.Join(dir, "home")
 	t.Setenv(home.Variable, own)
 	joinThrough(t, initOneMachine, "--backend", "http://127.0.0.1:1")
+	agent := loadMember(filepath.Join(own, home.MemberName))["agent"]
+	if changes := home.ChangesOfAgent(agent, own); os.MkdirAll(filepath.Dir(changes), 0o700) != nil || os.WriteFile(changes, nil, 0o600) != nil {
+		t.Fatal("the agent's changes were not written")
+	}
 	before := home.ServiceDir
 	home.ServiceDir = filepath.Join(dir, "service")
 	t.Cleanup(func() { home.ServiceDir = before })
-	if os.Rename(own, home.ServiceDir) != nil || os.Symlink(home.ServiceDir, own) != nil {
+	if os.Rename(own, home.ServiceDir) != nil || os.Symlink(home.ServiceDir, own) != nil || home.FollowMove(own, home.ServiceDir) != nil {
 		t.Fatal("the move failed")
+	}
+	if files := home.ChangesOfMember(filepath.Join(home.ServiceDir, home.MemberName)); len(files) != 1 || home.RemoveFiles(files) != nil {
+		t.Errorf("after the move, the agent finds its changes in %q", files)
 	}
 
 	t.Chdir(t.TempDir())

@@ -90,6 +90,7 @@ step_tutorial_fleet() {
   in_guest 'sudo rhumb status && sudo rhumb keys revoke default && sudo rhumb keygen operator second && cd / && sudo rhumb backup ~/saved.zip'
   join_by invite us-east
   in_guest 'sudo find /var/lib/rhumb ! -user rhumb | { ! grep .; }'
+  [[ $(in_guest sudo ls /var/lib/rhumb/changes | wc -l) == 1 ]] || fail "the join and the agent use different files for changes"
   expect_same_after_reboot
   in_guest sudo rhumb service uninstall
   in_guest 'sudo test -f ~root/.local/state/rhumb/member/usage.jsonl'

@@ -23,8 +23,14 @@ func Restorable(c changeset.Change, validFrom time.Time) changeset.Change {
 }
 
 // SeedMember gives a daemon of a machine that has just joined the changes that came with its invitation.
-func SeedMember(cfg *config.Config, seed *changeset.Batch) error {
-	return withGossip(cfg, func(o *gossip.Options, now time.Time) error { return o.SeedChanges(seed, now) })
+// state is the member's state directory, which need not be this user's.
+func SeedMember(cfg *config.Config, state string, seed *changeset.Batch) error {
+	return withGossip(cfg, func(o *gossip.Options, now time.Time) error {
+		if cfg.Agent != nil {
+			o.ChangesFile = home.ChangesOfAgent(cfg, state)
+		}
+		return o.SeedChanges(seed, now)
+	})
 }
 
 // AddToMember adds changes, which may be nil, to those of the daemons in dir. They must not be running.

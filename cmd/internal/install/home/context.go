@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
@@ -94,20 +93,6 @@ func (c Context) SaveIn(dir string) error {
 }
 
 func (c *Context) paths() []*string { return []*string{&c.TokenFile, &c.CAFile, &c.Operator, &c.Fleet} }
-
-// MoveContext corrects the paths in the context of a state directory that has been moved.
-func MoveContext(from, to string) error {
-	c, _ := LoadContextIn(to) // the commands report a damaged one
-	if len(c.Admin) == 0 {
-		return nil
-	}
-	for _, path := range c.paths() {
-		if inside, ok := strings.CutPrefix(*path, from+"/"); ok {
-			*path = filepath.Join(to, inside)
-		}
-	}
-	return c.SaveIn(to)
-}
 
 // StoredContext returns the first context in the directories of [Searched], or the zero value if that is damaged.
 func StoredContext() Context {

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -123,9 +122,7 @@ func Recorded(command, dir string) (g Gateway, found bool) {
 // movedTo returns g as it is after its state directory has been moved, copied or mounted at dir.
 func (g Gateway) movedTo(dir string) Gateway {
 	for _, file := range []*string{&g.TokenFile, &g.Keys, &g.Pepper, &g.Routes, &g.Usage, &g.Limits} {
-		if inside, ok := strings.CutPrefix(*file, g.Dir+"/"); ok {
-			*file = filepath.Join(dir, inside)
-		}
+		*file = rebase(*file, g.Dir, dir)
 	}
 	g.Dir = dir
 	return g

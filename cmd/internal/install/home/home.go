@@ -5,6 +5,7 @@ package home
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home/statedir"
@@ -25,7 +26,8 @@ func Dir() (string, error) {
 func hasMovedToService() bool {
 	dir, _ := statedir.Path() // without one, there is no link
 	link, _ := os.Readlink(dir)
-	return link == ServiceDir
+	resolved, _ := filepath.EvalSymlinks(dir)
+	return link == ServiceDir || resolved == ServiceDir && dir != ServiceDir
 }
 
 // CheckNoService keeps a daemon out of a state directory that a service has taken over, where it would leave files of another owner.

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 )
 
@@ -46,6 +47,14 @@ func absolute(path string) string {
 		return full
 	}
 	return path
+}
+
+// rebase returns where a file is after a directory has moved.
+func rebase(file, from, to string) string {
+	if inside, ok := strings.CutPrefix(file, from+"/"); ok {
+		return filepath.Join(to, inside)
+	}
+	return file
 }
 
 // RemoveFiles removes those of the files that exist.

@@ -105,6 +105,7 @@ func (j *installation) choose(ctx context.Context, r Request) (err error) {
 	if len(found) > 1 {
 		return fmt.Errorf("both %s and %s hold an installation; choose one with $%s", found[0], found[1], home.Variable)
 	} else if len(found) == 1 {
+		j.record.Name = found[0]
 		if j.from, err = filepath.EvalSymlinks(found[0]); err != nil {
 			return err
 		}
@@ -444,5 +445,5 @@ func (j *installation) moveState() error {
 		}
 		return errors.Join(os.MkdirAll(j.StateDir, 0o750), giveTo(j.StateDir, j.account))
 	})
-	return errors.Join(home.MoveContext(j.from, j.StateDir), giveTo(j.StateDir, j.account), os.Symlink(j.StateDir, j.from))
+	return errors.Join(home.FollowMove(j.record.Name, j.StateDir), giveTo(j.StateDir, j.account), os.Symlink(j.StateDir, j.from))
 }

@@ -151,8 +151,10 @@ func (m *Machine) createAccount(ctx context.Context) (Owner, error) {
 
 // record is what [Machine.Uninstall] must undo. It is not in the state directory, which the service can write.
 type record struct {
-	// Origin is where the state directory was, if it has been moved, and Owner whose it was.
+	// Origin is where the state directory was, if it has been moved, and Owner whose it was. Name is its path as
+	// daemons know it, which may lead through links.
 	Origin string `json:"origin,omitempty"`
+	Name   string `json:"name,omitempty"`
 	Owner  Owner  `json:"owner"`
 	// Units are those that did not come with the package.
 	Units []string `json:"units,omitempty"`

@@ -120,5 +120,5 @@ func (m *Machine) moveBack(r record) error {
 			return err
 		}
 	}
-	return errors.Join(home.MoveContext(m.StateDir, r.Origin), giveTo(r.Origin, r.Owner))
+	return errors.Join(home.FollowMove(m.StateDir, r.Name), giveTo(r.Origin, r.Owner))
 }

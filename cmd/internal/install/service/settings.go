@@ -159,6 +159,9 @@ func (j *installation) keepFile(setting, base, file string) (string, error) {
 		return file, nil
 	}
 	file = resolve(base, file)
+	if name := j.record.Name; j.from != j.StateDir && isInside(file, name) {
+		file = j.from + file[len(name):]
+	}
 	isOutput := strings.HasSuffix(setting, "state_file") || setting == "agent.usage.file" || setting == issuerCache
 	switch {
 	case isInside(file, j.from):
