@@ -41,20 +41,21 @@ func LoadContext() (Context, error) {
 	if err != nil {
 		return Context{}, nil //nolint:nilerr // without a state directory there is no context
 	}
-	return loadContext(dir)
+	return LoadContextIn(dir)
 }
 
 // findContext is like [LoadContext], but returns the first context in the directories of [Searched]. file is its path.
 func findContext() (c Context, file string, err error) {
 	for _, dir := range Searched() {
-		if c, err = loadContext(dir); err != nil || len(c.Admin) > 0 {
+		if c, err = LoadContextIn(dir); err != nil || len(c.Admin) > 0 {
 			return c, filepath.Join(dir, contextName), err
 		}
 	}
 	return c, "", nil
 }
 
-func loadContext(dir string) (Context, error) {
+// LoadContextIn returns the context of a state directory.
+func LoadContextIn(dir string) (Context, error) {
 	var c Context
 	file := filepath.Join(dir, contextName)
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
@@ -70,28 +71,28 @@ func loadContext(dir string) (Context, error) {
 	return c, nil
 }
 
-// Save atomically replaces the stored context. It makes paths absolute, so that commands work in any directory.
+// Save atomically replaces the stored context.
 func (c Context) Save() error {
-	for _, path := range []*string{&c.TokenFile, &c.CAFile, &c.Operator, &c.Fleet} {
-		if *path == "" {
-			continue
-		}
-		absolute, err := filepath.Abs(*path)
-		if err != nil {
-			return fmt.Errorf("save the context: %w", err)
-		}
-		*path = absolute
+	dir, err := Create()
+	if err != nil {
+		return fmt.Errorf("save the context: %w", err)
+	}
+	return c.SaveIn(dir)
+}
+
+// SaveIn replaces the context of a state directory. It makes paths absolute, so that commands work in any directory.
+func (c Context) SaveIn(dir string) error {
+	for _, path := range c.paths() {
+		*path = absolute(*path)
 	}
 	text, _ := json.MarshalIndent(c, "", "  ") // strings always marshal
-	dir, err := Create()
-	if err == nil {
-		err = atomicfile.Write(filepath.Join(dir, contextName), append(text, '\n'))
-	}
-	if err != nil {
+	if err := atomicfile.Write(filepath.Join(dir, contextName), append(text, '\n')); err != nil {
 		return fmt.Errorf("save the context: %w", err)
 	}
 	return nil
 }
+
+func (c *Context) paths() []*string { return []*string{&c.TokenFile, &c.CAFile, &c.Operator, &c.Fleet} }
 
 // StoredContext returns the first context in the directories of [Searched], or the zero value if that is damaged.
 func StoredContext() Context {
