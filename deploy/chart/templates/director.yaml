@@ -153,6 +153,14 @@ spec:
         resources:
           requests: {storage: {{ $director.storage.size }}}
 ---
+{{- /* Helm 3 merges added ports by number alone, which loses a protocol of port 53. So the public ports get a new Service if
+the installed one lacks them. */}}
+{{- $installed := lookup "v1" "Service" $namespace $name }}
+{{- $dnsPorts := 0 }}
+{{- range dig "spec" "ports" list $installed }}{{ if eq (int .port) 53 }}{{ $dnsPorts = add1 $dnsPorts }}{{ end }}{{ end }}
+{{- $services := dict $name $public }}
+{{- if and $public $installed (lt (int $dnsPorts) 2) }}{{ $services = dict $name "" (print $name "-public") $public }}{{ end }}
+{{- range $name, $public := $services }}
 {{- $service := empty $public | ternary (dict "type" "ClusterIP") $director.service }}
 {{- if $public }}
 # The target of the parent zone's delegation and of gossip. It needs a static IP address, the one
@@ -183,6 +191,7 @@ spec:
     - {name: gossip, port: 7946, targetPort: gossip}
     - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP}
 ---
+{{- end }}
 # Exposes the director's admin API inside the cluster only.
 apiVersion: v1
 kind: Service

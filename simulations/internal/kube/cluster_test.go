@@ -57,6 +57,21 @@ plugins:
 
 // startClusters starts one cluster for each name and adds a context of that name to the default kubeconfig.
 func startClusters(t *testing.T, names []string) []*cluster {
+	clusters := startAPIServers(t, names)
+	for _, c := range clusters {
+		c.startControllers()
+		c.startKubelet()
+		c.serveDNS()
+		t.Cleanup(func() {
+			// The last state of the cluster helps to explain a failure.
+			_, _ = runScript(context.Background(), `kubectl --context $1 -n inference get all,events -o wide --request-timeout 20s > logs/$1.objects.log`, c.name)
+		})
+	}
+	return clusters
+}
+
+// startAPIServers is like startClusters, but runs no controllers and no pods.
+func startAPIServers(t *testing.T, names []string) []*cluster {
 	writeFile(t, "admission.yaml", restricted)
 	var clusters []*cluster
 	for i, name := range names {
@@ -69,13 +84,7 @@ func startClusters(t *testing.T, names []string) []*cluster {
 		clusters = append(clusters, c)
 	}
 	for _, c := range clusters {
-		c.startControllers()
-		c.startKubelet()
-		c.serveDNS()
-		t.Cleanup(func() {
-			// The last state of the cluster helps to explain a failure.
-			_, _ = runScript(context.Background(), `kubectl --context $1 -n inference get all,events -o wide --request-timeout 20s > logs/$1.objects.log`, c.name)
-		})
+		c.addContext()
 	}
 	return clusters
 }
@@ -118,12 +127,16 @@ func (c *cluster) startAPIServer() {
 		"--kubelet-preferred-address-types=ExternalIP", "--enable-aggregator-routing")
 }
 
-func (c *cluster) startControllers() {
+// addContext waits for the API server, and adds it to the default kubeconfig.
+func (c *cluster) addContext() {
 	awaitScript(c.t, 5*time.Minute, `curl -fsS --cacert $1 $2/readyz`, c.caFile(), c.url())
 	sh(c.t, `kubectl config set-cluster $1 --server $2 --certificate-authority $3 --embed-certs
 		kubectl config set-credentials $1 --token $4
 		kubectl config set-context $1 --cluster $1 --user $1
 		kubectl --context $1 config view --minify --raw > $5`, c.name, c.url(), c.caFile(), c.token, c.path("kubeconfig"))
+}
+
+func (c *cluster) startControllers() {
 	kubeconfig := "--kubeconfig=" + c.path("kubeconfig")
 	c.startOnNode("kube-controller-manager", kubeconfig, "--secure-port=0", "--leader-elect=false", "--root-ca-file="+c.caFile(),
 		// The node sends no heartbeats, so the node lifecycle controller would evict its pods.
