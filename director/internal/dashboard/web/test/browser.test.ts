@@ -438,7 +438,7 @@ await describe("separate daemons", () => {
 
   void it("advised commands have their own lines, and this director's address", async () => {
     const whatIf = await fleet.get<WhatIf>("whatif?region=ap-northeast");
-    Object.assign(whatIf.models[0]!.loss, {
+    Object.assign(whatIf.models.find(({ model }) => model === "llama")!.loss, {
       survives: false, unproven: "A load test at a quiet time shows what the pods can carry.",
       commands: ["rhumb drill load llama --prompt-tokens 2000", "rhumb drill export --since 7d > fleet.yaml", "rhumb drill run fleet.yaml --size"],
     });
