@@ -135,12 +135,13 @@ func (g *Growth) Begin(dir scaffold.Dir) error {
 		return err
 	}
 	g.CA = roots.IDs()[0]
-	return g.save()
+	return g.Save()
 }
 
 func (g *Growth) installation() *home.Installation { return home.InDir(g.Command, g.Gateway.Dir) }
 
-func (g *Growth) save() error {
+// Save stores the growth in the gateway's state directory.
+func (g *Growth) Save() error {
 	text, err := json.Marshal(g)
 	if err != nil {
 		return err
@@ -168,7 +169,7 @@ func (g *Growth) MemberStarted() error {
 	if g.IsOver() {
 		return os.Remove(g.File())
 	}
-	return g.save()
+	return g.Save()
 }
 
 // Changes returns the records that the fleet is to have as signed changes.
@@ -253,7 +254,7 @@ func (g *Growth) Carry(dir scaffold.Dir, sign func([]changeset.Change) (*changes
 	if err := RefreshCopy(dir, changes); err != nil {
 		return err
 	}
-	return g.save()
+	return g.Save()
 }
 
 // editKeysFile makes the changes in the file that machines get, so that none accepts a revoked key while it lacks the changes.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/deploy/release/debian"
@@ -204,7 +205,7 @@ func (j *installation) run(ctx context.Context) (waiting, err error) {
 			return nil, err
 		}
 		if j.unit == MemberUnit && hasServed(j.StateDir) && len(home.MemberIn(j.StateDir).Paths(home.Records)) == 0 {
-			j.undo = append(j.undo, func(context.Context) error { return home.ReturnUsage(j.StateDir) })
+			j.undo = append(j.undo, j.prepareReturn())
 		}
 	}
 	if !j.isEnabled(ctx, j.unit) {
@@ -229,6 +230,20 @@ func (j *installation) run(ctx context.Context) (waiting, err error) {
 		return nil, fmt.Errorf("the service does not serve: %w\n%s", err, log)
 	}
 	return waiting, nil
+}
+
+// prepareReturn returns the function that gives rhumb serve back what a member takes at its first start: the usage, and the
+// record by which later changes, such as revocations, reach the fleet.
+func (j *installation) prepareReturn() func(context.Context) error {
+	growth, _ := backup.FindGrowth(j.StateDir) // a damaged one keeps the member from starting
+	return func(context.Context) error {
+		if growth != nil {
+			if err := growth.Save(); err != nil {
+				return err
+			}
+		}
+		return home.ReturnUsage(j.StateDir)
+	}
 }
 
 // toggle runs a command of systemctl, and notes the one that undoes it. A command that fails may have had an effect too.

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/deploy/release/debian"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -401,8 +402,10 @@ func TestAServiceGrowsIntoAFleet(t *testing.T) {
 	r.must(os.Chmod(filepath.Dir(r.Root), 0o755)) // for the service's account
 	r.must(os.Chmod(r.Root, 0o755))
 
+	r.must((&backup.Growth{Command: home.Serve, Gateway: home.ServeIn(r.StateDir)}).Save())
 	r.failing = "start " + MemberUnit
 	r.onStart = func() { // a member takes over the usage before it binds its ports
+		r.must(os.Remove(r.path(state + "/changes/growth.json")))
 		r.must(os.Rename(r.path(state+"/usage.jsonl"), r.path(state+"/member/usage.jsonl")))
 		r.must(os.Rename(r.path(state+"/limits.json"), r.path(state+"/member/usage.jsonl.limits")))
 	}
