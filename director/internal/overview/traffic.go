@@ -20,7 +20,7 @@ const (
 
 // Traffic returns each model's load and client flows under a plan. all holds the annotated regions.
 func Traffic(t *director.Table, in *director.Inputs, all []adminapi.Region) []adminapi.Traffic {
-	// After a loss, only DNS queries count until all live agents can be read again. So many would miss a region with 5% of the
+	// After a loss, only DNS queries count until all live agents can be read again. A sample of that size would miss a region with 5% of the
 	// clients once in 170 times.
 	const enough = 100
 	out := Loads(t, in, all)

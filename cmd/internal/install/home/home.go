@@ -30,7 +30,7 @@ func hasMovedToService() bool {
 	return link == ServiceDir || resolved == ServiceDir && dir != ServiceDir
 }
 
-// CheckNoService keeps a daemon out of a state directory that a service has taken over, where it would leave files of another owner.
+// CheckNoService keeps a daemon out of a state directory that belongs to a service, where it would leave files of another owner.
 func CheckNoService() error {
 	if hasMovedToService() {
 		return errors.New("this installation is a service; start it with sudo rhumb service install, or take it back with sudo rhumb service uninstall")
