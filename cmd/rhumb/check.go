@@ -312,6 +312,12 @@ func addDelegationRegions(cmd *cobra.Command, o *delegation.Options, daemon *adm
 	if err != nil {
 		return err
 	}
+	trusted, err := trustPrivateCA("", "")
+	if err != nil {
+		return err
+	} else if trusted != nil {
+		o.Roots = trusted.RootCAs
+	}
 	all, err := c.Regions(cmd.Context())
 	for _, r := range all {
 		if r.State != "draining" || r.Heard != "not" { // a drained region may be shut down

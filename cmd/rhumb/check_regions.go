@@ -49,6 +49,9 @@ with 1 if any other request fails, which suits periodic monitoring.`,
 		} else if op.as != "" {
 			o.Operator, err = op.identity()
 		}
+		if err == nil {
+			o.Roots, err = trustPrivateCA(op.fleet, "")
+		}
 		if err != nil {
 			return badInput{err}
 		}

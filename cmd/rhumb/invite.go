@@ -249,7 +249,7 @@ func (all invitations) String() string {
 		flags = " --recover"
 		b.WriteString("On one machine at a time, stop rhumb run, run its command, and start rhumb run again.\n\n")
 	} else {
-		b.WriteString("Run each command on its machine. Add --backend URL for each of a region's inference servers.\n\n")
+		b.WriteString("Run each command on its machine. At its first join, add --backend URL for each of a region's inference servers.\n\n")
 	}
 	for _, m := range all.Machines {
 		fmt.Fprintf(&b, "%s, %s:\n  rhumb join %s%s\n", m.Host, m.Roles, shell.Word(m.Invitation), flags)

@@ -135,7 +135,7 @@ type installed service.Result
 
 // String says where the service's files are.
 func (r installed) String() string {
-	return fmt.Sprintf("The service %s is serving, and starts at boot.\nIts state is in %s, and its settings are in %s. Run rhumb as root from now on.", r.Unit, r.StateDir, r.Settings)
+	return fmt.Sprintf("The service %s is working, and starts at boot.\nIts state is in %s, and its settings are in %s. Run rhumb as root from now on.", r.Unit, r.StateDir, r.Settings)
 }
 
 // uninstalled is the output of rhumb service uninstall.

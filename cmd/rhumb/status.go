@@ -126,7 +126,7 @@ func formatLeftOut(pods []backends.LeftOut) string {
 
 // detailedKinds are the findings whose cause and remedy the table of regions does not show.
 var detailedKinds = []string{
-	"overloaded", "fleet-overloaded", "cache-overflow", "pod-errors",
+	"overloaded", "fleet-overloaded", "cache-overflow", "pod-errors", "unlocated",
 	diagnostics.Config, diagnostics.Discovery, diagnostics.Link, diagnostics.Output, diagnostics.Billing, diagnostics.Other,
 }
 

@@ -7,9 +7,11 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
 
-func TestStatusShowsRemedyForOverload(t *testing.T) {
-	got := formatFindings([]adminapi.Finding{{Kind: "overloaded", Severity: adminapi.Warning, Detail: "The queue.\nThe remedy."}}, nil)
-	if !strings.Contains(got, "\n  The remedy.\n") {
-		t.Errorf("got %q", got)
+func TestStatusShowsRemedies(t *testing.T) {
+	for _, kind := range []string{"overloaded", "unlocated"} {
+		got := formatFindings([]adminapi.Finding{{Kind: kind, Severity: adminapi.Warning, Detail: "The cause.\nThe remedy."}}, nil)
+		if !strings.Contains(got, "\n  The remedy.\n") {
+			t.Errorf("%s: got %q", kind, got)
+		}
 	}
 }

@@ -84,12 +84,12 @@ func (cl *dnsClient) inspectCert(ctx context.Context, o *Options, obs *observati
 	// Verify after the handshake instead, so that every problem can be reported.
 	client := tls.Client(conn, &tls.Config{ServerName: zone, InsecureSkipVerify: true, MinVersion: tls.VersionTLS12})
 	if r.err = client.HandshakeContext(ctx); r.err == nil {
-		r.verifyCert(zone, client.ConnectionState().PeerCertificates, o.Now())
+		r.verifyCert(zone, client.ConnectionState().PeerCertificates, o.Roots, o.Now())
 	}
 }
 
 // verifyCert verifies the chain and checks that it covers all names that clients use for the region.
-func (r *region) verifyCert(zone string, chain []*x509.Certificate, now time.Time) {
+func (r *region) verifyCert(zone string, chain []*x509.Certificate, roots *x509.CertPool, now time.Time) {
 	leaf := chain[0]
 	r.expires = leaf.NotAfter
 	r.missing = slices.DeleteFunc([]string{zone, r.name + ".region." + zone, r.name + ".route." + zone},
@@ -101,7 +101,7 @@ func (r *region) verifyCert(zone string, chain []*x509.Certificate, now time.Tim
 	for _, c := range chain[1:] {
 		intermediates.AddCert(c)
 	}
-	_, r.verifyErr = leaf.Verify(x509.VerifyOptions{Intermediates: intermediates, CurrentTime: now})
+	_, r.verifyErr = leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, CurrentTime: now})
 }
 
 // expiryWarning is how long before a certificate expires that a warning is reported.

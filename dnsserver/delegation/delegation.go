@@ -5,6 +5,7 @@ package delegation
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"net/netip"
@@ -26,6 +27,8 @@ type Options struct {
 	Resolver netip.AddrPort
 	// Regions are the regions whose TLS certificates are checked.
 	Regions []Region
+	// Roots verifies those certificates. Nil uses the system's roots.
+	Roots *x509.CertPool
 	// Dial opens connections. Nil uses net.Dialer.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Now is the reference clock for skew and expiry checks. Nil means time.Now.

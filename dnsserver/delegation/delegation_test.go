@@ -277,7 +277,13 @@ func TestCertificates(t *testing.T) {
 		{append(own, all[1]), 90 * 24 * time.Hour, nil}, // as from an ACME authority
 		{own, 90 * 24 * time.Hour, []string{"warning  the certificate of region eu (203.0.113.1:8443) does not cover *.inference.example.com"}},
 	} {
-		listener, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{certificate(t, test.names, test.life)}})
+		served := certificate(t, test.names, test.life)
+		r.options.Roots = x509.NewCertPool()
+		if test.want == nil { // a certificate of a private CA that the operator has
+			leaf, _ := x509.ParseCertificate(served.Certificate[0])
+			r.options.Roots.AddCert(leaf)
+		}
+		listener, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{served}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -299,6 +305,9 @@ func TestCertificates(t *testing.T) {
 			if !strings.Contains(got, want) {
 				t.Errorf("lacks %q:\n%s", want, got)
 			}
+		}
+		if test.want == nil && strings.Contains(got, "not trusted") {
+			t.Errorf("the private CA is not trusted:\n%s", got)
 		}
 		if lacks := "does not cover"; strings.Count(got, lacks) != strings.Count(strings.Join(test.want, "\n"), lacks) {
 			t.Errorf("wrong findings on the names %q:\n%s", test.names, got)

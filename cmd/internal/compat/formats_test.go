@@ -174,11 +174,18 @@ func readConfig(_ *testing.T, f *facts) {
 }
 
 func readPods(_ *testing.T, f *facts) {
-	rules := podsfile.Rules{Models: []string{"llama"}, Most: 100, Slots: func(models []string, slots int) []regions.PodModel {
-		f.addf("models %q with %d slots", models, slots)
-		return nil
-	}}
-	f.add("pods", must(rules.Decode("pods.yaml", readFile("pods.yaml"))))
+	pods := must(podsfile.Rules{Most: 100}.Decode("pods.yaml", readFile("pods.yaml")))
+	for i, p := range pods {
+		var names []regions.ModelName
+		for _, m := range p.Models {
+			if m.Name != regions.AnyModel {
+				names = append(names, m.Name)
+			}
+		}
+		f.addf("models %q with %d slots", names, p.Models[0].Slots)
+		pods[i].Models = nil
+	}
+	f.add("pods", pods)
 }
 
 func readDrill(_ *testing.T, f *facts) {

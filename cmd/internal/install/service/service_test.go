@@ -451,3 +451,28 @@ func TestServesAsksTheGateway(t *testing.T) {
 		}
 	}
 }
+
+func TestADrainedGatewayServesIfItHasAPod(t *testing.T) {
+	for _, c := range []struct {
+		drain, models string
+		want          bool
+	}{
+		{`{"draining":true}`, `[{"pods_taking":0},{"pods_taking":1}]`, true},
+		{`{"draining":true}`, `[{"pods_taking":0}]`, false},
+		{`{"draining":false}`, `[{"pods_taking":1}]`, false},
+	} {
+		agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			body, found := map[string]string{"/api/v1/drain": c.drain, "/api/v1/models": c.models}[r.URL.Path]
+			if !found {
+				w.WriteHeader(http.StatusBadRequest)
+			}
+			_, _ = w.Write([]byte(body))
+		}))
+		cfg := &config.Config{Agent: &config.Agent{Listen: []string{agent.Listener.Addr().String()}}}
+		cfg.Admin.Listen = cfg.Agent.Listen[0]
+		if err := Serves(t.Context(), cfg); (err == nil) != c.want {
+			t.Errorf("%s and %s: %v", c.drain, c.models, err)
+		}
+		agent.Close()
+	}
+}

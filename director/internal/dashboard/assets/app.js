@@ -505,7 +505,7 @@ affected or soon will be; a **ticket** can wait for working hours.
 | Symptom | Cause and remedy |
 |---|---|
 | 401 after a redirect | The client dropped \`Authorization\`. Its [redirect ticket](redirector.md#credentials-and-redirects) was missing or rejected; send \`X-Api-Key\` |
-| 404 \`unknown-model\` | Use a name from \`GET /v1/models\`, or add it to \`agent.models\` |
+| 404 \`unknown-model\` | Use a name from \`GET /v1/models\`, or add it to \`agent.only_models\` if that is set |
 | 404 for a path that the engine serves | Add it to \`agent.extra_paths\` |
 | 429 \`queue-full\` or \`queue-timeout\` | All slots are taken. Look for [a key that floods the model](#one-key-floods-a-model), or add pods |
 | 501 \`no-port\` | No pod has the port for this API. Add it to \`agent.discovery\` |
@@ -828,7 +828,7 @@ and \`records\` overflow when the daemon is short of CPU. The others drop messag
 | "A pod is slow" | Check that the [pod](balancing.md#slow-pods) uses its GPU, and does not share it |
 | \`director-down\` | Start the director, or retire it |
 | \`link\` | A gateway's [link to another region](planning.md#links-between-regions) is blocked or slow. Check the path to the address that the finding names |
-| \`geography\`, \`weights\`, \`zone\`, \`lookup\`, \`member\`, \`rtts-ignored\`, \`model-retired\` | Follow the finding's text |
+| \`geography\`, \`weights\`, \`zone\`, \`lookup\`, \`member\`, \`rtts-ignored\`, \`unlocated\`, \`model-retired\` | Follow the finding's text |
 | \`region-draining\`, \`recovering\`, \`override\` | None; see \`rhumb overrides\` |
 
 ## Outputs that fail
