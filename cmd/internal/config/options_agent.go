@@ -77,7 +77,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		}
 	}
 	o.OnlyModels, o.ExtraPaths = strict.Names[regions.ModelName](a.OnlyModels), a.ExtraPaths
-	if err = a.setSources(&o, nil); err != nil {
+	if err := a.setSources(&o, nil); err != nil {
 		return o, err
 	}
 	if o.Upstream, err = a.Upstream.options(); err != nil {
