@@ -230,10 +230,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Registry = o.Registry
 	if !o.Standalone {
 		gw.Guest = a.spillVerifier(voucher.NewChecker(o.Region, o.Gossip.Roots))
-		operators := fleet.NewTokenVerifier(o.Gossip.Roots)
-		gw.Check = func(pass string, now time.Time) (regions.ModelName, error) {
-			return checkpass.Verify(operators, pass, now)
-		}
+		gw.Check = checkpass.NewChecker(o.Gossip.Roots).Check
 		gw.Geographies, gw.BoundHosts = a.geographies, a.boundHosts.get
 		gw.LedgerWait = ledgerWait
 		gw.Status = a.statusResponder()

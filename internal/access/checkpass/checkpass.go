@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/access/replay"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -25,21 +26,33 @@ const (
 type pass struct {
 	Model regions.ModelName `json:"model"`
 	At    time.Time         `json:"at"`
+	Nonce []byte            `json:"nonce"`
 }
 
-// Issue returns a pass for requests to one model.
+// Issue returns a pass for one request to a model.
 func Issue(operator *fleet.Identity, model regions.ModelName, now time.Time) string {
-	message, _ := json.Marshal(pass{model, now}) // a string and the present time always marshal
+	message, _ := json.Marshal(pass{model, now, replay.NewNonce()}) // plain data always marshals
 	return operator.Token(domain, message)
 }
 
-// Verify returns the model for which an operator has signed a pass.
-func Verify(signers *fleet.TokenVerifier, text string, now time.Time) (regions.ModelName, error) {
+// Checker verifies the passes that one gateway receives. It is safe for concurrent use.
+type Checker struct {
+	signers *fleet.TokenVerifier
+	nonces  *replay.Guard
+}
+
+// NewChecker returns a Checker that trusts the operators' certificates issued by roots.
+func NewChecker(roots *fleet.Roots) *Checker {
+	return &Checker{signers: fleet.NewTokenVerifier(roots), nonces: replay.NewGuard(lifetime)}
+}
+
+// Check marks a pass as used, and returns the model for which an operator has signed it.
+func (c *Checker) Check(text string, now time.Time) (regions.ModelName, error) {
 	token, err := fleet.ParseToken(text)
 	if err != nil {
 		return "", err
 	}
-	signer, err := signers.Verify(domain, token, now)
+	signer, err := c.signers.Verify(domain, token, now)
 	if err != nil {
 		return "", err
 	}
@@ -47,10 +60,12 @@ func Verify(signers *fleet.TokenVerifier, text string, now time.Time) (regions.M
 	switch err := json.Unmarshal(token.Message, &p); {
 	case signer.Role != fleet.RoleOperator:
 		return "", fmt.Errorf("%s is not an operator", signer.Name)
-	case err != nil || !p.Model.Valid():
-		return "", errors.New("it names no model")
+	case err != nil || !p.Model.Valid() || len(p.Nonce) != replay.NonceSize:
+		return "", errors.New("it is malformed")
 	case now.Sub(p.At).Abs() > lifetime:
 		return "", errors.New("its time is over a minute from the gateway's; synchronize the clocks")
+	case !c.nonces.Use([replay.NonceSize]byte(p.Nonce), now):
+		return "", errors.New("it was already used")
 	default:
 		return p.Model, nil
 	}

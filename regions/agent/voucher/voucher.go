@@ -5,31 +5,23 @@
 package voucher
 
 import (
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/access/replay"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // domain separates these signatures from all others made with the same key.
 const domain fleet.Domain = "rhumb voucher v1"
 
-const (
-	// lifetime is the allowed difference between a token's timestamp and the receiver's clock,
-	// covering skew and transit. A region whose clock is further off cannot spill over, which is
-	// logged, but still serves its own clients.
-	lifetime = 30 * time.Second
-
-	// maxSeen is the maximum number of nonces in one generation of the replay cache. A generation
-	// lasts twice the lifetime (60 s), so this allows about 2,000 requests per second. Further
-	// tokens are rejected.
-	maxSeen = 1 << 17
-)
+// lifetime is the allowed difference between a token's timestamp and the receiver's clock,
+// covering skew and transit. A region whose clock is further off cannot spill over, which is
+// logged, but still serves its own clients.
+const lifetime = 30 * time.Second
 
 // Errors returned by [Checker.Check].
 var (
@@ -69,17 +61,12 @@ func (v *Voucher) Guest() regions.Guest {
 	return regions.Guest{From: v.From, Model: v.Model, Key: v.Key, Team: v.Team, User: v.User, Class: v.Class, Same: v.Same, Residency: v.Residency}
 }
 
-// nonceSize is the length of a nonce in bytes, enough to make collisions
-// negligible.
-const nonceSize = 12
-
 // Issue returns the header value for a request that spills over to the given region.
 func Issue(by *fleet.Identity, to regions.ID, req regions.Request, now time.Time) string {
 	v := Voucher{
 		From: regions.ID(by.Cert.Name), To: to, Model: req.Model, Key: req.Key, Team: req.Team, User: req.User, Class: req.Class, Same: req.Same,
-		Residency: req.Residency.Geographies(), At: now.UnixMilli(), Nonce: make([]byte, nonceSize),
+		Residency: req.Residency.Geographies(), At: now.UnixMilli(), Nonce: replay.NewNonce(),
 	}
-	_, _ = rand.Read(v.Nonce)     // never fails
 	payload, _ := json.Marshal(v) // plain data always marshals
 	return by.Token(domain, payload)
 }
@@ -88,15 +75,12 @@ func Issue(by *fleet.Identity, to regions.ID, req regions.Request, now time.Time
 type Checker struct {
 	region regions.ID
 	signer *fleet.TokenVerifier
-
-	mu             sync.Mutex
-	seen, previous map[[nonceSize]byte]bool // current and previous generation of nonces
-	rotated        time.Time                // start of the current generation
+	nonces *replay.Guard
 }
 
 // NewChecker returns a Checker that trusts certificates issued by roots.
 func NewChecker(region regions.ID, roots *fleet.Roots) *Checker {
-	return &Checker{region: region, signer: fleet.NewTokenVerifier(roots), seen: map[[nonceSize]byte]bool{}}
+	return &Checker{region: region, signer: fleet.NewTokenVerifier(roots), nonces: replay.NewGuard(lifetime)}
 }
 
 // Check verifies a token and marks it as used. Its error wraps one of the package's errors.
@@ -121,7 +105,7 @@ func (c *Checker) Check(field string, now time.Time) (Voucher, error) {
 	if off := now.Sub(time.UnixMilli(v.At)); off.Abs() > lifetime {
 		return Voucher{}, fmt.Errorf("%w: %v; synchronize the clocks of %s and %s", ErrTime, off.Round(time.Millisecond), v.From, c.region)
 	}
-	if !c.use([nonceSize]byte(v.Nonce), now) {
+	if !c.nonces.Use([replay.NonceSize]byte(v.Nonce), now) {
 		return Voucher{}, ErrUsed
 	}
 	return v, nil
@@ -137,24 +121,8 @@ func read(field string) (Voucher, fleet.Token, error) {
 	if err := json.Unmarshal(token.Message, &v); err != nil {
 		return Voucher{}, token, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
-	if len(v.Nonce) != nonceSize || v.From.Validate() != nil {
+	if len(v.Nonce) != replay.NonceSize || v.From.Validate() != nil {
 		return Voucher{}, token, ErrMalformed
 	}
 	return v, token, nil
-}
-
-// use records a nonce and reports whether it is new. Nonces are kept in two sets, current and
-// previous, which rotate after twice the token lifetime. A nonce is thus remembered for as long as
-// its token is valid.
-func (c *Checker) use(nonce [nonceSize]byte, now time.Time) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if now.Sub(c.rotated) > 2*lifetime {
-		c.previous, c.seen, c.rotated = c.seen, map[[nonceSize]byte]bool{}, now
-	}
-	if c.seen[nonce] || c.previous[nonce] || len(c.seen) >= maxSeen {
-		return false
-	}
-	c.seen[nonce] = true
-	return true
 }
