@@ -27,8 +27,10 @@ var (
 	// deadAccount matches what providers report with status 400. It is anchored, because the rest of a message
 	// may quote the request.
 	deadAccount = regexp.MustCompile(`(?i)^((the|this|your|incorrect|please pass a valid) )?(API key|credit balance|billing|organization has)\b|^You have reached your `)
-	// aboutAccount matches the messages that only operators may read.
+	// aboutAccount matches the messages that only operators may read, once ofRequest is removed from them.
 	aboutAccount = regexp.MustCompile(`(?i)\b(api.?key|account|organi[sz]ation|project|subscription|team|billing|credit|quota|budget|(usage|spend) limit)s?\b`)
+	// ofRequest matches where such words name a part of the request: a quoted name, or a budget of tokens.
+	ofRequest = regexp.MustCompile(`(?i)['"\x60][\w.\[\]-]+['"\x60]|\b(thinking|reasoning|token) budget|\bbudget -?\d+ is invalid`)
 	// identifier matches URLs, mail addresses, keys, even masked ones, and the IDs of accounts.
 	identifier = regexp.MustCompile(`\S+(://|@|\*\*\*)\S+|\b(sk|gsk|org|proj)[-_][\w-]+|[A-Za-z0-9-]{32,}`)
 )
@@ -91,7 +93,7 @@ func (f *failure) needsOperator() bool {
 
 // forClient returns as much of the error as a client may see. Trouble with the account is never the client's mistake.
 func (f *failure) forClient() *shape.Error {
-	if !f.blamesRequest() || aboutAccount.MatchString(f.Text) {
+	if !f.blamesRequest() || aboutAccount.MatchString(ofRequest.ReplaceAllString(f.Text, "")) {
 		return &shape.Error{Status: http.StatusBadGateway, Text: "the hosted provider failed"}
 	}
 	return new(f.Error)
