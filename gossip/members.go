@@ -43,8 +43,16 @@ type Member struct {
 	Addr   netip.AddrPort
 	State  MemberState
 	Since  time.Time // time of the last state change
+	// LastContact is when a record last arrived directly from the member.
+	LastContact time.Time
 	// Linked is true if the member is connected only by a TLS link; see [Options.Links].
 	Linked bool
+}
+
+// IsUnresponsive reports whether a member has failed. A member that restarts at a new address sends records at once,
+// but memberlist takes ten seconds or more to accept the address.
+func (m *Member) IsUnresponsive(now time.Time) bool {
+	return m.State == MemberDead && now.Sub(m.LastContact) > silenceThreshold
 }
 
 // member is an entry in the member list.
@@ -57,7 +65,6 @@ type member struct {
 	revoked        bool        // its certificate was revoked
 	verified       bool        // its metadata signature has been verified
 	next           *wire.Meta  // newer metadata awaiting its certificate
-	lastContact    time.Time   // last record received directly from it
 	conflictLogged time.Time   // last time a name conflict was logged
 }
 
@@ -199,7 +206,7 @@ func (m *members) NotifyJoin(node *memberlist.Node) {
 	defer m.mu.Unlock()
 	e := &member{Member: Member{State: MemberAlive, Since: m.now()}}
 	if old := m.byName[node.Name]; old != nil {
-		e.lastContact = old.lastContact
+		e.LastContact = old.LastContact
 	}
 	m.setLocked(node, e)
 }
@@ -317,8 +324,8 @@ func (m *members) recordContact(name string, now time.Time) *member {
 		// name. Mark the member dead instead, so that it is rejoined and keeps receiving records.
 		e.State, e.leftAt = MemberDead, time.Time{}
 	}
-	before := e.lastContact
-	if e.lastContact = now; before.IsZero() || now.Sub(before) <= silenceThreshold {
+	before := e.LastContact
+	if e.LastContact = now; before.IsZero() || now.Sub(before) <= silenceThreshold {
 		return nil
 	}
 	return new(*e)

@@ -128,7 +128,7 @@ func (n *Node) assess(traffic func(*director.Table, *director.Inputs, []adminapi
 
 // findings returns the problems that the plan's regions and models do not show.
 func (n *Node) findings(w *routingState) []adminapi.Finding {
-	out := slices.Concat(n.warnings(), directorFindings(n.gossip.Members(), w.settings.servers, w.contact.deadRedirectors, n.expiredDirectors()))
+	out := slices.Concat(n.warnings(), directorFindings(n.gossip.Members(), w.settings.servers, w.contact.deadRedirectors, n.expiredDirectors(), n.opts.Now()))
 	if w.complete {
 		out = append(out, overview.Hosts(w.table, w.view, w.settings.hosts)...)
 		out = append(out, overview.Unlocated(w.table, &w.inputs.Demand)...)

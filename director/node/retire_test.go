@@ -81,15 +81,20 @@ func TestNameServersWithoutADirectorAreReported(t *testing.T) {
 	}
 	servers = append(servers, dnsserver.NameServer{Name: "secondary.example.net."})
 	members := []gossip.Member{{Name: "ns2", Role: gossip.RoleDirector, State: gossip.MemberDead}, {Name: "ns3", Role: gossip.RoleDirector, State: gossip.MemberLeft}}
+	now := time.Unix(1e9, 0)
 	var got []string
-	for _, f := range directorFindings(members, servers, addrs[1:], nil) {
+	for _, f := range directorFindings(members, servers, addrs[1:], nil, now) {
 		got = append(got, f.Title)
 	}
 	if want := []string{"Director `ns2` does not respond", "Name server ns3 has no working director"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if found := directorFindings(members, servers, addrs[1:], []string{"ns2", "ns3"}); len(found) > 0 {
+	if found := directorFindings(members, servers, addrs[1:], []string{"ns2", "ns3"}, now); len(found) > 0 {
 		t.Errorf("expired directors still answer, but got %v", found)
+	}
+	members[0].LastContact = now.Add(-time.Second)
+	if found := directorFindings(members, servers, nil, nil, now); len(found) > 0 {
+		t.Errorf("a director that sends from a new address responds, but got %v", found)
 	}
 }
 

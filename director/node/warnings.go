@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
@@ -81,14 +82,14 @@ func (n *Node) warnings() []adminapi.Finding {
 // directorFindings reports the directors that have failed, and the other name servers whose addresses are all dead.
 // The latter include directors that were stopped or revoked, and those that failed before this one started. It skips the
 // directors whose certificates have expired: those are cut off, but still answer, and have a warning of their own.
-func directorFindings(members []gossip.Member, servers []dnsserver.NameServer, dead []netip.Addr, expired []string) (out []adminapi.Finding) {
+func directorFindings(members []gossip.Member, servers []dnsserver.NameServer, dead []netip.Addr, expired []string, now time.Time) (out []adminapi.Finding) {
 	var reported []netip.Addr
 	for _, name := range expired {
 		addrs, _ := addrsOfDirector(name, netip.Addr{}, servers)
 		reported = append(reported, addrs...)
 	}
 	for _, m := range members {
-		if m.Role != gossip.RoleDirector || m.State != gossip.MemberDead {
+		if m.Role != gossip.RoleDirector || !m.IsUnresponsive(now) {
 			continue
 		}
 		addrs, _ := addrsOfDirector(m.Name, m.Addr.Addr(), servers)
