@@ -45,7 +45,6 @@ func TestCheckConfigFiles(t *testing.T) {
 	}
 }
 
-// TestCheckDelegation covers invalid arguments and a zone without name servers.
 func TestAnOwnFileIsCheckedWithItsGeneratedFile(t *testing.T) {
 	f := configtest.New(t, time.Now())
 	generated := f.Write("agent.yaml", strings.Replace(keyedAgentConfig, "127.0.0.1:0", "127.0.0.1:7946", 1))
@@ -59,6 +58,7 @@ func TestAnOwnFileIsCheckedWithItsGeneratedFile(t *testing.T) {
 	}
 }
 
+// TestCheckDelegation covers invalid arguments and a zone without name servers.
 func TestCheckDelegation(t *testing.T) {
 	closed := closedAddr(t)
 	for _, test := range []struct {

@@ -200,7 +200,7 @@ func (e oneLine) Unwrap() error { return e.error }
 // The private CA is beside the fleet's certificate on an operator's machine, and among the member's files on a joined machine.
 func trustPrivateCA(fleetCert, other string) (*tls.Config, error) {
 	name := filepath.Base(scaffold.CAFile)
-	ca := filepath.Join(filepath.Dir(cmp.Or(fleetCert, scaffold.Dir(home.DefaultFleetDir).Keys().FleetCert())), name)
+	ca := filepath.Join(filepath.Dir(cmp.Or(fleetCert, scaffold.Dir(home.FleetDir("")).Keys().FleetCert())), name)
 	if member, err := home.JoinedDir(); err == nil && home.IsAbsent(ca) && other == "" {
 		ca = filepath.Join(member, name)
 	}

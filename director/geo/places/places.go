@@ -7,7 +7,6 @@ import (
 	"encoding/csv"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -38,9 +37,10 @@ type Place struct {
 
 var (
 	readClouds    = sync.OnceValues(func() ([]Place, error) { return parsePlaces(cloudRows) })
-	readCities    = sync.OnceValues(func() ([]Place, error) { return parsePlaces(cityRows) })
 	readCountries = sync.OnceValues(countries)
 	byCode        = sync.OnceValues(index)
+	cloudsByName  = sync.OnceValues(func() (map[string][]Place, error) { return indexNames(cloudRows) })
+	citiesByName  = sync.OnceValues(func() (map[string][]Place, error) { return indexNames(cityRows) })
 )
 
 // Clouds returns the known cloud regions, sorted by code. Callers must not modify the slice.
@@ -63,31 +63,34 @@ func Lookup(at string) (regions.Location, error) {
 		return p.Location, nil
 	}
 	// A cloud region's city takes precedence over other cities of that name.
-	for _, read := range []func() ([]Place, error){readClouds, readCities} {
-		list, err := read()
+	for _, byName := range []func() (map[string][]Place, error){cloudsByName, citiesByName} {
+		named, err := byName()
 		if err != nil {
 			return regions.Location{}, err
 		}
-		if found := named(at, list); len(found) > 0 {
+		if found := named[plain(at)]; len(found) > 0 {
 			return agree(at, found)
 		}
 	}
 	return regions.Location{}, fmt.Errorf("unknown location %q; write a cloud region like aws/eu-west-1, a large city like Munich, a country like IE, or degrees like \"53.35,-6.26\"", at)
 }
 
-// named returns the places with a code, the part of that after its slash, or a city's name, whatever its letter case and accents.
-func named(at string, list []Place) (found []Place) {
-	want := plain(at)
+// indexNames returns the places in rows by their code, the part of that after its slash, and their city's name, all made plain.
+func indexNames(rows []byte) (map[string][]Place, error) {
+	list, err := parsePlaces(rows)
+	named := map[string][]Place{}
 	for _, p := range list {
 		_, bare, _ := strings.Cut(p.Code, "/")
 		city, _, _ := strings.Cut(p.Name, ",")
-		if want != "" && slices.ContainsFunc([]string{p.Code, bare, city}, func(name string) bool { return plain(name) == want }) {
-			found = append(found, p)
+		for _, name := range []string{plain(p.Code), plain(bare), plain(city)} {
+			named[name] = append(named[name], p)
 		}
 	}
-	return found
+	delete(named, "")
+	return named, err
 }
 
+// plain returns a name in lower case and without accents.
 func plain(name string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.Is(unicode.Mn, r) {

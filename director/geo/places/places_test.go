@@ -82,7 +82,7 @@ func TestLookupAcceptsShortNames(t *testing.T) {
 }
 
 func TestEveryBuiltInCityIsALocation(t *testing.T) {
-	cities, err := readCities()
+	cities, err := parsePlaces(cityRows)
 	if err != nil || len(cities) < 1500 {
 		t.Fatalf("%d cities, %v", len(cities), err)
 	}

@@ -41,8 +41,8 @@ type Adapter struct {
 }
 
 // Catalog builds a catalog from the discovered pods and their inspection results. bases maps
-// adapters to their configured base models, and only, unless empty, lists the only names to include. If pods list more than [roster.MaxNames] names, those already in last are
-// kept in preference to new ones.
+// adapters to their configured base models, and only, unless empty, lists the only names to include. If pods list more than
+// [roster.MaxNames] names, those already in last are kept in preference to new ones.
 func (inv *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, only []regions.ModelName, last *Catalog) Catalog {
 	allowed := map[regions.ModelName]bool{regions.AnyModel: true}
 	for _, name := range only {
