@@ -37,7 +37,7 @@ var podsStates = []podsState{podsFull, podsDrained, podsAtZero, podsRemoved}
 // must have the same status, model, list and cost at every gateway, through the redirector and through rhumb connect,
 // whichever spelling a setting or a request uses.
 //
-// These differences are intended, and docs/model-rules.md lists them too:
+// These differences are intended:
 //
 //   - The redirector checks no keys, so it answers 404 for an unknown name where a gateway may answer 403.
 //   - A model that is not in agent.models, and whose pods have all left, is expected back by a fleet and unknown to one
