@@ -102,7 +102,7 @@ func TestRanking(t *testing.T) {
 
 // The manual's example must have exactly the fields of a real response.
 func TestRankingInTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/redirector.md")
+	page, err := os.ReadFile("../../docs/clients.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -270,13 +270,22 @@ func decoded(t *testing.T, body []byte) map[string]any {
 	return all
 }
 
-// The documentation contains the current parameter table.
+// The package's README contains the current parameter table, and the manual names every reason.
 func TestDocs(t *testing.T) {
+	readme, err := os.ReadFile("README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := resume.Table(); !bytes.Contains(readme, []byte(want)) {
+		t.Errorf("README.md does not have this table:\n%s", want)
+	}
 	page, err := os.ReadFile("../../../docs/resume.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := resume.Table(); !bytes.Contains(page, []byte(want)) {
-		t.Errorf("docs/resume.md does not have this table:\n%s", want)
+	for _, reason := range resume.Reasons() {
+		if !strings.Contains(string(page), "`"+string(reason)+"`") {
+			t.Errorf("docs/resume.md lacks the reason %s", reason)
+		}
 	}
 }
