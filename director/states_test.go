@@ -15,9 +15,9 @@ import (
 // edge is a change from one state to another.
 type edge struct{ from, to State }
 
-// drawn reads the edges in docs/failures.md, expanding the composite state.
+// drawn reads the edges in README.md, expanding the composite state.
 func drawn(t *testing.T) map[edge]bool {
-	page, err := os.ReadFile("../docs/failures.md")
+	page, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func drawn(t *testing.T) map[edge]bool {
 	out := map[edge]bool{}
 	for _, m := range regexp.MustCompile(`(?m)^ +(\w+) --> (\w+):`).FindAllStringSubmatch(string(page), -1) {
 		if states[m[1]] == nil || states[m[2]] == nil {
-			t.Fatalf("docs/failures.md: %q is no edge between states", strings.TrimSpace(m[0]))
+			t.Fatalf("README.md: %q is no edge between states", strings.TrimSpace(m[0]))
 		}
 		for _, a := range states[m[1]] {
 			for _, b := range states[m[2]] {
