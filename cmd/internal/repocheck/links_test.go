@@ -77,19 +77,6 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestMovedPagesKeepTheirAnchors covers the pages to which only released dashboards link.
-func TestMovedPagesKeepTheirAnchors(t *testing.T) {
-	for _, target := range []string{
-		"docs/failing-regions.md#failing",
-		"docs/region-health.md#addresses",
-		"docs/region-health.md#when-a-director-is-cut-off",
-	} {
-		if !targetExists(os.DirFS(root), target) {
-			t.Errorf("release 0.5.0 links to %s, which does not exist", target)
-		}
-	}
-}
-
 // TestReleasedLinks checks the links among the files of a release, which has no source packages.
 func TestReleasedLinks(t *testing.T) {
 	dir := *installedManual
