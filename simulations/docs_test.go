@@ -56,9 +56,13 @@ func TestDocs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	recorded, err := os.ReadFile("drills/README.md") // has the keys that only an export writes
+	if err != nil {
+		t.Fatal(err)
+	}
 	rows := map[string]string{} // defaults by key
 	row := regexp.MustCompile("(?m)^\\| `([a-z0-9_.\\[\\]]+)` \\| ([^|]*?) ?\\| [^|]*\\|$")
-	for _, m := range row.FindAllStringSubmatch(string(text), -1) {
+	for _, m := range row.FindAllStringSubmatch(string(text)+string(recorded), -1) {
 		rows[m[1]] = m[2]
 	}
 	want := paths(reflect.TypeFor[Drill](), "")
@@ -115,7 +119,7 @@ func code(keys []string) string {
 
 // TestDocsExample reads the drills in the manual.
 func TestDocsExample(t *testing.T) {
-	for _, page := range []string{"docs/drills.md", "docs/writing-drills.md"} {
+	for _, page := range []string{"docs/drills.md", "docs/drill-format.md"} {
 		text, err := os.ReadFile("../" + page)
 		if err != nil {
 			t.Fatal(err)
