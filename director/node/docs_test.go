@@ -21,17 +21,13 @@ func TestDigExamples(t *testing.T) {
 	if err != nil {
 		t.Skip("dig is not installed (Debian: bind9-dnsutils)")
 	}
-	var pages []byte
-	for _, name := range []string{"../../docs/dns.md", "../../docs/dns-answers.md"} {
-		page, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		pages = append(pages, page...)
+	page, err := os.ReadFile("../../docs/dns.md")
+	if err != nil {
+		t.Fatal(err)
 	}
 	server := documented(t)
 	count := 0
-	for _, block := range regexp.MustCompile("(?s)```console\n(.*?)```").FindAllSubmatch(pages, -1) {
+	for _, block := range regexp.MustCompile("(?s)```console\n(.*?)```").FindAllSubmatch(page, -1) {
 		for _, example := range strings.Split(string(block[1]), "$ dig @ns1.inference.example.com ")[1:] {
 			command, want, _ := strings.Cut(example, "\n")
 			args := append([]string{"-r", "@" + server.Addr().String(), "-p", strconv.Itoa(int(server.Port()))}, strings.Fields(command)...)

@@ -64,17 +64,17 @@ func startTritonCluster(t *testing.T) {
 		kubectl -n models rollout status deployment triton --timeout 3m`, c.name, c.node)
 }
 
-// followGuides installs the chart as docs/triton.md does, and goes on with deploy/README.md, which begins alike.
+// followGuides installs the chart as docs/migration.md does, and goes on with deploy/README.md, which begins alike.
 func followGuides(t *testing.T) {
-	const page = "docs/triton.md"
-	tutorial := blocksOf(t, page, "On Kubernetes", "sh")[0]
+	const page = "docs/migration.md"
+	tutorial := blocksOf(t, page, "Triton on Kubernetes", "sh")[0]
 	guide := documented(t, "One cluster")
 	if !strings.HasPrefix(tutorial, guide[0]) {
 		t.Fatal("the two pages install the chart differently")
 	}
-	writeFile(t, "client.py", blocksOf(t, page, "Send requests", "python")[0])
+	writeFile(t, "client.py", blocksOf(t, page, "Send requests to Triton", "python")[0])
 	commands := []string{tutorial, awaitGateway, "PATH=" + *triton + "/venv/bin:$PATH\n"}
-	for _, block := range blocksOf(t, page, "Send requests", "console") {
+	for _, block := range blocksOf(t, page, "Send requests to Triton", "console") {
 		commands = append(commands, strings.TrimSuffix(strings.TrimPrefix(block, "$ "), lastLines(block, 1)+"\n"))
 	}
 	expectText(t, run(t, commands...), `"data":["ahoy"]`, "[b'ahoy']")

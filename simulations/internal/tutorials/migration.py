@@ -1,4 +1,7 @@
-"""Runs docs/migration.md with real NGINX and unbound, and checks where a client's requests go after each command."""
+"""Runs docs/migration.md with real NGINX and unbound, and checks where a client's requests go after each command.
+
+It skips the Triton sections, which triton.py runs, and the query for LiteLLM.
+"""
 
 import http.client
 import json
@@ -19,6 +22,7 @@ from harness.machines import MACHINES, ZONE, isolate, shell, start_resolver
 from harness.pages import Step, read_steps
 from harness.retrying import eventually
 from tutorials.one_machine import find
+from tutorials.triton import TRITON_SECTIONS
 
 PAGE = ROOT / "docs/migration.md"
 NAME = "llm.example.com"
@@ -143,6 +147,8 @@ def main() -> None:
         terminal.run(Step("", 'aws() { echo "${@: -1}" > change.json; }; export CURL_CA_BUNDLE=ca.crt'))
         unchecked = dict(SHARES)
         for step in read_steps(PAGE):
+            if step.section in TRITON_SECTIONS:
+                continue
             terminal.run(step)
             for text in [text for text in unchecked if text in step.command]:
                 client.expect_share(fleet, unchecked.pop(text))
