@@ -46,7 +46,7 @@ fleet:
 zone:
   name: inference.example.com
   serial: 1              # increase with every change to this section
-  # ttl: 5s              # of routed answers, 0s to 60s; at most 10s while a region is unstable (docs/dns-answers.md)
+  # ttl: 5s              # of routed answers, 0s to 60s; at most 10s while a region is unstable (docs/dns.md)
   ns:
     - {name: ns1, addresses: [192.0.2.1, "2001:db8::1"]}
     - {name: ns2, addresses: [198.51.100.1]}
@@ -60,9 +60,9 @@ zone:
     # policy applies while there is capacity.
     - {name: eu, model: llama, geographies: [eu], policy: europe}
     # Returns addresses of two regions for client-side failover. Some clients will start with the
-    # second (docs/dns-answers.md).
+    # second (docs/dns.md).
     - {name: batch, model: llama, answers: 2}
-  # Policies override the default routing by distance and load (docs/policies.md).
+  # Policies override the default routing by distance and load (docs/routing.md).
   policies:
     - name: europe
       kind: weighted       # latency, geoproximity, geo, weighted or failover
@@ -150,8 +150,8 @@ director:
   geo:
     # file: GeoLite2-City.mmdb     (for example; the built-in country table locates what it lacks)
     # files: [v4.mmdb, v6.mmdb]    (for example; several databases in place of file)
-    correct: true        # correct GeoIP locations with RTTs measured by the regions; see docs/locations.md
-    # Manual locations. Networks must not overlap or be smaller than a /24 or /48.
+    correct: true        # correct GeoIP locations with RTTs measured by the regions; see docs/routing.md#client-locations
+    # Manual locations. The most specific network decides; none may be smaller than a /24 or /48.
     overrides:
       - {cidr: 203.0.113.0/24, country: JP}
       - {cidr: "2001:db8:100::/40", lat: 37.57, lon: 126.98}

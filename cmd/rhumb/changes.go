@@ -144,7 +144,7 @@ func (c *changer) loadSigner() (err error) {
 	if c.as == "" {
 		return fmt.Errorf("%s: a change needs an operator's certificate, which joining a fleet does not grant; "+
 			"run this on the machine that ran rhumb init, or make one there with rhumb keygen operator NAME and pass --as NAME; "+
-			"if that machine is lost, see docs/recovery.md", c.cmd.CommandPath())
+			"if that machine is lost, see docs/backup.md#losing-the-first-machine", c.cmd.CommandPath())
 	}
 	c.Signer, err = c.identity()
 	if err != nil {

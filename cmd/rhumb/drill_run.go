@@ -60,7 +60,7 @@ affect the exit code.
 
 --live runs each drill in real time on local processes and compares it with the
 simulation or, with --compare, with third-party servers
-(docs/writing-drills.md).
+(docs/drill-format.md).
 
 --size loses each region in turn, with three seeds by default, and prints the
 fewest pods that meet the drill's expectations.

@@ -94,7 +94,7 @@ func (f *inviteFlags) invite(cmd *cobra.Command, dir string, names []string, cha
 	local, _ := home.JoinedDir() // without a state directory, this machine has not joined
 	inviter, err := scaffold.NewInviter(dir, local)
 	if _, missing := scaffold.Load(dir); errors.Is(missing, fs.ErrNotExist) {
-		err = fmt.Errorf("%s has no %s; run rhumb init --deploy join first, or give its directory with --dir; if that is lost, see docs/recovery.md", dir, scaffold.StateFile)
+		err = fmt.Errorf("%s has no %s; run rhumb init --deploy join first, or give its directory with --dir; if that is lost, see docs/backup.md#losing-the-first-machine", dir, scaffold.StateFile)
 	}
 	if err = cmp.Or(f.check(), err); err != nil {
 		return badInput{err}

@@ -132,7 +132,8 @@ func flagRow(f *pflag.Flag) string {
 }
 
 const configIntro = "# Configuration\n\n" +
-	"In increasing precedence, a value comes from its default, the YAML file, the environment (`RHUMB_ZONE_TTL=30s`) and\n" +
+	"In increasing precedence, a value comes from its default, the YAML file, `NAME.own.yaml` beside a generated file,\n" +
+	"the environment (`RHUMB_ZONE_TTL=30s`) and " +
 	"`--set zone.ttl=30s`. Outside the file, separate list items with commas; lists of mappings need the file. Unknown keys\n" +
 	"and misspelled variables are errors. Durations and sizes need a unit (`20s`, `1d`, `64KiB`). Relative paths start at the\n" +
 	"file's directory. Validate with `rhumb check config FILE`; see [deploy](../../deploy) for examples.\n\n" +

@@ -184,9 +184,9 @@ autoscaling:
   # The fraction of each pod's capacity that running and queued requests should fill. The rest is
   # headroom while new pods load the model.
   demand: 0.7
-  ignoreLow: false   # requests of low priority start a first pod, but no more: docs/batch.md
+  ignoreLow: false   # requests of low priority start a first pod, but no more: docs/limits.md#batch-work
   # The fraction that they may fill after the loss of any one region, such as 0.65; 0 disables it.
-  # Set it in every region: docs/scaling.md.
+  # Set it in every region: docs/drills.md#autoscaling.
   failover: 0
   cpu: 0   # target utilization in percent of the request; 0 disables it
   gpu: 0   # target utilization in percent, from Triton's nv_gpu_utilization; 0 disables it

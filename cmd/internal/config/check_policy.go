@@ -78,7 +78,7 @@ func (c *checker) policies(z *Zone) {
 		c.oneOf(at+".kind", p.Kind, strict.Names[string](policy.Kinds)...)
 		own := p.policy()
 		if err := own.Check(); err != nil {
-			c.fail(at+".standby", err.Error(), "see docs/policies.md")
+			c.fail(at+".standby", err.Error(), "see docs/routing.md#policies")
 		}
 		c.nonEmpty(at+".to", len(p.To), "list regions, or other policies: - {region: eu-west}")
 		for j, to := range p.To {
@@ -120,7 +120,7 @@ func (c *checker) choice(at, kind string, to Choice) {
 	}
 	x := to.choice()
 	if err := x.Check(policy.Kind(kind)); err != nil {
-		c.fail(at, err.Error(), "see docs/policies.md")
+		c.fail(at, err.Error(), "see docs/routing.md#policies")
 	}
 	if to.Region != "" {
 		if err := x.Region.Validate(); err != nil {

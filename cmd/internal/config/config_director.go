@@ -111,7 +111,7 @@ type Geo struct {
 
 // Override sets the location of a client network.
 type Override struct {
-	// Client network, no longer than /24 or /48. Networks must not overlap.
+	// Client network, no longer than /24 or /48. Of nested networks, the most specific decides.
 	CIDR netip.Prefix `mapstructure:"cidr"`
 	// ISO 3166-1 alpha-2 code.
 	Country string `mapstructure:"country" case:"upper"`

@@ -49,7 +49,7 @@ func (i Installation) Member(member string, expires, caExpires time.Time) string
 // CA returns the remedy for the expiry of the fleet's CA.
 func (i Installation) CA() string {
 	if i == Joined {
-		return "replace the fleet's CA with `rhumb init --recover`, as docs/recovery.md describes"
+		return "replace the fleet's CA with `rhumb init --recover`, as docs/backup.md#losing-the-first-machine describes"
 	}
 	return "replace the fleet's CA with `rhumb keygen fleet`, as docs/certificates.md#replace-the-ca describes"
 }
@@ -69,5 +69,5 @@ func (i Installation) Listener(member, subject string) string {
 func invite(member string) string {
 	name, _, _ := strings.Cut(member, "/")
 	return "run `rhumb invite " + name + "` where the fleet's directory is, and the printed `rhumb join` on " + name +
-		"; if that directory is lost, see docs/recovery.md"
+		"; if that directory is lost, see docs/backup.md#losing-the-first-machine"
 }

@@ -17,7 +17,7 @@ const (
 	// unsavedBills is how much a killed agent may lose of its finished requests' records; see docs/usage.md.
 	unsavedBills = time.Second
 	// ackDelay is how long a client may take to acknowledge a response. A gateway that is cut off before then cannot tell
-	// that the response has arrived, and waives its bill; see docs/connect.md.
+	// that the response has arrived, and waives its bill; see docs/clients.md#rhumb-connect.
 	ackDelay = 250 * time.Millisecond
 )
 

@@ -9,8 +9,8 @@ from harness.pages import Step, Terminal, read_steps
 from harness.retrying import eventually
 
 REGIONS = ["us-east", "eu-west"]
-# The first two show an idle fleet.
-FLEET_PAGES = ["planning", "locations", "api", "batch", "tenants", "redirector", "files", "connect"]
+# The first shows an idle fleet, and the last leaves rhumb connect running.
+FLEET_PAGES = ["routing", "api", "limits", "tenants", "production", "clients"]
 
 
 def run_page(fleet: Fleet, terminal: Terminal, name: str) -> None:

@@ -20,7 +20,7 @@ import (
 // Recover makes change create a fleet from the files of this joined machine, and returns their directory.
 func Recover(change *scaffold.Change) (dir string, err error) {
 	if dir = home.FindMember(); dir == "" {
-		return "", fmt.Errorf("found no files of rhumb join; use sudo or the member's $%s, or see docs/recovery.md for Helm and copied files", home.Variable)
+		return "", fmt.Errorf("found no files of rhumb join; use sudo or the member's $%s, or see docs/backup.md#losing-the-first-machine for Helm and copied files", home.Variable)
 	}
 	files := home.ChangesOfMember(dir)
 	if len(files) == 0 {

@@ -123,7 +123,7 @@ func (j Join) checkDir() (s joinState, err error) {
 		return s, fmt.Errorf("this machine has joined as %s, but the invitation is for %s; use the right invitation, or another $RHUMB_HOME", s.Name, j.Name)
 	case store.has(fleetCert) && j.Recover == nil && !holdsCA(store.path(fleetCert), j.Pins):
 		return s, errors.New("this machine has joined another fleet, or the invitation was altered; " +
-			"to keep its API keys and bill under a new CA, use --recover as docs/recovery.md describes; for an unrelated fleet, use another $RHUMB_HOME")
+			"to keep its API keys and bill under a new CA, use --recover as docs/backup.md#losing-the-first-machine describes; for an unrelated fleet, use another $RHUMB_HOME")
 	}
 	return s, nil
 }

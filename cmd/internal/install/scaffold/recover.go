@@ -36,7 +36,7 @@ func (c *Change) RecoverFrom(dir string) error {
 	if spec == nil {
 		if len(c.Regions) == 0 || len(c.Directors) == 0 {
 			return errors.New("this machine joined with a release that kept no description of the fleet; " +
-				"give --region and --director for each machine that remains, as docs/recovery.md shows")
+				"give --region and --director for each machine that remains, as deploy/upgrading/0.6.0.md shows")
 		}
 		if spec, err = specOfConfigs(dir); err != nil {
 			return err
