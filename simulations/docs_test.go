@@ -125,6 +125,7 @@ func TestDocsExample(t *testing.T) {
 			t.Fatal(err)
 		}
 		examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(text, -1)
+		examples = slices.DeleteFunc(examples, func(m [][]byte) bool { return strings.HasPrefix(string(m[1]), "autoscaling:") }) // the chart's values
 		if len(examples) == 0 {
 			t.Errorf("%s has no YAML examples", page)
 		}

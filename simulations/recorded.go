@@ -35,6 +35,8 @@ type RecordedPeak struct {
 	P99   time.Duration `yaml:"ttft_p99"`
 	// Unproven lists the regions whose pods may carry more than the drill says.
 	Unproven []string `yaml:"unproven"`
+	// Ceilings lists those of them whose slots limit how much more.
+	Ceilings []RecordedCeiling `yaml:"ceilings"`
 	// Guesses say why the pods may also carry less.
 	Guesses []string         `yaml:"guesses"`
 	Regions []RecordedRegion `yaml:"regions"`
@@ -47,6 +49,12 @@ type RecordedPeak struct {
 	Caches        []RecordedCache `yaml:"caches"`
 	// CachedPrompt is the mean number of a prompt's tokens that were cached.
 	CachedPrompt float64 `yaml:"cached_prompt"`
+}
+
+// RecordedCeiling is the factor by which a region's pods may exceed the drill's throughput.
+type RecordedCeiling struct {
+	Region string  `yaml:"region"`
+	Factor float64 `yaml:"factor"`
 }
 
 // RecordedShare is the part of its pods' time that a model has in a region.

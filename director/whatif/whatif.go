@@ -86,7 +86,7 @@ func regionOf(name string, status *regions.ModelStatus, load *peaks.Load) region
 		return out
 	}
 	p := &load.Pools[at]
-	out.Throughput = regionloss.Amount{Known: p.Throughput, Unproven: p.MayCarryMore()}
+	out.Throughput = regionloss.Amount{Known: p.Throughput, Unproven: p.MayCarryMore(), Ceiling: p.Ceiling}
 	out.IsShared = p.Shared
 	out.Running = float64(p.Pods) * p.Slots
 	if p.Speed != nil {

@@ -119,6 +119,7 @@ func (b *Book) presentPoolsLocked(m *Model) []Pool {
 		region := b.snapshot.Region(regions.ID(p.Region))
 		if region.Model(name).Queued == 0 && served[region.ID] > implausible*p.Throughput {
 			p.Throughput = served[region.ID]
+			p.Ceiling = 0
 			p.Unproven = true
 		}
 		p.Unproven = p.Unproven || p.Shared // so that a game day may try whether the models really take turns

@@ -116,6 +116,8 @@ type Pool struct {
 	// Throughput is what all pods are known to complete. Unproven means that they may complete more.
 	Throughput float64 `json:"requests_per_second"`
 	Unproven   bool    `json:"unproven,omitempty"`
+	// Ceiling is the factor by which unproven pods may exceed Throughput. It is absent unless their slots are a known limit.
+	Ceiling float64 `json:"ceiling,omitempty"`
 	// Shared is set if the same pods serve another model that is in use.
 	Shared bool `json:"shared,omitempty"`
 	// TimeShare is then the model's part of their time, to which Throughput is reduced. Untested lists the other models that
@@ -143,5 +145,8 @@ func (p *Pool) Fit(h *podspeed.History, s Shape) {
 	p.Slots = slots
 	p.Speed = &fit.Slow
 	p.Throughput = float64(p.Pods) * least
-	p.Unproven = p.Unproven || most > tolerance*least
+	if !p.Unproven && most > tolerance*least {
+		p.Unproven = true
+		p.Ceiling = most / least
+	}
 }

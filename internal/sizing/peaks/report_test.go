@@ -22,3 +22,15 @@ func TestACachedLoadHasTheSpeedOfWarmCaches(t *testing.T) {
 		}
 	}
 }
+
+func TestKnownSlotsLimitWhatUnfilledPodsMayCarry(t *testing.T) {
+	var h podspeed.History
+	h.Add(time.Time{}, slices.Repeat([]podspeed.Run{{Prompt: 5, Answer: 50, First: 0.1, Rest: 4.9, Among: 8, FirstAmong: 8}}, 100))
+	for _, isGuess := range []bool{false, true} {
+		p := Pool{Pods: 1, Slots: 16, Unproven: isGuess}
+		p.Fit(&h, Shape{Sample: 100, Prompt: Lengths{Mean: 5}, Answer: Lengths{Mean: 50}})
+		if isTwofold := p.Ceiling > 1.9 && p.Ceiling < 2.1; !p.Unproven || isGuess && p.Ceiling != 0 || !isGuess && !isTwofold {
+			t.Errorf("half-full pods, whose slots are a guess: %t; got %+v", isGuess, p)
+		}
+	}
+}

@@ -40,6 +40,7 @@ func (b *Book) divideLocked(all []Model) {
 		}
 		for _, t := range group {
 			t.pool.Shared = true
+			t.pool.Ceiling = 0 // the models may not take turns
 			t.pool.TimeShare = t.need / total
 			t.pool.Throughput *= t.pool.TimeShare
 			for _, other := range group {

@@ -97,8 +97,8 @@ func (r *resource) judge(c *Case, parts []Part) Finding {
 		region := &c.Regions[i]
 		least[i] = r.room(region)
 		most[i] = least[i]
-		if r.of(region).Unproven {
-			most[i] = shareOf(parts)
+		if amount := r.of(region); amount.Unproven {
+			most[i] = cmp.Or(least[i]*amount.Ceiling, shareOf(parts))
 			unproven = append(unproven, region.Name)
 		}
 	}
@@ -108,15 +108,14 @@ func (r *resource) judge(c *Case, parts []Part) Finding {
 	}
 	excess := demand.Unplaced(most)
 	if excess <= rounding || r.isGuessed {
-		reason := r.describe(c, tightest(parts, least))
+		reason := r.describe(c, parts, least)
 		if len(unproven) > 0 {
 			reason += ", but the pods in " + mark.List(unproven) + " may carry more than they have shown"
 		}
 		return Finding{Outcome: Unproven, Reason: reason}
 	}
-	short := tightest(parts, most)
-	smallest := slices.MinFunc(short.Regions, func(a, b int) int { return cmp.Compare(most[a], most[b]) })
-	out := Finding{Outcome: No, Reason: r.describe(c, short), Excess: excess / max(1, shareOf(parts)), AddIn: c.Regions[smallest].Name, AddPods: 1}
+	smallest := slices.MinFunc(tightest(parts, most).Regions, func(a, b int) int { return cmp.Compare(most[a], most[b]) })
+	out := Finding{Outcome: No, Reason: r.describe(c, parts, most), Excess: excess / max(1, shareOf(parts)), AddIn: c.Regions[smallest].Name, AddPods: 1}
 	if least[smallest] > 0 {
 		out.AddPods = int(math.Ceil((excess - rounding) * float64(c.Regions[smallest].Pods) / least[smallest]))
 	}
@@ -140,10 +139,12 @@ func tightest(parts []Part, room []float64) (out Part) {
 	return out
 }
 
-func (r *resource) describe(c *Case, short Part) string {
+// describe says which part of the load lacks the most, if each region has room for the given share of the load.
+func (r *resource) describe(c *Case, parts []Part, room []float64) string {
+	short := tightest(parts, room)
 	var amount float64
 	for _, i := range short.Regions {
-		amount += r.of(&c.Regions[i]).Known
+		amount += room[i] * r.load / r.usable
 	}
 	load := r.load * short.Share
 	return c.without() + fmt.Sprintf(r.shortage, short.What, amount, load, load/r.usable)

@@ -67,6 +67,8 @@ type Region struct {
 type Amount struct {
 	Known    float64
 	Unproven bool
+	// Ceiling, unless it is 0, is the factor by which an unproven amount may exceed Known.
+	Ceiling float64
 }
 
 // Finding is one reason for a verdict.

@@ -22,6 +22,8 @@ func adapter(share float64, regions ...string) []requirements.Use {
 func TestJudge(t *testing.T) {
 	unproven := region("eu", 2)
 	unproven.Throughput.Unproven = true
+	capped := unproven
+	capped.Throughput.Ceiling = 1.5
 	unsized := region("eu", 2)
 	unsized.CacheTokens = Amount{Unproven: true}
 	unsized.ProvenCache = 0
@@ -45,6 +47,8 @@ func TestJudge(t *testing.T) {
 		"within a reported size":   {Case{Contexts: 1000, Regions: []Region{reported}}, Unproven, 0, "have proven room for 500 tokens"},
 		"beyond a reported size":   {Case{Contexts: 2000, Regions: []Region{reported}}, No, 1, "hold 2000 tokens"},
 		"unproven pods":            {Case{Rate: 50, Regions: []Region{unproven, region("ap", 2)}}, Unproven, 0, "pods in `eu` may carry more"},
+		"below their ceiling":      {Case{Rate: 22, Regions: []Region{capped, region("ap", 2)}}, Unproven, 0, "can complete 20.0"},
+		"above their ceiling":      {Case{Rate: 23, Regions: []Region{capped, region("ap", 2)}}, No, 1, "can complete 25.0"},
 		"a guessed speed":          {Case{Rate: 50, Guesses: []string{"no speed"}}, Unproven, 0, "a load of 50.0"},
 		"a rarely used last copy":  {Case{Rate: 1, Uses: adapter(0, "us")}, No, 0, "the adapter legal runs only in `us`"},
 		"an accepted copy":         {Case{Rate: 24, Uses: adapter(0.25, "us"), Accepted: []string{"legal"}}, Yes, 0, "the load is 18.0"},

@@ -104,11 +104,17 @@ func (w *writer) timeShares(l *load) {
 }
 
 func (w *writer) doubts(l *load) {
-	var unproven []string
+	var unproven, ceilings []string
 	for _, p := range l.Pools {
 		if p.MayCarryMore() {
 			unproven = append(unproven, p.Region)
 		}
+		if p.Ceiling > 0 {
+			ceilings = append(ceilings, fmt.Sprintf("{region: %q, factor: %.3f}", p.Region, p.Ceiling))
+		}
+	}
+	if len(ceilings) > 0 {
+		w.line("      ceilings: [%s]", strings.Join(ceilings, ", "))
 	}
 	if len(unproven) > 0 {
 		w.line("      unproven: %s", quotedList(unproven))

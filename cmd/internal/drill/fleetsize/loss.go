@@ -32,13 +32,25 @@ func (m *model) caseOf(pods []int, lost int) *regionloss.Case {
 		c.Regions = append(c.Regions, regionloss.Region{
 			Name:        name,
 			Pods:        pods[r],
-			Throughput:  regionloss.Amount{Known: float64(pods[r]) * m.pace[r] * m.timeShare(name), Unproven: slices.Contains(m.peak.Unproven, name)},
+			Throughput:  m.throughput(r, pods[r]),
 			CacheTokens: regionloss.Amount{Known: float64(pods[r]) * cache, Unproven: cache == 0},
 			IsShared:    m.timeShare(name) < 1,
 			ProvenCache: float64(pods[r]) * provenCache,
 		})
 	}
 	return c
+}
+
+// throughput returns how many requests a second the given number of pods complete in the region r.
+func (m *model) throughput(r, pods int) regionloss.Amount {
+	name := m.regionName(r)
+	out := regionloss.Amount{Known: float64(pods) * m.pace[r] * m.timeShare(name), Unproven: slices.Contains(m.peak.Unproven, name)}
+	for _, c := range m.peak.Ceilings {
+		if c.Region == name && c.Factor >= 1 {
+			out.Ceiling = c.Factor
+		}
+	}
+	return out
 }
 
 // cacheTokens returns the size in tokens of one pod's cache in the named region, or 0 if the size is unknown. proven is the
