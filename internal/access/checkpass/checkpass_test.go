@@ -7,7 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 )
 
-func FuzzOnlyAnOperatorsRecentPassIsValid(f *testing.F) {
+func FuzzOnlyAnOperatorsRecentUnusedPassIsValid(f *testing.F) {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	newFleet := func() (*fleet.Authority, func(fleet.Role) *fleet.Identity) {
 		authority, err := fleet.NewAuthority("test", now, 1000*time.Hour)
@@ -24,19 +24,21 @@ func FuzzOnlyAnOperatorsRecentPassIsValid(f *testing.F) {
 	}
 	authority, issue := newFleet()
 	_, issueElsewhere := newFleet()
-	operator, signers := issue(fleet.RoleOperator), fleet.NewTokenVerifier(fleet.NewRoots(authority).WithJobs())
-	if model, err := Verify(signers, Issue(operator, "llama", now), now.Add(30*time.Second)); err != nil || model != "llama" {
+	operator := issue(fleet.RoleOperator)
+	checker := NewChecker(fleet.NewRoots(authority).WithJobs())
+	used := Issue(operator, "llama", now)
+	if model, err := checker.Check(used, now.Add(30*time.Second)); err != nil || model != "llama" {
 		f.Errorf("got %q, %v", model, err)
 	}
 	for _, text := range []string{
-		"", Issue(operator, "llama", now.Add(-2*time.Minute)), Issue(operator, "llama", now.Add(2*time.Minute)), Issue(operator, "", now),
+		"", used, Issue(operator, "llama", now.Add(-2*time.Minute)), Issue(operator, "llama", now.Add(2*time.Minute)), Issue(operator, "", now),
 		Issue(issue(fleet.RoleDirector), "llama", now), Issue(issue(fleet.RoleAccessEditor), "llama", now),
 		Issue(issueElsewhere(fleet.RoleOperator), "llama", now), operator.Token("another use", []byte(`{"model":"llama","at":"2026-01-01T00:00:00Z"}`)),
 	} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if model, err := Verify(signers, text, now); err == nil {
+		if model, err := checker.Check(text, now); err == nil {
 			t.Errorf("accepted a pass for %q", model)
 		}
 	})
