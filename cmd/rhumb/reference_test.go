@@ -56,7 +56,7 @@ func TestReference(t *testing.T) {
 
 const cliIntro = "# Command line\n\n" +
 	"`rhumb COMMAND --help` describes each command in full, including `demo`, `pod` and `wan`, which are for testing.\n" +
-	"Exit codes: 0 success, 1 failure, 2 invalid usage or input.\n\n" +
+	"Exit codes: 0 success, 1 failure, 2 invalid usage or input, 3 a drill whose verdict is unproven.\n\n" +
 	"Durations take days, like `7d`, and `--expires` also takes a date. `rhumb completion SHELL` prints a script that completes\n" +
 	"commands, regions, models and keys.\n\n" +
 	"## Common flags\n\n" +
