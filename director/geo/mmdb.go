@@ -74,12 +74,7 @@ func readNetworks(db *maxminddb.Reader, parts *subdivisions) (layer, error) {
 	l := layer{Database: Database{Kind: db.Metadata.DatabaseType, Built: db.Metadata.BuildTime().UTC()}}
 	records := newRecordDecoder(parts)
 	v4, v6 := filler{table: newTable(4)}, filler{table: newTable(6)}
-	left := db.Metadata.NodeCount + 1 // a binary tree has one leaf more than nodes
 	for network := range db.Networks(maxminddb.IncludeNetworksWithoutData()) {
-		if left == 0 {
-			return l, errors.New("invalid MaxMind DB file: its search tree has a loop")
-		}
-		left--
 		where, err := records.locate(network)
 		if err != nil {
 			return l, fmt.Errorf("read network %s: %w", network.Prefix(), err)

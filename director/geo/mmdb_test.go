@@ -282,6 +282,17 @@ func handmade(nodes [][2]uint32) []byte {
 	return b
 }
 
+func TestEqualSubtreesMayBeStoredOnce(t *testing.T) {
+	const empty, us = 3, 3 + 16
+	m, err := Open(handmade([][2]uint32{{1, empty}, {2, 2}, {empty, us}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := m.Cell(netip.MustParseAddr("2a00:1::")); got != "US" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestMalformedTreesAreRejected(t *testing.T) {
 	const n = 100
 	data := uint32(n + 16)

@@ -1,16 +1,22 @@
 package geo
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/oschwald/maxminddb-golang/v2"
 )
 
-// checkTree verifies that no search tree node has two parents; otherwise a corrupt file could make traversal take
-// exponential time. The IPv4 root, 96 zero bits into an IPv6 tree, may have aliases: traversal skips them, and a
-// loop within IPv4 stops at the maximum depth of 128. See MaxMind DB File Format Specification 2.0,
-// "Binary Search Tree Section".
+const (
+	// Writers may store equal subtrees once, so a tree can describe more networks than it has nodes. These limits keep a
+	// corrupt file from taking exponential time. A tree of 1 GiB that shares nothing has 179 million networks.
+	maxNetworksPerNode = 100
+	maxNetworks        = 200_000_000
+
+	maxDepth = 128
+)
+
+// checkTree verifies that the search tree has no loop, and a plausible number of networks. See MaxMind DB File Format
+// Specification 2.0, "Binary Search Tree Section".
 func checkTree(data []byte, meta maxminddb.Metadata) error {
 	switch meta.RecordSize {
 	case 24, 28, 32:
@@ -25,23 +31,15 @@ func checkTree(data []byte, meta maxminddb.Metadata) error {
 		return fmt.Errorf("a file of %d bytes is too small for its declared %d nodes", len(data), meta.NodeCount)
 	}
 	tree := tree{nodes: data, size: size, count: meta.NodeCount}
-	alias := tree.count // no alias
-	if root := tree.rootOfIPv4(); meta.IPVersion == 6 && root != 0 {
-		alias = root
+	below := make([]uint32, tree.count)
+	var networks uint
+	// The IPv4 root, 96 zero bits into an IPv6 tree, may have aliases. Traversal skips them, so each counts as one network.
+	if root := tree.rootOfIPv4(); meta.IPVersion == 6 && root < tree.count {
+		networks = tree.networks(root, 0, below)
+		below[root] = 1
 	}
-	reached := make([]bool, tree.count)
-	reached[0] = true // the root
-	for n := range tree.count {
-		left, right := tree.node(n)
-		for _, child := range [...]uint{left, right} {
-			if child >= tree.count || child == alias {
-				continue
-			}
-			if reached[child] {
-				return errors.New("the database's search tree has two paths to one node")
-			}
-			reached[child] = true
-		}
+	if networks += tree.networks(0, 0, below); networks > min(maxNetworks, maxNetworksPerNode*tree.count) {
+		return fmt.Errorf("the database's search tree has a loop, or over %d networks for each node or %d in all", maxNetworksPerNode, maxNetworks)
 	}
 	return nil
 }
@@ -62,6 +60,23 @@ func (t tree) node(n uint) (left, right uint) {
 		left, right = left|uint(b[3]>>4)<<24, right|uint(b[3]&0xf)<<24
 	}
 	return left, right
+}
+
+// networks returns the number of networks below node n, or more than maxNetworks if it has a loop or is too deep. below
+// caches the results by node.
+func (t tree) networks(n uint, depth int, below []uint32) uint {
+	const tooMany = maxNetworks + 1
+	switch {
+	case n >= t.count:
+		return 1
+	case depth >= maxDepth:
+		return tooMany
+	case below[n] == 0:
+		below[n] = tooMany // for a loop that returns here
+		left, right := t.node(n)
+		below[n] = uint32(min(tooMany, t.networks(left, depth+1, below)+t.networks(right, depth+1, below)))
+	}
+	return uint(below[n])
 }
 
 func (t tree) rootOfIPv4() uint {
