@@ -74,7 +74,11 @@ with 1 if any other request fails, which suits periodic monitoring.`,
 		if err := show(cmd, all); err != nil || all.Failed() == 0 {
 			return errors.Join(exportErr, err)
 		}
-		return errors.Join(exportErr, fmt.Errorf("%d of %d test requests failed", all.Failed(), len(all)))
+		var hint string
+		if o.Key == "" && o.Operator == nil {
+			hint = "; they had no credentials, so give --as or --key-file if the gateways need keys"
+		}
+		return errors.Join(exportErr, fmt.Errorf("%d of %d test requests failed%s", all.Failed(), len(all), hint))
 	})
 	return cmd
 }

@@ -34,7 +34,7 @@ type Address struct {
 	Endpoint string `json:"endpoint"`
 	Address  string `json:"address"`
 	// State is "up", "down" (withdrawn from answers), "failing" (served because no other address works),
-	// "unverified" (served without a successful check) or "not-granted" (outside the region's certificate).
+	// "unverified" (served, but not confirmed by its checks) or "not-granted" (outside the region's certificate).
 	State  string `json:"state"`
 	Reason string `json:"reason,omitempty"`
 }

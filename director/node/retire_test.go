@@ -86,7 +86,7 @@ func TestNameServersWithoutADirectorAreReported(t *testing.T) {
 	for _, f := range directorFindings(members, servers, addrs[1:], nil, now) {
 		got = append(got, f.Title)
 	}
-	if want := []string{"Director `ns2` does not respond", "Name server ns3 has no working director"}; !slices.Equal(got, want) {
+	if want := []string{"Director `ns2` does not respond", "This director hears no director of name server ns3"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if found := directorFindings(members, servers, addrs[1:], []string{"ns2", "ns3"}, now); len(found) > 0 {

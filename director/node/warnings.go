@@ -104,8 +104,8 @@ func directorFindings(members []gossip.Member, servers []dnsserver.NameServer, d
 	for _, server := range servers {
 		excused := func(a netip.Addr) bool { return !slices.Contains(dead, a) || slices.Contains(reported, a) }
 		if len(server.Addrs) > 0 && !slices.ContainsFunc(server.Addrs, excused) {
-			out = append(out, overview.DirectorDown.Finding(adminapi.Warning, "Name server "+strings.TrimSuffix(server.Name, ".")+" has no working director",
-				"The zone lists it, so some lookups wait for it before they try another."))
+			out = append(out, overview.DirectorDown.Finding(adminapi.Warning, "This director hears no director of name server "+strings.TrimSuffix(server.Name, "."),
+				"That director is down, or cut off from this one. While a name server is down, some lookups wait for it before they try another."))
 		}
 	}
 	return out

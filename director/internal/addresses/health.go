@@ -37,7 +37,7 @@ const (
 	Up         State = "up"          // passes its checks
 	Down       State = "down"        // fails its checks, and is withdrawn
 	Failing    State = "failing"     // fails its checks, but no other address has been seen to work since
-	Unverified State = "unverified"  // not checked yet, or this director cannot reach its address family
+	Unverified State = "unverified"  // not confirmed yet, or this director cannot reach its address family
 	Refused    State = "not-granted" // returned for the endpoint's name, but outside the region's certificate
 )
 
@@ -193,6 +193,9 @@ func (s *health) state(region regions.ID, endpoints []regions.Endpoint, i int, a
 				return Down
 			}
 		}
+	}
+	if h.passed > 0 { // it is recovering
+		return Unverified
 	}
 	return Failing
 }

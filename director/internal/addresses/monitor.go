@@ -189,7 +189,7 @@ func (m *Monitor) reportLocked(k addressKey, state State) {
 		return // the usual start of every address
 	}
 	level := slog.LevelWarn
-	if state == Up {
+	if state == Up || before == Failing && state == Unverified {
 		level = slog.LevelInfo
 	}
 	m.opts.Log.Log(context.Background(), level, "endpoint address changed state",
@@ -209,13 +209,15 @@ func describe(state State, h *history) string {
 	cause := fmt.Sprintf("the last check got HTTP %d", h.last.Status)
 	if h.last.Err != nil {
 		cause = h.last.Err.Error()
+	} else if h.passed > 0 {
+		cause = fmt.Sprintf("it has passed %d of %d checks in a row", h.passed, passedChecks)
 	}
 	switch {
 	case state == Down:
 		return "withdrawn from answers: " + cause
 	case state == Failing:
 		return "not withdrawn until another address passes a check: " + cause
-	case h.down:
+	case h.down && h.passed == 0:
 		return "still served, because this director reaches no address of that family: " + cause
 	default:
 		return "not confirmed yet: " + cause

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -273,6 +274,28 @@ func TestLastWorkingAddressStays(t *testing.T) {
 		r.start(nil).expect(3*time.Second, a2)
 		r.set(refused, a2)
 		r.expect(time.Minute, a2)
+	})
+}
+
+func TestAnAddressThatHasJustPassedIsNotCalledFailing(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		r := newRig(t, []regions.Endpoint{endpoint("eu.test", a1)})
+		r.set(refused, a1)
+		r.start(nil).expect(time.Minute, a1)
+		r.set(ok, a1)
+		var seen []string
+		for range 30 {
+			a := r.List("eu")[0]
+			seen = append(seen, fmt.Sprint(a.State, ": ", a.Reason))
+			advance(tick / 2)
+		}
+		want := []string{
+			"failing: not withdrawn until another address passes a check: connection refused",
+			"unverified: not confirmed yet: it has passed 1 of 2 checks in a row", "up: ",
+		}
+		if seen = slices.Compact(seen); !slices.Equal(seen, want) {
+			t.Errorf("got %q", seen)
+		}
 	})
 }
 
