@@ -173,7 +173,8 @@ func (f *fleet) awaitWorkers(r *routedRegion, workers int) {
 			Engine, State  string
 			Workers, Slots int
 		}
-		if f.getAdmin(r.addr.String()+":8088", "/api/v1/pods", &pods) != nil || len(pods) != 2 {
+		// Dynamo stops listing a model without workers, and the API has a row only for a pod with a model.
+		if f.getAdmin(r.addr.String()+":8088", "/api/v1/pods", &pods) != nil || len(pods) != 2 && workers > 0 {
 			return false
 		}
 		slots := 0
