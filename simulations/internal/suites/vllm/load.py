@@ -1,4 +1,4 @@
-"""Clients that send requests without pause and compare each answer with an uninterrupted one."""
+"""Clients that send requests one after another, and compare each answer with an uninterrupted one."""
 
 import itertools
 import threading
@@ -14,6 +14,7 @@ from harness.fleet import Failure
 from harness.observe import wait_until
 
 TIMEOUT = 120
+STAGGER_SECONDS = 0.05
 KINDS = ("chat stream", "completion stream", "chat")
 
 
@@ -88,6 +89,8 @@ class Load:
                 self.stopping.wait(1)
             self.slowest = max(self.slowest, time.monotonic() - began)
             self.finished[number] += 1
+            # Paced responses are equally long. Clients in lockstep would repeat one placement for ever.
+            self.stopping.wait(number % 6 * STAGGER_SECONDS)
 
     def wait_for_round(self, what: str) -> None:
         """Waits until every client has finished its current request and one more."""
