@@ -110,8 +110,12 @@ class Scenario:
         require(abs(measured / self.throughput - 1) <= THROUGHPUT_TOLERANCE and math.inf not in waits, detail)
         time.sleep(QUIET_SECONDS)
         resized = self.settle_close_call()
+        reasons = " ".join(result["reasons"])
         detail += f"its verdict: {result['verdict']}; "
-        require(result["verdict"] == self.truth or (resized != "" and result["verdict"] == "unproven"), detail)
+        is_right = result["verdict"] == self.truth or (resized != "" and result["verdict"] == "unproven")
+        if self.flags:  # a load test has no --accept, so it must name the single copy
+            is_right = result["verdict"] == "fails" and (self.truth == "fails" or self.flags[-1] in reasons)
+        require(is_right, detail + reasons)
         return detail + resized + self.require_proof()
 
     def settle_close_call(self) -> str:
