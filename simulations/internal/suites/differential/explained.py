@@ -55,7 +55,10 @@ EXPLANATIONS = [
     Explanation(
         "The gateway gives each tenant its own sequence IDs, which Triton's errors quote.",
         r"triton-.*/gateway/error: sequence without a start",
-        (r"for sequence \d+ to model 'history' must specify the START flag", '"status": "(400|StatusCode.INVALID_ARGUMENT)"'),
+        (
+            r"for sequence \d+ to model 'history' must specify the START flag",
+            '"status": "(400|StatusCode.INVALID_ARGUMENT)"',
+        ),
     ),
     Explanation(
         "tritonclient cannot follow redirects. The redirector's error tells it to use the DNS name.",
