@@ -307,3 +307,48 @@ func TestMeasuredCacheOutlastsTheAgentAndItsPods(t *testing.T) {
 		t.Error("a negative size was accepted")
 	}
 }
+
+// After a restart, the gauges show only the present load, which says nothing about the pod's size.
+func TestRestartedPodGetsItsShareOfALightLoad(t *testing.T) {
+	wereFull := func() *pool.Pool {
+		p := caching("a=llama b=llama")
+		for i := range 5 {
+			full := regions.Facts{Active: 32, Waiting: 9, KV: 100, At: at(time.Duration(1+i) * time.Second)}
+			p.SetFacts(full.At, "a", "llama", full)
+			p.SetFacts(full.At, "b", "llama", full)
+		}
+		return p
+	}
+	for name, restart := range map[string]func() *pool.Pool{
+		"the pod": func() *pool.Pool {
+			p := wereFull()
+			p.SetChecks(at(6*time.Second), "a", "llama", checksFor[regions.PodGone])
+			p.SetChecks(at(7*time.Second), "a", "llama", checksFor[regions.PodWarming])
+			return p
+		},
+		"the agent": func() *pool.Pool {
+			p := caching("")
+			if err := p.RestoreProofs(wereFull().Proofs()); err != nil {
+				t.Fatal(err)
+			}
+			p.SetPods(epoch, pods("a=llama b=llama"))
+			p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady])
+			p.SetChecks(epoch, "b", "llama", checksFor[regions.PodReady])
+			return p
+		},
+	} {
+		p, now := restart(), at(5*time.Minute)
+		for _, running := range [][2]int{{1, 5}, {0, 0}} {
+			now = now.Add(time.Second)
+			p.SetFacts(now, "a", "llama", regions.Facts{Active: running[0], At: now})
+			p.SetFacts(now, "b", "llama", regions.Facts{Active: running[1], At: now})
+			p.Tick(now)
+		}
+		for range 10 {
+			p.Claim(now, regions.Request{Model: "llama"})
+		}
+		if a, _ := p.Pod("a", "llama"); a.InFlight != 5 {
+			t.Errorf("after a restart of %s: %s", name, show(p))
+		}
+	}
+}

@@ -11,8 +11,10 @@ func (e *Estimator) weight(g Given, ofMaximum, fits int) int {
 		return min(ofMaximum, fits)
 	}
 	weight := e.Refusals.Slots(ofMaximum)
-	ownGuess := 2 * e.mostReported
-	if e.proof.Full && ownGuess > 0 && 2*ownGuess <= g.Guess {
+	// The proof outlasts a restart of the pod or the agent. The gauges then show only the present load, and a pod that was
+	// weighted by that load would get too few requests to show more.
+	ownGuess := 2 * max(e.mostReported, e.proof.Running)
+	if e.proof.Full && e.mostReported > 0 && 2*ownGuess <= g.Guess {
 		return min(weight, ownGuess)
 	}
 	return weight

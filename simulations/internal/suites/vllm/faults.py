@@ -58,7 +58,10 @@ def outage(region: Region, fault: contextlib.AbstractContextManager[None]) -> No
             load.wait_for_round("during the fault")
         # The requests that it had before the fault cannot account for so many tokens.
         goal = region.victim.metric("generation_tokens_total") + CLIENTS * region.request.max_tokens
-        wait_until(lambda: region.victim.metric("generation_tokens_total") > goal, "the victim served again")
+        try:
+            wait_until(lambda: region.victim.metric("generation_tokens_total") > goal, "the victim served again")
+        except Failure as failure:
+            raise Failure(f"{failure}; the pods are {region.pods()}") from None
     want_resumed(region)
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from typing import Any
 
 from harness.fleet import ADMIN_PORT, Failure, Fleet, get_json, http_url
 from harness.observe import sum_metric
@@ -76,8 +77,11 @@ class Region:
         with connect(self.url, self.fleet.key) as client:
             return [model.id for model in client.models.list()]
 
+    def pods(self) -> Any:
+        return get_json(self.admin + "/api/v1/pods")
+
     def states(self) -> set[str]:
-        return {pod["state"] for pod in get_json(self.admin + "/api/v1/pods")}
+        return {pod["state"] for pod in self.pods()}
 
     def resumed(self) -> int:
         return int(sum_metric(self.admin, r'rhumb_proxy_resumes_total\{.*result="resumed"'))
