@@ -403,8 +403,8 @@ bench-fleet: build ## measure an idle fleet's traffic, CPU time and disk space; 
 bench-apply: build ## time rhumb apply with 10,000 and 100,000 keys in three regions; ARGS=--help
 	$(WITH_HARNESS) python3 -m benchmarks.apply $(ARGS)
 
-# The commit of the previous release, 0.8.0. PREVIOUS names a binary to use instead.
-PREVIOUS_COMMIT := 9fcabc99
+# The commit of the previous release, 0.9.0. PREVIOUS names a binary to use instead.
+PREVIOUS_COMMIT := 98eb6d15
 PREVIOUS ?=
 
 SCORECARD := go test -count=1 -timeout 30m -v ./simulations/internal/scorecard

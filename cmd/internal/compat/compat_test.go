@@ -30,10 +30,11 @@ const (
 	v060 release = "fc170710"
 	v070 release = "580ae146"
 	v080 release = "9fcabc99"
+	v090 release = "98eb6d15"
 )
 
 // releases lists all releases, oldest first.
-var releases = []release{v010, v020, v030, v040, v050, v060, v070, v080}
+var releases = []release{v010, v020, v030, v040, v050, v060, v070, v080, v090}
 
 var latest = releases[len(releases)-1]
 

@@ -53,6 +53,7 @@ func TestWriteFixtures(t *testing.T) {
 	writeSeriesFormats(t)
 	writeUsesFormats()
 	writeWithdrawalFormats(t, bin)
+	writeDefaultsFormats(t)
 	writeDigestFormats()
 }
 

@@ -1,0 +1,3 @@
+agent:
+  backends:
+    - http://127.0.0.1:8000
