@@ -278,7 +278,7 @@ func TestChartRestarts(t *testing.T) {
 
 func TestDirectorKeepsTheVolumeOfEarlierReleases(t *testing.T) {
 	own := `director.podSpec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey=rack`
-	mount := `director.extraVolumeMounts=[{"name": "state", "mountPath": "/own"}]`
+	mount := `director.extraVolumeMounts=[{"name": "state-rhumb", "mountPath": "/own"}]`
 	set := get[*appsv1.StatefulSet](newFleet(t).render(t, "us-east", "--set", own, "--set-json", mount).fixture)["ns1"]
 	if mounts := set.Spec.Template.Spec.Containers[0].VolumeMounts; mounts[len(mounts)-1].Name != "state-rhumb" || mounts[len(mounts)-1].MountPath != "/own" {
 		t.Errorf("the user's mount of the volume is not among %v", mounts)

@@ -152,15 +152,9 @@ func TestChartNamesTheModelsThatScaleToZero(t *testing.T) {
 	}
 }
 
-func TestChartUpgradeExposesNoHiddenModel(t *testing.T) {
-	upgrade := append(oneCluster("agent.config.agent.models[0].name=llama"), "--is-upgrade")
-	if out, err := helmTemplate(t, upgrade...); err == nil || !strings.Contains(out, "say which models to serve") {
-		t.Errorf("error %v in:\n%s", err, out)
-	}
-	for _, values := range [][]string{
-		append(upgrade, "--set-json", "agent.config.agent.only_models=[]"), newFleet(t).values("us-east", "--is-upgrade"),
-	} {
-		if out, err := helmTemplate(t, values...); err != nil {
+func TestChartUpgradesWithTheValuesThatInstalledIt(t *testing.T) {
+	for _, values := range [][]string{oneCluster("agent.config.agent.models[0].name=llama"), newFleet(t).values("us-east")} {
+		if out, err := helmTemplate(t, append(values, "--is-upgrade")...); err != nil {
 			t.Errorf("%v: %s", values, out)
 		}
 	}

@@ -49,9 +49,7 @@ func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 			continue
 		}
 		evenLoad := regions.MilliSlots(mulDiv(int64(load), have.pods, pods))
-		if have.anchor = have.status.Anchor; have.anchor == 0 && have.status.Converses { // an agent of release 0.8.0
-			have.anchor = regions.Whole
-		}
+		have.anchor = have.status.Anchor
 		if have.anchor == regions.Whole {
 			have.conversing = nil // all stay
 		}
@@ -86,11 +84,10 @@ func (s *Supply) MostKept() regions.MilliSlots {
 func (s *Supply) keepsClients() bool { return s.Given >= s.Home }
 
 // isDirected reports whether an operator's pin, weight or rule decides where some of a model's clients go. A gateway cannot tell
-// which requests those are, so it must not move any merely to make it faster. Gateways enforce geographies themselves.
-// Those of release 0.8.0 do not enforce Only, and would move more of its requests if they were pooled.
+// which requests those are, so it must not move any merely to make it faster. Gateways enforce geographies and Only themselves.
 func (p *planner) isDirected(m regions.ModelName) bool {
 	hasRules := func(h Host) bool {
-		return (h.Model == m || h.Model == regions.Apex) && (len(h.Only) > 0 || h.Policy != nil)
+		return (h.Model == m || h.Model == regions.Apex) && h.Policy != nil
 	}
 	isWeighted := func(weight regions.Permille) bool { return weight != regions.Whole }
 	return p.overrides.Pinned(m) != nil || slices.ContainsFunc(p.weights, isWeighted) || slices.ContainsFunc(p.in.Hosts, hasRules)

@@ -13,7 +13,7 @@ import (
 
 func portable(slots int, inFlight, queued uint32) regions.ModelStatus {
 	m := model("llama", slots, inFlight, queued)
-	m.Portable, m.Converses, m.Residence = true, true, 8_000_000
+	m.Portable, m.Anchor, m.Residence = true, regions.Whole, 8_000_000
 	return m
 }
 
@@ -56,7 +56,7 @@ func TestConversingClientsStayWhileTheirRegionHasHelpers(t *testing.T) {
 		"c is recovering":          {func(w *world) { llamaIn(w, "c").Failing = 300 }, "b"},
 		"a is recovering":          {func(w *world) { llamaIn(w, "a").Failing = 300 }, ""},
 		"a has cache misses":       {slowTokens, "bc"},
-		"a is slow without caches": {func(w *world) { slowTokens(w); llamaIn(w, "a").Converses = false }, "bc"},
+		"a is slow without caches": {func(w *world) { slowTokens(w); llamaIn(w, "a").Anchor = 0 }, "bc"},
 		"a is slow":                {func(w *world) { slow(w, "a") }, "bc"},
 		"a is slow, and has few samples": {func(w *world) {
 			slow(w, "a")
@@ -68,7 +68,7 @@ func TestConversingClientsStayWhileTheirRegionHasHelpers(t *testing.T) {
 		"clients are pinned to c":       {func(w *world) { w.orders(clientPin("c")) }, "b"},
 		"a host has a policy":           {func(w *world) { w.in.Hosts = []Host{{Label: "x", Model: "llama", Policy: failover}} }, ""},
 		"a host of another model has":   {func(w *world) { w.in.Hosts = []Host{{Label: "x", Model: "other", Policy: failover}} }, "bc"},
-		"a host is limited to a region": {func(w *world) { w.in.Hosts = []Host{{Label: "x", Model: regions.Apex, Only: []regions.ID{"c"}}} }, ""},
+		"a host is limited to a region": {func(w *world) { w.in.Hosts = []Host{{Label: "x", Model: regions.Apex, Only: []regions.ID{"c"}}} }, "bc"},
 	} {
 		w := skewedWorld()
 		c.change(w)
@@ -87,7 +87,7 @@ func TestConversingClientsStayWhileTheirRegionHasHelpers(t *testing.T) {
 
 func TestClientsWithoutConversationsLeaveAFullRegion(t *testing.T) {
 	w := skewedWorld()
-	llamaIn(w, "a").Converses = false
+	llamaIn(w, "a").Anchor = 0
 	table := w.plan(epoch.Add(wellHeard))
 	if kept, got := share(table, "llama", 0, "a"), helpers(w, table, "a"); kept > 150 || got != "bc" {
 		t.Errorf("a keeps %d of 256 shares, and has the helpers %q", kept, got)
@@ -97,7 +97,7 @@ func TestClientsWithoutConversationsLeaveAFullRegion(t *testing.T) {
 func TestAnchorKeepsAShareOfTheExcess(t *testing.T) {
 	kept := func(anchor regions.Permille) int {
 		w := skewedWorld()
-		llamaIn(w, "a").Anchor, llamaIn(w, "a").Converses = anchor, anchor >= 500
+		llamaIn(w, "a").Anchor = anchor
 		return share(w.plan(epoch.Add(wellHeard)), "llama", 0, "a")
 	}
 	if none, few, more, most := kept(0), kept(100), kept(400), kept(800); few <= none || few > none+rowEntries/10 || more <= few || more == most || most != rowEntries {
@@ -118,7 +118,7 @@ func TestConversingNetworksStayWhileOthersMove(t *testing.T) {
 		"c is farther away": {func(*world) {}, "c", false},
 	} {
 		w := skewedWorld()
-		llamaIn(w, "a").Converses = false
+		llamaIn(w, "a").Anchor = 0
 		c.change(w)
 		for n := range len(regions.NetworkTags{}) {
 			llamaIn(w, c.holder).Conversing.Add(regions.TagOf(client(0, n).Unit.Addr()))
@@ -144,7 +144,7 @@ func TestConversingNetworksStayWhileOthersMove(t *testing.T) {
 
 func TestFloodStaysInItsPooledRegion(t *testing.T) {
 	w := skewedWorld()
-	llamaIn(w, "a").Converses, llamaIn(w, "a").Queued = false, 400
+	llamaIn(w, "a").Anchor, llamaIn(w, "a").Queued = 0, 400
 	if kept := share(w.plan(epoch.Add(wellHeard)), "llama", 0, "a"); kept != rowEntries {
 		t.Errorf("a keeps %d of 256 shares", kept)
 	}

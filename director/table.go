@@ -307,9 +307,7 @@ func (s *Service) digest(d *digest) {
 		}
 	}
 	if s.best() != Absent {
-		for range s.Supply { // as in release 0.8.0, so that directors of both give the same decision IDs
-			d.num(uint64(s.ttl))
-		}
+		d.num(uint64(s.ttl))
 	}
 	for _, r := range s.rows {
 		if r.buckets == nil {

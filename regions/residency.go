@@ -40,7 +40,7 @@ const regionMark = "@"
 // names of regions: "eu,ch;hipaa;@paris,@bern" means (eu or ch) and hipaa and (paris or bern). The empty value allows
 // every region.
 //
-// Other programs are sent [Residency.Geographies] and [Residency.Only] apart, because release 0.8.0 reads only the former.
+// Headers and records carry [Residency.Geographies] and [Residency.Only] apart.
 type Residency string
 
 // CheckGeographies returns an error of the form "problem; remedy" unless labels is a valid list of geographies.

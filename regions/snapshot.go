@@ -173,7 +173,7 @@ func mergeModel(a, b ModelStatus) ModelStatus {
 	a.HeldBack = saturatingAdd(a.HeldBack, b.HeldBack)
 	a.HoldsBack = a.HoldsBack && b.HoldsBack
 	a.Portable = a.Portable && b.Portable
-	a.Anchor, a.Converses = max(a.Anchor, b.Anchor), a.Converses || b.Converses
+	a.Anchor = max(a.Anchor, b.Anchor)
 	tags := slices.Concat(a.Conversing.All(), b.Conversing.All())
 	a.Conversing = NetworkTags{}
 	for _, tag := range slices.Sorted(slices.Values(tags)) { // so that the order of agents does not matter

@@ -70,7 +70,7 @@ type Status struct {
 	// running. They are reported for operators; plans do not depend on them.
 	Spills []Spill `json:"Spills,omitempty"`
 	// Forwarded counts the requests for models that only other regions have. Its entries have only a name, Queued and
-	// the counts of arrivals and failures. Plans do not depend on them, and agents up to 0.8.0 report none.
+	// the counts of arrivals and failures. Plans do not depend on them.
 	Forwarded []ModelStatus `json:"Forwarded,omitempty"`
 	// Geographies are the labels in the agent's certificate. An agent that does not enforce them reports none.
 	Geographies []string `json:"Geographies,omitempty"`
@@ -79,8 +79,6 @@ type Status struct {
 	// Roster identifies the list of LoRA adapters and idle models that the agent serves besides Models. It is empty if
 	// there are none.
 	Roster RosterID `json:"Roster,omitzero"`
-	// ReadsRosters is always sent, because release 0.8.0 takes an agent without it for one that knows no rosters.
-	ReadsRosters bool `json:"ReadsRosters,omitempty"`
 }
 
 // RosterID is the hash of a roster: a list of names that is sent only when it changes.
@@ -175,10 +173,9 @@ type ModelStatus struct {
 	// stall them. It is [Whole] while they do, and falls to zero as the region recovers. It is one less than
 	// Whole while the pods are only silent, and may be busy.
 	Failing Permille `json:"Failing,omitempty"`
-	// Crashed means that no pod takes requests, and that one has just died without notice. Agents up to 0.8.0 never set it.
+	// Crashed means that no pod takes requests, and that one has just died without notice.
 	Crashed bool `json:"Crashed,omitempty"`
-	// Speed is measured on whole requests, streamed or not, and StartSpeed on the first tokens of streams. Agents up to 0.8.0
-	// set neither.
+	// Speed is measured on whole requests, streamed or not, and StartSpeed on the first tokens of streams.
 	Speed      Speed `json:"Speed,omitzero"`
 	StartSpeed Speed `json:"StartSpeed,omitzero"`
 	// AliasOf is the model whose pods the status of a route describes.
@@ -196,9 +193,8 @@ type ModelStatus struct {
 	// requests can go there cheaply.
 	Portable bool `json:"Portable,omitempty"`
 	// Anchor is the share of its clients' load that a portable region wants to forward itself, to keep their conversations on
-	// their caches. Converses means that it is at least half. Release 0.8.0 has only Converses, which there stands for all load.
-	Anchor    Permille `json:"Anchor,omitempty"`
-	Converses bool     `json:"Converses,omitempty"`
+	// their caches.
+	Anchor Permille `json:"Anchor,omitempty"`
 	// Conversing names a few client networks that hold conversations. They stay when directors move other clients by load.
 	Conversing NetworkTags `json:"Conversing,omitzero"`
 	// Follows is set if this entry is derived from that of another model, which it names. It is not gossiped.
@@ -248,8 +244,6 @@ type SpillRow struct {
 	FailoverContexts uint64 `json:",omitempty"`
 	// Table is the hash of the routing table that the row was derived from.
 	Table uint64
-	// ReadsRosters is always sent, like [Status.ReadsRosters].
-	ReadsRosters bool `json:",omitempty"`
 }
 
 // AgeRange holds the ages from Min up to, but not including, Max. The zero value

@@ -97,7 +97,6 @@ func (c *fleetCheck) load(dir, keyFile string) (err error) {
 		if c.options.Operator, err = op.identity(); err != nil {
 			return fmt.Errorf("give --key-file, because the operator cannot sign the requests: %w", err)
 		}
-		c.options.Key, _ = userfile.ReadLine(filepath.Join(dir, scaffold.TokenFile)) // gateways of release 0.8.0 know no passes
 	}
 	if caFile := filepath.Join(dir, scaffold.CAFile); !home.IsAbsent(caFile) {
 		c.options.Roots, err = config.TrustAlso(caFile)

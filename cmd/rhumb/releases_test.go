@@ -25,7 +25,7 @@ func TestOnlyARevocationPassesAnOlderMember(t *testing.T) {
 	director := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.URL.Path == overviewPath:
-			fmt.Fprint(w, `{"director":"ns1","members":[{"name":"ns1","version":"v8","trusts_jobs":true},{"name":"eu/a","version":"v7"}]}`)
+			fmt.Fprint(w, `{"director":"ns1","members":[{"name":"ns1","version":"v8","generation":9},{"name":"eu/a","version":"v7"}]}`)
 		case r.Method == http.MethodPost:
 			submitted.Add(1)
 			fallthrough

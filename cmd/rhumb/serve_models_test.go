@@ -75,23 +75,9 @@ func TestASettingNeverSelectsModels(t *testing.T) {
 	const setting = "models: [{name: chat, slots: 3}]\n  "
 	all := []string{"chat serving true", "coder serving", "smol:latest serving"}
 
-	t.Run("new", func(t *testing.T) {
-		t.Setenv(home.Variable, t.TempDir())
-		wantServed(t, pods+setting, all...)
-		wantServed(t, pods+setting, all...) // now with a usage file
-		wantServed(t, pods+"models: [{name: smol, slots: 3}]", "chat serving", "coder serving", "smol:latest serving true")
-		wantServed(t, pods+setting+"only_models: [chat, smol]", " no-model", "chat serving true", "smol:latest serving")
-	})
-	t.Run("upgraded", func(t *testing.T) {
-		dir := t.TempDir()
-		t.Setenv(home.Variable, dir)
-		if err := os.WriteFile(filepath.Join(dir, home.UsageName), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		for range 2 {
-			wantServed(t, pods+setting, "chat dead true", "chat dead true", "chat serving true")
-		}
-		wantServed(t, pods+setting+"only_models: []", all...)
-		wantServed(t, pods+setting, all...)
-	})
+	t.Setenv(home.Variable, t.TempDir())
+	wantServed(t, pods+"models: [{name: smol, slots: 3}]", "chat serving", "coder serving", "smol:latest serving true")
+	wantServed(t, pods+setting, all...) // now with a usage file
+	wantServed(t, pods+setting+"only_models: [chat, smol]", " no-model", "chat serving true", "smol:latest serving")
+	wantServed(t, pods+setting+"only_models: []", all...)
 }

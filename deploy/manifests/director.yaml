@@ -91,8 +91,7 @@ spec:
   ports:
     - {name: admin, port: 8088, targetPort: admin}
 ---
-# Release 0.5.0 had an ordered StatefulSet rhumb-ns1, and that policy is immutable. This one's name
-# and claim template yield the same claim, state-rhumb-ns1-0, so an upgrade keeps the volume.
+# This name and the claim template yield the claim state-rhumb-ns1-0. Changing either loses the volume.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

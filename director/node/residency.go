@@ -63,7 +63,7 @@ func (w *routingState) boundHosts(zone string) wire.BoundHosts {
 			hosts[host] = ""
 		}
 	}
-	return wire.BoundHosts{Hosts: hosts, ListsUnbound: true}
+	return wire.BoundHosts{Hosts: hosts}
 }
 
 // publishBoundHosts tells all agents the restrictions of host names, if that is due. It returns the time of

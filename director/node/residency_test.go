@@ -31,7 +31,7 @@ func TestAgentsLearnWhichNamesAreBound(t *testing.T) {
 		r.set.static = c.static
 		r.after(time.Second)
 		got, err := wire.DecodeBoundHosts(wire.EncodeBoundHosts(r.state.Load().boundHosts("z.test")))
-		if err != nil || !maps.Equal(got.Hosts, c.want) || got.ListsUnbound != (c.want != nil) {
+		if err != nil || !maps.Equal(got.Hosts, c.want) {
 			t.Errorf("%s: got %#v, %v", name, got, err)
 		}
 	}

@@ -59,7 +59,6 @@ func (n *Node) spillRows(w *routingState, region regions.ID, diverted director.D
 
 func (n *Node) sendRows(rows []regions.SpillRow) {
 	for _, row := range rows {
-		row.ReadsRosters = true
 		payload, err := wire.EncodeSpillRow(&row)
 		if err == nil {
 			err = n.gossip.Publish(gossip.Record{

@@ -13,23 +13,21 @@ const BoundHostsKey = "residency"
 
 // BoundHosts is the content of that record.
 type BoundHosts struct {
-	// Hosts holds the restrictions by [regions.HostName].
+	// Hosts holds the restrictions by [regions.HostName]. Unless it is empty, it also has the names without a restriction,
+	// so that any other name may be an alias of a bound one.
 	Hosts map[string]regions.Residency
-	// ListsUnbound means that Hosts also has the names without a restriction, so that any other name may be an alias of a
-	// bound one. Release 0.8.0 lists only the names that have geographies.
-	ListsUnbound bool
 }
 
 // boundHosts is the payload of that record, in JSON.
 type boundHosts struct {
 	Hosts        map[string]regions.Residency `json:"hosts,omitempty"` // geographies
 	Only         map[string]string            `json:"only,omitempty"`
-	ListsUnbound bool                         `json:"lists_unbound,omitempty"`
+	ListsUnbound bool                         `json:"lists_unbound,omitempty"` // without it, agents of release 0.9.0 do not confine unlisted names
 }
 
 // EncodeBoundHosts encodes the restrictions of host names.
 func EncodeBoundHosts(list BoundHosts) []byte {
-	m := boundHosts{Hosts: map[string]regions.Residency{}, Only: map[string]string{}, ListsUnbound: list.ListsUnbound}
+	m := boundHosts{Hosts: map[string]regions.Residency{}, Only: map[string]string{}, ListsUnbound: len(list.Hosts) > 0}
 	for host, residency := range list.Hosts {
 		m.Hosts[host] = residency.Geographies()
 		if only := residency.Only(); only != "" {
@@ -51,5 +49,5 @@ func DecodeBoundHosts(b []byte) (BoundHosts, error) {
 	for host, only := range m.Only {
 		hosts[host] = hosts[host].And(regions.FromOnly(only))
 	}
-	return BoundHosts{Hosts: hosts, ListsUnbound: m.ListsUnbound}, nil
+	return BoundHosts{Hosts: hosts}, nil
 }

@@ -35,7 +35,7 @@ func EncodeSpillRow(r *regions.SpillRow) ([]byte, error) {
 		return nil, fmt.Errorf("encode spill row: negative failover capacity %d", r.Failover)
 	}
 	m := &SpillRow{
-		Source: string(r.Source), Model: string(r.Model), Table: r.Table, ReadsRosters: r.ReadsRosters,
+		Source: string(r.Source), Model: string(r.Model), Table: r.Table,
 		LifetimeMs: uint32(r.Lifetime.Milliseconds()), Leave: uint32(r.Leave), Diverted: uint64(r.Diverted),
 		RehomeMinMs: uint64(r.Rehome.Min.Milliseconds()), RehomeMaxMs: uint64(r.Rehome.Max.Milliseconds()),
 		FailoverContexts: r.FailoverContexts,
@@ -76,7 +76,7 @@ func DecodeSpillRow(b []byte) (*regions.SpillRow, error) {
 		return nil, err
 	}
 	r := &regions.SpillRow{
-		Source: regions.ID(m.GetSource()), Model: regions.ModelName(m.GetModel()), Table: m.GetTable(), ReadsRosters: m.GetReadsRosters(),
+		Source: regions.ID(m.GetSource()), Model: regions.ModelName(m.GetModel()), Table: m.GetTable(),
 		Lifetime: time.Duration(m.GetLifetimeMs()) * time.Millisecond, Leave: regions.Permille(m.GetLeave()),
 		Rehome:   regions.AgeRange{Min: decodeAge(m.GetRehomeMinMs()), Max: decodeAge(m.GetRehomeMaxMs())},
 		Diverted: regions.MilliSlots(min(m.GetDiverted(), uint64(MaxSlots))),

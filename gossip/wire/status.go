@@ -46,7 +46,6 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 		Lat: s.Location.Lat, Lon: s.Location.Lon,
 		Draining: s.Draining, Stopping: s.Stopping, ConfigHash: s.ConfigHash,
 		TicketKey: s.TicketKey, ExtraPaths: s.ExtraPaths, Geographies: s.Geographies, Restricted: s.Restricted,
-		ReadsRosters: s.ReadsRosters,
 	}
 	if s.Roster != (regions.RosterID{}) {
 		m.Roster = s.Roster[:]
@@ -88,7 +87,6 @@ func DecodeStatus(body *Body) (*regions.Status, error) {
 		Location: regions.Location{Lat: m.GetLat(), Lon: m.GetLon()},
 		Draining: m.GetDraining(), Stopping: m.GetStopping(), ConfigHash: m.GetConfigHash(),
 		TicketKey: m.GetTicketKey(), ExtraPaths: m.GetExtraPaths(), Geographies: m.GetGeographies(), Restricted: m.GetRestricted(),
-		ReadsRosters: m.GetReadsRosters(),
 	}
 	copy(s.Roster[:], m.GetRoster())
 	for _, e := range m.GetEndpoints() {
@@ -245,7 +243,7 @@ func encodeModel(s *regions.ModelStatus) *Model {
 		CacheQueries: s.CacheQueries, CacheHits: s.CacheHits,
 		CacheTokens: s.CacheTokens, ContextTokens: s.ContextTokens, HeldBack: s.HeldBack, HoldsBack: s.HoldsBack,
 		CacheUnproven: s.CacheUnproven, ProvenCache: s.ProvenCache, NewcomerTokens: s.NewcomerTokens,
-		Portable: s.Portable, Anchor: uint32(s.Anchor), Converses: s.Converses, Conversing: encodeTags(&s.Conversing), Crashed: s.Crashed,
+		Portable: s.Portable, Anchor: uint32(s.Anchor), Conversing: encodeTags(&s.Conversing), Crashed: s.Crashed,
 		Host: s.Host, Failing: uint32(s.Failing), Speed: encodeSpeed(&s.Speed), StartSpeed: encodeSpeed(&s.StartSpeed),
 	}
 }
@@ -282,7 +280,7 @@ func decodeModel(m *Model) regions.ModelStatus {
 		CacheTokens: min(m.GetCacheTokens(), maxTokens), ContextTokens: min(m.GetContextTokens(), maxTokens),
 		HeldBack: min(m.GetHeldBack(), MaxRequests), HoldsBack: m.GetHoldsBack(),
 		CacheUnproven: m.GetCacheUnproven(), ProvenCache: min(m.GetProvenCache(), maxTokens),
-		Portable: m.GetPortable(), Converses: m.GetConverses(), Crashed: m.GetCrashed(),
+		Portable: m.GetPortable(), Crashed: m.GetCrashed(),
 		Anchor: regions.Permille(min(m.GetAnchor(), uint32(regions.Whole))), Conversing: decodeTags(m.GetConversing()),
 		Wait: regions.Micros(m.GetWait()), TTFT: regions.Micros(m.GetTtft()), Residence: regions.Micros(m.GetResidence()),
 		Arrivals: m.GetArrivals(), Completions: m.GetCompletions(), Failures: m.GetFailures(),

@@ -379,9 +379,8 @@ type Status struct {
 	Restricted    bool                   `protobuf:"varint,13,opt,name=restricted,proto3" json:"restricted,omitempty"`  // the agent needs SpillRow.further
 	Spills        []*Spill               `protobuf:"bytes,15,rep,name=spills,proto3" json:"spills,omitempty"`
 	Access        *Access                `protobuf:"bytes,20,opt,name=access,proto3" json:"access,omitempty"`
-	Roster        []byte                 `protobuf:"bytes,21,opt,name=roster,proto3" json:"roster,omitempty"`                                  // 16 bytes: the ID of the list of names that have no entry in models
-	ReadsRosters  bool                   `protobuf:"varint,22,opt,name=reads_rosters,json=readsRosters,proto3" json:"reads_rosters,omitempty"` // always set, because release 0.8.0 expects it
-	Forwarded     []*Model               `protobuf:"bytes,23,rep,name=forwarded,proto3" json:"forwarded,omitempty"`                            // request counts for models that only other regions have
+	Roster        []byte                 `protobuf:"bytes,21,opt,name=roster,proto3" json:"roster,omitempty"`       // 16 bytes: the ID of the list of names that have no entry in models
+	Forwarded     []*Model               `protobuf:"bytes,23,rep,name=forwarded,proto3" json:"forwarded,omitempty"` // request counts for models that only other regions have
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -526,13 +525,6 @@ func (x *Status) GetRoster() []byte {
 		return x.Roster
 	}
 	return nil
-}
-
-func (x *Status) GetReadsRosters() bool {
-	if x != nil {
-		return x.ReadsRosters
-	}
-	return false
 }
 
 func (x *Status) GetForwarded() []*Model {
@@ -803,7 +795,6 @@ type Model struct {
 	HeldBack          uint32                 `protobuf:"varint,35,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`                              // requests that wait for room in a cache; not part of queued
 	HoldsBack         bool                   `protobuf:"varint,36,opt,name=holds_back,json=holdsBack,proto3" json:"holds_back,omitempty"`                           // the model's settings allow such waits
 	Portable          bool                   `protobuf:"varint,37,opt,name=portable,proto3" json:"portable,omitempty"`                                              // the agent sends each request to the region that finishes it soonest
-	Converses         bool                   `protobuf:"varint,38,opt,name=converses,proto3" json:"converses,omitempty"`                                            // anchor is at least half; without anchor, it is whole
 	CacheUnproven     bool                   `protobuf:"varint,39,opt,name=cache_unproven,json=cacheUnproven,proto3" json:"cache_unproven,omitempty"`               // cache_tokens is a guess or unknown
 	ProvenCache       uint64                 `protobuf:"varint,40,opt,name=proven_cache,json=provenCache,proto3" json:"proven_cache,omitempty"`                     // the tokens that the caches are known to hold
 	SpilledIn         uint64                 `protobuf:"varint,41,opt,name=spilled_in,json=spilledIn,proto3" json:"spilled_in,omitempty"`                           // the part of arrivals that other regions sent
@@ -1094,13 +1085,6 @@ func (x *Model) GetPortable() bool {
 	return false
 }
 
-func (x *Model) GetConverses() bool {
-	if x != nil {
-		return x.Converses
-	}
-	return false
-}
-
 func (x *Model) GetCacheUnproven() bool {
 	if x != nil {
 		return x.CacheUnproven
@@ -1299,7 +1283,6 @@ type SpillRow struct {
 	// Regions that rank after the targets, and one budget for each.
 	Further          []string `protobuf:"bytes,11,rep,name=further,proto3" json:"further,omitempty"`
 	FurtherBudgets   []uint64 `protobuf:"varint,12,rep,packed,name=further_budgets,json=furtherBudgets,proto3" json:"further_budgets,omitempty"`
-	ReadsRosters     bool     `protobuf:"varint,13,opt,name=reads_rosters,json=readsRosters,proto3" json:"reads_rosters,omitempty"`             // always set, because release 0.8.0 expects it
 	FailoverContexts uint64   `protobuf:"varint,14,opt,name=failover_contexts,json=failoverContexts,proto3" json:"failover_contexts,omitempty"` // like failover, in tokens of cache
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -1417,13 +1400,6 @@ func (x *SpillRow) GetFurtherBudgets() []uint64 {
 		return x.FurtherBudgets
 	}
 	return nil
-}
-
-func (x *SpillRow) GetReadsRosters() bool {
-	if x != nil {
-		return x.ReadsRosters
-	}
-	return false
 }
 
 func (x *SpillRow) GetFailoverContexts() uint64 {
@@ -2452,7 +2428,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x18\n" +
 	"\apayload\x18\x05 \x01(\fR\apayload\x12\x10\n" +
-	"\x03key\x18\x06 \x01(\tR\x03key\"\xf8\x04\n" +
+	"\x03key\x18\x06 \x01(\tR\x03key\"\xd9\x04\n" +
 	"\x06Status\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\rR\bprotocol\x12\x10\n" +
@@ -2475,9 +2451,8 @@ const file_wire_proto_rawDesc = "" +
 	"restricted\x12.\n" +
 	"\x06spills\x18\x0f \x03(\v2\x16.rhumb.gossip.v1.SpillR\x06spills\x12/\n" +
 	"\x06access\x18\x14 \x01(\v2\x17.rhumb.gossip.v1.AccessR\x06access\x12\x16\n" +
-	"\x06roster\x18\x15 \x01(\fR\x06roster\x12#\n" +
-	"\rreads_rosters\x18\x16 \x01(\bR\freadsRosters\x124\n" +
-	"\tforwarded\x18\x17 \x03(\v2\x16.rhumb.gossip.v1.ModelR\tforwarded\"\xb6\x01\n" +
+	"\x06roster\x18\x15 \x01(\fR\x06roster\x124\n" +
+	"\tforwarded\x18\x17 \x03(\v2\x16.rhumb.gossip.v1.ModelR\tforwardedJ\x04\b\x16\x10\x17\"\xb6\x01\n" +
 	"\x06Access\x12\x18\n" +
 	"\achanges\x18\x01 \x01(\x06R\achanges\x12\x12\n" +
 	"\x04keys\x18\x02 \x01(\x06R\x04keys\x12\x16\n" +
@@ -2494,7 +2469,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x06scheme\x18\x01 \x01(\x0e2\x17.rhumb.gossip.v1.SchemeR\x06scheme\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12\x14\n" +
-	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\xb0\v\n" +
+	"\x05addrs\x18\x04 \x03(\fR\x05addrs\"\x98\v\n" +
 	"\x05Model\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\rmodel_version\x18\x02 \x01(\rR\fmodelVersion\x12\x1f\n" +
@@ -2536,8 +2511,7 @@ const file_wire_proto_rawDesc = "" +
 	"\theld_back\x18# \x01(\rR\bheldBack\x12\x1d\n" +
 	"\n" +
 	"holds_back\x18$ \x01(\bR\tholdsBack\x12\x1a\n" +
-	"\bportable\x18% \x01(\bR\bportable\x12\x1c\n" +
-	"\tconverses\x18& \x01(\bR\tconverses\x12%\n" +
+	"\bportable\x18% \x01(\bR\bportable\x12%\n" +
 	"\x0ecache_unproven\x18' \x01(\bR\rcacheUnproven\x12!\n" +
 	"\fproven_cache\x18( \x01(\x04R\vprovenCache\x12\x1d\n" +
 	"\n" +
@@ -2553,7 +2527,7 @@ const file_wire_proto_rawDesc = "" +
 	"\n" +
 	"conversing\x181 \x03(\rR\n" +
 	"conversingB\x05\n" +
-	"\x03_kvJ\x04\b\x17\x10\x18J\x04\b\x18\x10\x19\"\xd0\x01\n" +
+	"\x03_kvJ\x04\b\x17\x10\x18J\x04\b\x18\x10\x19J\x04\b&\x10'\"\xd0\x01\n" +
 	"\x06Digest\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +
 	"\bdraining\x18\x02 \x01(\bR\bdraining\x12\x1a\n" +
@@ -2562,7 +2536,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x05slots\x18\x05 \x01(\x04R\x05slots\x12\x12\n" +
 	"\x04load\x18\x06 \x01(\rR\x04load\x12\x16\n" +
 	"\x06roster\x18\a \x01(\x06R\x06roster\x12\x16\n" +
-	"\x06caches\x18\b \x01(\aR\x06caches\"\xe4\x03\n" +
+	"\x06caches\x18\b \x01(\aR\x06caches\"\xc5\x03\n" +
 	"\bSpillRow\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05model\x18\x02 \x01(\tR\x05model\x126\n" +
@@ -2577,10 +2551,9 @@ const file_wire_proto_rawDesc = "" +
 	"\bfailover\x18\n" +
 	" \x01(\x04H\x00R\bfailover\x88\x01\x01\x12\x18\n" +
 	"\afurther\x18\v \x03(\tR\afurther\x12'\n" +
-	"\x0ffurther_budgets\x18\f \x03(\x04R\x0efurtherBudgets\x12#\n" +
-	"\rreads_rosters\x18\r \x01(\bR\freadsRosters\x12+\n" +
+	"\x0ffurther_budgets\x18\f \x03(\x04R\x0efurtherBudgets\x12+\n" +
 	"\x11failover_contexts\x18\x0e \x01(\x04R\x10failoverContextsB\v\n" +
-	"\t_failover\"\xcc\x01\n" +
+	"\t_failoverJ\x04\b\r\x10\x0e\"\xcc\x01\n" +
 	"\vSpillTarget\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x125\n" +
 	"\bendpoint\x18\x02 \x01(\v2\x19.rhumb.gossip.v1.EndpointR\bendpoint\x12\x16\n" +

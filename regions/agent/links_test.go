@@ -269,7 +269,7 @@ func withoutHeaders(next http.Handler, headers ...string) http.Handler {
 
 func TestSlowAnswerOfAPeerWithoutReceiptsIsNoSlowLink(t *testing.T) {
 	for name, intercept := range map[string]func(http.Handler) http.Handler{
-		"release 0.8.0": func(next http.Handler) http.Handler { return withoutHeaders(next, proxy.ProbeHeader, "Rhumb-Receipt") },
+		"a proxy drops the headers": func(next http.Handler) http.Handler { return withoutHeaders(next, proxy.ProbeHeader, "Rhumb-Receipt") },
 		"a load balancer ends TLS": func(next http.Handler) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				r.TLS = nil

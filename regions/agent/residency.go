@@ -35,14 +35,12 @@ func (b *boundHosts) add(director string, list hostList, region regions.ID, geog
 	newest := slices.MaxFunc(slices.Collect(maps.Values(b.byDirector)), func(x, y hostList) int { return x.heard.Compare(y.heard) })
 	maps.DeleteFunc(b.byDirector, func(_ string, l hostList) bool { return newest.heard.Sub(l.heard) > directorGone })
 	merged := map[string]regions.Residency{}
-	listsUnbound := false
 	for _, name := range slices.Sorted(maps.Keys(b.byDirector)) {
-		listsUnbound = listsUnbound || b.byDirector[name].ListsUnbound
 		for host, residency := range b.byDirector[name].Hosts {
 			merged[host] = merged[host].And(residency)
 		}
 	}
-	if listsUnbound {
+	if len(merged) > 0 {
 		merged[regions.UnlistedHost] = confinement(merged, region, geographies)
 	}
 	b.merged.Store(&merged)

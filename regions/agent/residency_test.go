@@ -35,20 +35,17 @@ func TestBoundHostsOfAllLiveDirectorsApply(t *testing.T) {
 func TestUnlistedHostIsBoundLikeEveryNameThatLeadsHere(t *testing.T) {
 	hosts := map[string]regions.Residency{"chat.test": "", "eu.test": "eu", "also.eu.test": "eu", "near.test": "@berlin,@bern"}
 	for _, c := range []struct {
-		region       regions.ID
-		geographies  []string
-		listsUnbound bool
-		want         regions.Residency
+		region      regions.ID
+		geographies []string
+		want        regions.Residency
 	}{
-		{"berlin", []string{"de", "eu"}, true, "@berlin,@bern;eu"},
-		{"paris", []string{"eu"}, true, "eu"},
-		{"bern", nil, true, "@berlin,@bern"},
-		{"ohio", []string{"us"}, true, ""},
-		{"berlin", []string{"eu"}, false, ""}, // the unbound names of release 0.8.0 would look unlisted
+		{"berlin", []string{"de", "eu"}, "@berlin,@bern;eu"},
+		{"paris", []string{"eu"}, "eu"},
+		{"bern", nil, "@berlin,@bern"},
+		{"ohio", []string{"us"}, ""},
 	} {
 		var b boundHosts
-		b.add("ns1", hostList{BoundHosts: wire.BoundHosts{Hosts: hosts, ListsUnbound: c.listsUnbound}}, c.region, c.geographies)
-		b.add("old", hostList{BoundHosts: wire.BoundHosts{Hosts: map[string]regions.Residency{"eu.test": "eu"}}}, c.region, c.geographies)
+		b.add("ns1", hostList{BoundHosts: wire.BoundHosts{Hosts: hosts}}, c.region, c.geographies)
 		if got, _ := b.get(); got[regions.UnlistedHost] != c.want || got["near.test"] != hosts["near.test"] {
 			t.Errorf("%s: got %v, want %q", c.region, got, string(c.want))
 		}

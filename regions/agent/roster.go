@@ -19,7 +19,7 @@ func (a *Agent) publishStatus(now time.Time, folder *roster.Folder, s regions.St
 	names := roster.Names{Models: s.Models, Withdrawn: current.withdrawn, Listing: current.listing}
 	names.Adapters, names.LeadingAdapters = adapters.followers()
 	folded := folder.Fold(now, names)
-	s.Models, s.ReadsRosters = folded.Entries, true
+	s.Models = folded.Entries
 	var err error
 	if folded.Roster != nil {
 		s.Roster, err = folded.Roster.ID, a.gossip.PublishRoster(folded.Roster.Encoded)

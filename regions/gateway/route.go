@@ -281,7 +281,7 @@ func CheckExtraPath(path string) error {
 	if adminPath.MatchString(path) {
 		return fmt.Errorf("%s administers the engine and cannot be opened to clients; call it on the pod directly", path)
 	}
-	_, _, isOllama := findOllama(path) // earlier releases needed these listed
+	_, _, isOllama := findOllama(path) // listing one sends it to pods of any engine
 	if r, _, ok := find(path); ok && r.response == "" && path != healthPath && !isOllama || path == statusPath {
 		return fmt.Errorf("%s is a built-in route; remove it from the list", path)
 	}

@@ -12,7 +12,6 @@ import (
 )
 
 // A gateway tests its link to another region with a POST to ProbePath, whose body the peer discards. ProbeHeader has a spillover token.
-// Release 0.8.0 answers 404, and logs no refusal, because the path is below its health checks and the header is not SpillHeader.
 const (
 	ProbePath   = "/v2/health/link"
 	ProbeHeader = "Rhumb-Probe"

@@ -17,7 +17,7 @@ import (
 
 func TestNothingChangesBesideAnOlderMember(t *testing.T) {
 	const ( // as those releases report
-		v070 = `"version":"v0.0.0-20270104-580ae146","corrects_prices":true,"names_users":true`
+		v090 = `"version":"v0.0.0-20270108-98eb6d15","generation":9,"trusts_jobs":true`
 		v080 = `"version":"v0.0.0-20270105-9fcabc99","corrects_prices":true,"names_users":true,"trusts_jobs":true`
 	)
 	development := strings.Trim(string(diagnostics.Of(diagnostics.Attach(slog.New(slog.DiscardHandler), "(devel)")).Encode()), "{}")
@@ -31,17 +31,17 @@ func TestNothingChangesBesideAnOlderMember(t *testing.T) {
 		overview, refusal, warning string
 		took                       time.Duration
 	}{
-		"this release and the previous": {overview: fleet(v080, agent("eu/a", development), agent("us/a", v080))},
+		"this release and the previous": {overview: fleet(v090, agent("eu/a", development), agent("us/a", v090))},
 		"a later release":               {overview: fleet(development, agent("eu/a", `"version":"v9","generation":99`))},
-		"an older agent":                {overview: fleet(v080, agent("eu/a", v070), agent("us/a", v070)), refusal: "0.8.0 or later: upgrade and restart eu/a, us/a."},
-		"an older director":             {overview: fleet(v070, agent("eu/a", v070)), refusal: "restart ns1."},
+		"an older agent":                {overview: fleet(v090, agent("eu/a", v080), agent("us/a", v080)), refusal: "0.9.0 or later: upgrade and restart eu/a, us/a."},
+		"an older director":             {overview: fleet(v080, agent("eu/a", v080)), refusal: "restart ns1."},
 		"a director without members":    {overview: `{"director":"ns1"}`, refusal: "restart ns1."},
 		"a gateway without members":     {overview: `{"standalone":true}`, refusal: "restart the running gateway."},
-		"an older gateway":              {overview: `{"standalone":true,"director":"a","members":[{"name":"a",` + v070 + `}]}`, refusal: "restart the running gateway."},
-		"no report":                     {overview: fleet(v080, agent("eu/a", `"down":false`)), warning: "must be 0.8.0 or later: eu/a", took: startWait},
-		"an outage":                     {overview: fleet(v080, agent("eu/a", v080+`,"down":true`))},
-		"an outage of doubtful members": {overview: fleet(v080, agent("eu/a", v070+`,"down":true`), agent("us/a", `"down":true`)), warning: "or later: eu/a, us/a"},
-		"a replaced agent":              {overview: fleet(v080, agent("eu/a", v070+`,"down":true`), agent("eu/b", v080))},
+		"an older gateway":              {overview: `{"standalone":true,"director":"a","members":[{"name":"a",` + v080 + `}]}`, refusal: "restart the running gateway."},
+		"no report":                     {overview: fleet(v090, agent("eu/a", `"down":false`)), warning: "must be 0.9.0 or later: eu/a", took: startWait},
+		"an outage":                     {overview: fleet(v090, agent("eu/a", v090+`,"down":true`))},
+		"an outage of doubtful members": {overview: fleet(v090, agent("eu/a", v080+`,"down":true`), agent("us/a", `"down":true`)), warning: "or later: eu/a, us/a"},
+		"a replaced agent":              {overview: fleet(v090, agent("eu/a", v080+`,"down":true`), agent("eu/b", v090))},
 		"no overview":                   {overview: "unreadable", refusal: ErrUnchecked.Error()},
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
@@ -66,7 +66,7 @@ func TestAChangeWaitsForALateReport(t *testing.T) {
 		warnings, err := CheckReleases(t.Context(), func(_ context.Context, _ string, out any) error {
 			m := diagnostics.Member{Name: "eu/a"}
 			if time.Now().After(reported) {
-				m.Version, m.TrustsJobs = "v1", true
+				m.Version, m.Generation = "v1", 9
 			}
 			body, _ := json.Marshal(adminapi.Overview{Members: []diagnostics.Member{m}})
 			return json.Unmarshal(body, out)

@@ -18,7 +18,7 @@ var oneTeam = Records{"lab": {Kind: budget.TeamKind, Name: "lab", Record: []byte
 // A write to the canned store would panic.
 func TestBudgetsNeedEveryMembersReport(t *testing.T) {
 	for overview, want := range map[string]string{
-		`{"members":[{"name":"ns1","trusts_jobs":true},{"name":"eu/a"}]}`: "no release was reported by eu/a",
+		`{"members":[{"name":"ns1","generation":9},{"name":"eu/a"}]}`: "no release was reported by eu/a",
 		`unreadable`: "could not be checked",
 	} {
 		virtualtime.Test(t, func(t *testing.T) {

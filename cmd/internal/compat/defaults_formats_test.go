@@ -62,8 +62,7 @@ func writeAnnouncements() {
 	address := gossip.Address{Gossip: netip.MustParseAddrPort("192.0.2.53:7946"), NameServer: endpoint.Addrs, Serial: 7, Rest: 1 << 60}
 	writeFile("address.json", must(json.Marshal(address)))
 	writeFile("bound-hosts.json", wire.EncodeBoundHosts(wire.BoundHosts{
-		ListsUnbound: true,
-		Hosts:        map[string]regions.Residency{"any.example.test": "", "eu.example.test": regions.Residency("europe").And(regions.FromOnly("eu,us"))},
+		Hosts: map[string]regions.Residency{"any.example.test": "", "eu.example.test": regions.Residency("europe").And(regions.FromOnly("eu,us"))},
 	}))
 }
 

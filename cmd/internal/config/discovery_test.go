@@ -37,7 +37,7 @@ func sourceOf(t *testing.T, item string) discovery.Source {
 		t.Fatal(err)
 	}
 	var o agent.Options
-	if err := cfg.Agent.setSources(&o, nil); err != nil || len(o.Sources) != 1 {
+	if err := cfg.Agent.setSources(&o); err != nil || len(o.Sources) != 1 {
 		t.Fatalf("%s: %d sources, %v", item, len(o.Sources), err)
 	}
 	return o.Sources[0]
@@ -107,7 +107,7 @@ func TestFileDiscoveryServing(t *testing.T) {
 			t.Fatalf("serving %t: %v", serving, err)
 		}
 		if err == nil {
-			if err = cfg.Agent.setSources(new(agent.Options), nil); err != nil {
+			if err = cfg.Agent.setSources(new(agent.Options)); err != nil {
 				t.Error(err)
 			}
 		}

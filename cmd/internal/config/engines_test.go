@@ -55,7 +55,7 @@ func TestEngineSettings(t *testing.T) {
 		text := strings.Replace(regional, "models: [{name: llama, slots: 4}, {name: mistral}]", tt.setting, 1) + "    - " + tt.source
 		cfg, err := Parse("rhumb.yaml", []byte(text), Source{SkipFiles: true})
 		if err == nil {
-			err = cfg.Agent.setSources(new(agent.Options), nil)
+			err = cfg.Agent.setSources(new(agent.Options))
 		}
 		if (err == nil) != (tt.problem == "") || err != nil && !strings.Contains(err.Error(), tt.problem) {
 			t.Errorf("%+v: %v", tt, err)

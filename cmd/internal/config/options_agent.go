@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -77,7 +76,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		}
 	}
 	o.OnlyModels, o.ExtraPaths = strict.Names[regions.ModelName](a.OnlyModels), a.ExtraPaths
-	if err := a.setSources(&o, nil); err != nil {
+	if err := a.setSources(&o); err != nil {
 		return o, err
 	}
 	if o.Upstream, err = a.Upstream.options(); err != nil {
@@ -227,30 +226,13 @@ func (a *Agent) endpoints(cert *fleet.Cert) ([]regions.Endpoint, error) {
 	return out, nil
 }
 
-// MaySelectModels reports whether release 0.8.0 would serve fewer models with this configuration, which does not say what to serve.
-func (c *Config) MaySelectModels() bool {
-	return len(c.Agent.Models) > 0 && c.Agent.OnlyModels == nil && slices.ContainsFunc(c.Agent.Discovery, func(d Discovery) bool {
-		namesNone := func(p Pod) bool { return len(p.Models) == 0 }
-		return len(d.Models) == 0 && (d.Type != "static" || slices.ContainsFunc(d.Pods, namesNone))
-	})
-}
-
-// SelectModels gives the models of agent.models, and no others, to the discovered pods that name none.
-func (c *Config) SelectModels(o *agent.Options) error {
-	var names []string
-	for _, m := range c.Agent.Models {
-		names = append(names, m.Name)
-	}
-	return c.Agent.setSources(o, names)
-}
-
-// setSources builds the pod discovery sources. See [podsfile.Models] for selected.
-func (a *Agent) setSources(o *agent.Options, selected []string) (err error) {
+// setSources builds the pod discovery sources.
+func (a *Agent) setSources(o *agent.Options) (err error) {
 	if o.Sources, err = BackendSources(a.Backends); err != nil {
 		return fmt.Errorf("agent.backends: %w", err)
 	}
 	for i, d := range a.Discovery {
-		s, err := d.source(selected)
+		s, err := d.source()
 		if err == nil {
 			s, err = d.withStated(s)
 		}
@@ -259,24 +241,23 @@ func (a *Agent) setSources(o *agent.Options, selected []string) (err error) {
 		}
 		o.Sources = append(o.Sources, s)
 	}
-	o.SourcesKey = fmt.Sprintf("%q %#v %q", a.Backends, a.Discovery, selected)
+	o.SourcesKey = fmt.Sprintf("%q %#v", a.Backends, a.Discovery)
 	return nil
 }
 
 // source builds a discovery source, which sends no queries until it runs.
-func (d Discovery) source(selected []string) (discovery.Source, error) {
-	models := func(names []string, slots int) []regions.PodModel { return podsfile.Models(names, selected, slots) }
+func (d Discovery) source() (discovery.Source, error) {
 	switch d.Type {
 	case "file":
-		return discovery.NewFile(discovery.FileOptions{Path: d.File, Decode: podsfile.Rules{Selected: selected, Most: maxSlots}.Decode})
+		return discovery.NewFile(discovery.FileOptions{Path: d.File, Decode: podsfile.Rules{Most: maxSlots}.Decode})
 	case "dns":
-		return d.dns(models(d.Models, d.Slots))
+		return d.dns(podsfile.Models(d.Models, d.Slots))
 	case "kubernetes":
-		return d.kubernetes(models(d.Models, d.Slots))
+		return d.kubernetes(podsfile.Models(d.Models, d.Slots))
 	}
 	var pods []regions.Pod
 	for i, p := range d.Pods {
-		pod := regions.Pod{ID: regions.PodID(p.Name), Models: models(p.Models, p.Slots)}
+		pod := regions.Pod{ID: regions.PodID(p.Name), Models: podsfile.Models(p.Models, p.Slots)}
 		var err error
 		p.addresses().Parse(&pod, func(key, what, remedy string) { err = fmt.Errorf("%s.%s: %s; %s", index("pods", i), key, what, remedy) })
 		if err != nil {

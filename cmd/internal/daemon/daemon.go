@@ -56,9 +56,8 @@ type daemonEnv struct {
 	reload  func(context.Context) error // reads it again
 	gateway home.Gateway                // set for an agent outside any fleet
 
-	token, tokenFile  string // the generated admin token, and where it is stored
-	usagePath         string // the default usage file of an agent, or the totals of a director
-	modelsAreSettings bool   // see keepHiddenModels
+	token, tokenFile string // the generated admin token, and where it is stored
+	usagePath        string // the default usage file of an agent, or the totals of a director
 }
 
 // AdaptOptions gets a pointer to a daemon's options before they apply. A test replaces it to supply a network in memory.

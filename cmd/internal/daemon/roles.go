@@ -31,9 +31,6 @@ func agentRole(rule home.KeyRule) role[agent.Options] {
 			if err == nil {
 				err = k.keepUsage(cfg, &o)
 			}
-			if err == nil {
-				err = k.keepHiddenModels(cfg, &o)
-			}
 			if err != nil {
 				return o, err
 			}

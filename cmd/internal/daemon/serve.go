@@ -186,9 +186,6 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 	if err := s.keepUsage(cfg, &o); err != nil {
 		return o, err
 	}
-	if err := k.keepHiddenModels(cfg, &o); err != nil {
-		return o, err
-	}
 	if s.adminListener == nil {
 		if s.adminListener, err = s.listenAdmin(ctx, cfg.Admin.Listen); err != nil {
 			return o, err

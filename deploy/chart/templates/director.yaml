@@ -24,8 +24,7 @@ data:
   director.yaml: |
     {{- include "rhumb.directorConfig" . | nindent 4 }}
 ---
-# Release 0.5.0 had an ordered StatefulSet {{ $name }}, and that policy is immutable. This one's name
-# and claim template yield the same claim, state-{{ $name }}-0, so an upgrade keeps the volume.
+# This name and the claim template yield the claim state-{{ $name }}-0. Changing either loses the volume.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -119,8 +118,7 @@ spec:
             - {name: trust, mountPath: /etc/rhumb/trust, readOnly: true}
             {{- end }}
             {{- range $director.extraVolumeMounts }}
-            {{- /* Up to 0.5.0, the volume was named state. */}}
-            - {{ merge (dict "name" (eq .name "state" | ternary "state-rhumb" .name)) . | toJson }}
+            - {{ toJson . }}
             {{- end }}
       volumes:
         - name: config

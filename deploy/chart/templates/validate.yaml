@@ -21,12 +21,6 @@
   {{- if not (has (include "rhumb.authMode" .) (list "keys" "none")) -}}
     {{- fail "say whether clients need API keys; add --set agent.config.agent.auth.mode=keys, or to serve everyone, --set agent.config.agent.auth.mode=none" -}}
   {{- end -}}
-  {{- /* Up to 0.8.0, models also hid all others, and agents keep no state that would show an upgrade. */ -}}
-  {{- if and .Release.IsUpgrade $agent.models (not (hasKey $agent "only_models")) -}}
-    {{- range $agent.discovery -}}
-      {{- if not .models }}{{ fail "say which models to serve; list them in agent.config.agent.only_models, or to serve all, add --set-json agent.config.agent.only_models=[]" }}{{ end -}}
-    {{- end -}}
-  {{- end -}}
   {{- if has .Values.service (list $expose.clusterIP.name (print .Release.Namespace "/" $expose.clusterIP.name)) -}}
     {{- fail (printf "the gateway's own Service is also named %s; set expose.clusterIP.name to another name" $expose.clusterIP.name) -}}
   {{- end -}}

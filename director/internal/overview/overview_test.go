@@ -342,9 +342,9 @@ func TestOnlyARunningOlderMemberIsAFinding(t *testing.T) {
 	older := diagnostics.Report{Version: "v0.7.0"}
 	got := Members([]diagnostics.Member{
 		{Name: "eu/a", Role: "agent", Report: older}, {Name: "eu/down", Down: true, Report: older}, {Name: "eu/silent"},
-		{Name: "ns1", Report: diagnostics.Report{Version: "v0.8.0", TrustsJobs: true}},
+		{Name: "ns1", Report: diagnostics.Report{Version: "v0.9.0", Generation: 9}},
 	})
-	if len(got) != 1 || got[0].Title != "A release before 0.8.0 runs on agent `eu/a`" {
+	if len(got) != 1 || got[0].Title != "A release before 0.9.0 runs on agent `eu/a`" {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
-// The rows of a sheet are grouped by lot, and a list of those sections follows them. Release 0.5.0 must be able to read and
-// pass on the sheet, so the list is where it does not look: compressed, in the Extra fields of further, empty gzip members.
+// The rows of a sheet are grouped by lot, and a list of those sections follows them. The list is compressed, and is in the Extra
+// fields of further, empty gzip members.
 
 // section describes consecutive rows. In the sheet of a day, its lot has no days.
 type section struct {
 	usage.Lot
 	Rows int `json:"rows"`
-	// Users has the user of each row, or is empty if none has one. Release 0.6.0 ignores it, and sums their rows.
+	// Users has the user of each row, or is empty if none has one.
 	Users []string `json:"users,omitempty"`
 }
 

@@ -15,9 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
-func TestSectionsAreHiddenFromOlderReaders(t *testing.T) {
+func TestSectionsSpanGzipMembers(t *testing.T) {
 	var rows table
-	const count, rowBytes = 3000, 11 // the list needs several gzip members
+	const count = 3000 // the list needs several gzip members
 	for i := range count {
 		rows.add(usage.Row{Requests: 1}, &usage.Lot{Basis: usage.Basis{Sought: fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, i)))}})
 	}
@@ -26,12 +26,10 @@ func TestSectionsAreHiddenFromOlderReaders(t *testing.T) {
 	if _, err := decode(data, decoded.add); err != nil || !reflect.DeepEqual(decoded, rows) {
 		t.Errorf("the sheet decodes to other rows: %v", err)
 	}
-	older, err := gzip.NewReader(bytes.NewReader(data))
+	unzipped, err := gzip.NewReader(bytes.NewReader(data))
 	must(t, err)
-	plain, err := io.ReadAll(older)
-	if _, body, _ := bytes.Cut(plain, []byte("\n")); err != nil || len(body) != count*rowBytes {
-		t.Errorf("release 0.5.0 reads %d bytes of rows: %v", len(body), err)
-	}
+	plain, err := io.ReadAll(unzipped)
+	must(t, err)
 	flipped := bytes.Clone(data)
 	flipped[len(data)-100]++
 	for _, damaged := range [][]byte{flipped, data[:len(data)-1], compress(plain)} {

@@ -234,7 +234,7 @@ func (x *Index) derive(h Holder, entries []regions.ModelStatus, name regions.Mod
 	m := &regions.ModelStatus{
 		Name: name, Host: x.members[name].host, Follows: h.Leader, Fingerprint: x.fingerprints[seat{h.Region, name}],
 		PoolID: leader.PoolID, Pods: leader.Pods, Slots: leader.Slots, SlotsSource: leader.SlotsSource, Failing: leader.Failing,
-		Portable: leader.Portable, Anchor: leader.Anchor, Converses: leader.Converses, Conversing: leader.Conversing,
+		Portable: leader.Portable, Anchor: leader.Anchor, Conversing: leader.Conversing,
 	}
 	if h.Adapter {
 		m.Fingerprint, m.Wait, m.Residence = leader.Fingerprint, leader.Wait, leader.Residence

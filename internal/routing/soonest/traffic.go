@@ -66,7 +66,7 @@ func (t *Traffic) Count(sample Sample) {
 	t.networks.count(sample)
 }
 
-// Describe sets the fields Portable, Anchor, Converses and Conversing of the model's status. Call it every few seconds or more often.
+// Describe sets the fields Portable, Anchor and Conversing of the model's status. Call it every few seconds or more often.
 func (t *Traffic) Describe(now time.Time, status *regions.ModelStatus) {
 	if !t.faded.IsZero() {
 		kept := math.Exp2(-max(0, now.Sub(t.faded).Seconds()) / countHalfLife.Seconds())
@@ -87,7 +87,6 @@ func (t *Traffic) Describe(now time.Time, status *regions.ModelStatus) {
 	}
 	status.Portable = !t.isStuck && !t.isFast
 	status.Anchor = regions.Permille(math.Round(t.anchorSteps * anchorStep * float64(regions.Whole)))
-	status.Converses = status.Anchor >= regions.Whole/2
 	status.Conversing = t.networks.tags()
 }
 

@@ -67,8 +67,8 @@ func TestAnchorFollowsTheConversationsThatCanBeForwarded(t *testing.T) {
 			elsewhere := Region{Continues: i%phase.oneIn == 0, Cached: phase.history}
 			return Sample{IsPortable: i%10 >= phase.stuckInTen, ReliesOnCache: ReliesOnCache(&Region{}, []Region{elsewhere})}
 		})
-		if status.Anchor != phase.want || status.Converses != (phase.want >= 500) {
-			t.Errorf("%+v: the anchor is %d, and Converses is %t", phase, status.Anchor, status.Converses)
+		if status.Anchor != phase.want {
+			t.Errorf("%+v: the anchor is %d", phase, status.Anchor)
 		}
 	}
 }

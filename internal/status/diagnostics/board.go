@@ -77,7 +77,7 @@ func Of(log *slog.Logger) Report {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	r := Report{Version: b.version, Generation: generation, CorrectsPrices: true, NamesUsers: true, TrustsJobs: true}
+	r := Report{Version: b.version, Generation: generation}
 	for _, subject := range slices.Sorted(maps.Keys(b.current)) {
 		r.Problems = append(r.Problems, b.current[subject])
 	}

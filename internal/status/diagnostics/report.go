@@ -26,9 +26,9 @@ type Problem struct {
 // A fleet spans two releases. Versions cannot tell which, because a build from a checkout has none in order.
 const (
 	// generation counts the releases, including the one that this code will become.
-	generation = 9
+	generation = 10
 	// PreviousRelease is the oldest release with which this one shares a fleet.
-	PreviousRelease = "0.8.0"
+	PreviousRelease = "0.9.0"
 )
 
 // Report is what a daemon says about itself.
@@ -36,16 +36,12 @@ type Report struct {
 	// Version is absent until a member has reported.
 	Version  string    `json:"version,omitempty"`
 	Problems []Problem `json:"problems,omitempty"`
-	// Generation rises by one with each release. Release 0.8.0 neither sends nor relays it.
+	// Generation rises by one with each release.
 	Generation int `json:"generation,omitempty"`
-	// Release 0.8.0 is the first to set all three of these, and refuses some changes unless every member does.
-	CorrectsPrices bool `json:"corrects_prices,omitempty"`
-	NamesUsers     bool `json:"names_users,omitempty"`
-	TrustsJobs     bool `json:"trusts_jobs,omitempty"`
 }
 
 // IsSupported reports whether the daemon is known to run [PreviousRelease] or a later one.
-func (r Report) IsSupported() bool { return r.Generation >= generation-1 || r.TrustsJobs }
+func (r Report) IsSupported() bool { return r.Generation >= generation-1 }
 
 // Member is a daemon with its latest report.
 type Member struct {

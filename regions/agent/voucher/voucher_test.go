@@ -69,7 +69,6 @@ func TestVoucherIsSingleUse(t *testing.T) {
 	}
 }
 
-// A target of release 0.8.0 would take a region's name for a geography that it lacks.
 func TestVoucherCarriesOnlyGeographies(t *testing.T) {
 	a := authority(t)
 	token := voucher.Issue(identity(t, a, fleet.RoleRegion, "paris"), "bern", regions.Request{Model: "llama", Residency: "eu;@paris,@bern"}, epoch)

@@ -14,13 +14,13 @@ import (
 var onlyLlama = &listing.Listing{Models: []listing.Model{{Name: "llama"}}}
 
 func TestOnlyAClosedLastCopyIsExpectedBack(t *testing.T) {
-	t.Run("this release", func(t *testing.T) { checkLastCopy(t, true) })
-	t.Run("0.5.0", func(t *testing.T) { checkLastCopy(t, false) })
+	t.Run("with a listing", func(t *testing.T) { checkLastCopy(t, true) })
+	t.Run("without one", func(t *testing.T) { checkLastCopy(t, false) })
 }
 
-func checkLastCopy(t *testing.T, isUpgraded bool) {
+func checkLastCopy(t *testing.T, isDescribed bool) {
 	t.Helper()
-	table := names.Build(names.Sources{Agents: []names.Source{{Region: "eu", Listing: onlyLlama, Described: isUpgraded}}}, epoch)
+	table := names.Build(names.Sources{Agents: []names.Source{{Region: "eu", Listing: onlyLlama, Described: isDescribed}}}, epoch)
 	fleet := regions.NewSnapshot([]regions.Report{{Heard: epoch, Status: &regions.Status{
 		Agent: "eu/a", Region: "eu", Draining: true, Endpoints: []regions.Endpoint{{Host: "eu"}},
 		Models: []regions.ModelStatus{{Name: "llama", Pods: regions.PodCounts{Ready: 1}}},

@@ -23,7 +23,7 @@ type uploads struct {
 	timed           time.Time   // when the latest sample was taken
 	delivered       int64
 	pending         []*upload
-	confirms        bool // the region says when it has a body, which release 0.8.0 does not
+	confirms        bool // the region says when it has a body, which it does not behind a proxy
 }
 
 // begin records the start of an upload, and reports whether that is pending until the region confirms it.

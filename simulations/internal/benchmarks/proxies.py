@@ -238,8 +238,7 @@ def start_rhumb(features: bool, site: Site) -> None:
         settings["auth"] = {"mode": "keys", "keys_file": "limited.yaml", "pepper_file": "pepper"}
     else:
         settings["auth"] = {"mode": "none"}
-        if "--require-keys" in subprocess.check_output([site.fleet.rhumb, "check", "config", "--help"], text=True):
-            settings["usage"] = {"file": "off"}  # builds up to 0.8.0 lack this value, and write no file by default
+        settings["usage"] = {"file": "off"}
     site.fleet.log_level = "info" if features else "warn"
     site.fleet.start_region("bench", "aws/eu-west-1", [site.host], pods, **settings)
 

@@ -91,13 +91,13 @@ func (s *Store) AddKey(_ context.Context, k keyring.Key) (access.Receipt, error)
 }
 
 // UpdateKey implements [access.Store].
-func (s *Store) UpdateKey(ctx context.Context, id string, update func(*keyring.Key) error) (access.Receipt, error) {
-	return s.edited(ctx, id, keysfile.Update(s.KeysFile, id, update))
+func (s *Store) UpdateKey(_ context.Context, id string, update func(*keyring.Key) error) (access.Receipt, error) {
+	return s.edited(id, keysfile.Update(s.KeysFile, id, update))
 }
 
 // RemoveKey implements [access.Store].
-func (s *Store) RemoveKey(ctx context.Context, id string) (access.Receipt, error) {
-	return s.edited(ctx, id, keysfile.Remove(s.KeysFile, id))
+func (s *Store) RemoveKey(_ context.Context, id string) (access.Receipt, error) {
+	return s.edited(id, keysfile.Remove(s.KeysFile, id))
 }
 
 // Records implements [access.Store].

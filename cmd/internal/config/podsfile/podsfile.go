@@ -37,18 +37,12 @@ type entry struct {
 
 // Rules holds the constraints that the agent's configuration puts on pods.
 type Rules struct {
-	// Selected is explained at [Models].
-	Selected []string
 	// Most is the highest slot count allowed.
 	Most int
 }
 
-// Models returns the models of a pod that names the given ones. A pod that names none has the selected ones or, without those,
-// whatever it lists.
-func Models(names, selected []string, slots int) (models []regions.PodModel) {
-	if len(names) == 0 {
-		names = selected
-	}
+// Models returns the models of a pod that names the given ones. A pod that names none has whatever it lists.
+func Models(names []string, slots int) (models []regions.PodModel) {
 	if len(names) == 0 {
 		names = []string{string(regions.AnyModel)}
 	}
@@ -118,7 +112,7 @@ func (c *entryChecker) pod(e entry, r Rules) regions.Pod {
 	if e.Slots < 0 || e.Slots > r.Most {
 		c.fail("slots", fmt.Sprintf("%d is out of range", e.Slots), fmt.Sprintf("write a value from 0 to %d", r.Most))
 	}
-	p.Models = Models(e.Models, r.Selected, e.Slots)
+	p.Models = Models(e.Models, e.Slots)
 	return p
 }
 

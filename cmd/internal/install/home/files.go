@@ -38,9 +38,6 @@ const (
 // IsSaved reports whether a backup holds such files.
 func (r Role) IsSaved() bool { return r > Setup }
 
-// ModelsMarkSuffix names the empty file, beside a usage file, which shows that agent.models selects no models there.
-const ModelsMarkSuffix = ".models"
-
 // IsUsage reports whether a daemon writes such files as it serves requests.
 func (r Role) IsUsage() bool { return r == Records || r == Totals || r == FleetTotals || r == Counts }
 
@@ -81,7 +78,7 @@ func gatewayFiles(g *Gateway) []File {
 		all = append(all, patterns(Disposable, "", g.Limits+".capacity")...)
 	}
 	if g.Usage != "" {
-		all = slices.Concat(all, usageFiles(UsageName, g.Usage), patterns(Disposable, "", g.Usage+ModelsMarkSuffix))
+		all = append(all, usageFiles(UsageName, g.Usage)...)
 	}
 	return slices.DeleteFunc(all, func(f File) bool { return f.Path == "" })
 }
@@ -111,7 +108,7 @@ func memberFiles(dir string) []File {
 			{Counts, "member/director.state.limits", state + ".limits", nil},
 			{FleetTotals, "member/director.state.usage", state + totals.DirectorSuffix, nil},
 		},
-		patterns(Disposable, "", state, state+".changes", state+peaks.Suffix, a.CountsFile()+".capacity", a.Usage.File+ModelsMarkSuffix),
+		patterns(Disposable, "", state, state+".changes", state+peaks.Suffix, a.CountsFile()+".capacity"),
 		patterns(Disposable, dir, "director.journal", "director.journal.old", "*-acme.json", UnrecoveredName, "*"+FormerSuffix+"*"),
 		patterns(Setup, dir, "join.json", "agent.yaml", "director.yaml", scaffold.PodsFile, KeysName, PepperName),
 		patterns(Setup, dir, settingsfile.Own("*.yaml"), "*.yaml"+scaffold.EditedSuffix),
