@@ -37,6 +37,8 @@ type Request struct {
 	Aside bool
 	// Class is the request's priority in the queue.
 	Class Class
+	// Awaits is what the request enters the queue for.
+	Awaits Resource
 	// UsesReserve lets a request of low priority start in the slots that are kept free for others.
 	UsesReserve bool
 	// Overtakes means that other requests are queued ahead of this one, so it may only take a slot
@@ -58,8 +60,10 @@ type Request struct {
 	MaxWait time.Duration
 	// Patience, if not nil, lets the request wait beyond that while its pods are working.
 	Patience Patience
-	// BodyMemory is the bytes of memory that the request's body takes while it waits.
-	BodyMemory int64
+	// Memory is the bytes that the gateway holds for the request while it waits, beyond what every request needs.
+	Memory int64
+	// Quota, if not nil, must be reserved before the request may leave the queue.
+	Quota Quota
 	// Until is the client's deadline, or zero for none. The remaining time is
 	// passed on to the pod.
 	Until time.Time

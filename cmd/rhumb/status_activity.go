@@ -141,13 +141,18 @@ func (t limitTable) String() string {
 	return cmp.Or(strings.Join(tables, "\n\n"), "no key with limits matches or was used today")
 }
 
-// limitRows formats the limits of keys, teams or users. The monthly columns appear only if one of them has such a limit.
+// limitRows formats the limits of keys, teams or users. The monthly columns appear only if one of them has such a limit,
+// and WAITING only while requests wait.
 func limitRows(kind string, rows []usage.KeyLimits) string {
 	header := kind + "\tREQUESTS/MIN\tCONCURRENT\tTOKENS/MIN\tTOKENS/DAY"
 	names := []string{"requests_per_minute", "concurrent_streams", "tokens_per_minute", "tokens_per_day"}
 	if slices.ContainsFunc(rows, func(k usage.KeyLimits) bool { return limitCell(k, "tokens_per_month")+limitCell(k, "budget") != "" }) {
 		header += "\tTOKENS/MONTH\tBUDGET"
 		names = append(names, "tokens_per_month", "budget")
+	}
+	hasWaiting := slices.ContainsFunc(rows, func(k usage.KeyLimits) bool { return k.Waiting > 0 })
+	if hasWaiting {
+		header += "\tWAITING"
 	}
 	return textTable(header+"\tREFUSED", rows, func(k usage.KeyLimits) []any {
 		cells := []any{cmp.Or(k.Key, k.Team)}
@@ -156,6 +161,9 @@ func limitRows(kind string, rows []usage.KeyLimits) string {
 		}
 		for _, name := range names {
 			cells = append(cells, limitCell(k, name))
+		}
+		if hasWaiting {
+			cells = append(cells, k.Waiting)
 		}
 		return append(cells, k.Refused)
 	})

@@ -55,8 +55,8 @@ func (u *unpricedUses) models(now time.Time, isPriced func(modelUse) bool) (mode
 	return models
 }
 
-// ReportBillingProblems updates the daemon's list of problems with the models in use that have no price, and the budgets
-// that are used up. It does nothing but clear those while no price is set.
+// ReportBillingProblems updates the daemon's list of problems with the models in use that have no price, the budgets
+// that are used up, and the limits that requests wait for. The first two need a price to be set.
 func (g *Gateway) ReportBillingProblems() {
 	var unpriced, spent []string
 	if policy := g.policy.Load(); len(policy.book.Prices) > 0 {
@@ -69,4 +69,9 @@ func (g *Gateway) ReportBillingProblems() {
 	}
 	diagnostics.Unpriced(g.log, unpriced)
 	diagnostics.SpentBudgets(g.log, spent)
+	var waiting []string
+	for a := range g.waiting.all() {
+		waiting = append(waiting, a.String()) // a user's name is its client's text, so its key stands for it
+	}
+	diagnostics.WaitingForLimits(g.log, waiting)
 }

@@ -115,7 +115,7 @@ func newMonthsFleet(t *testing.T, seed uint64, file string) *monthsFleet {
 func (f *monthsFleet) start(file string) *member {
 	m := &member{name: fmt.Sprint(f.random.Uint64())}
 	m.counts = keeper.New(keeper.Options{Name: m.name, Path: file, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()})
-	m.gateway = gateway.New(gateway.Options{Forward: jobPods{}, Policy: f.policy, Months: m.counts.Months, LedgerWait: 5 * time.Second, Record: f.record})
+	m.gateway = gateway.New(gateway.Options{Forward: newJobPods(), Policy: f.policy, Months: m.counts.Months, LedgerWait: 5 * time.Second, Record: f.record})
 	f.running = append(f.running, m)
 	return m
 }

@@ -27,6 +27,8 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
+	"github.com/rhumb-lb/rhumb/regions/pool"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
@@ -45,13 +47,29 @@ type job struct {
 type jobKey struct{}
 
 // jobPods is a Forwarder that carries out jobs. The model "down" has no pod, and "tuned" is an adapter of llama.
-type jobPods struct{ gatewaytest.NoPods }
+// Its pods are never full, so jobs wait in its queue only for limits.
+type jobPods struct {
+	gatewaytest.NoPods
+	queue *proxy.Proxy
+}
+
+func newJobPods() jobPods {
+	return jobPods{queue: proxy.New(proxy.DefaultOptions("here", pool.New(pool.DefaultOptions())))}
+}
+
+func (p jobPods) FreeLimit(team, key string) { p.queue.FreeLimit(team, key) }
 
 var jobModels = names.Of("", listing.Model{Name: "tuned", Base: "llama"}, listing.Model{Name: "llama:alias", Short: "alias", Base: "llama"})
 
 func (jobPods) Names() *names.Table { return jobModels }
 
-func (jobPods) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+func (p jobPods) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+	if q := meter.FromContext(r.Context()).Quota; q != nil && !p.queue.AwaitQuota(r.Context(), req, q) {
+		reason, text, _ := q.Refuse()
+		w.Header().Set("Rhumb-Reason", reason)
+		http.Error(w, text, http.StatusTooManyRequests)
+		return
+	}
 	if req.Model == "down" {
 		w.Header().Set("Rhumb-Reason", "no-pod")
 		w.WriteHeader(http.StatusServiceUnavailable)
@@ -100,7 +118,7 @@ func withTeam(t *testing.T, team, alice quota.Limits, test func(*testing.T, *tea
 		keys, tokens := ring(t, keyring.Key{ID: "alice", Team: "research", Limits: alice}, keyring.Key{ID: "bob", Team: "research"})
 		g := &teamGateway{t: t, alice: tokens[0], bob: tokens[1]}
 		g.options = gateway.Options{
-			Forward: jobPods{}, Registry: prometheus.NewRegistry(),
+			Forward: newJobPods(), Registry: prometheus.NewRegistry(),
 			Policy: gateway.Policy{Keys: keys, Book: budget.Book{
 				Teams:  map[string]budget.Team{"research": {Limits: team}},
 				Prices: map[budget.Item]budget.Price{{Model: "llama"}: {Output: 1e6 * cent}},
@@ -216,8 +234,9 @@ func TestRequestWaitsOnlyWhileTheRestIsReserved(t *testing.T) {
 		}
 		expect := func(status int, reason string, wait time.Duration, headers ...string) {
 			t.Helper()
-			expectResponse(t, generates(1).send(g, g.bob, headers...), status, "Rhumb-Reason", reason, "X-Should-Retry", "")
-			if got := time.Duration(g.lastRecord().Queue); got.Round(time.Second) != wait {
+			began := time.Now()
+			expectResponse(t, job{}.send(g, g.bob, headers...), status, "Rhumb-Reason", reason, "X-Should-Retry", "")
+			if got := time.Since(began); got.Round(time.Second) != wait {
 				t.Errorf("waited for %v, want %v", got, wait)
 			}
 		}
@@ -225,7 +244,7 @@ func TestRequestWaitsOnlyWhileTheRestIsReserved(t *testing.T) {
 		expect(200, "", 0)
 		startHuge()
 		expect(429, "limit-reserved", 2*time.Second, "Rhumb-Max-Wait", "2")
-		expect(429, "limit-reserved", 5*time.Minute)
+		expect(429, "limit-reserved", 10*time.Minute)
 		time.AfterFunc(time.Second, func() { g.edit(func(p *gateway.Policy) { p.Book.Teams["research"] = budget.Team{} }) })
 		expect(200, "", time.Second)
 	})
@@ -310,7 +329,7 @@ func TestPricesCostAKeyWithoutLimitsNoAllocation(t *testing.T) {
 	}
 	keys, tokens := ring(t, keyring.Key{ID: "alice"})
 	allocations := func(book budget.Book) float64 {
-		g := gateway.New(gateway.Options{Forward: jobPods{}, Policy: gateway.Policy{Keys: keys, Book: book}})
+		g := gateway.New(gateway.Options{Forward: newJobPods(), Policy: gateway.Policy{Keys: keys, Book: book}})
 		least := math.Inf(1)
 		for range 100 { // the count varies by one between requests
 			least = min(least, testing.AllocsPerRun(1, func() { job{tokens: usage.Tokens{Output: 1}}.send(g, tokens[0]) }))

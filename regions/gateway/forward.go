@@ -134,7 +134,7 @@ func (it *itinerary) run() {
 		case it.leg == toProvider:
 			it.req.MaxWait = remainingWait(it.req.MaxWait, now().Sub(began))
 			it.leg = toLastModel
-		case inbound.resort.Claim(now()): // the queue may have claimed one already, but it passes over a silent provider
+		case inbound.reservation.mayStart(now()) && inbound.resort.Claim(now()): // the queue may have claimed one already, but it passes over a silent provider
 			it.leg = toProvider
 		case it.findNextWithoutProviders():
 			it.move(now().Sub(began))
@@ -160,7 +160,7 @@ func (it *itinerary) judge(h http.Header, status int, reason string) fate {
 			return discard
 		}
 	case toLastModel:
-		if it.inbound.resort == nil {
+		if it.inbound.resort == nil || strings.HasPrefix(reason, "limit-") {
 			return deliver
 		}
 		if it.inbound.resort.Claimed() != nil || reason == "unknown-model" {
@@ -234,13 +234,6 @@ func (it *itinerary) findNext() bool {
 	if hasUncheckedTensors || g.checkAdapters(inbound.key, inbound.names, to, &inbound.fields) != nil {
 		return false
 	}
-	if grant := inbound.firstGrant; grant != nil && !inbound.allowance.OnlyFree {
-		t := g.tariffOf(inbound)
-		price, _ := g.quoteRoute(inbound, t, c.route, to.model)
-		if !grant.Raise(g.opts.Now(), t.payer(inbound.user), g.sizeOf(inbound), price) {
-			return false
-		}
-	}
 	it.next = c
 	return true
 }
@@ -293,6 +286,7 @@ func (it *itinerary) changeModel(to names.Target, waited time.Duration) {
 	inbound := it.inbound
 	inbound.maxWait = remainingWait(inbound.maxWait, waited)
 	it.g.serveBy(inbound, to)
+	inbound.reservation.changeModel()
 	it.req = it.g.request(inbound, it.r)
 }
 
@@ -363,6 +357,7 @@ func (it *itinerary) forwardRewritten(w http.ResponseWriter, req regions.Request
 		defer body.Release()
 	}
 	copied()
+	req.Memory = original.Memory()
 	g.forwarder.Forward(it.policy.sealResponseIDs(w, inbound), r, req)
 }
 

@@ -29,5 +29,5 @@ func (g *Gateway) isFreeAt(inbound *requestState, book *budget.Book, provider st
 
 // affords reports whether a request's budgets let it use a model at a provider, or in the fleet if the provider is "".
 func (g *Gateway) affords(inbound *requestState, provider string, model regions.ModelName) bool {
-	return inbound.allowance == nil || !inbound.allowance.OnlyFree || g.isFreeAt(inbound, inbound.book, provider, model)
+	return inbound.reservation == nil || !inbound.reservation.isFree.Load() || g.isFreeAt(inbound, inbound.book, provider, model)
 }

@@ -14,6 +14,7 @@
 //   - names.go: resolving a model's name, and checking it against the key.
 //   - residency.go: keeping a request in its geography.
 //   - limits.go, user.go, size.go: the limits of a key and of the users that it names, and a request's size against those limits.
+//   - reservation.go, waiting.go: reserving that size while a request runs, and reporting those that wait for it.
 //   - permit.go: checking a queued request's key again.
 //   - routing.go, targets.go: choosing the target of a route, among those that are up.
 //   - forward.go, provider.go: the one loop that tries a target, the next one, the fallback and hosted providers.
@@ -90,6 +91,10 @@ type Forwarder interface {
 	IsDown(regions.Request) bool
 	// ShowDemand tells autoscalers of a request that another model serves for that reason.
 	ShowDemand(regions.Request)
+	// AwaitQuota queues a request that is not forwarded by itself until it has its reservation, and reports whether it has.
+	AwaitQuota(context.Context, regions.Request, regions.Quota) bool
+	// FreeLimit tells the queue that a request of a key and its team has ended its reservation.
+	FreeLimit(team, key string)
 	// Statistics returns what the pods report about their models.
 	Statistics(context.Context) (modelstats.Report, error)
 	// OllamaPages returns the responses of the given regions' Ollama pods to a GET request.
@@ -282,6 +287,7 @@ type accessPolicy struct {
 	routes         []names.Route
 	names          atomic.Pointer[routedNames]
 	book           budget.Book
+	teamClasses    map[string]regions.Class // the highest priority among each team's keys
 	responses      *idSealer
 	shareResponses bool
 	tenancy        tenancy
@@ -308,7 +314,7 @@ type Gateway struct {
 	limitedTeams  requestlog.Keys
 	limitedUsers  requestlog.Keys // by userID
 	accounts      accounts.Ledgers
-	budgetQueues  accounts.Queues
+	waiting       waitingCounts
 	unpricedUses  unpricedUses
 	rounder       budget.Rounder
 }
@@ -339,6 +345,7 @@ func (g *Gateway) SetPolicy(p Policy) {
 	policy := &accessPolicy{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, pending: p.KeysPending, extraPaths: p.ExtraPaths}
 	policy.controls = p.Controls
 	policy.book = p.Book
+	policy.teamClasses = teamClassesOf(p.Keys)
 	policy.tokens = p.Tokens
 	policy.origins = p.Origins
 	policy.routes = slices.Clone(p.Routes)

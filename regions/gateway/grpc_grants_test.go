@@ -11,7 +11,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
@@ -35,7 +34,9 @@ func TestTokenBoundOnAnUntrackedStream(t *testing.T) {
 		var total int64
 		for number := range 500 {
 			size := quota.Size{Choices: 1, Output: []int64{5, 300, 32_000}[random.IntN(3)]}
-			if grant, _ := ledger.Admit(now, payer, size, budget.Price{}); grant != nil {
+			if grant, _ := ledger.Admit(now, accounts.Terms{Payer: payer}, size); grant != nil && !grant.IsReserved() {
+				grant.End(now)
+			} else if grant != nil {
 				grants.add(number, grant, size)
 				running, total = append(running, size.Output), total+size.Output
 			}
@@ -59,7 +60,7 @@ func TestUnmarkedRequestsEndAfterSilence(t *testing.T) {
 		ledger, grants := &accounts.Ledgers{Days: quota.New("", 0, time.Now())}, streamGrants{now: time.Now}
 		defer grants.close()
 		admit := func(number int) bool {
-			grant, _ := ledger.Admit(time.Now(), payerWith(quota.Limits{ConcurrentStreams: 1}), quota.Size{}, budget.Price{})
+			grant, _ := ledger.Admit(time.Now(), accounts.Terms{Payer: payerWith(quota.Limits{ConcurrentStreams: 1})}, quota.Size{})
 			if grant != nil {
 				grants.add(number, grant, quota.Size{})
 			}

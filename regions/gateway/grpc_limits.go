@@ -25,8 +25,8 @@ const (
 	// messagePrefix is the length of a gRPC message's compression flag and size.
 	messagePrefix = 5
 
-	// maxHold is how long a request on a stream waits for its key to be within its limits, and holdPoll is how
-	// often it checks. Requests wait because refusing one ends the stream.
+	// maxHold is how long a stream is not read while a limit would refuse its next request, and holdPoll is how
+	// often the limit is checked. The stream is slowed down because refusing a request ends it.
 	maxHold, holdPoll = 30 * time.Second, 50 * time.Millisecond
 )
 
@@ -43,7 +43,7 @@ type limitedStream struct {
 	// tracked reports that the proxy says when each request has finished. Otherwise the stream as a whole is one
 	// concurrent request.
 	tracked bool
-	done    <-chan struct{} // closed when the read is to be given up
+	reading context.Context //nolint:containedctx // ends when the read is to be given up
 	stop    func()
 
 	limits   client.Limits
@@ -65,8 +65,7 @@ func (s *limitedStream) enforce(ctx context.Context, g *Gateway, inbound *reques
 	s.route = inbound.route
 	s.grants.now = g.opts.Now
 	s.grants.closed = !s.tracked
-	ctx, s.stop = context.WithCancel(ctx)
-	s.done = ctx.Done()
+	s.reading, s.stop = context.WithCancel(ctx)
 	inbound.ResponseWriter = &readStopper{inbound.ResponseWriter, s.stop}
 	if s.tracked && inbound.grant != nil {
 		s.grants.add(0, inbound.grant, g.sizeOf(inbound))
@@ -212,16 +211,15 @@ func (s *limitedStream) hold(check func() (wait time.Duration, no *refusal)) err
 		if no == nil {
 			return nil
 		}
-		limit := maxHold
-		if no.reason == string(quota.Reserved) {
-			limit = maxBudgetWait
+		if err := s.reading.Err(); err != nil {
+			return err
 		}
-		if no.status != http.StatusTooManyRequests || time.Since(began)+wait > limit {
+		if no.status != http.StatusTooManyRequests || time.Since(began)+wait > maxHold {
 			return s.refuse(no)
 		}
 		select {
 		case <-time.After(min(wait, holdPoll)):
-		case <-s.done:
+		case <-s.reading.Done():
 			return context.Canceled
 		}
 	}
@@ -243,12 +241,28 @@ func (s *limitedStream) checkLimits(number int, size quota.Size) (time.Duration,
 	if !isLimited(s.currentKey()) {
 		return 0, nil
 	}
-	grant, d, no := s.gateway.admitToAccounts(s.rights.request, size)
+	q, no := s.gateway.admitToAccounts(s.rights.request, size)
 	if no != nil {
-		return d.RetryAfter, no
+		return q.last.RetryAfter, no
 	}
-	s.grants.add(number, grant, size)
+	if !q.grant.IsReserved() && !s.awaitQuota(q) {
+		q.grant.End(s.gateway.opts.Now())
+		return maxHold + holdPoll, q.refusal() // it has waited already
+	}
+	s.grants.add(number, q.grant, size)
 	return 0, nil
+}
+
+// awaitQuota queues the current message until it has its reservation, and reports whether it has.
+func (s *limitedStream) awaitQuota(q *reservation) bool {
+	defer q.stopWaiting()
+	req := regions.Request{Model: s.route.model, Class: q.inbound.class, Key: keyLabel(q.key), Team: q.key.Team, User: q.inbound.user}
+	s.mu.Lock()
+	if s.head != nil {
+		req.Memory = int64(cap(s.head.Bytes()))
+	}
+	s.mu.Unlock()
+	return s.gateway.forwarder.AwaitQuota(s.reading, req, q)
 }
 
 // settle counts the tokens of the requests that have finished, and ends their grants.
@@ -257,6 +271,7 @@ func (s *limitedStream) settle(p meter.Progress) {
 	if tokens := s.grants.settle(p); tokens > 0 {
 		g.accounts.Count(g.opts.Now(), g.tariffOf(s.rights.request).payer(s.rights.request.user), tokens)
 	}
+	g.freeLimit(s.rights.request.key)
 }
 
 // end stops checking a stream that has ended. If a request was refused, it replaces the status OK.

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"context"
 	"math"
 	"net/http"
@@ -10,14 +9,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
-
-// maxBudgetWait is how long a request waits for requests in progress that may use up a daily or monthly limit, unless its client
-// sets a queue timeout. It covers a long generation, and is half of the SDKs' default timeout.
-const maxBudgetWait = 5 * time.Minute
 
 // reserve checks a request against the limits of its user, key and team, and counts it if it is within them.
 // It skips requests that only look something up, and those that spilled over from another region, which has
@@ -31,27 +25,27 @@ func (g *Gateway) reserve(ctx context.Context, inbound *requestState) error {
 	if err := g.expectBackground(inbound); err != nil || inbound.key == nil {
 		return err
 	}
-	if no := g.awaitGrant(ctx, inbound); no != nil {
+	if no := g.checkLimits(ctx, inbound); no != nil {
 		return no
 	}
-	inbound.firstGrant = inbound.grant
 	if inbound.stream != nil {
 		inbound.stream.enforce(ctx, g, inbound)
 	}
 	return nil
 }
 
-// admitToAccounts decides whether a request, or a further one on a gRPC stream, is within the limits of its tariff.
-// The grant is nil if it is refused.
-func (g *Gateway) admitToAccounts(inbound *requestState, size quota.Size) (*accounts.Grant, accounts.Decision, *refusal) {
+// admitToAccounts decides whether a request, or a further one on a gRPC stream, is within the limits of its tariff. Unless it is
+// refused, the result has a grant.
+func (g *Gateway) admitToAccounts(inbound *requestState, size quota.Size) (*reservation, *refusal) {
 	t := g.tariffOf(inbound)
+	q := &reservation{gateway: g, inbound: inbound, key: t.key}
 	if no := t.checkTeam(); no != nil {
-		return nil, accounts.Decision{}, no
+		return q, no
 	}
-	payer := t.payer(inbound.user)
-	price, priced := g.quote(inbound, t)
-	if !priced && payer.HasBudget() {
-		return nil, accounts.Decision{}, g.unpriced(inbound)
+	payer := q.payerUnder(g.policy.Load(), t)
+	var priced bool
+	if q.price, priced = g.quote(inbound, t); !priced && payer.HasBudget() {
+		return q, g.unpriced(inbound)
 	}
 	if inbound.stream.enforces() && !inbound.stream.tracked { // the stream's first grant covers it as a whole
 		payer.Key.Limits.ConcurrentStreams = 0
@@ -59,57 +53,35 @@ func (g *Gateway) admitToAccounts(inbound *requestState, size quota.Size) (*acco
 		payer.User.Limits.ConcurrentStreams = 0
 		size = quota.Size{}
 	}
-	grant, d := g.accounts.Admit(g.opts.Now(), payer, size, price)
-	if mayBeBudget := d.Exceeded == accounts.Spent || d.Exceeded == quota.Reserved; mayBeBudget && g.isFree(inbound, t) {
-		grant, d = g.accounts.AdmitFree(g.opts.Now(), payer, size)
+	q.grant, q.last = g.accounts.Admit(g.opts.Now(), q.terms(payer), size)
+	if q.grant == nil && q.becomesFree(t) {
+		q.grant, q.last = g.accounts.Admit(g.opts.Now(), q.terms(payer), size)
 	}
-	if grant == nil {
-		return nil, d, &refusal{status: http.StatusTooManyRequests, reason: string(d.Exceeded), retry: int(d.RetryAfter / time.Second), text: d.Text}
+	if q.grant == nil {
+		return q, q.refusal()
 	}
-	return grant, d, nil
+	if !q.grant.IsReserved() && q.becomesFree(t) {
+		q.grant.Reserve(g.opts.Now(), q.terms(payer))
+	}
+	return q, nil
 }
 
-// awaitGrant sets inbound.grant if the request has limits. While requests in progress may use up a daily or monthly limit, it waits for
-// them: admitting could overspend, and refusing could turn away a key that has money left.
-func (g *Gateway) awaitGrant(ctx context.Context, inbound *requestState) (no *refusal) {
+// checkLimits sets inbound.grant if the request has limits, and is within them.
+func (g *Gateway) checkLimits(ctx context.Context, inbound *requestState) *refusal {
 	if !isLimited(inbound.key) {
 		return nil
 	}
 	g.awaitCounts(ctx, inbound, false)
-	var d accounts.Decision
-	size := g.sizeOf(inbound)
-	decide := func() bool {
-		inbound.book = &g.policy.Load().book
-		inbound.grant, d, no = g.admitToAccounts(inbound, size)
-		return d.Exceeded != quota.Reserved
-	}
-	if !decide() {
-		g.awaitBudget(ctx, inbound, d.By, decide)
-	}
-	inbound.allowance = &d
+	q, no := g.admitToAccounts(inbound, g.sizeOf(inbound))
+	q.shown = q.last
+	inbound.allowance = &q.shown
 	if no != nil {
 		g.metrics.limited.WithLabelValues(no.reason).Inc()
+		return no
 	}
-	if d.RetryAfter > time.Minute {
-		// OpenAI's and Anthropic's SDKs ignore so long a Retry-After and retry at once, unless this
-		// header tells them not to.
-		inbound.Header().Set("X-Should-Retry", "false")
-	}
-	return no
-}
-
-// awaitBudget queues a request until decide returns true. The time counts as queue time.
-func (g *Gateway) awaitBudget(ctx context.Context, inbound *requestState, a accounts.Account, decide func() bool) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(inbound.maxWait, maxBudgetWait))
-	defer cancel()
-	began := g.opts.Now()
-	_ = inbound.deadlines.SetReadDeadline(time.Time{})
-	_ = inbound.deadlines.SetWriteDeadline(time.Time{})
-	g.budgetQueues.Wait(ctx, a, decide)
-	_ = inbound.deadlines.SetWriteDeadline(time.Now().Add(localWriteTimeout))
-	waited := g.opts.Now().Sub(began)
-	inbound.maxWait = remainingWait(inbound.maxWait, waited)
-	inbound.rec.Queue += usage.Duration(waited)
+	q.shown = accounts.Decision{Decision: quota.Decision{Requests: q.last.Requests, Tokens: q.last.Tokens}}
+	inbound.grant, inbound.reservation, inbound.rec.Quota = q.grant, q, q
+	return nil
 }
 
 // awaitCounts delays a request at a new gateway until the ledgers that it needs have the earlier counts. Unless it needs
@@ -171,6 +143,17 @@ func (g *Gateway) endGrant(inbound *requestState) {
 		inbound.grant.End(g.opts.Now())
 	}
 	inbound.resort.End()
+	if q := inbound.reservation; q != nil {
+		q.stopWaiting()
+		g.freeLimit(q.key)
+	}
+}
+
+// freeLimit gives a reservation that has ended to the requests that wait for it, before a new request can take it.
+func (g *Gateway) freeLimit(key *keyring.Key) {
+	if g.waiting.total.Load() > 0 {
+		g.forwarder.FreeLimit(key.Team, keyLabel(key))
+	}
 }
 
 // setAllowance sets the headers in which OpenAI's API reports limits. It replaces those of a pod,
@@ -184,6 +167,10 @@ func setAllowance(h http.Header, d *quota.Decision) {
 			h[remaining] = values[1:2:2]
 			h[reset] = values[2:3:3]
 		}
+	}
+	if d.RetryAfter > time.Minute {
+		// OpenAI's and Anthropic's SDKs ignore so long a Retry-After and retry at once, unless this header tells them not to.
+		h.Set("X-Should-Retry", "false")
 	}
 	set(d.Requests, "X-Ratelimit-Limit-Requests", "X-Ratelimit-Remaining-Requests", "X-Ratelimit-Reset-Requests")
 	set(d.Tokens, "X-Ratelimit-Limit-Tokens", "X-Ratelimit-Remaining-Tokens", "X-Ratelimit-Reset-Tokens")

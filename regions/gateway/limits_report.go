@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions/agent/requestlog"
 	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
@@ -37,6 +38,12 @@ func (g *Gateway) keyLimits(only string, ids []string, used func(time.Time, acco
 		return out
 	}
 	ids = slices.AppendSeq(slices.Concat(ids, g.spenders(now, policy.keys)), maps.Keys(noted))
+	waiting := g.waiting.all()
+	for a := range waiting {
+		if !a.IsTeam {
+			ids = append(ids, a.Name)
+		}
+	}
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		key := policy.keys.Named(id)
@@ -46,9 +53,10 @@ func (g *Gateway) keyLimits(only string, ids []string, used func(time.Time, acco
 		if isWanted := only == "" || only == id; !isWanted || key == nil {
 			continue
 		}
-		if limits := used(now, accounts.Account{Name: id, Limits: key.Limits}); len(limits) > 0 || noted[id].Refused > 0 {
+		waits := waiting[budget.Account{Name: id}]
+		if limits := used(now, accounts.Account{Name: id, Limits: key.Limits}); len(limits) > 0 || noted[id].Refused+waits > 0 {
 			limits = append([]usage.Limit{}, limits...) // never null in JSON
-			out = append(out, usage.KeyLimits{Key: id, Team: key.Team, Refused: noted[id].Refused, Limits: limits})
+			out = append(out, usage.KeyLimits{Key: id, Team: key.Team, Refused: noted[id].Refused, Waiting: waits, Limits: limits})
 		}
 	}
 	return out
@@ -77,11 +85,12 @@ func (g *Gateway) TeamLimits(f usage.Filter) []usage.KeyLimits {
 	if policy.keys != nil {
 		selected.key = policy.keys.Named(f.Key)
 	}
-	noted := g.limitedTeams.Today(now)
+	noted, waiting := g.limitedTeams.Today(now), g.waiting.all()
 	for name, team := range policy.book.Teams {
 		if f.Key == "" || selected.team() == name {
 			limits := g.accounts.Used(now, accounts.Account{Name: name, IsTeam: true, Limits: team.Limits})
-			out = append(out, usage.KeyLimits{Team: name, Refused: noted[name].Refused, Limits: limits})
+			waits := waiting[budget.Account{Name: name, IsTeam: true}]
+			out = append(out, usage.KeyLimits{Team: name, Refused: noted[name].Refused, Waiting: waits, Limits: limits})
 		}
 	}
 	return f.SelectKeys(out)
@@ -91,8 +100,8 @@ const userSeparator = "\x00" // which no key's ID has
 
 func userID(key, user string) string { return key + userSeparator + user }
 
-// UserLimits returns the fleet's use of the limits of the users that the gateway has refused today, and of the user that f names
-// together with a key. isComplete is false if the gateway has refused more users than it can note.
+// UserLimits returns the fleet's use of the limits of the users that the gateway has refused today or that wait, and of the user that
+// f names together with a key. isComplete is false if the gateway has refused more users than it can note.
 func (g *Gateway) UserLimits(f usage.Filter) (users []usage.KeyLimits, isComplete bool) {
 	now := g.opts.Now()
 	keys := g.policy.Load().keys
@@ -101,15 +110,19 @@ func (g *Gateway) UserLimits(f usage.Filter) (users []usage.KeyLimits, isComplet
 	}
 	noted := g.limitedUsers.Today(now)
 	isComplete = len(noted) < requestlog.MaxKeys
-	if id := userID(f.Key, f.User); f.Key != "" && f.User != "" {
-		noted[id] = requestlog.Key{Refused: noted[id].Refused}
+	waiting := g.waiting.all()
+	for _, a := range append(slices.Collect(maps.Keys(waiting)), budget.Account{Name: f.Key, User: f.User}) {
+		if id := userID(a.Name, a.User); a.Name != "" && a.User != "" {
+			noted[id] = requestlog.Key{Refused: noted[id].Refused}
+		}
 	}
 	for id, note := range noted {
 		keyID, user, _ := strings.Cut(id, userSeparator)
 		isWanted := (f.Key == "" || f.Key == keyID) && (f.User == "" || f.User == user)
 		if key := keys.Named(keyID); isWanted && limitsUsers(key) {
 			limits := g.accounts.Used(now, accounts.Account{Name: keyID, User: user, Limits: key.UserLimits})
-			users = append(users, usage.KeyLimits{Key: keyID, User: user, Refused: note.Refused, Limits: limits})
+			waits := waiting[budget.Account{Name: keyID, User: user}]
+			users = append(users, usage.KeyLimits{Key: keyID, User: user, Refused: note.Refused, Waiting: waits, Limits: limits})
 		}
 	}
 	return f.SelectKeys(users), isComplete

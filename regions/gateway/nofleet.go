@@ -30,6 +30,12 @@ func (NoFleet) IsDown(regions.Request) bool { return false }
 // ShowDemand implements [Forwarder].
 func (NoFleet) ShowDemand(regions.Request) {}
 
+// AwaitQuota implements [Forwarder]. There is no queue.
+func (NoFleet) AwaitQuota(context.Context, regions.Request, regions.Quota) bool { return false }
+
+// FreeLimit implements [Forwarder].
+func (NoFleet) FreeLimit(_, _ string) {}
+
 // Relay implements [Forwarder].
 func (NoFleet) Relay(w http.ResponseWriter, _ *http.Request, _ regions.Request, _ proxy.Fleet) {
 	w.WriteHeader(http.StatusBadGateway)

@@ -66,7 +66,7 @@ type requestState struct {
 	reportedCost usage.Money         // of the reported tokens
 	endSpan      func(*usage.Record) // nil without tracing
 	grant        *accounts.Grant     // nil unless the request counts toward fleet-wide limits
-	firstGrant   *accounts.Grant     // the same, also after a gRPC stream has taken it over
+	reservation  *reservation        // has that grant, also after a gRPC stream has taken it over
 	book         *budget.Book        // the teams and prices at its admission
 	chosen       regions.ModelName   // the model or target, which a fallback may have replaced
 	resort       *provider.Resort    // nil unless a hosted provider may serve the request

@@ -27,6 +27,19 @@ func (x *exchange) choose() (place.Place, error) {
 	if x.req.LastResort != nil && x.beat.sentHead() {
 		x.req.LastResort = nil // only the fleet may continue what it has begun
 	}
+	for {
+		if err := x.awaitQuota(); err != nil {
+			return place.Place{}, err
+		}
+		if to, err := x.awaitPlace(); !errors.Is(err, admit.ErrLimited) {
+			return to, err
+		}
+	}
+}
+
+// awaitPlace is choose for a request that has its reservation. It fails with [admit.ErrLimited] if the request has given that
+// up in the queue, and could not get it back.
+func (x *exchange) awaitPlace() (place.Place, error) {
 	now := x.proxy.opts.Now()
 	x.search.Begin(now)
 	x.req.BodyBytes = int(max(0, x.body.Length()))
@@ -59,6 +72,8 @@ func (x *exchange) leaveQueue(arrived time.Time, err error) (place.Place, error)
 	switch refused, isRefusal := errors.AsType[*admit.RefusedError](err); {
 	case err == nil:
 		return x.found()
+	case errors.Is(err, admit.ErrLimited):
+		return place.Place{}, err
 	case isRefusal && x.isWithdrawn(x.proxy.opts.Now()): // a fallback or provider must not get it either
 		return place.Place{}, x.withdrawnError()
 	case isRefusal && x.isSpilledIn() && !x.forwardedWait.granted:
@@ -76,7 +91,8 @@ func (x *exchange) leaveQueue(arrived time.Time, err error) (place.Place, error)
 func (x *exchange) queued(now time.Time) regions.Request {
 	x.search.BusyWait = x.busyWait()
 	queued := x.search.Queued(now, x.proxy.queueLimits.Load().WaitLimit(x.req))
-	queued.BodyMemory = x.body.Memory()
+	queued.Memory = x.memory()
+	queued.Quota = x.quota()
 	queued.Timeout = x.clientTimeout()
 	return queued
 }

@@ -44,10 +44,11 @@ type exchange struct {
 	search          place.Search // chooses destinations for req
 	policy          retry.Policy // decides what follows a failed attempt
 	forwardedWait   forwardedWait
-	recall          *recall // nil unless the caller may recall the request
-	outlastsRestart bool    // see awaitsRestart
-	known           bool    // some region has the model
-	resumed         int     // number of resumptions
+	quotaWait       time.Duration // spent waiting for a limit
+	recall          *recall       // nil unless the caller may recall the request
+	outlastsRestart bool          // see awaitsRestart
+	known           bool          // some region has the model
+	resumed         int           // number of resumptions
 	current         *attempt
 	claimed         place.Place // destination of the next attempt, if it has been claimed
 	copyOf          *copyRun    // nil unless the exchange is the fork that runs this copy

@@ -28,3 +28,9 @@ func (p *Proxy) SetUnacknowledged(f func(net.Conn) time.Duration) {
 	defer p.evicting.Unlock()
 	p.unacknowledged = f
 }
+
+// Holders returns the keys that hold or wait for slots.
+func (p *Proxy) Holders() (keys []string) {
+	p.admission.EachUser(func(_ regions.ModelName, key, _ string, _, _ int) { keys = append(keys, key) })
+	return keys
+}

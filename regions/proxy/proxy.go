@@ -6,6 +6,7 @@
 //   - proxy.go, exchange.go: the entry point and the per-request state.
 //   - retry.go: the retry loop. The rules are in regions/placement/retry.
 //   - choose.go: queueing for a pod, or spilling over by one hop. fleet.go chooses for a client's own proxy.
+//     quota.go and room.go: waiting for a key's limit, and for room in a cache. memory.go: what a waiting request holds.
 //   - destination.go, attempt.go: the phases of one attempt. The to_*.go files implement them for each destination.
 //   - outcome.go, cause.go, settle.go: classifying an attempt's end, and reporting it exactly once.
 //   - evict.go, copy.go, move.go: requests whose destination is silent, or is about to be stopped.
@@ -83,7 +84,6 @@ type Proxy struct {
 	routes      atomic.Pointer[map[regions.ModelName]Route]
 	links       *link.Links
 	admission   *admit.Admission
-	roomQueue   *admit.Admission
 	queueLimits atomic.Pointer[admit.Options]
 	budgets     retry.Budgets
 	futility    retry.Futility
@@ -124,7 +124,6 @@ func New(o Options) *Proxy {
 		killers:   newKillers(),
 		links:     link.New(link.Options{Dial: o.Dial, DialPod: o.DialPod, Timeout: o.Limits.Dial, TLS: o.SpillTLS, RegionTimeout: o.RegionTimeout, Now: o.Now}),
 		admission: admit.New(o.Admit),
-		roomQueue: newRoomQueue(o.Admit),
 		log:       o.Logger.With("component", "proxy"),
 		metrics:   newMetrics(o.Registry),
 	}
@@ -143,7 +142,6 @@ func New(o Options) *Proxy {
 
 // SetQueueLimits replaces the limits of [Options.Admit]; see [admit.Admission.SetLimits]. It must not be called concurrently.
 func (p *Proxy) SetQueueLimits(o admit.Options) {
-	p.roomQueue.SetLimits(admitOrDefault(o))
 	p.queueLimits.Store(new(p.admission.SetLimits(admitOrDefault(o))))
 }
 

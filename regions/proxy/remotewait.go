@@ -142,5 +142,5 @@ func (x *exchange) busyWait() time.Duration {
 	if hasRun := x.duplex() || x.req.Same != (regions.Fingerprint{}); hasRun {
 		return limit
 	}
-	return max(0, limit-x.forwardedWait.age)
+	return max(0, limit-x.forwardedWait.age-x.quotaWait)
 }

@@ -153,8 +153,7 @@ func frontendOf(r *http.Request) regions.Frontend {
 func (g *rig) waitForRelease() {
 	g.tb.Helper()
 	regionstest.Eventually(g.tb, patience, func() bool {
-		keys := 0
-		g.proxy.EachKey(func(regions.ModelName, string, int, int) { keys++ })
+		keys := len(g.proxy.Holders())
 		return keys == 0 && !slices.ContainsFunc(g.metric("rhumb_proxy_in_flight"), func(held float64) bool { return held != 0 })
 	}, "no request is in flight at the end")
 }

@@ -41,9 +41,3 @@ func (p *Proxy) Holdings() []uint64 { return p.admission.Holdings() }
 func (p *Proxy) SetPeer(now time.Time, agent string, holdings []uint64) {
 	p.admission.SetPeer(now, agent, holdings)
 }
-
-// EachKey calls visit for each key that has requests for a model, once for each priority and in no particular order.
-// running includes requests that were sent to another region. visit must be quick, and must not call the Proxy.
-func (p *Proxy) EachKey(visit func(model regions.ModelName, key string, running, waiting int)) {
-	p.admission.EachKey(visit)
-}

@@ -29,7 +29,6 @@ type agent struct {
 	pool       *pool.Pool
 	prefixes   prefix.Index
 	queues     *admit.Lines
-	roomQueues *admit.Lines // in which long prompts wait for room in a cache
 	spill      *spill.Spiller
 	budgetedAt time.Duration // when the spillover budgets were last refreshed
 	directedAt time.Duration // when a director last did so
@@ -89,7 +88,6 @@ func newAgent(r *region, i int) *agent {
 	}
 	a.admit.Rand = func(n time.Duration) time.Duration { return time.Duration(r.w.rng.Int64N(int64(n))) }
 	a.queues = admit.NewLines(a.admit)
-	a.roomQueues = admit.NewLines(a.admit)
 	return a
 }
 

@@ -206,13 +206,12 @@ func (s *exchange) queueCopy(why evict.Reason) {
 		a.w.clock.After(0, func() { c.dispatchCopy(err) }) // do not re-enter the queue from its callback
 	})
 	c.ticket = ticket
-	c.queue = c.agent.queues
 	switch {
 	case ticket == nil:
 		c.dispatch(err)
 	case ticket.Polls():
 		a.w.clock.Every(a.w.clock.Now()+a.admit.Poll, a.admit.Poll, func() bool {
-			return !a.ended && a.queues.Poll(s.now(), s.req.Model)
+			return !a.ended && a.queues.Poll(s.now(), s.req.Model, regions.ForSlot)
 		})
 	}
 }

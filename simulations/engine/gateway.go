@@ -61,7 +61,6 @@ type exchange struct {
 	resort  resort
 	turn    guestTurn
 	ticket  *admit.Ticket
-	queue   *admit.Lines // that has issued the ticket
 	over    bool
 	slot    int // index in agent.exchanges
 
@@ -208,7 +207,7 @@ func (s *exchange) cancel() {
 		return
 	}
 	if s.ticket != nil {
-		_ = s.queue.Withdraw(s.now(), s.ticket, admit.Late)
+		_ = s.agent.queues.Withdraw(s.now(), s.ticket, admit.Late)
 	}
 	s.abandon(regions.EndClientGone)
 	s.close()

@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
+	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
@@ -21,7 +21,7 @@ func (s *exchange) acquire() {
 		return
 	}
 	s.agent.loadChanged()
-	s.wait(s.agent.roomQueues, conversations.UpdateEvery, s.search.TryRoom, func(err error) {
+	s.wait(regions.ForCache, s.search.TryRoom, func(err error) {
 		if to, _ := s.search.Found(); err != nil || !to.None() || s.search.Resorted() {
 			s.dispatch(err)
 			return
@@ -30,12 +30,15 @@ func (s *exchange) acquire() {
 	})
 }
 
-func (s *exchange) awaitSlot() { s.wait(s.agent.queues, s.agent.admit.Poll, s.search.Try, s.dispatch) }
+func (s *exchange) awaitSlot() { s.wait(regions.ForSlot, s.search.Try, s.dispatch) }
 
-// wait offers the request to a queue, and calls then with the result.
-func (s *exchange) wait(queue *admit.Lines, poll time.Duration, try admit.Try, then func(error)) {
+// wait queues the request for a resource, and calls then with the result.
+func (s *exchange) wait(resource regions.Resource, try admit.Try, then func(error)) {
 	now, a := s.now(), s.agent
-	ticket, err := queue.Offer(now, s.search.Queued(now, a.admit.WaitLimit(s.req)), s.begun.Add(-s.turn.age), try, func(_ time.Time, err error) {
+	queue, poll := a.queues, a.admit.PollEvery(resource)
+	queued := s.search.Queued(now, a.admit.WaitLimit(s.req))
+	queued.Awaits = resource
+	ticket, err := queue.Offer(now, queued, s.begun.Add(-s.turn.age), try, func(_ time.Time, err error) {
 		s.ticket = nil
 		s.after(0, func() { then(err) }) // do not re-enter the queue from its callback
 	})
@@ -44,10 +47,9 @@ func (s *exchange) wait(queue *admit.Lines, poll time.Duration, try admit.Try, t
 		return
 	}
 	s.ticket = ticket
-	s.queue = queue
 	if ticket.Polls() {
 		a.w.clock.Every(a.w.clock.Now()+poll, poll, func() bool {
-			return !a.ended && queue.Poll(a.w.clock.Time(), s.req.Model)
+			return !a.ended && queue.Poll(a.w.clock.Time(), s.req.Model, resource)
 		})
 	}
 	s.withdrawWhenDue(ticket, then)
@@ -62,7 +64,7 @@ func (s *exchange) withdrawWhenDue(ticket *admit.Ticket, then func(error)) {
 			s.withdrawWhenDue(ticket, then)
 		default:
 			s.ticket = nil
-			then(s.queue.Withdraw(s.now(), ticket, admit.Late))
+			then(s.agent.queues.Withdraw(s.now(), ticket, admit.Late))
 		}
 	})
 }

@@ -96,10 +96,11 @@ func mergeKeys(views []usage.KeyLimits) []usage.KeyLimits {
 	return all
 }
 
-// mergeKey adds another agent's view of a key. Each agent counts its own refusals, but knows the whole fleet's use.
+// mergeKey adds another agent's view of a key. Each agent counts its own refusals and waits, but knows the whole fleet's use.
 // Where agents differ, the result has the highest use and the lowest limit, at which requests are first refused.
 func mergeKey(sum *usage.KeyLimits, other usage.KeyLimits) {
 	sum.Refused += other.Refused
+	sum.Waiting += other.Waiting
 	for _, l := range other.Limits {
 		if i := slices.IndexFunc(sum.Limits, func(x usage.Limit) bool { return x.Name == l.Name }); i >= 0 {
 			sum.Limits[i].Used, sum.Limits[i].Limit = max(sum.Limits[i].Used, l.Used), min(sum.Limits[i].Limit, l.Limit)

@@ -34,10 +34,21 @@ type counter struct {
 	ceiling          int64 // the most tokens that those requests can use
 
 	// The remaining fields are used only in the source's own ledger.
-	pending, prompts int64  // requests whose tokens are not yet known, and their estimated input
-	parts            int64  // the fraction of a count beyond dayTokens; see Ledger.Spend
-	unsent           uint64 // slots changed since the last report; see Slot.bit
-	queued           bool   // the counter is in the outbox
+	shares  []share // the terms of ceiling, from the smallest to the largest
+	prompts int64   // the estimated input of those requests
+	parts   int64   // the fraction of a count beyond dayTokens; see Ledger.Spend
+	unsent  uint64  // slots changed since the last report; see Slot.bit
+	queued  bool    // the counter is in the outbox
+}
+
+// share is one running request's part of a counter's ceiling.
+type share struct {
+	maximum   int64
+	outranked int // see Size
+}
+
+func (s share) compare(other share) int {
+	return cmp.Or(cmp.Compare(s.maximum, other.maximum), cmp.Compare(s.outranked, other.outranked))
 }
 
 // Slot counts the requests that one source admitted for one key within one second.
@@ -103,7 +114,17 @@ type load struct {
 	today, parts     int64
 	open, reserved   int64
 	ceiling          int64
+	largest          share  // the part of ceiling that is due to this process's largest request
 	clears           millis // time until the last slot expires
+}
+
+// others returns the most that the running requests and a new one can use, leaving out the one that may exceed a limit. That is
+// the new one, unless a larger one of lower priority runs, which must not keep the new one waiting.
+func (u *load) others(next share) int64 {
+	if u.largest.outranked > next.outranked {
+		return u.ceiling - max(0, u.largest.maximum-next.maximum)
+	}
+	return u.ceiling
 }
 
 // noAccount stands for a key without counters. It is never changed.
@@ -135,6 +156,10 @@ func (l *Ledger) sum(a *account) load {
 			u.open += c.open
 			u.reserved += c.reserved
 			u.ceiling += min(c.ceiling, MaxCount)
+		}
+		if n := len(c.shares); n > 0 {
+			u.largest = c.shares[n-1]
+			u.largest.maximum = min(c.ceiling, MaxCount) - min(c.ceiling-u.largest.maximum, MaxCount)
 		}
 	}
 	return u

@@ -23,6 +23,9 @@ type Size struct {
 	// Choices is the number of texts that the request generates, and Output is the most tokens in each. An
 	// Output of zero means that the request states no limit.
 	Choices, Output int64
+	// Outranked is the number of priorities above the request's own that can use the same limit. The request leaves room
+	// for each of them.
+	Outranked int
 }
 
 // estimator predicts how many tokens a key's request in progress will use beyond its estimated input.

@@ -29,8 +29,9 @@ func (l *Ledger) Balance(now time.Time, id string) (spent, reserved int64) {
 }
 
 // Reserve adds the most that a request can spend to an account's balance, until [Grant.Use] or [Grant.End] is called.
-// amountOf converts the request's tokens. The limit only decides how soon peers are told.
-func (l *Ledger) Reserve(now time.Time, id string, limit int64, size Size, amountOf func(input, output int64) int64) *Grant {
+// amountOf converts the request's tokens. The limit only decides how soon peers are told. others is the argument for
+// [CheckPeriod].
+func (l *Ledger) Reserve(now time.Time, id string, limit int64, size Size, amountOf func(input, output int64) int64) (_ *Grant, others int64) {
 	key := hash(id)
 	l.lock(now)
 	defer l.mu.Unlock()
@@ -39,11 +40,11 @@ func (l *Ledger) Reserve(now time.Time, id string, limit int64, size Size, amoun
 	g := &Grant{ledger: l, counter: c, at: l.now, size: size, pending: true, onlyReserves: true, maximum: min((amount+partsPerCount-1)/partsPerCount, maxRequest)}
 	c.open++
 	l.outbox.open++
-	g.reserve(1)
 	_, u := l.loadOf(key)
-	g.urgent = u.today+2*u.ceiling >= limit/partsPerCount
+	g.hold()
+	g.urgent = u.today+2*(u.ceiling+g.maximum) >= limit/partsPerCount
 	l.changed(c, g.urgent)
-	return g
+	return g, min(u.others(g.share()), MaxCount) * partsPerCount
 }
 
 // Spend adds an amount to an account. What does not make up a whole count stays in this process until it does.

@@ -136,7 +136,8 @@ func TestAllowances(t *testing.T) {
 		{time.Minute, 1, "{limit-daily-tokens 11h58m0s {2 2 0s} {1500 0 11h58m0s}}"},
 	} {
 		f.now = f.now.Add(step.after)
-		if got := fmt.Sprint(f.request(a, "k", limits, step.tokens)); got != step.want {
+		d := f.request(a, "k", limits, step.tokens)
+		if got := fmt.Sprintf("{%s %v %v %v}", d.Exceeded, d.RetryAfter, d.Requests, d.Tokens); got != step.want {
 			t.Errorf("request %d: %s, want %s", i, got, step.want)
 		}
 	}

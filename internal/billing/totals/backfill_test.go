@@ -82,7 +82,7 @@ func TestCountsAgreeWithTheBillAfterAnUpgrade(t *testing.T) {
 		b.expect(t, research, [...]int64{31 + round, 731 + round, 731 + round})
 	}
 	limits := quota.Limits{TokensPerDay: 33}
-	if b.days.Allows(now, alice.ID(), limits, quota.Size{}) {
+	if b.days.Check(now, alice.ID(), limits, quota.Size{}) == "" {
 		t.Error("a daily limit ignores the backfill")
 	}
 }

@@ -23,7 +23,8 @@ type KeyLimits struct {
 	Team    string  `json:"team,omitempty"`
 	User    string  `json:"user,omitempty"`
 	Limits  []Limit `json:"limits"`
-	Refused int64   `json:"refused"` // requests that exceeded a limit today (UTC)
+	Refused int64   `json:"refused"`           // requests that exceeded a limit today (UTC)
+	Waiting int64   `json:"waiting,omitempty"` // requests in the queue that wait for one of these limits
 }
 
 // Limit is the state of one limit. The numbers of a budget are in billionths of the currency unit.

@@ -25,6 +25,12 @@ func SpentBudgets(log *slog.Logger, accounts []string) {
 		"Only free models serve them until next month. See `rhumb status limits`; raise the budget, or correct a wrong price with `rhumb prices set --since`.")
 }
 
+// WaitingForLimits records the teams and keys whose requests wait in the queue for a limit.
+func WaitingForLimits(log *slog.Logger, accounts []string) {
+	setNames(log, "Requests wait for a limit", accounts,
+		"Running requests have reserved what is left of it. See `rhumb status limits`; raise the limit, or lower the clients' max_tokens.")
+}
+
 func setNames(log *slog.Logger, title string, names []string, remedy string) {
 	var cause error
 	if len(names) > 0 {

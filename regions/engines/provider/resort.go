@@ -89,6 +89,14 @@ func (s *Set) For(need Need) *Resort {
 	return &Resort{set: s, need: need, choices: choices}
 }
 
+// Exclude rules out the providers for which isExcluded is true, given the model that each would serve. r may be nil, and
+// must have no claim.
+func (r *Resort) Exclude(isExcluded func(provider string, model regions.ModelName) bool) {
+	if r != nil {
+		r.choices = slices.DeleteFunc(r.choices, func(c choice) bool { return isExcluded(c.Name, c.model) })
+	}
+}
+
 // Exhausted reports whether no provider is worth waiting for.
 func (r *Resort) Exhausted(now time.Time) bool {
 	return !slices.ContainsFunc(r.choices, func(c choice) bool {
@@ -116,7 +124,7 @@ func (r *Resort) open(now time.Time, c *choice) bool {
 // Ready implements [regions.LastResort]. A request does not leave the queue for a silent provider.
 func (r *Resort) Ready(now time.Time) bool {
 	return slices.ContainsFunc(r.choices, func(c choice) bool {
-		return r.open(now, &c) && !c.health.silent(now, r.need.Key) && r.set.opts.Ledger.Allows(now, c.account, c.limits(), r.need.reservation())
+		return r.open(now, &c) && !c.health.silent(now, r.need.Key) && r.set.opts.Ledger.Check(now, c.account, c.limits(), r.need.reservation()) == ""
 	})
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // maxToken is the length in bytes above which a token is refused without being parsed.
@@ -183,6 +184,22 @@ func (v *Verifier) Named(id string) *keyring.Key {
 		return nil
 	}
 	return &keyring.Key{ID: id}
+}
+
+// HighestClass returns the highest priority among the grants of a team, or the lowest priority if it has none.
+func (v *Verifier) HighestClass(team string) regions.Class {
+	highest := regions.ClassLow
+	if v == nil {
+		return highest
+	}
+	for _, t := range v.current.Load().issuers {
+		for i := range t.Grants {
+			if key := &t.Grants[i].Key; key.Team == team {
+				highest = max(highest, key.Class)
+			}
+		}
+	}
+	return highest
 }
 
 // HighestLimits returns the highest value of each limit on tokens or money among the grants that the caller with the

@@ -1,5 +1,8 @@
-// Package admit queues requests while no slot is free. Each model has one queue, bounded in length, memory and waiting
-// time. Higher priority classes are served first. Within a class, a free slot goes to the team that holds the fewest slots,
+// Package admit holds every request that waits in a gateway, within one bound on memory. Each model's queue has a section for
+// each [regions.Resource], so that a request never delays those that wait for something else. A section is bounded in
+// length and waiting time.
+//
+// Higher priority classes are served first. Within a class, a free slot goes to the team that holds the fewest slots,
 // within that team to the API key that holds the fewest, and within that key to the user that holds the fewest (see
 // [Lines.Count]). A key without a team counts as a team. Each user's requests are served in order of arrival, unless
 // [Options.NewestFirst] applies. A rejected request gets a retry delay that is based on how fast the queue drains.
@@ -37,7 +40,8 @@
 //  6. timeouts.go: a queued request lets others pass because its client is about to leave.
 //  7. hold.go: a request passes up a free slot to wait for a full pod that has its prompt cached.
 //  8. backlog.go and drainrate.go: the expected wait, and when a queue overflows.
-//  9. rejections.go, low.go and metrics.go: counts for the region's status, and metrics.
+//  9. limits.go: requests that wait for a key's or team's limit. memory.go: the bound on memory.
+//  10. rejections.go, low.go and metrics.go: counts for the region's status, and metrics.
 package admit
 
 import (
@@ -65,6 +69,9 @@ func New(o Options) *Admission {
 		o.Now = time.Now
 	}
 	a := &Admission{opts: o, lines: NewLines(o), metrics: newMetrics(o.Registry)}
+	if o.Registry != nil {
+		o.Registry.MustRegister(queueGauges{a})
+	}
 	sweeper := metricseries.SweeperOf(o.Registry)
 	sweeper.Track(a.metrics.ends, a.metrics.waited)
 	sweeper.OnEnd(a.forget)
@@ -75,7 +82,9 @@ func New(o Options) *Admission {
 func (a *Admission) forget(ended metricseries.Ended) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.DeleteFunc(a.lines.byModel, func(m regions.ModelName, l *queue) bool { return ended.Model(m) && l.length == 0 })
+	for _, byModel := range a.lines.sections {
+		maps.DeleteFunc(byModel, func(m regions.ModelName, l *queue) bool { return ended.Model(m) && l.length == 0 })
+	}
 	for model := range a.lines.shares {
 		a.lines.forgetShares(model)
 	}
@@ -93,7 +102,8 @@ func (a *Admission) SetLimits(o Options) Options {
 }
 
 // Enter claims a slot for req by calling try, and waits in the model's queue if necessary. since is when the request
-// arrived at the gateway. If the request is not admitted, Enter returns a [*RefusedError] or the cause of ctx.
+// arrived at the gateway. If the request is not admitted, Enter returns a [*RefusedError], [ErrLimited] or the cause
+// of ctx.
 func (a *Admission) Enter(ctx context.Context, req regions.Request, since time.Time, try Try) error {
 	now := a.opts.Now()
 	t, done, err := a.offer(now, &req, since, try)
@@ -154,7 +164,7 @@ func (a *Admission) offer(now time.Time, req *regions.Request, since time.Time, 
 	done := make(chan error, 1)
 	t.end = func(_ time.Time, err error) { done <- err }
 	if t.Polls() {
-		a.poll(req.Model)
+		a.poll(req.Model, req.Awaits)
 	}
 	return t, done, nil
 }
@@ -175,24 +185,24 @@ func (a *Admission) Free(m regions.ModelName) {
 }
 
 // poll scans the model's queue periodically until the queue is empty, to find slots that become free without a call to Free.
-func (a *Admission) poll(m regions.ModelName) {
-	time.AfterFunc(a.opts.Poll, func() {
+func (a *Admission) poll(m regions.ModelName, r regions.Resource) {
+	time.AfterFunc(a.opts.PollEvery(r), func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		if a.lines.Poll(a.opts.Now(), m) {
-			a.poll(m)
+		if a.lines.Poll(a.opts.Now(), m, r) {
+			a.poll(m, r)
 		}
 	})
 }
 
-// Waiting returns the number of queued requests per model.
+// Waiting returns the number of requests per model that wait for a slot.
 func (a *Admission) Waiting() map[regions.ModelName]int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.lines.Waiting()
 }
 
-// WaitingFor returns the number of queued requests for one model.
+// WaitingFor returns the number of requests that wait for a slot of one model.
 func (a *Admission) WaitingFor(m regions.ModelName) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -84,27 +84,40 @@ func (cs *classes) position(priority regions.Class, user *share, r rank) int {
 // partOfLimit returns how much of one of the queue's limits a share uses: its number of queued requests, or their memory.
 type partOfLimit func(*share) int64
 
-// victim returns the ticket to evict from a full queue to make room for t, or nil if t must be rejected. part measures the
-// limit that was reached, and size is how much of that limit t needs. The victim comes from the first of these that exists:
+// victim returns the ticket to evict from a full queue to make room for t, or nil if t must be rejected. leaf is the share in
+// whose lane t would wait. part measures the limit that was reached, and size is how much of that limit t needs. The victim
+// comes from the first of these that exists:
 //
 //  1. The lowest class below t's class that has queued requests.
 //  2. A team that has more queued than t's team would have with t.
-//  3. Likewise, a key of t's team, or else a user of t's key, that has more queued.
-//  4. The tickets of t's own user that would be served after t.
-func (cs *classes) victim(t *Ticket, size int64, part partOfLimit) *Ticket {
+//  3. Likewise for each further share down to leaf: a key of t's team, a user of t's key, and so on.
+//  4. The tickets of t's own lane that would be served after t.
+func (cs *classes) victim(t *Ticket, leaf *share, size int64, part partOfLimit) *Ticket {
 	for _, c := range slices.Backward(cs.all) {
 		if c.priority < t.class && c.queued > 0 {
 			return c.lastOfLargest(part)
 		}
 	}
-	key := t.user.parent
-	for _, own := range [...]*share{key.party(), key, t.user} {
-		if largest := own.parent.largest(part); largest != nil && part(largest) > part(own)+size {
-			return largest.lastOfLargest(part)
-		}
+	if larger := leaf.largerRival(size, part); larger != nil {
+		return larger.lastOfLargest(part)
 	}
-	if t.user.lane.position(t.rank) < t.user.queued {
-		return t.user.lastOfLargest(part)
+	if leaf.lane.position(t.rank) < leaf.queued {
+		return leaf.lastOfLargest(part)
+	}
+	return nil
+}
+
+// largerRival returns a sibling of s or of one of its ancestors that uses more of a limit than that share would with size
+// added, or nil. Siblings nearer to the root come first.
+func (s *share) largerRival(size int64, part partOfLimit) *share {
+	if s.parent == nil {
+		return nil
+	}
+	if rival := s.parent.largerRival(size, part); rival != nil {
+		return rival
+	}
+	if largest := s.parent.largest(part); largest != nil && part(largest) > part(s)+size {
+		return largest
 	}
 	return nil
 }

@@ -48,22 +48,9 @@ func (ls *Lines) forgetShares(model regions.ModelName) {
 	}
 }
 
-// EachKey calls visit for each API key that has requests for a model, once for each model and priority, in no particular
-// order. running includes requests that were sent to another region. visit must be quick, and must not call the Admission.
-func (a *Admission) EachKey(visit func(model regions.ModelName, key string, running, waiting int)) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for model, cs := range a.lines.shares {
-		for name, key := range cs.holders {
-			if !name.isTeam && !key.isIdle() {
-				visit(model, name.name, key.held(), key.queued)
-			}
-		}
-	}
-}
-
-// EachUser is like [Admission.EachKey], but calls visit for each user of a key that has requests for a model. A key's
-// requests that name no user have the user "".
+// EachUser calls visit for each user of an API key that holds or waits for slots of a model, once for each model and priority,
+// in no particular order. A key's requests that name no user have the user "". running includes requests that were sent to
+// another region. visit must be quick, and must not call the Admission.
 func (a *Admission) EachUser(visit func(model regions.ModelName, key, user string, running, waiting int)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

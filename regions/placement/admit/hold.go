@@ -20,18 +20,17 @@ const (
 )
 
 // mayEnterToHold reports whether the new request req may pass up a free slot to wait for a pod that has its prompt cached.
-// ahead is the number of queued requests before it. The request may do so if the queue is at most half full, and the request
-// has time to spare. l is nil if the model has no queue yet.
-func (l *queue) mayEnterToHold(now time.Time, req *regions.Request, ahead int, o *Options) bool {
+// ahead is the number of queued requests before it, and memory is what all queued requests hold. The request may do so if the
+// queue is at most half full, and the request has time to spare. l is nil if the model has no queue yet.
+func (l *queue) mayEnterToHold(now time.Time, req *regions.Request, ahead int, memory int64, o *Options) bool {
 	if isSpilledIn(req) || len(req.Prefix) == 0 { // only a cached prompt is worth holding for
 		return false
 	}
 	length := 1
-	memory := requestMemory + req.BodyMemory
+	memory += requestMemory + req.Memory
 	var wait time.Duration
 	if l != nil {
 		length += l.length
-		memory += l.memory
 		wait = l.backlogFor(req.Class).expectedWait(now, ahead)
 	}
 	hasMemory := o.Memory == 0 || memory <= o.Memory/2

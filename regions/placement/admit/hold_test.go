@@ -25,7 +25,7 @@ func TestHoldingGetsNoRequestRejected(t *testing.T) {
 		"for half of its client's timeout": {func(_ *admit.Options, r *regions.Request) { r.Timeout = 6 * time.Second }, 2500 * time.Millisecond},
 		"not with a short wait":            {func(_ *admit.Options, r *regions.Request) { r.MaxWait = time.Millisecond }, 0},
 		"not without a queue":              {func(o *admit.Options, _ *regions.Request) { o.Bound = 0 }, 0},
-		"not without memory":               {func(o *admit.Options, r *regions.Request) { r.BodyMemory = o.Memory }, 0},
+		"not without memory":               {func(o *admit.Options, r *regions.Request) { r.Memory = o.Memory }, 0},
 		"not from another region":          {func(_ *admit.Options, r *regions.Request) { r.From = "eu" }, 0},
 	} {
 		o := admit.DefaultOptions()
@@ -37,7 +37,7 @@ func TestHoldingGetsNoRequestRejected(t *testing.T) {
 		var held time.Duration
 		for lines.Waiting()["llama"] > 0 && held < time.Minute {
 			held += 500 * time.Millisecond
-			lines.Poll(began.Add(held), "llama")
+			lines.Poll(began.Add(held), "llama", regions.ForSlot)
 		}
 		if err != nil || held != c.holdsFor {
 			t.Errorf("%s: held for %v, want %v; error: %v", name, held, c.holdsFor, err)

@@ -26,9 +26,9 @@ func TestOneKeyCannotFillTheQueueAgainstOthers(t *testing.T) {
 	for body, holds := range map[int64]int{32 << 10: 10_000, 1 << 20: 978} {
 		h := newHall(1, nil)
 		for i := range holds + 1 {
-			h.come(noon, fmt.Sprint(i), regions.Request{Key: "job", BodyMemory: body})
+			h.come(noon, fmt.Sprint(i), regions.Request{Key: "job", Memory: body})
 		}
-		h.come(noon, "chat", regions.Request{Key: "user", BodyMemory: body})
+		h.come(noon, "chat", regions.Request{Key: "user", Memory: body})
 		h.release(noon, 2)
 		h.wantLog(t, fmt.Sprintf("0s %d queue-full, 0s %d queue-crowded, 0s 0 in, 0s chat in", holds, holds-1))
 	}
@@ -36,7 +36,7 @@ func TestOneKeyCannotFillTheQueueAgainstOthers(t *testing.T) {
 
 func TestFewLargeBodiesYieldToManySmallOnes(t *testing.T) {
 	h := newHall(1, func(o *admit.Options) { o.Memory = 1 << 20 })
-	h.come(noon, "large", regions.Request{Key: "a", BodyMemory: 800 << 10})
+	h.come(noon, "large", regions.Request{Key: "a", Memory: 800 << 10})
 	for range 10 {
 		h.come(noon, "small", regions.Request{Key: "b"})
 	}

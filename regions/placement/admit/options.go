@@ -5,14 +5,16 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 )
 
 // Options configure [Lines] or an [Admission]. Start with [DefaultOptions].
 type Options struct {
-	// Bound is the maximum queue length per model. Zero disables queueing.
+	// Bound is the most requests that may wait for one resource of a model. Zero disables queueing.
 	Bound int
-	// Memory is the most bytes that one model's queued requests may hold together, including their bodies. Zero sets no limit.
+	// Memory is the most bytes that the queued requests of all models may hold together. Zero sets no limit.
 	Memory int64
 	// MaxWait is the default queue timeout, and LongestWait is the longest queue timeout that a request may ask for.
 	MaxWait, LongestWait time.Duration
@@ -34,7 +36,7 @@ type Options struct {
 	// A request is always told that the queue overflows if its queue timeout is below OverflowAbove, or if it has already
 	// waited for longer than OverflowAbove.
 	OverflowAbove, OverflowBelow time.Duration
-	// Poll is the interval at which a queue is retried without a call to Free.
+	// Poll is the interval at which the requests that wait for a slot are retried without a call to Free.
 	Poll time.Duration
 	// Rand returns a duration in [0, most) to jitter retry delays. The default uses math/rand/v2.
 	Rand func(most time.Duration) time.Duration
@@ -62,6 +64,12 @@ func DefaultOptions() Options {
 		OverflowBelow: 100 * time.Millisecond,
 		Poll:          50 * time.Millisecond,
 	}
+}
+
+// PollEvery returns the interval at which the requests that wait for a resource are retried. Caches and limits change as
+// often as other gateways report on them.
+func (o *Options) PollEvery(r regions.Resource) time.Duration {
+	return [...]time.Duration{regions.ForSlot: o.Poll, regions.ForCache: conversations.UpdateEvery, regions.ForLimit: quota.Tick}[r]
 }
 
 // WaitLimit returns how long req may wait in the queue whether or not its pods are working: its queue timeout if one is

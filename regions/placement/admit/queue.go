@@ -6,13 +6,13 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// queue holds the waiting requests of one model. It has no clock or lock.
+// queue holds the requests that wait for one resource of one model. It has no clock or lock.
 type queue struct {
 	classes   *classes
-	length    int    // number of tickets in all lanes
-	resorts   int    // number of tickets that have a last resort, and so may leave while no slot is free
-	scans     uint64 // number of scans so far
-	memory    int64  // bytes that all tickets hold
+	length    int         // number of tickets in all lanes
+	resorts   int         // number of tickets that have a last resort, and so may leave while no slot is free
+	scans     uint64      // number of scans so far
+	held      *heldMemory // shared by all queues
 	all       backlog
 	urgent    backlog // the tickets of normal and high priority; those of low priority delay no other class
 	kinds     kindCounts
@@ -43,10 +43,10 @@ func (l *queue) insert(now time.Time, t *Ticket) {
 	for s := t.user.parent; s.parent != nil; s = s.parent {
 		s.away = l.elsewhere.places[s.holder]
 	}
-	t.user.apply(now, change{queued: 1, memory: t.memory})
+	t.user.apply(now, change{queued: 1})
 	l.length++
 	l.kinds[t.needs]++
-	l.memory += t.memory
+	l.held.add(now, t)
 	if t.needs.resorts {
 		l.resorts++
 	}
@@ -63,10 +63,10 @@ func (l *queue) remove(now time.Time, t *Ticket) bool {
 	}
 	t.inAll, t.inUrgent = nil, nil
 	t.user.lane.remove(t)
-	t.user.apply(now, change{queued: -1, memory: -t.memory})
+	t.user.apply(now, change{queued: -1})
 	l.length--
 	l.kinds.remove(t.needs)
-	l.memory -= t.memory
+	l.held.remove(now, t)
 	if t.needs.resorts {
 		l.resorts--
 	}
@@ -89,9 +89,11 @@ func (l *queue) admit(now time.Time, t *Ticket) {
 func (l *queue) roomFor(t *Ticket, o *Options) (victim *Ticket, fits bool) {
 	switch {
 	case l.length >= o.Bound:
-		return l.classes.victim(t, 1, func(s *share) int64 { return int64(s.queued) }), false
-	case o.Memory > 0 && l.memory+t.memory > o.Memory:
-		return l.classes.victim(t, t.memory, func(s *share) int64 { return s.memory }), false
+		return l.classes.victim(t, t.user, 1, func(s *share) int64 { return int64(s.queued) }), false
+	case o.Memory > 0 && t.memory > o.Memory:
+		return nil, false
+	case o.Memory > 0 && l.held.total()+t.memory > o.Memory:
+		return l.held.victim(t, t.holder, t.memory, func(s *share) int64 { return s.memory }), false
 	default:
 		return nil, true
 	}
@@ -140,9 +142,12 @@ func (l *queue) walk(now time.Time, o *Options, defers bool) (deferred bool) {
 		}
 		line.MayHold = s.mayHold(now, t)
 		line.Owed = l.isOwed(t)
-		switch t.try(now, line) {
+		switch tryWithin(now, t.quota, t.try, line) {
 		case Done:
 			l.admit(now, t)
+		case limited:
+			l.remove(now, t)
+			t.finish(now, ErrLimited)
 		case Hold:
 			lane.skipped++
 			s.held++

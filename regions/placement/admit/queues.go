@@ -3,6 +3,7 @@ package admit
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -17,6 +18,8 @@ const (
 	Wait                    // no slot is free
 	Pass                    // no free slot fits this request, but a free slot may fit another request
 	Hold                    // a free slot fits, but the request waits for the pod that has its prompt cached; see Line.MayHold
+
+	limited // the Try was not called, because the request's quota could not be reserved
 )
 
 // Line is the state of a model's queue, as passed to a [Try].
@@ -73,9 +76,12 @@ func (e *RefusedError) Error() string {
 // Lines holds the queues of all models. It has no clock, lock or goroutine: the caller passes
 // the time, withdraws expired tickets and polls. Create it with [NewLines].
 type Lines struct {
-	opts    Options
-	byModel map[regions.ModelName]*queue
-	shares  map[regions.ModelName]*classes // by model, including models that have never had a queue
+	opts     Options
+	sections [regions.Resources]map[regions.ModelName]*queue
+	byModel  map[regions.ModelName]*queue // the section for slots
+	limited  []*queue                     // the sections for limits that have tickets, in the order of their turns
+	held     heldMemory
+	shares   map[regions.ModelName]*classes // by model, including models that have never had a queue
 
 	peers       map[string]peerReport
 	peerChanges uint64 // incremented whenever the map peers changes
@@ -86,17 +92,38 @@ func NewLines(o Options) *Lines {
 	if o.Rand == nil {
 		o.Rand = rand.N[time.Duration]
 	}
-	return &Lines{opts: o, byModel: map[regions.ModelName]*queue{}, shares: map[regions.ModelName]*classes{}, peers: map[string]peerReport{}}
+	ls := &Lines{opts: o, shares: map[regions.ModelName]*classes{}, peers: map[string]peerReport{}}
+	ls.held.byKey = o.ShareByKey
+	for r := range ls.sections {
+		ls.sections[r] = map[regions.ModelName]*queue{}
+	}
+	ls.byModel = ls.sections[regions.ForSlot]
+	return ls
+}
+
+// newQueue returns an empty section of a model's queue. It does not enter it in ls.sections.
+func (ls *Lines) newQueue() *queue { return &queue{kinds: kindCounts{}, held: &ls.held} }
+
+// keep enters a section in ls.sections, and gives it its shares. Only slots are counted in those, so the other resources go
+// to the members in rotation.
+func (ls *Lines) keep(m regions.ModelName, r regions.Resource, l *queue) {
+	ls.sections[r][m] = l
+	switch {
+	case r == regions.ForSlot:
+		l.classes = ls.classesOf(m)
+	case l.classes == nil:
+		l.classes = &classes{byKey: ls.opts.ShareByKey}
+	}
 }
 
 // Offer calls try to claim a slot for req, unless other requests are queued ahead of req for the same slots and req cannot
 // leave the region (see [Line]). If req gets no slot, Offer queues it and returns its ticket. since is when the request
 // arrived at the gateway. The ticket is nil if try returned [Done], or if the request is rejected with a [*RefusedError].
-// Requests that spilled over from another region never queue.
+// Requests that spilled over from another region never queue. The error is [ErrLimited] if req.Quota has no room.
 //
-// For a queued request, end is called at most once: with nil when try returns Done, or with a [*RefusedError] if the
-// request is evicted from the queue. end must not call back into the Lines. The caller handles timeouts and cancellation
-// with [Lines.Withdraw].
+// For a queued request, end is called at most once: with nil when try returns Done, with [ErrLimited], or with a
+// [*RefusedError] if the request is evicted from the queue. end must not call back into the Lines. The caller handles
+// timeouts and cancellation with [Lines.Withdraw].
 func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
 	return ls.offer(now, &req, since, try, end)
 }
@@ -104,9 +131,9 @@ func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try 
 // offer is like Offer, but takes the request by pointer. It is on the deepest call path of a request, so a copy of the
 // request here would enlarge the stack of every stream's goroutine.
 func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
-	l, due := ls.byModel[req.Model], now.Add(ls.opts.waitLimit(req))
+	l, due := ls.sections[req.Awaits][req.Model], now.Add(ls.opts.waitLimit(req))
 	n, line, passing := 0, Line{Overflow: due.Sub(now) < ls.opts.OverflowAbove}, false
-	if l != nil {
+	if l != nil && req.Awaits != regions.ForLimit { // other accounts' requests are not ahead of one that waits for its own
 		user := l.classes.userOf(req)
 		n = l.classes.position(req.Class, user, user.lane.rankOf(now, req, since, &ls.opts))
 		line, passing = l.view(now, req.Class, due.Sub(now), &ls.opts), l.passing
@@ -115,15 +142,18 @@ func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try
 	if mayClaim || req.MayLeave {
 		line.Ahead = n
 		line.Behind = !mayClaim
-		line.MayHold = l.mayEnterToHold(now, req, n, &ls.opts)
-		verdict := try(now, line)
-		if verdict == Done {
-			return nil, nil
+		line.MayHold = l.mayEnterToHold(now, req, n, ls.held.total(), &ls.opts)
+		verdict := tryWithin(now, req.Quota, try, line)
+		if verdict == Done || verdict == limited {
+			return nil, verdict.result()
 		}
 		passing = verdict == Pass || verdict == Hold
 	}
+	if req.Quota != nil {
+		req.Quota.Release(now)
+	}
 	if l == nil {
-		l = &queue{kinds: kindCounts{}}
+		l = ls.newQueue()
 	}
 	l.passing = passing
 	wait := l.backlogFor(req.Class).expectedWait(now, n)
@@ -133,8 +163,7 @@ func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try
 		return nil, ls.refuse(Full, wait)
 	}
 	// The try callback has already rejected unknown models, so clients cannot grow the map.
-	ls.byModel[req.Model] = l
-	l.classes = ls.classesOf(req.Model)
+	ls.keep(req.Model, req.Awaits, l)
 	recedes := false
 	if req.Patience != nil {
 		due, recedes = req.Patience.Extend(now)
@@ -146,7 +175,8 @@ func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try
 	user := l.classes.userOf(req)
 	t := &Ticket{
 		queue: l, class: req.Class, user: user, needs: needsOf(req), rank: user.lane.rankOf(now, req, since, &ls.opts),
-		memory: requestMemory + req.BodyMemory, enqueued: now, due: due, patience: req.Patience,
+		holder: ls.held.shareOf(req), memory: requestMemory + req.Memory, quota: req.Quota,
+		enqueued: now, due: due, patience: req.Patience,
 		timeout: req.Timeout, streams: req.Streams, namesUser: req.User != "",
 		try: try, end: end, polls: !l.polled,
 	}
@@ -155,21 +185,25 @@ func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try
 	}
 	l.polled = true
 	l.insert(now, t)
+	if req.Awaits == regions.ForLimit && !slices.Contains(ls.limited, l) {
+		ls.limited = append(ls.limited, l)
+	}
 	return t, nil
 }
 
-// makeRoom evicts other tickets from t's queue until t fits in it, and reports whether t fits.
+// makeRoom evicts other tickets until t is within the limits on length and memory, and reports whether it is.
 func (ls *Lines) makeRoom(now time.Time, t *Ticket) bool {
-	l := t.queue
 	for {
-		victim, fits := l.roomFor(t, &ls.opts)
+		victim, fits := t.queue.roomFor(t, &ls.opts)
 		if fits {
 			return true
 		}
-		*l.rejected.step(now)++
 		if victim == nil {
+			*t.queue.rejected.step(now)++
 			return false
 		}
+		l := victim.queue
+		*l.rejected.step(now)++
 		l.remove(now, victim)
 		victim.finish(now, ls.refuse(Crowded, l.backlogFor(victim.class).timeToDrain(now)))
 	}
@@ -208,20 +242,26 @@ func (ls *Lines) serve(now time.Time, m regions.ModelName, l *queue) {
 	l.serve(now, &ls.opts)
 }
 
-// Poll is like [Lines.Free], for slots that become free without a call to Free. It reports whether the caller must call
-// Poll again after the interval Options.Poll. If Offer returns a ticket for which [Ticket.Polls] is true, the caller must
+// Poll is like [Lines.Free], for a resource that becomes free without a signal. It reports whether the caller must call
+// Poll again after [Options.PollEvery]. If Offer returns a ticket for which [Ticket.Polls] is true, the caller must
 // make the first call one such interval later.
-func (ls *Lines) Poll(now time.Time, m regions.ModelName) bool {
-	l := ls.byModel[m]
-	if l == nil {
+func (ls *Lines) Poll(now time.Time, m regions.ModelName, r regions.Resource) bool {
+	l := ls.sections[r][m]
+	switch {
+	case l == nil:
 		return false
+	case r == regions.ForSlot:
+		ls.serve(now, m, l)
+	case r == regions.ForCache:
+		l.serve(now, &ls.opts)
+	default:
+		ls.pollLimited(now, l)
 	}
-	ls.serve(now, m, l)
 	l.polled = l.length > 0
 	return l.polled
 }
 
-// Waiting returns the number of queued requests per model.
+// Waiting returns the number of requests per model that wait for a slot. More pods would not help those that wait for a limit.
 func (ls *Lines) Waiting() map[regions.ModelName]int {
 	out := make(map[regions.ModelName]int, len(ls.byModel))
 	for m, l := range ls.byModel {

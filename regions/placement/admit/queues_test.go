@@ -142,17 +142,17 @@ func TestQueuesOverTime(t *testing.T) {
 // finds the queue empty.
 func TestFirstTicketStartsPolling(t *testing.T) {
 	h := newHall(1, nil)
-	if h.lines.Poll(noon, llama) {
+	if h.lines.Poll(noon, llama, regions.ForSlot) {
 		t.Error("an unknown model is to be polled")
 	}
 	if !h.come(noon, "a", regions.Request{}).Polls() || h.come(noon, "b", regions.Request{}).Polls() {
 		t.Error("only the first ticket should poll")
 	}
-	if !h.lines.Poll(noon.Add(50*time.Millisecond), llama) {
+	if !h.lines.Poll(noon.Add(50*time.Millisecond), llama, regions.ForSlot) {
 		t.Error("polling stopped with two requests queued")
 	}
 	h.free = 2 // without calling Free
-	if h.lines.Poll(noon.Add(100*time.Millisecond), llama) {
+	if h.lines.Poll(noon.Add(100*time.Millisecond), llama, regions.ForSlot) {
 		t.Error("polling continues on an empty queue")
 	}
 	if got := strings.Join(h.said(), ", "); got != "100ms a in, 100ms b in" {

@@ -47,7 +47,7 @@ func (a *Admission) CountRefused(m regions.ModelName) {
 	defer a.mu.Unlock()
 	ls := a.lines
 	if ls.byModel[m] == nil {
-		ls.byModel[m] = &queue{kinds: kindCounts{}, classes: ls.classesOf(m)}
+		ls.keep(m, regions.ForSlot, ls.newQueue())
 	}
 	*ls.byModel[m].rejected.step(a.opts.Now())++
 }

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // maxIdleMembers bounds the members without requests that a share remembers: at most this many more than it has members
@@ -15,6 +17,7 @@ const maxIdleMembers = 64
 type label struct {
 	name   string
 	isTeam bool
+	awaits regions.Resource // set only in [heldMemory]
 }
 
 // share is the account of one class, team, key or user for a model. Shares form a tree. The members of a priority class are
@@ -31,9 +34,13 @@ type share struct {
 	holder   holder   // set only for a team or a key
 	lane     lane     // empty except for a user
 
+	// blocked is how many leading members of rotation have reached a limit. It is valid during the scan with the number scan.
+	blocked int
+	scan    uint64
+
 	open   int   // requests that wait or run; see [Lines.Count]
 	queued int   // requests that wait
-	memory int64 // bytes that the queued requests hold
+	memory int64 // bytes that the queued requests hold; counted only in [heldMemory]
 
 	running     ratio // the time that recent requests really ran, out of the time that they held places
 	work        int   // the share's places in the whole region, in units of 1/wholePlace; see currentWork

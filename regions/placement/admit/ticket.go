@@ -15,10 +15,12 @@ type Ticket struct {
 	queue     *queue
 	class     regions.Class
 	user      *share
+	holder    *share // where its memory is counted
 	namesUser bool
 	needs     needs
 	rank      rank
-	memory    int64 // bytes that the request holds
+	memory    int64         // bytes that the request holds
+	quota     regions.Quota // may be nil
 	patience  regions.Patience
 	timeout   time.Duration // how long the client says that it waits for output, or 0
 	streams   bool

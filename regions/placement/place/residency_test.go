@@ -33,7 +33,7 @@ func TestRestrictedRequestDoesNotKeepOthersFromSpillingOver(t *testing.T) {
 			}
 		}
 		peer.open = true
-		queues.Poll(at(2000), llama)
+		queues.Poll(at(2000), llama, regions.ForSlot)
 		if to, _ := last.Found(); to.Region == nil || queues.Waiting()[llama] != 1 {
 			t.Errorf("behind %+v, a request went to %s", first, to)
 		}

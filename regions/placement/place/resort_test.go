@@ -67,10 +67,10 @@ func TestLastResortIsReachedPastOtherRequestsInOrder(t *testing.T) {
 	}
 	offer(0, nil)
 	first := offer(1, &free)
-	queues.Poll(at(1000), llama)
+	queues.Poll(at(1000), llama, regions.ForSlot)
 	free = 1
 	second := offer(1001, &free)
-	queues.Poll(at(1002), llama)
+	queues.Poll(at(1002), llama, regions.ForSlot)
 	if !first.Resorted() || second.Resorted() || queues.Waiting()[llama] != 2 {
 		t.Errorf("first %t, second %t, and %d wait", first.Resorted(), second.Resorted(), queues.Waiting()[llama])
 	}
@@ -93,7 +93,7 @@ func TestLastResortIsReachedWhenAQuickQueueStops(t *testing.T) {
 	if _, err := queues.Offer(at(20), *s.Request, at(20), s.Try, func(time.Time, error) {}); err != nil || s.Resorted() {
 		t.Fatalf("the request did not queue: %v", err)
 	}
-	if queues.Poll(at(600), llama); !s.Resorted() {
+	if queues.Poll(at(600), llama, regions.ForSlot); !s.Resorted() {
 		t.Error("the request still waits")
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
-// Before a long prompt looks for a slot, it needs room in a cache. It waits for that in a queue of its own, so that it
-// neither delays short requests nor makes them spill over.
+// Before a long prompt looks for a slot, it needs room in a cache. It waits for that in another section of the
+// queue, so that it neither delays short requests nor makes them spill over.
 
-// Announce reports whether the request needs room in a cache; call it after [Search.Begin]. If so, pass [Search.TryRoom] to a queue of
-// its own. Go on with [Search.Try] unless that has found a destination or a last resort, and call [Search.Conclude] in any case.
+// Announce reports whether the request needs room in a cache; call it after [Search.Begin]. If so, queue it for [regions.ForCache] with
+// [Search.TryRoom]. Go on with [Search.Try] unless that has found a destination or a last resort, and call [Search.Conclude] in any case.
 func (s *Search) Announce(now time.Time) bool {
 	return conversations.Counts(s.Request) && s.announce(now)
 }

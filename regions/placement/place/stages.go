@@ -132,6 +132,16 @@ func (s *Search) waitOrRefuse(now time.Time, refusal pool.Refusal, line admit.Li
 	return admit.Pass
 }
 
+// RefuseIfUnserved ends the search, and reports true, if nothing could serve the request however long it waited.
+func (s *Search) RefuseIfUnserved(now time.Time) bool {
+	refusal := s.check()
+	if s.Request.LastResort != nil || !s.isServedNowhere(now, refusal) {
+		return false
+	}
+	s.refuse(refusal)
+	return true
+}
+
 // isServedNowhere reports whether no region within reach has the request's model, or a port for its API.
 func (s *Search) isServedNowhere(now time.Time, refusal pool.Refusal) bool {
 	if refusal == pool.UnknownModel {

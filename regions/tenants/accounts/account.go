@@ -20,6 +20,14 @@ type Account struct {
 	IsTeam bool
 	User   string // if it is set, Name is the key's
 	Limits quota.Limits
+	// Outranked is how many priorities above the request's own can use the account; see [quota.Size].
+	Outranked int
+}
+
+// sized returns a request's size under the account's limits.
+func (a *Account) sized(size quota.Size) quota.Size {
+	size.Outranked = a.Outranked
+	return size
 }
 
 func (a Account) named() budget.Account {

@@ -1,9 +1,11 @@
 package accounts
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
@@ -11,14 +13,44 @@ import (
 // Spent means that a monthly limit is used up until the next month.
 const Spent quota.Reason = "limit-monthly"
 
-// Decision is the result of [Ledgers.Admit]. Its allowances are those of the account with less left.
+// Decision is the result of [Ledgers.Admit] or [Grant.Reserve]. Its allowances are those of the account with less left.
 type Decision struct {
 	quota.Decision
-	// By is the account that has stopped the request, and Text says why.
-	By   Account
-	Text string
-	// OnlyFree means that the request may be served only at the price 0.
-	OnlyFree bool
+	// By is the account that has stopped the request.
+	By Account
+
+	monthly budget.Measure // the count of By that has stopped it, if that is a monthly one
+	reopens time.Time      // set if the request is Spent
+}
+
+// IsFinal reports whether a daily or monthly limit is used up, so that the request has nothing to wait for.
+func (d *Decision) IsFinal() bool { return d.Exceeded == Spent || d.Exceeded == quota.DailyTokens }
+
+// IsByBudget reports whether a limit on money has stopped the request.
+func (d *Decision) IsByBudget() bool { return d.monthly == budget.MonthCost }
+
+// Text tells the client why its request was stopped.
+func (d *Decision) Text() string {
+	a := d.By
+	limit := "limit of " + describeLimit(a.Limits, cmp.Or(d.ReservedOf, d.Exceeded))
+	if d.monthly != budget.DayTokens {
+		limit = monthlyLimit{a, d.monthly}.describe()
+	}
+	switch {
+	case d.Exceeded == Spent:
+		return fmt.Sprintf("%s has used its %s; it reopens on %s at 00:00 UTC", a.subject(), limit, d.reopens.Format(time.DateOnly))
+	case d.Exceeded == quota.Reserved && a.Outranked > 0:
+		return fmt.Sprintf("%s has requests in progress whose max_tokens cover what this priority may reserve of its %s; retry when they have ended", a.subject(), limit)
+	case d.Exceeded == quota.Reserved:
+		return fmt.Sprintf("%s has requests in progress whose max_tokens cover the rest of its %s; retry when they have ended", a.subject(), limit)
+	case d.Exceeded == quota.Tokens && d.Tokens.Remaining > 0:
+		limit += ", counting the max_tokens of its requests in progress"
+	}
+	subject := "this API key"
+	if a.IsTeam || a.User != "" {
+		subject = a.subject()
+	}
+	return fmt.Sprintf("%s has reached its %s; retry in %v", subject, limit, d.RetryAfter)
 }
 
 // subject names the account in a refusal.
@@ -40,34 +72,13 @@ func (a Account) subject() string {
 func (m monthlyLimit) spent(now time.Time) Decision {
 	reopens := nextMonth(now)
 	return Decision{
-		Decision: quota.Decision{Exceeded: Spent, RetryAfter: reopens.Sub(now.Truncate(time.Second))}, By: m.account,
-		Text: fmt.Sprintf("%s has used its %v; it reopens on %s at 00:00 UTC", m.account.subject(), m.describe(), reopens.Format(time.DateOnly)),
+		Decision: quota.Decision{Exceeded: Spent, RetryAfter: reopens.Sub(now.Truncate(time.Second))},
+		By:       m.account, monthly: m.Measure, reopens: reopens,
 	}
 }
 
-// reserved describes a daily or monthly limit that requests in progress may use up. The caller should wait for them; see [Queues].
-func (a Account) reserved(limit string) Decision {
-	return Decision{
-		Decision: quota.Decision{Exceeded: quota.Reserved, RetryAfter: time.Second}, By: a,
-		Text: fmt.Sprintf("%s has requests in progress whose max_tokens cover the rest of its %s; retry when they have ended", a.subject(), limit),
-	}
-}
-
-// overLimit describes a refusal by the daily ledger.
-func (a Account) overLimit(d quota.Decision) Decision {
-	if d.Exceeded == quota.Reserved {
-		waits := a.reserved("limit of " + describeLimit(a.Limits, quota.DailyTokens))
-		waits.Decision = d
-		return waits
-	}
-	subject, limit := "this API key", describeLimit(a.Limits, d.Exceeded)
-	if a.IsTeam || a.User != "" {
-		subject = a.subject()
-	}
-	if d.Exceeded == quota.Tokens && d.Tokens.Remaining > 0 {
-		limit += ", counting the max_tokens of its requests in progress"
-	}
-	return Decision{Decision: d, By: a, Text: fmt.Sprintf("%s has reached its limit of %s; retry in %v", subject, limit, d.RetryAfter)}
+func (m monthlyLimit) reserved() Decision {
+	return Decision{Decision: quota.Decision{Exceeded: quota.Reserved, RetryAfter: time.Second}, By: m.account, monthly: m.Measure}
 }
 
 func describeLimit(l quota.Limits, which quota.Reason) string {

@@ -19,7 +19,7 @@ func TestLateRecordSparesTheNewMonth(t *testing.T) {
 		for _, payer := range payers {
 			l := Ledgers{Months: quota.NewMonthly("eu/a", 1, newYear.Add(-time.Hour))}
 			l.Bill(newYear, payer, &usage.Record{Time: recorded, Tokens: usage.Tokens{Output: 100}, Cost: budget.Unit})
-			if grant, _ := l.Admit(newYear, payer, quota.Size{}, budget.Price{}); (grant != nil) != wantAdmitted {
+			if grant, _ := l.Admit(newYear, Terms{Payer: payer}, quota.Size{}); (grant != nil) != wantAdmitted {
 				t.Errorf("%+v after a record of %v: admitted is %t, want %t", payer, recorded, grant != nil, wantAdmitted)
 			}
 		}

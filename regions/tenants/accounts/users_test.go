@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
@@ -23,7 +22,7 @@ func userOf(key, name string, limits quota.Limits) Payer {
 
 // servesToken reports whether a request is admitted, and then charges it one token.
 func (l *Ledgers) servesToken(p Payer) bool {
-	g, _ := l.Admit(noon, p, quota.Size{}, budget.Price{})
+	g, _ := l.Admit(noon, Terms{Payer: p}, quota.Size{})
 	if g == nil {
 		return false
 	}

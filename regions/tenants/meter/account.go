@@ -37,6 +37,8 @@ type Account struct {
 
 	// Permit, if not nil, is the right by which the request was accepted. Any goroutine may use it.
 	Permit Permit
+	// Quota, if not nil, must be reserved before the request starts.
+	Quota regions.Quota
 	// Recall, if not nil, is called now and then, on another goroutine, while the request waits without any output. If it returns
 	// true, the proxy refuses the request, so that the caller can send it to another model.
 	Recall func() bool

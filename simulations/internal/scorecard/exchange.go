@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -103,7 +102,7 @@ func (a *attempt) queued() regions.Request {
 func (a *attempt) awaitRoom() {
 	g := a.gateway
 	g.loadChanged()
-	a.wait(g.roomQueues, conversations.UpdateEvery, a.queued(), a.search.TryRoom, func(err error) {
+	a.wait(regions.ForCache, a.queued(), a.search.TryRoom, func(err error) {
 		g.run.longestHold = max(g.run.longestHold, a.now().Sub(a.arrived))
 		if err != nil || a.job.gone {
 			a.dispatch(err)
@@ -122,11 +121,13 @@ func (a *attempt) conclude() {
 // enter waits for a slot.
 func (a *attempt) enter(req regions.Request, try admit.Try) {
 	a.count(1)
-	a.wait(a.gateway.queues, a.gateway.limits.Poll, req, try, a.dispatch)
+	a.wait(regions.ForSlot, req, try, a.dispatch)
 }
 
 // wait waits in a queue, as [admit.Admission.Enter] does.
-func (a *attempt) wait(queues *admit.Lines, poll time.Duration, req regions.Request, try admit.Try, then func(error)) {
+func (a *attempt) wait(resource regions.Resource, req regions.Request, try admit.Try, then func(error)) {
+	queues, poll := a.gateway.queues, a.gateway.limits.PollEvery(resource)
+	req.Awaits = resource
 	clock := &a.gateway.run.clock
 	leave := func(_ time.Time, err error) {
 		a.ticket = nil
@@ -138,7 +139,7 @@ func (a *attempt) wait(queues *admit.Lines, poll time.Duration, req regions.Requ
 		return
 	}
 	if a.ticket.Polls() {
-		clock.Every(clock.Now()+poll, poll, func() bool { return queues.Poll(a.now(), req.Model) })
+		clock.Every(clock.Now()+poll, poll, func() bool { return queues.Poll(a.now(), req.Model, resource) })
 	}
 	var expire func()
 	expire = func() {

@@ -19,18 +19,17 @@ import (
 
 // gateway connects the production pool and queue as an agent does.
 type gateway struct {
-	run        *run
-	name       string
-	policy     Policy
-	pool       *pool.Pool
-	prefixes   prefix.Index
-	limits     admit.Options
-	queues     *admit.Lines
-	roomQueues *admit.Lines
-	places     place.Places
-	copies     evict.Budgets
-	reports    pool.ReportSchedule
-	attempts   map[*pod][]*attempt // it has an entry for each discovered pod
+	run      *run
+	name     string
+	policy   Policy
+	pool     *pool.Pool
+	prefixes prefix.Index
+	limits   admit.Options
+	queues   *admit.Lines
+	places   place.Places
+	copies   evict.Budgets
+	reports  pool.ReportSchedule
+	attempts map[*pod][]*attempt // it has an entry for each discovered pod
 }
 
 func (r *run) newGateway(policy Policy) *gateway {
@@ -50,7 +49,6 @@ func (r *run) newGateway(policy Policy) *gateway {
 	g.places = place.Places{Pool: g.pool, Guests: new(place.Guests)}
 	g.limits.Rand = func(most time.Duration) time.Duration { return most / 2 }
 	g.queues = admit.NewLines(g.limits)
-	g.roomQueues = admit.NewLines(g.limits)
 	g.discover(false)
 	r.repeat(pool.TickEvery, func() { g.pool.Tick(r.clock.Time()) })
 	r.repeat(pool.CanariesEvery, g.checkSuspicions)

@@ -1,0 +1,110 @@
+package proxy
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/placement/admit"
+)
+
+// quota returns what the request must reserve to leave the queue, or nil. Once it has output, or is a gRPC stream that has
+// had a pod, it keeps its reservation.
+func (x *exchange) quota() regions.Quota {
+	if x.produced || x.duplex() && x.current != nil {
+		return nil
+	}
+	return x.account.Quota
+}
+
+// awaitQuota returns nil once the request has its reservation, if it needs one.
+func (x *exchange) awaitQuota() error {
+	quota := x.quota()
+	if quota == nil {
+		return nil
+	}
+	switch now := x.proxy.opts.Now(); quota.Reserve(now) {
+	case regions.Reserved:
+		return nil
+	case regions.LimitBusy:
+		return x.queueForQuota(now, quota)
+	default:
+		return quotaError(quota)
+	}
+}
+
+func (x *exchange) queueForQuota(now time.Time, quota regions.Quota) error {
+	x.search.Begin(now)
+	if x.search.RefuseIfUnserved(now) {
+		_, err := x.found()
+		return err
+	}
+	x.removeFromFairShare() // the wait does not count against its key's share of the slots
+	defer x.addToFairShare()
+	x.awaitRecall(func() bool { return true })
+	req := x.req
+	req.Memory = x.memory()
+	wait, alsoForSlot := x.proxy.quotaTimeout(req, quota)
+	isReserved := x.proxy.awaitQuota(x.ctx, req, x.begun, wait-time.Duration(x.account.Queue), quota, x.isWithdrawn)
+	waited := x.proxy.opts.Now().Sub(now)
+	x.account.Queue += usage.Duration(waited)
+	x.quotaWait += waited
+	if alsoForSlot {
+		x.search.Queued(now, wait) // one timeout covers both waits
+	} else {
+		x.search.Ran(waited, false)
+	}
+	switch {
+	case x.cause() != nil:
+		return x.cause()
+	case x.withdrawn:
+		return x.withdrawnError()
+	case !isReserved:
+		return quotaError(quota)
+	}
+	return nil
+}
+
+// quotaTimeout returns how long a request may wait for a limit. Neither idle pods nor a fallback are a reason to end that
+// wait sooner. alsoForSlot reports that the same timeout applies to the wait for a slot.
+func (p *Proxy) quotaTimeout(req regions.Request, quota regions.Quota) (wait time.Duration, alsoForSlot bool) {
+	limits := p.queueLimits.Load()
+	forSlot := limits.WaitLimit(req)
+	req.MaxWait = quota.MaxWait()
+	wait = max(limits.WaitLimit(req), limits.BusyWaitLimit(req))
+	return wait, wait == forSlot
+}
+
+// AwaitQuota queues a request that is not forwarded by itself, such as a later one on a gRPC stream, until it has its
+// reservation. It reports false if the request must be refused.
+func (p *Proxy) AwaitQuota(ctx context.Context, req regions.Request, quota regions.Quota) bool {
+	wait, _ := p.quotaTimeout(req, quota)
+	return p.awaitQuota(ctx, req, p.opts.Now(), wait, quota, func(time.Time) bool { return false })
+}
+
+func (p *Proxy) awaitQuota(ctx context.Context, req regions.Request, since time.Time, wait time.Duration, quota regions.Quota, givesUp func(time.Time) bool) bool {
+	req.Awaits, req.MaxWait = regions.ForLimit, max(wait, time.Nanosecond)
+	result := regions.LimitBusy
+	err := p.admission.Enter(ctx, req, since, func(now time.Time, _ admit.Line) admit.Verdict {
+		if givesUp(now) {
+			return admit.Done
+		}
+		if result = quota.Reserve(now); result == regions.LimitBusy {
+			return admit.Pass
+		}
+		return admit.Done
+	})
+	return err == nil && result == regions.Reserved
+}
+
+// FreeLimit signals to queued requests that one of a key and its team has ended its reservation.
+func (p *Proxy) FreeLimit(team, key string) { p.admission.FreeLimit(team, key) }
+
+// quotaError refuses a request because of its own limits, which is no failure of the model.
+func quotaError(quota regions.Quota) errorResponse {
+	f := errorResponse{status: http.StatusTooManyRequests, client: true}
+	f.reason, f.text, f.retry = quota.Refuse()
+	return f
+}
