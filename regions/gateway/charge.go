@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -51,7 +52,8 @@ func (g *Gateway) setCost(inbound *requestState, t tariff, rec *usage.Record) {
 	basis.KeyBudget = payer.Key.Limits.Budget > 0
 	basis.TeamBudget = payer.Team.Limits.Budget > 0
 	basis.UserBudget = payer.User.Limits.Budget > 0
-	basis.Counted = t.key != nil && g.accounts.CountsAll()
+	basis.Counted = t.key != nil && g.accounts.CountsAll(quota.ForKeys)
+	basis.UserCounted = payer.User.Name != "" && g.accounts.CountsAll(quota.ForUsers)
 	rec.Pricing = basis
 	rec.Cost = g.rounder.Cost(rec.Key, price, rec.Tokens)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
 
 // periodLimits has each daily and monthly limit, at a value that 100 tokens use up.
@@ -45,6 +46,28 @@ func TestNewLimitIncludesPastUse(t *testing.T) {
 					set(limits)
 					expectResponse(t, generates(1).send(g, g.alice), http.StatusOK)
 					expectResponse(t, generates(1).send(g, g.alice), http.StatusTooManyRequests)
+				})
+			}
+		}
+	}
+}
+
+func TestNewLimitIncludesAUsersPastUse(t *testing.T) {
+	for _, limits := range periodLimits {
+		for _, earlier := range []quota.Limits{{}, {RequestsPerMinute: 100}, {TokensPerDay: 1e6}, {TokensPerMonth: 1e6}} {
+			for _, team := range []string{"", "research"} {
+				withTeam(t, quota.Limits{}, quota.Limits{}, func(t *testing.T, g *teamGateway) {
+					set := func(l quota.Limits) {
+						keys, tokens := ring(t, keyring.Key{ID: "webui", Team: team, UserFrom: "header:X-User", UserLimits: l})
+						g.alice = tokens[0]
+						g.edit(func(p *gateway.Policy) { p.Keys = keys })
+					}
+					set(earlier)
+					expectResponse(t, generates(99).send(g, g.alice, "X-User", "ana"), http.StatusOK)
+					set(limits)
+					expectResponse(t, generates(1).send(g, g.alice, "X-User", "ana"), http.StatusOK)
+					expectResponse(t, generates(1).send(g, g.alice, "X-User", "ana"), http.StatusTooManyRequests)
+					expectResponse(t, generates(1).send(g, g.alice, "X-User", "ben"), http.StatusOK)
 				})
 			}
 		}

@@ -44,7 +44,7 @@ func (t tariff) payer(user string) (p accounts.Payer) {
 		p.Key = accounts.Account{Name: t.key.ID, Limits: t.key.Limits}
 		p.Team = accounts.Account{Name: t.key.Team, IsTeam: true, Limits: t.book.Teams[t.key.Team].Limits}
 	}
-	if limitsUsers(t.key) {
+	if t.key != nil && t.key.UserFrom != "" {
 		p.User = accounts.Account{Name: t.key.ID, User: cmp.Or(user, usage.UnnamedUser), Limits: t.key.UserLimits}
 	}
 	return p

@@ -32,6 +32,14 @@ func usersApart(counters int) int64 {
 	}
 }
 
+// Room returns how far a ledger may fill while it counts for the account without a limit.
+func (a Account) Room() quota.Room {
+	if a.User != "" {
+		return quota.ForUsers
+	}
+	return quota.ForKeys
+}
+
 // UserAccount returns the account of a key's user. Requests that name none share one.
 func UserAccount(key, user string) Account {
 	return Account{Name: key, User: cmp.Or(user, usage.UnnamedUser)}

@@ -25,6 +25,7 @@ type counter struct {
 	peer    *peer  // nil unless the counts came directly from another process
 	updated millis // local time of the last change
 	seq     uint64 // number of the source's last report that included the counter
+	changes uint64 // Stats.Changes when dayTokens last rose
 
 	slots            []Slot // oldest first, in the source's time
 	requests, tokens int64  // sums over slots

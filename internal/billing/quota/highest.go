@@ -35,8 +35,8 @@ const backfillMask = 1 << 48
 // and doubtful is the part of it that may not have been counted. Any process may call it, any number of times, once the counts
 // for that bill have arrived.
 //
-// A crowded ledger takes it only if some of the doubtful usage was counted, which shows that the account has a limit.
-func (l *Ledger) Backfill(now time.Time, id string, billed, doubtful int64) {
+// A ledger without room takes it only if some of the doubtful usage was counted, which shows that the account has a limit.
+func (l *Ledger) Backfill(now time.Time, id string, billed, doubtful int64, room Room) {
 	key := hash(id)
 	l.lock(now)
 	defer l.mu.Unlock()
@@ -46,7 +46,7 @@ func (l *Ledger) Backfill(now time.Time, id string, billed, doubtful int64) {
 		counted = min(u.today, MaxCount)*partsPerCount + u.parts
 	}
 	isLimited := billed-counted < doubtful
-	if l.stats.Evicted == 0 && (isLimited || !l.isCrowded()) { // other processes may still have what this one has evicted
+	if l.stats.Evicted == 0 && (isLimited || l.has(room)) { // other processes may still have what this one has evicted
 		l.raiseHighest(key^backfillMask, min(min(billed-counted, doubtful)/partsPerCount, MaxCount))
 	}
 }

@@ -20,16 +20,23 @@ const (
 	// process that served it in the current period.
 	maxCounters = 1 << 19
 
-	// crowdedAt is the number of counters from which the remaining room is kept for accounts that have limits. It holds the
-	// tokens and costs of 100,000 keys.
-	crowdedAt = 250_000
-
 	// maxSources bounds the counters of one key, so that they all fit in one message. It allows a
 	// fleet of 200 agents to start eight times a day.
 	maxSources = 1600
 
 	// sweepEvery is the time between sweeps of one shard, so each account is swept every 26 s.
 	sweepEvery millis = 100
+)
+
+// Room is the number of counters up to which a ledger counts for one kind of account even without a limit. The rest is kept
+// for accounts that have limits, because a full ledger would forget those.
+type Room int
+
+const (
+	// ForKeys holds the tokens and costs of 100,000 keys. It applies to teams too.
+	ForKeys Room = 250_000
+	// ForUsers is smaller, because clients can invent any number of users.
+	ForUsers Room = 100_000
 )
 
 // millis is a duration in milliseconds, or a time as the duration since a ledger was created.
@@ -134,14 +141,14 @@ func (l *Ledger) Stats() Stats {
 	return stats
 }
 
-// IsCrowded reports whether the ledger should count only what limits need. A full one would forget accounts that have limits.
-func (l *Ledger) IsCrowded() bool {
+// Has reports whether the ledger has room to count what no limit needs.
+func (l *Ledger) Has(room Room) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.isCrowded()
+	return l.has(room)
 }
 
-func (l *Ledger) isCrowded() bool { return l.stats.Counters >= crowdedAt }
+func (l *Ledger) has(room Room) bool { return l.stats.Counters < int(room) }
 
 func shardOf(key uint64) int { return int(key >> 56) }
 
@@ -255,16 +262,20 @@ func (l *Ledger) raiseDay(c *counter, day, tokens int64) {
 	}
 	c.dayTokens = tokens
 	l.stats.Changes++
+	c.changes = l.stats.Changes
 }
 
 // Daily returns the tokens used today, by key and source, for saving across a restart.
-func (l *Ledger) Daily(now time.Time) []Entry {
+func (l *Ledger) Daily(now time.Time) []Entry { return l.DailySince(now, 0) }
+
+// DailySince is like [Ledger.Daily], but leaves out the counts that are as they were when [Stats.Changes] had the given value.
+func (l *Ledger) DailySince(now time.Time, changes uint64) []Entry {
 	var out []Entry
 	for i := range shards {
 		l.lock(now)
 		for _, a := range l.accounts[i].byKey {
 			for _, c := range a.counters {
-				if c.dayTokens > 0 && c.day >= l.today {
+				if c.dayTokens > 0 && c.day >= l.today && c.changes > changes {
 					out = append(out, c.daily())
 				}
 			}

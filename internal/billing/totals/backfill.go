@@ -28,12 +28,9 @@ func FindBackfill(store *Store, now time.Time) *Backfill {
 	b := &Backfill{day: now.UTC().Format(time.DateOnly), accounts: map[budget.Account]*[len(measures)]billed{}}
 	month := usage.Query{Since: firstOfMonth(now, 0), Until: b.day}
 	store.Scan(month, nil, func(row *usage.Row, lot *usage.Lot) { // reports name the gaps
-		if lot.Counted || row.Input+row.Output == 0 {
-			return
-		}
 		for _, a := range accountsOf(row) {
-			if a.Name != "" && b.accounts[a] == nil {
-				a.Name = strings.Clone(a.Name) // it is part of a whole sheet
+			if a.Name != "" && !isCounted(a, lot) && row.Input+row.Output > 0 && b.accounts[a] == nil {
+				a.Name, a.User = strings.Clone(a.Name), strings.Clone(a.User) // they are part of a whole sheet
 				b.accounts[a] = new([len(measures)]billed)
 			}
 		}
@@ -45,8 +42,24 @@ func FindBackfill(store *Store, now time.Time) *Backfill {
 	return b
 }
 
-func accountsOf(row *usage.Row) [2]budget.Account {
-	return [2]budget.Account{{Name: row.Key}, {Name: row.Team, IsTeam: true}}
+// accountsOf returns a row's key, team and user. Those that it lacks have no name.
+func accountsOf(row *usage.Row) [3]budget.Account {
+	return [...]budget.Account{{Name: row.Key}, {Name: row.Team, IsTeam: true}, namedUserOf(row)}
+}
+
+// namedUserOf returns the zero value unless the row is that of one user.
+func namedUserOf(row *usage.Row) budget.Account {
+	if row.User == "" || row.User == usage.OtherUsers {
+		return budget.Account{}
+	}
+	return budget.UserAccount(row.Key, row.User)
+}
+
+func isCounted(a budget.Account, lot *usage.Lot) bool {
+	if a.User != "" {
+		return lot.UserCounted
+	}
+	return lot.Counted
 }
 
 func (b *Backfill) add(row *usage.Row, lot *usage.Lot) {
@@ -58,7 +71,7 @@ func (b *Backfill) add(row *usage.Row, lot *usage.Lot) {
 			}
 			amount := usage.Money(m.Amount(row.Input+row.Output, row.Cost))
 			sums[i].all = sums[i].all.Plus(amount)
-			if !lot.Counted {
+			if !isCounted(a, lot) {
 				sums[i].doubtful = sums[i].doubtful.Plus(amount)
 			}
 		}
@@ -78,7 +91,7 @@ func (b *Backfill) Enter(days, months *quota.Ledger, clock func() time.Time) {
 			if m == budget.DayTokens {
 				ledger = days
 			}
-			ledger.Backfill(now, a.IDOf(m), int64(sums[i].all), int64(sums[i].doubtful))
+			ledger.Backfill(now, a.IDOf(m), int64(sums[i].all), int64(sums[i].doubtful), a.Room())
 		}
 	}
 }

@@ -98,9 +98,23 @@ func TestCountsThatAreStillOnTheirWayAreNotBackfilled(t *testing.T) {
 	b.expect(t, alice, [...]int64{7, 7, 7})
 }
 
+func TestUsersAreBackfilledFromEarlierRecords(t *testing.T) {
+	b := newBooks()
+	for user, isCounted := range map[string]bool{"ana": false, "ben": true} {
+		b.store.Add(&usage.Record{
+			Time: now, Key: alice.Name, User: user, Model: "m", Pod: "p", Outcome: usage.Served, Tokens: usage.Tokens{Output: 30},
+			Cost: 30 * budget.Unit, Pricing: usage.Basis{Sought: "m", Found: true, Counted: true, UserCounted: isCounted},
+		})
+	}
+	FindBackfill(b.store, now).Enter(b.days, b.months, clock)
+	b.expect(t, budget.UserAccount(alice.Name, "ana"), [...]int64{30, 30, 30})
+	b.expect(t, budget.UserAccount(alice.Name, "ben"), [...]int64{0, 0, 0}) // its counts are on their way
+	b.expect(t, alice, [...]int64{0, 0, 0})
+}
+
 func TestCrowdedLedgerBackfillsOnlyLimits(t *testing.T) {
 	b := newBooks()
-	for i := 0; !b.months.IsCrowded(); i++ {
+	for i := 0; b.months.Has(quota.ForKeys); i++ {
 		b.months.Spend(now, strconv.Itoa(i), 1)
 	}
 	b.bill(3, 700, false)

@@ -38,7 +38,7 @@ func AdjustBudgets(store *Store, months *quota.Ledger, clock func() time.Time) {
 			s := all[a]
 			if s == nil {
 				s = new(spending)
-				a.Name = strings.Clone(a.Name) // it is part of a whole sheet
+				a.Name, a.User = strings.Clone(a.Name), strings.Clone(a.User) // they are part of a whole sheet
 				all[a] = s
 			}
 			*s = spending{s.recorded.Plus(row.Cost), s.hasBudget || hasBudget, s.Plus(change)}
@@ -47,10 +47,12 @@ func AdjustBudgets(store *Store, months *quota.Ledger, clock func() time.Time) {
 		add(budget.Account{Name: row.Team, IsTeam: true}, lot.TeamBudget)
 		if lot.UserBudget {
 			add(budget.UserAccount(row.Key, row.User).CountedAs(months, clock()), true)
+		} else {
+			add(namedUserOf(row), false) // it may get a budget later
 		}
 	})
 	for account, s := range all {
-		if later := clock().UTC(); later.Month() == now.Month() && (s.hasBudget || !months.IsCrowded()) {
+		if later := clock().UTC(); later.Month() == now.Month() && (s.hasBudget || months.Has(account.Room())) {
 			account.Adjust(months, later, s.recorded, s.Adjustment)
 		}
 	}

@@ -21,6 +21,8 @@ type Basis struct {
 	// Counted means that the usage is in all daily and monthly counts of its key and team. Otherwise it is only in those that
 	// had a limit, as in release 0.8.0 and earlier.
 	Counted bool `json:"counted,omitempty"`
+	// UserCounted means the same for the counts of its user.
+	UserCounted bool `json:"user_counted,omitempty"`
 }
 
 // Lot describes usage that has one basis.

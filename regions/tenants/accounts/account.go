@@ -3,7 +3,7 @@
 // Limits per minute and day are kept in one [quota.Ledger] and count the work that a request has caused. Monthly limits
 // are kept in another and count what its usage record says, so that they agree with the bill.
 //
-// The day and month of every key and team are counted even without a limit, so that a new one includes past use.
+// The day and month of every key, team and user are counted even without a limit, so that a new one includes past use.
 package accounts
 
 import (
@@ -55,6 +55,11 @@ func (p Payer) HasBudget() bool {
 
 // all returns the payer's accounts.
 func (p *Payer) all() [3]*Account { return [...]*Account{&p.Key, &p.Team, &p.User} }
+
+// named returns the names of the payer's accounts, in the same order.
+func (p *Payer) named() [3]budget.Account {
+	return [...]budget.Account{p.Key.named(), p.Team.named(), p.User.named()}
+}
 
 // monthlyLimit is an account's limit on tokens or on money. It need not be set.
 type monthlyLimit struct {

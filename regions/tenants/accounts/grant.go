@@ -15,7 +15,7 @@ type Grant struct {
 	size    quota.Size
 	// days counts the minute and day of each account in [Payer.all] that has limits on them.
 	days       [3]*quota.Grant
-	unlimited  [2]budget.Account // the key and the team, if days lacks them
+	unlimited  [3]budget.Account // the others
 	months     []*quota.Grant
 	isReserved bool
 }
@@ -44,10 +44,10 @@ func (l *Ledgers) settle(now time.Time, t *Terms) {
 // request is refused; otherwise the caller must call [Grant.End]. The grant has its reservation unless the decision is
 // [quota.Reserved].
 func (l *Ledgers) Admit(now time.Time, t Terms, size quota.Size) (*Grant, Decision) {
+	g := &Grant{ledgers: l, size: size, unlimited: t.Payer.named()}
 	l.settle(now, &t)
 	l.admitting.Lock()
 	defer l.admitting.Unlock()
-	g := &Grant{ledgers: l, size: size}
 	d := g.reserveMonths(now, &t)
 	if d.Exceeded == Spent {
 		g.End(now)
@@ -64,11 +64,9 @@ func (l *Ledgers) Admit(now time.Time, t Terms, size quota.Size) (*Grant, Decisi
 	for _, i := range order {
 		a := all[i]
 		if !a.hasShortLimits() {
-			if i < len(g.unlimited) {
-				g.unlimited[i] = a.named()
-			}
 			continue
 		}
+		g.unlimited[i] = budget.Account{}
 		var verdict quota.Decision
 		if g.days[i], verdict = l.Days.AdmitToWait(now, a.id(), a.Limits, a.sized(size)); g.days[i] == nil {
 			g.End(now)

@@ -18,9 +18,9 @@ type Ledgers struct {
 	enrolling sync.Mutex
 }
 
-// enroll replaces a user's account by the shared one if the key has too many users.
+// enroll replaces a user's account by the shared one if it has limits and the key has too many users.
 func (l *Ledgers) enroll(now time.Time, a *Account) {
-	if a.User == "" {
+	if a.User == "" || a.Limits == (quota.Limits{}) {
 		return
 	}
 	longest := l.Days
@@ -33,21 +33,23 @@ func (l *Ledgers) enroll(now time.Time, a *Account) {
 	a.User = a.named().CountedAs(longest, now).User
 }
 
-// CountsAll reports whether the ledgers have room to count for keys and teams without limits.
-func (l *Ledgers) CountsAll() bool { return !l.Days.IsCrowded() && !l.Months.IsCrowded() }
+// CountsAll reports whether the ledgers have room to count for one kind of account without limits.
+func (l *Ledgers) CountsAll(room quota.Room) bool { return l.Days.Has(room) && l.Months.Has(room) }
 
 // Bill adds a record's tokens and cost to the payer's month. Call it before the request's reservation ends.
 func (l *Ledgers) Bill(now time.Time, p Payer, rec *usage.Record) {
 	if p == (Payer{}) || !nextMonth(rec.Time).After(now) { // a record that arrives late may be on last month's bill
 		return
 	}
+	own := p.named()
 	l.enroll(now, &p.User)
-	hasRoom := !l.Months.IsCrowded()
-	for _, a := range p.all() {
-		isAlwaysCounted := hasRoom && a.Name != "" && a.User == "" // clients can invent any number of users
+	for i, a := range p.all() {
+		isAlwaysCounted := a.Name != "" && l.Months.Has(own[i].Room())
 		for _, m := range a.monthlyLimits() {
-			if isAlwaysCounted || m.limit() > 0 {
-				a.named().Spend(l.Months, now, m.Measure, m.Amount(rec.Total(), rec.Cost))
+			if amount := m.Amount(rec.Total(), rec.Cost); m.limit() > 0 {
+				a.named().Spend(l.Months, now, m.Measure, amount)
+			} else if isAlwaysCounted {
+				own[i].Spend(l.Months, now, m.Measure, amount)
 			}
 		}
 	}
@@ -67,19 +69,20 @@ func (l *Ledgers) Hold(now time.Time, p Payer, rec *usage.Record) *Grant {
 
 // Count adds tokens that no grant covers to the payer's minute and day.
 func (l *Ledgers) Count(now time.Time, p Payer, tokens int64) {
+	own := p.named()
 	l.enroll(now, &p.User)
-	for _, a := range p.all() {
+	for i, a := range p.all() {
 		if a.hasShortLimits() {
 			l.Days.Charge(now, a.id(), a.Limits, tokens)
 		} else {
-			l.countUnlimited(now, a.named(), tokens)
+			l.countUnlimited(now, own[i], tokens)
 		}
 	}
 }
 
-// countUnlimited adds tokens to the day of a key or team that has no limit in the daily ledger.
+// countUnlimited adds tokens to the day of an account that has no limit in the daily ledger.
 func (l *Ledgers) countUnlimited(now time.Time, a budget.Account, tokens int64) {
-	if a.Name != "" && a.User == "" && !l.Days.IsCrowded() {
+	if a.Name != "" && l.Days.Has(a.Room()) {
 		a.Spend(l.Days, now, budget.DayTokens, budget.DayTokens.Amount(tokens, 0))
 	}
 }
@@ -99,7 +102,7 @@ func (l *Ledgers) UsedThisMonth(now time.Time, a Account) []usage.Limit {
 
 // Counted is like [Ledgers.Used], but includes the day and month of a key or team that has no limit on them.
 func (l *Ledgers) Counted(now time.Time, a Account) []usage.Limit {
-	if !l.CountsAll() {
+	if !l.CountsAll(a.named().Room()) {
 		return l.Used(now, a)
 	}
 	short := l.usedShortly(now, a)

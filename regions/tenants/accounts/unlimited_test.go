@@ -17,7 +17,7 @@ func TestKeysWithoutLimitsEvictNoBudget(t *testing.T) {
 	limited := Payer{Key: Account{Name: "alice", Limits: quota.Limits{TokensPerMonth: 1}}}
 	l.servesToken(limited)
 	for i := range 400_000 {
-		if i == 100_000 && !l.CountsAll() {
+		if i == 100_000 && !l.CountsAll(quota.ForKeys) {
 			t.Error("100,000 keys do not fit")
 		}
 		l.Bill(noon, Payer{Key: Account{Name: strconv.Itoa(i)}}, &oneToken)

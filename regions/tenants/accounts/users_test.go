@@ -41,7 +41,8 @@ func TestInventedUsersShareOneAccount(t *testing.T) {
 				served++
 			}
 		}
-		if counters := l.Days.Stats().Counters + l.Months.Stats().Counters; served != apart+1 || counters != 2*apart+2 {
+		const unlimited = apart + 1 // each user that was served also has the count of the period without a limit
+		if counters := l.Days.Stats().Counters + l.Months.Stats().Counters; served != apart+1 || counters != 2*apart+2+unlimited {
 			t.Errorf("%+v: served %d users with %d counters", limits, served, counters)
 		}
 		next := ledgersOfRun(2)
@@ -66,5 +67,15 @@ func TestAMillionUsersOfManyKeysEvictNoCount(t *testing.T) {
 	}
 	if stats := l.Days.Stats(); stats.Evicted > 0 || l.servesToken(subject) {
 		t.Errorf("counts were lost: %+v", stats)
+	}
+}
+
+func TestUsersWithoutLimitsLeaveRoomForKeys(t *testing.T) {
+	l := ledgersOfRun(1)
+	for i := range int(quota.ForUsers) + 1000 {
+		l.Count(noon, userOf("app", strconv.Itoa(i), quota.Limits{}), 1)
+	}
+	if counters := l.Days.Stats().Counters; counters != int(quota.ForUsers) || !l.CountsAll(quota.ForKeys) || l.CountsAll(quota.ForUsers) {
+		t.Errorf("invented users have %d counters", counters)
 	}
 }

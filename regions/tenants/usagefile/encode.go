@@ -72,6 +72,7 @@ func appendBasis(b []byte, basis usage.Basis) []byte {
 	b = appendIf(b, `,"team_budget":true`, basis.TeamBudget)
 	b = appendIf(b, `,"user_budget":true`, basis.UserBudget)
 	b = appendIf(b, `,"counted":true`, basis.Counted)
+	b = appendIf(b, `,"user_counted":true`, basis.UserCounted)
 	b[firstComma] = '{'
 	return append(b, '}')
 }

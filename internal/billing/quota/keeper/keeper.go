@@ -14,7 +14,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
@@ -23,7 +22,7 @@ import (
 const (
 	// saveEvery is the time between saves while the counts change.
 	saveEvery = time.Second
-	// bytesPerSave limits the load on the disk: a file of n times this size is saved n times less often.
+	// bytesPerSave limits the time spent looking for changes: counts of n times this size are saved n times less often.
 	bytesPerSave = 1 << 20
 )
 
@@ -46,8 +45,9 @@ type Keeper struct {
 	opts    Options
 	disk    userfile.Disk
 	failed  prometheus.Counter
-	saved   uint64 // the result of changes at the last save
-	failing bool   // the last save failed
+	file    written
+	saved   [2]uint64 // the result of changes at the last save
+	failing bool      // the last save failed
 }
 
 // New creates the ledgers and loads the saved counts.
@@ -69,11 +69,14 @@ func (k *Keeper) Load() {
 	if o.Path == "" {
 		return
 	}
-	entries, err := userfile.OnDisk(&k.disk, func() ([]quota.Entry, error) { return load(o.Path) })
+	s, err := userfile.OnDisk(&k.disk, func() (saved, error) { return load(o.Path) })
 	switch {
 	case err == nil:
-		k.Ledger.Restore(o.Now(), entries)
-		k.Months.Restore(o.Now(), entries)
+		k.Ledger.Restore(o.Now(), s.entries)
+		k.Months.Restore(o.Now(), s.entries)
+		if s.ignored > 0 {
+			o.Logger.Warn("the end of the saved daily and monthly counts is incomplete or damaged; using the counts before it", "file", o.Path, "ignored_bytes", s.ignored)
+		}
 	case errors.Is(err, fs.ErrNotExist):
 	case errors.Is(err, userfile.ErrDisk):
 		k.opts.Path = "" // the file may be another program's
@@ -94,7 +97,9 @@ func (k *Keeper) Load() {
 	}
 }
 
-func (k *Keeper) changes() uint64 { return k.Ledger.Stats().Changes + k.Months.Stats().Changes }
+func (k *Keeper) changes() [2]uint64 {
+	return [...]uint64{k.Ledger.Stats().Changes, k.Months.Stats().Changes}
+}
 
 // Run saves the counts whenever they have changed, and once more when ctx is canceled. It
 // creates no file until something has been counted. It always returns nil.
@@ -103,20 +108,20 @@ func (k *Keeper) Run(ctx context.Context) error {
 		return nil
 	}
 	for wait := saveEvery; wakeup.Sleep(ctx, wait); {
-		wait = saveEvery * time.Duration(1+k.save()/bytesPerSave)
+		k.save()
+		wait = saveEvery * time.Duration(1+k.file.whole/bytesPerSave)
 	}
 	k.save()
 	return nil
 }
 
-// save writes the file if the counts have changed, and returns the number of bytes written.
-func (k *Keeper) save() int {
+// save saves the counts if they have changed.
+func (k *Keeper) save() {
 	changes := k.changes()
 	if changes == k.saved {
-		return 0
+		return
 	}
-	data := encode(append(k.Ledger.Daily(k.opts.Now()), k.Months.Daily(k.opts.Now())...))
-	err := k.disk.Do(func() error { return atomicfile.Save(k.opts.Path, data, 0o600) })
+	err := k.write()
 	if err == nil {
 		k.saved = changes
 	} else {
@@ -127,5 +132,23 @@ func (k *Keeper) save() int {
 	}
 	k.failing = err != nil
 	diagnostics.Wrote(k.opts.Logger, "the daily and monthly counts", err)
-	return len(data)
+}
+
+// write appends the changed counts to the file if it can, and otherwise writes all of them.
+func (k *Keeper) write() (err error) {
+	path, file := k.opts.Path, k.file
+	since := func(changes [2]uint64) []quota.Entry {
+		return append(k.Ledger.DailySince(k.opts.Now(), changes[0]), k.Months.DailySince(k.opts.Now(), changes[1])...)
+	}
+	if !file.isDueWhole() {
+		changed := since(k.saved)
+		if k.file, err = userfile.OnDisk(&k.disk, func() (written, error) { return file.add(path, changed) }); err == nil {
+			return nil
+		}
+	}
+	all := since([2]uint64{})
+	if k.file, err = userfile.OnDisk(&k.disk, func() (written, error) { return writeWhole(path, all) }); err != nil {
+		k.file = written{}
+	}
+	return err
 }

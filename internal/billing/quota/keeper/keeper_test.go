@@ -3,9 +3,14 @@ package keeper
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
+	"hash/crc32"
 	"log/slog"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -15,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
@@ -57,6 +63,110 @@ func TestCountsSurviveRestart(t *testing.T) {
 			t.Errorf("after a shutdown, the key had tokens left; log: %s", log)
 		}
 	})
+}
+
+// used returns what a process that starts from the file's bytes knows of each key's day.
+func used(t *testing.T, data []byte, keys int) (sum int64) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "counts")
+	if err := os.WriteFile(path, data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	k, _ := open(path)
+	for i := range keys {
+		sum += k.Ledger.Used(time.Now(), strconv.Itoa(i)).TokensPerDay
+	}
+	return sum
+}
+
+// charge counts one token of a key's day, month and cost.
+func charge(k *Keeper, key int) {
+	id := strconv.Itoa(key)
+	k.Ledger.Spend(time.Now(), id, 1000)
+	k.Months.Spend(time.Now(), id+" tokens", 1000)
+	k.Months.Spend(time.Now(), id+" cost", 1000)
+}
+
+func read(t *testing.T, path string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+func TestFewChangesWriteFewBytes(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		const keys, perSecond, seconds = 1000, 3, 300
+		path := filepath.Join(t.TempDir(), "counts")
+		k, _ := open(path)
+		for i := range keys {
+			charge(k, i)
+		}
+		k.save()
+		random := rand.New(rand.NewPCG(1, 1))
+		before, bytesWritten := read(t, path), 0
+		for range seconds {
+			for range perSecond {
+				charge(k, random.IntN(keys))
+			}
+			k.save()
+			after := read(t, path)
+			bytesWritten += len(bytes.TrimPrefix(after, before))
+			before = after
+		}
+		if got := used(t, before, keys); bytesWritten/seconds > 1000 || len(before) > 2*keys*3*recordSize || got != keys+perSecond*seconds {
+			t.Errorf("%d bytes a second left a file of %d bytes with %d tokens", bytesWritten/seconds, len(before), got)
+		}
+		if end := len(before) - crc32.Size; crc32.ChecksumIEEE(before[:end]) != binary.BigEndian.Uint32(before[end:]) {
+			t.Error("the file does not end with the CRC of the rest, as format 1 requires")
+		}
+	})
+}
+
+func TestTornAppendLosesOnlyItself(t *testing.T) {
+	virtualtime.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "counts")
+		k, _ := open(path)
+		var ends []int
+		for i := range 3 {
+			charge(k, i%2)
+			k.save()
+			ends = append(ends, len(read(t, path)))
+		}
+		data := read(t, path)
+		for size := ends[0]; size <= len(data); size += 5 {
+			whole, _ := slices.BinarySearch(ends, size+1)
+			zeroed := append(data[:size:size], make([]byte, 100)...) // as a power cut can leave a file
+			if cut, padded := used(t, data[:size], 2), used(t, zeroed, 2); cut != int64(whole) || padded < cut || padded > cut+1 {
+				t.Errorf("the first %d bytes have %d tokens, or %d with zeros after them; want %d", size, cut, padded, whole)
+			}
+		}
+	})
+}
+
+func TestReplacedFileIsWrittenAgain(t *testing.T) {
+	for name, disturb := range map[string]func(string) error{
+		"removed":   os.Remove,
+		"truncated": func(path string) error { return os.Truncate(path, 3) },
+		"replaced":  func(path string) error { return atomicfile.Save(path, encode(make([]quota.Entry, 3)), 0o600) },
+	} {
+		virtualtime.Test(t, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "counts")
+			k, _ := open(path)
+			charge(k, 0)
+			k.save()
+			if err := disturb(path); err != nil {
+				t.Fatal(err)
+			}
+			charge(k, 1)
+			k.save()
+			if got := used(t, read(t, path), 2); got != 2 {
+				t.Errorf("%s: the file has %d tokens, want 2", name, got)
+			}
+		})
+	}
 }
 
 func TestUnusableFilesAreKept(t *testing.T) {
@@ -105,7 +215,7 @@ func TestHungDiskDoesNotBlockShutdown(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	f.Add(encode([]quota.Entry{{Key: 1, Source: 2, Day: 3, DayTokens: 4}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if entries, err := decode(data); err == nil && !bytes.Equal(encode(entries), data) {
+		if entries, ignored, err := decode(data); err == nil && !bytes.Equal(encode(entries), data[:len(data)-ignored]) {
 			t.Errorf("%q does not encode to itself", data)
 		}
 	})
