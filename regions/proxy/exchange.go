@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
@@ -44,11 +45,12 @@ type exchange struct {
 	search          place.Search // chooses destinations for req
 	policy          retry.Policy // decides what follows a failed attempt
 	forwardedWait   forwardedWait
-	quotaWait       time.Duration // spent waiting for a limit
-	recall          *recall       // nil unless the caller may recall the request
-	outlastsRestart bool          // see awaitsRestart
-	known           bool          // some region has the model
-	resumed         int           // number of resumptions
+	quotaWait       time.Duration  // spent waiting for a limit
+	queuedBefore    usage.Duration // for other models, which the caller has deducted from the request's timeout
+	recall          *recall        // nil unless the caller may recall the request
+	outlastsRestart bool           // see awaitsRestart
+	known           bool           // some region has the model
+	resumed         int            // number of resumptions
 	current         *attempt
 	claimed         place.Place // destination of the next attempt, if it has been claimed
 	copyOf          *copyRun    // nil unless the exchange is the fork that runs this copy
@@ -80,6 +82,7 @@ func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, re
 	x := &exchange{proxy: p, limits: limits, in: in, ctx: in.Context(), path: in.URL.Path, w: w, req: req, route: p.RouteOf(req.Model), begun: p.opts.Now()}
 	x.beat.x = x
 	x.account = meter.FromContext(in.Context())
+	x.queuedBefore = x.account.Queue
 	x.account.Delegated = x.originAsks(delegatedUsage)
 	if x.account.Received == 0 { // a request may be forwarded again for its fallback model
 		x.account.Received = x.begun.Sub(x.account.Arrived)

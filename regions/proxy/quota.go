@@ -47,7 +47,7 @@ func (x *exchange) queueForQuota(now time.Time, quota regions.Quota) error {
 	req := x.req
 	req.Memory = x.memory()
 	wait, alsoForSlot := x.proxy.quotaTimeout(req, quota)
-	isReserved := x.proxy.awaitQuota(x.ctx, req, x.begun, wait-time.Duration(x.account.Queue), quota, x.isWithdrawn)
+	isReserved := x.proxy.awaitQuota(x.ctx, req, x.begun, wait-time.Duration(x.account.Queue-x.queuedBefore), quota, x.isWithdrawn)
 	waited := x.proxy.opts.Now().Sub(now)
 	x.account.Queue += usage.Duration(waited)
 	x.quotaWait += waited

@@ -231,7 +231,7 @@ type Limits struct {
 	FirstByteTimeout time.Duration `mapstructure:"first_byte_timeout" default:"600s" reload:"live"`
 	// Maximum time between two tokens from a pod.
 	ReadTimeout time.Duration `mapstructure:"read_timeout" default:"600s" reload:"live"`
-	// Requests per model that may wait for a slot.
+	// Requests per model that may wait for a slot. As many may wait for room in its caches, and for limits.
 	Queue int `mapstructure:"queue" default:"10000" reload:"live"`
 	// Time to wait for a slot, unless the request sets Rhumb-Max-Wait. 0s means 10 min while the model's pods are
 	// working, and 30 s while they are not.

@@ -784,7 +784,7 @@ and \`records\` overflow when the daemon is short of CPU. The others drop messag
 | \`model-unlisted\` | No region lists the model. Restore or retire it |
 | \`host-unavailable\` | Restore a region that the host name's rules allow |
 | \`address\` | Check the load balancer at that [address](failures.md#addresses) |
-| \`billing\` | [Set or correct the price](budgets.md#prices), or raise the budget |
+| \`billing\` | [Set or correct the price](budgets.md#prices), or raise the budget or the [limit that requests wait for](budgets.md#waiting-for-a-limit) |
 | \`director-down\` | Start the director, or retire it |
 | \`link\` | Check the gateway's [path to the other region](routing.md#links-between-regions) |
 | \`geography\`, \`weights\`, \`zone\`, \`lookup\`, \`member\`, \`rtts-ignored\`, \`unlocated\`, \`model-retired\` | Follow the finding's text |
