@@ -20,7 +20,7 @@ import (
 // IsControl reports whether name is a field or a header that [Policy.Controls] can allow.
 func IsControl(name string) bool {
 	kind, usual := fields.KindOf(name)
-	isField := kind.Guarded() || kind == fields.Nested || usual == fields.SamplingParameters || fields.IsOllamaControl(usual)
+	isField := kind.Guarded() || kind == fields.Session || kind == fields.Nested || usual == fields.SamplingParameters || fields.IsOllamaControl(usual)
 	return isField || engine.IsRouterControl(http.CanonicalHeaderKey(name))
 }
 

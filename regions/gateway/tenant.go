@@ -54,6 +54,7 @@ func (t *tenancy) separate(inbound *requestState) {
 	}
 	secret := t.root.Of(tenantOf(inbound.key))
 	inbound.fields.IsReplaced = inbound.isSpilledIn()
+	inbound.fields.Labels = secret
 	if !t.shareCaches {
 		inbound.fields.Caches = secret
 	}

@@ -56,6 +56,9 @@ type Object struct {
 	Member func(Member) error
 	// Message, if set, is called with the offsets of each object in a prompt that is a list.
 	Message func(start, end int64)
+	// Media, if set, is called after each [MediaID] or [MediaHash] of a content part, with its Name, Value, First and End. An
+	// error ends the scan.
+	Media func(Member) error
 	// Model is the value of "model", empty if there was none so far.
 	Model string
 	// Stream is the value of the top-level member "stream". Like Python's engines, the scanner accepts
@@ -79,6 +82,7 @@ type Object struct {
 	offset  int64 // of the next byte
 	current Member
 	message int64 // offset of the open object in the prompt's list, or 0
+	parts   partFinder
 
 	state  state
 	err    error
@@ -244,6 +248,11 @@ func (o *Object) structure(c byte) error {
 			return err
 		}
 	}
+	if o.seeksParts() {
+		if err := o.followParts(c); err != nil {
+			return err
+		}
+	}
 	switch {
 	case o.state == stateStart && c == '{':
 		return o.open(false)
@@ -365,9 +374,9 @@ func (o *Object) beginString(key bool) {
 	switch {
 	case o.member == memberAdapters && !key:
 		o.room = maxName * maxEscaped
-	case !o.atMember():
-	case key:
+	case key && (o.atMember() || o.seeksParts()):
 		o.room = maxKey * maxEscaped
+	case !o.atMember():
 	case o.member == memberModel, o.member == memberStream, o.Scalar != nil:
 		o.room = maxName * maxEscaped
 	}
@@ -459,6 +468,9 @@ func (o *Object) escaped(c byte) error {
 func (o *Object) endString() error {
 	if o.key {
 		o.state = stateColon
+		if o.seeksParts() {
+			o.notePartKey()
+		}
 		if o.atMember() {
 			o.name, _ = o.unescape()
 		}

@@ -22,8 +22,9 @@ type Request struct {
 	Allows func(name string, kind Kind) bool
 	// User, if it is set, receives the fields that name the user.
 	User *User
-	// Caches and Sequences are the secrets that make the request's cache salt and sequence ID the tenant's own.
-	Caches, Sequences tenant.Secret
+	// Caches, Sequences and Labels are the secrets that make the request's cache salt, its sequence ID, and the names of its media
+	// and sessions the tenant's own.
+	Caches, Sequences, Labels tenant.Secret
 	// IsReplaced reports that another region has already replaced the client's salt.
 	IsReplaced bool
 
@@ -43,8 +44,10 @@ type Request struct {
 	unlimited bool     // a limit has a value such as -1
 	limits    []string // the names of those that are set
 	texts     []text
-	edits     []edit // in ascending order
-	partition uint64 // a hash of the fields by which engines keep cached prompts apart
+	edits     []edit    // in ascending order
+	salts     [2]string // the client's, as the engine gets them: at the top level, and in a nested object
+	media     int       // the number of names in content parts
+	partition uint64    // a hash of the fields by which engines keep cached prompts apart
 }
 
 // MaxCount bounds the value of a field, so that products of them cannot overflow.

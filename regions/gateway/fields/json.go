@@ -58,12 +58,16 @@ type object struct {
 	depth   int
 	own     Names
 	seen    spellings
-	unloads bool // a keep_alive of 0 was dropped from a request to Ollama
-	kept    bool // a member so far has not been dropped
+	unloads bool   // a keep_alive of 0 was dropped from a request to Ollama
+	kept    bool   // a member so far has not been dropped
+	parts   []edit // of the content parts in the current member
 }
 
 func (in *object) scan(o *peek.Object) error {
 	o.Member = in.member
+	if !in.Triton && !in.Labels.IsShared() {
+		o.Media = in.makeMediaOwn
+	}
 	err := in.body.WriteRange(o, in.start, in.end)
 	in.addAdapters(o.Adapters...)
 	return err
@@ -83,6 +87,8 @@ func (in *object) member(m peek.Member) (err error) {
 		in.User.read(in.body, m)
 	}
 	value := span{in.start + m.Value, in.start + m.End}
+	parts := in.parts
+	in.parts = nil
 	if in.drops(m, kind) {
 		in.drop(m)
 		if m.Name == keepAlive && in.own["options"] == Options {
@@ -91,7 +97,7 @@ func (in *object) member(m peek.Member) (err error) {
 		return nil
 	}
 	in.kept = true
-	if err := in.makeOwn(m, value); err != nil {
+	if err := in.makeOwn(m, kind, value, parts); err != nil {
 		return err
 	}
 	if m.First != 'n' && partitionsCache(m.Name, kind) {

@@ -26,6 +26,7 @@ const (
 	UnnamedAdapter // selects one in a way that cannot be checked against a key
 	Priority       // orders the engine's queue
 	Control        // identifies a request, addresses a worker or server, or changes what all clients share
+	Session        // names a conversation for which an engine keeps state
 	Nested         // holds further fields
 	Options        // holds Ollama's options
 )
@@ -54,7 +55,9 @@ var names = map[Kind][]string{
 		"request_id", "kv_transfer_params", "ec_transfer_params",
 		// SGLang, which aborts all requests whose ID begins with that of an abandoned one
 		"rid", "session_params", "bootstrap_host", "bootstrap_port", "bootstrap_room",
-		"data_parallel_rank", "routed_dp_rank", "disagg_prefill_dp_rank",
+		"data_parallel_rank", "routed_dp_rank", "disagg_prefill_dp_rank", "bootstrap_pair_key",
+		// SGLang's keys of cached media and adapters, and its counts of cached tokens outside of "usage"
+		"mm_hashes", "mm_content_hashes", "lora_id", "return_cached_tokens_details", "return_meta_info",
 		// TensorRT-LLM and Dynamo
 		"disaggregated_params", "backend_instance_id", "prefill_worker_id", "decode_worker_id", "dp_rank", "prefill_dp_rank",
 		"routing_constraints", "metadata_upload",
@@ -65,7 +68,8 @@ var names = map[Kind][]string{
 		"custom_llm_provider", "api_base", "base_url", "api_key", "extra_headers", "user_config", "router_settings_override",
 		"litellm_embedding_config", "additional_drop_params", "num_retries", "model_group_retry_policy",
 	},
-	Nested: {"extra_body", "vllm_xargs", "nvext", "agent_hints", "router"},
+	Session: {"session_id", "conversation_id", "routing_key"},
+	Nested:  {"extra_body", "vllm_xargs", "nvext", "agent_hints", "router"},
 }
 
 var kinds = func() map[string]Kind {
@@ -102,7 +106,7 @@ func tritonKind(name string) Kind {
 	switch kind := kinds[strings.TrimPrefix(name, "sampling_param_")]; {
 	case name == "parameters":
 		return Nested
-	case kind == Priority, kind == Control, kind == Nested, kind == Switch:
+	case kind == Priority, kind == Control, kind == Session, kind == Nested, kind == Switch:
 		return Ordinary
 	default:
 		return kind

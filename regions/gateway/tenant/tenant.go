@@ -1,5 +1,5 @@
 // Package tenant derives the values that keep a tenant's state in an engine apart from that of other tenants: the salt of its
-// cached prompts, and the IDs of its Triton sequences. All gateways with the same pepper derive the same values.
+// cached prompts, the names of its media and sessions, and the IDs of its Triton sequences. All gateways with the same pepper derive the same values.
 package tenant
 
 import (
@@ -41,6 +41,14 @@ func (s Secret) Salt(own string) string {
 	binary.LittleEndian.PutUint64(raw[:], derived.low)
 	binary.LittleEndian.PutUint64(raw[8:], derived.high)
 	return hex.EncodeToString(raw[:])
+}
+
+// Prefix returns the text with which the names that the tenant chooses begin in an engine. All prefixes have the same length, so
+// no name of one tenant equals that of another.
+func (s Secret) Prefix() string {
+	var raw [8]byte
+	binary.LittleEndian.PutUint64(raw[:], s.Of("names").low)
+	return hex.EncodeToString(raw[:]) + "-"
 }
 
 // Partition returns the value that keeps the hashes of the tenant's prompts apart, or 0 if s is shared.
