@@ -12,12 +12,13 @@ from suites.vllm.benchmarks import BENCHMARKS
 from suites.vllm.differential import OPENAI_CLIENTS, differential
 from suites.vllm.documents import documents
 from suites.vllm.faults import FAULTS
+from suites.vllm.images import images
 from suites.vllm.ranks import ranks
 from suites.vllm.region import Region
 from suites.vllm.tenants import tenants
 
 DIFFERENTIAL = "differential"
-CACHE_STEPS = {"documents": documents, "ranks": ranks, "tenants": tenants}
+CACHE_STEPS = {"documents": documents, "ranks": ranks, "tenants": tenants, "images": images}
 PACED_STEPS: dict[str, Callable[[Region], str | None]] = {
     step.__name__.replace("_", "-"): step for step in (*BENCHMARKS, *FAULTS)
 }

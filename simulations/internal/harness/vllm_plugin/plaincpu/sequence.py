@@ -16,6 +16,7 @@ class Sequence:
     random: torch.Generator
     start: int  # the current step computes tokens[start:end]
     end: int = 0
+    color: str | None = None  # of the prompt's image
 
     @property
     def needs_token(self) -> bool:

@@ -26,6 +26,14 @@ from plaincpu.sequence import Sequence
 PACED_WORDS = "red blue green black white brown yellow orange purple pink gray"
 
 
+def color_of(media: list[Any]) -> str | None:
+    """Returns the strongest color in the pixels that vLLM passes for a prompt's image. A paced worker names it first."""
+    if not media:
+        return None
+    pixels = media[0].data["pixel_values"].data
+    return ("red", "green", "blue")[int(pixels.reshape(3, -1).mean(1).argmax())]
+
+
 class Worker(WorkerBase):
     def load_model(self, **_: Any) -> None:
         torch.set_num_threads(1)
@@ -37,7 +45,7 @@ class Worker(WorkerBase):
         self.cycle: list[int] = tokenizer.encode(f" {PACED_WORDS}").ids
 
     def get_kv_cache_layer_configs(self) -> dict[str, Any]:
-        config = self.model_config.hf_config
+        config = self.model_config.hf_text_config
         spec = AttentionSpec(
             block_size=self.cache_config.block_size,
             num_kv_heads=config.num_key_value_heads,
@@ -68,6 +76,7 @@ class Worker(WorkerBase):
                 params=params,
                 random=torch.Generator().manual_seed(seed),
                 start=new.num_computed_tokens,
+                color=color_of(new.mm_features),
             )
         known = step.scheduled_cached_reqs
         for name, blocks, start in zip(known.req_ids, known.new_block_ids, known.num_computed_tokens, strict=True):
@@ -101,7 +110,7 @@ class Worker(WorkerBase):
     def sample_tokens(self, grammar: Any) -> Any:
         output = self.empty_output()
         if self.pace.step:
-            chosen = [self.paced_token(sequence.tokens[-1]) for sequence in self.batch]
+            chosen = [self.paced_token(sequence) for sequence in self.batch]
         else:
             chosen = self.sample(grammar, output)
         for row, sequence in enumerate(self.batch):
@@ -110,7 +119,10 @@ class Worker(WorkerBase):
                 output.sampled_token_ids[row] = [chosen[row]]
         return output
 
-    def paced_token(self, previous: int) -> int:
+    def paced_token(self, sequence: Sequence) -> int:
+        if sequence.color and len(sequence.tokens) == sequence.prompt_length:
+            return self.cycle[PACED_WORDS.split().index(sequence.color)]
+        previous = sequence.tokens[-1]
         place = self.cycle.index(previous) + 1 if previous in self.cycle else 0
         return self.cycle[place % len(self.cycle)]
 
