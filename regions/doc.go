@@ -18,8 +18,8 @@
 //     another region (spill), or to a further attempt (retry).
 //   - pool assigns requests to pods (balance), and decides whether a pod gets
 //     any (verdict) and how many (capacity).
-//   - caches follows what the pods' prefix caches hold (prefix), and estimates
-//     their size (cachesize).
+//   - caches follows what the pods' prefix caches hold (prefix), estimates
+//     their size (cachesize), and measures whether they keep tenants apart (saltcheck).
 //   - proxy forwards requests and relays responses, and resumes those that break.
 //   - engines knows how inference servers differ, and detects them (inventory).
 //   - tenants meters, limits and records usage. The types and counters that

@@ -86,8 +86,8 @@ type Request struct {
 	User string
 	// Team is that key's team, if any.
 	Team string
-	// CacheSalt, if set, keeps the tenant's cached prompts apart in the engines that read it. HasCacheSalt reports that the body
-	// already has a salt of that tenant.
+	// CacheSalt, if set, keeps the tenant's cached prompts apart in the engines that read it. It is set only if there are other
+	// tenants. HasCacheSalt reports that the body already has a salt of that tenant.
 	CacheSalt    string
 	HasCacheSalt bool
 	// Controls lists the names of engine controls, in lower case, that the client may send as headers.
@@ -221,6 +221,8 @@ type Outcome struct {
 	// PromptTokens is the size of the prompt, and CachedTokens the part of it that the engine found in
 	// its prefix cache. Each is 0 unless the engine reported it.
 	PromptTokens, CachedTokens int
+	// NoneCached reports that the engine gave its cached tokens as 0, and did not just omit them.
+	NoneCached bool
 	// OutputTokens is the size of the response, or 0 if its tokens were not counted.
 	OutputTokens int
 	// Resumed means that the response came from several attempts, so the sizes do not show this pod's work.

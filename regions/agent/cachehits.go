@@ -24,10 +24,7 @@ func (a *Agent) watchResponseHits(o *gateway.Options) {
 func (a *Agent) countResponseHits(r *usage.Record) {
 	isLocal := r.Pod != "" && r.SpilledTo == "" && r.Provider == ""
 	if isLocal && !r.Estimated {
-		tokens := hitrate.Tokens{Prompt: uint64(r.Input), Cached: uint64(r.Cached)}
-		if r.CachedEstimated {
-			tokens.Cached = 0
-		}
+		tokens := hitrate.Tokens{Prompt: uint64(r.Input), Cached: uint64(r.PodCached)}
 		a.cacheHits.AddResponse(r.Time, regions.ModelName(r.Model), regions.PodID(r.Pod), tokens)
 	}
 }

@@ -28,7 +28,7 @@ func (a *Agent) knownBook() *budget.Book {
 	return &a.access.Load().policy.Book
 }
 
-// watchBilling reports missing keys, missing prices and spent budgets until ctx is canceled. With many keys it does so less often.
+// watchBilling reports missing keys, missing prices, spent budgets and ignored cache salts until ctx is canceled. With many keys it does so less often.
 func (a *Agent) watchBilling(ctx context.Context) error {
 	const restFactor = 500
 	var took time.Duration
@@ -36,6 +36,7 @@ func (a *Agent) watchBilling(ctx context.Context) error {
 		began := time.Now()
 		a.gateway.ReportBillingProblems()
 		diagnostics.NoKeys(a.log, a.access.Load().refusesAll(a.opts.Now()))
+		diagnostics.IgnoredSalts(a.log, a.pool.PodsIgnoringSalt(a.opts.Now()))
 		took = time.Since(began)
 	}
 	return nil

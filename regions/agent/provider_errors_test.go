@@ -106,7 +106,7 @@ func TestProviderRejectionReachesAClientWithoutPods(t *testing.T) {
 }
 
 func TestProviderModelIsListedAndItsThinkingCounts(t *testing.T) {
-	const thought = `{"choices":[{"text":"a"}],"usage":{"completion_tokens":10,"prompt_tokens":10,"total_tokens":1020}}`
+	const thought = `{"choices":[{"text":"a"}],"usage":{"completion_tokens":10,"prompt_tokens":10,"total_tokens":1020,"prompt_tokens_details":{"cached_tokens":0}}}`
 	withProvider(t, func(int64, string) hostedReply { return hostedReply{200, thought} }, func(s *hostedSite) {
 		for key, want := range map[string]int{"paid": 1, "free": 0} {
 			if list := s.send(key, http.MethodGet, "/v1/models", ""); strings.Count(list, "hosted-only") != want || strings.Count(list, `"id":"llama"`) != 1 {

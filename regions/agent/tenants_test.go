@@ -1,217 +1,23 @@
 package agent
 
 import (
-	"bytes"
 	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
-
-// twoTenants has the team red with two keys, and the key "red" without a team.
-func twoTenants(t *testing.T) *keyring.Ring {
-	return ringWith(t, keyring.Key{ID: "red1", Team: "red"}, keyring.Key{ID: "red2", Team: "red"}, keyring.Key{ID: "red"})
-}
-
-var redTeam = budget.Book{Teams: map[string]budget.Team{"red": {}}}
-
-// saltingEngine reports 30 cached tokens for a chat that it has seen with the same salt.
-type saltingEngine struct {
-	*httptest.Server
-	mu       sync.Mutex
-	seen     map[string]bool
-	salts    []string // of all chats, with "" for none
-	refusing bool     // it refuses the field, as old releases of TensorRT-LLM do
-}
-
-func newSaltingEngine(t *testing.T, owner string) *saltingEngine {
-	e := &saltingEngine{seen: map[string]bool{}}
-	e.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		switch r.URL.Path {
-		case "/health":
-		case "/v1/models":
-			fmt.Fprintf(w, `{"data":[{"id":"m","owned_by":%q}]}`, owner)
-		case "/v1/chat/completions":
-			e.chat(w, r)
-		default:
-			http.NotFound(w, r)
-		}
-	}))
-	t.Cleanup(e.Close)
-	return e
-}
-
-func (e *saltingEngine) chat(w http.ResponseWriter, r *http.Request) {
-	var request struct {
-		Salt   string `json:"cache_salt"`
-		Stream bool
-	}
-	body, _ := io.ReadAll(r.Body)
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	err := json.Unmarshal(body, &request)
-	e.salts = append(e.salts, request.Salt)
-	if err != nil || bytes.Count(body, []byte("cache_salt")) > 1 || e.refusing && request.Salt != "" {
-		http.Error(w, `{"message":"cache_salt: Extra inputs are not permitted"}`, http.StatusBadRequest)
-		return
-	}
-	cached := 0
-	if e.seen[request.Salt] {
-		cached = 30
-	}
-	e.seen[request.Salt] = true
-	const choices = `[{"index":0,"delta":{"content":"a"},"finish_reason":"stop"}]`
-	usage := fmt.Sprintf(`{"prompt_tokens":50,"completion_tokens":1,"prompt_tokens_details":{"cached_tokens":%d}}`, cached)
-	format := `{"choices":%s,"usage":%s}`
-	if request.Stream {
-		w.Header().Set("Content-Type", "text/event-stream")
-		format = "data: {\"choices\":%s}\n\ndata: {\"choices\":[],\"usage\":%s}\n\ndata: [DONE]\n\n"
-	}
-	fmt.Fprintf(w, format, choices, usage)
-}
-
-func (e *saltingEngine) gotSalts() []string {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.salts
-}
-
-// isToldOfHit sends a long chat with more members, and reports whether the response shows cached tokens.
-func (s *site) isToldOfHit(key, members string) bool {
-	s.t.Helper()
-	body := ` {"model":"m",` + members + `"messages":[{"role":"user","content":"` + strings.Repeat("secret ", 2000) + `"}]}`
-	res, text, err := s.do(http.MethodPost, s.url("/v1/chat/completions"), body, "Authorization", "Bearer "+tokenOf(key))
-	if err != nil || res.StatusCode != http.StatusOK || !strings.Contains(text, `"prompt_tokens":50`) || res.Header.Get("Rhumb-Own-Cache") != "" {
-		s.t.Fatalf("%s got %v, %q, %v", key, res, text, err)
-	}
-	return strings.Contains(text, `"cached_tokens":30`)
-}
-
-func startOnEngine(t *testing.T, e *saltingEngine, keys *keyring.Ring, shareCaches bool) *site {
-	o := standaloneOptions()
-	o.Keys = keys
-	o.Book = redTeam
-	o.ShareCaches = shareCaches
-	s := startOnServers(t, &o, e.Server)
-	regionstest.Eventually(t, testTimeout, s.ready, "the pod is ready")
-	return s
-}
-
-const streamsWithUsage = `"stream":true,"stream_options":{"include_usage":true},`
-
-func TestTenantsGetOnlyTheirOwnCacheHits(t *testing.T) {
-	t.Parallel()
-	for _, owner := range []string{"vllm", "sglang", "tensorrt_llm"} {
-		for _, members := range []string{"", streamsWithUsage, `"cache_salt":"same",`, `"cache_salt":null,`} {
-			s := startOnEngine(t, newSaltingEngine(t, owner), twoTenants(t), false)
-			got := fmt.Sprint(s.isToldOfHit("red1", members), s.isToldOfHit("red", members), s.isToldOfHit("red2", members), s.isToldOfHit("red", members))
-			if want := "false false true true"; got != want {
-				t.Errorf("%s with %q: the hits are %s, want %s", owner, members, got, want)
-			}
-			if s.isToldOfHit("red1", `"cache_salt":"other",`) {
-				t.Errorf("%s with %q: a client's salt does not divide its tenant's cache", owner, members)
-			}
-		}
-	}
-}
-
-func TestSharedCacheIsHiddenOnlyFromSeveralTenants(t *testing.T) {
-	t.Parallel()
-	for name, tt := range map[string]struct {
-		keys        *keyring.Ring
-		owner       string
-		share, told bool
-	}{
-		"an engine without salts": {keys: twoTenants(t), owner: "llamacpp"},
-		"one tenant":              {keys: ringWith(t, keyring.Key{ID: "red1", Team: "red"}, keyring.Key{ID: "red", Team: "red"}), owner: "llamacpp", told: true},
-		"share_caches":            {keys: twoTenants(t), owner: "vllm", share: true, told: true},
-	} {
-		e := newSaltingEngine(t, tt.owner)
-		s := startOnEngine(t, e, tt.keys, tt.share)
-		s.isToldOfHit("red1", "")
-		if whole, streamed := s.isToldOfHit("red", ""), s.isToldOfHit("red", streamsWithUsage); whole != tt.told || streamed != tt.told {
-			t.Errorf("%s: told of hits: %v, and in a stream: %v", name, whole, streamed)
-		}
-		if salts := strings.Join(e.gotSalts(), ""); salts != "" {
-			t.Errorf("%s: the engine got the salts %q", name, salts)
-		}
-		regionstest.Eventually(t, testTimeout, func() bool {
-			var cached int64
-			for _, row := range s.usageRows() {
-				cached += row.Cached
-			}
-			return cached == 60
-		}, "the bill has both hits")
-	}
-}
-
-func TestPodThatRefusesSaltsIsAskedOnceForEachTenant(t *testing.T) {
-	t.Parallel()
-	e := newSaltingEngine(t, "tensorrt_llm")
-	e.refusing = true
-	s := startOnEngine(t, e, twoTenants(t), false)
-	for _, key := range []string{"red1", "red2", "red", "red"} {
-		if s.isToldOfHit(key, streamsWithUsage) {
-			t.Errorf("%s was told of a hit in a shared cache", key)
-		}
-	}
-	var salted []bool
-	for _, salt := range e.gotSalts() {
-		salted = append(salted, salt != "")
-	}
-	if got, want := fmt.Sprint(salted), "[true false false true false false]"; got != want {
-		t.Errorf("the requests were salted as %s, want %s", got, want)
-	}
-}
-
-func TestTenantsStayApartInAnotherRegion(t *testing.T) {
-	t.Parallel()
-	for owner, want := range map[string]string{"vllm": "false false true true", "llamacpp": "false false false false"} {
-		m := newMembers(t)
-		m.count = 1
-		o, pods := m.options("us-east", "llama")
-		o.Keys = ringOf(t, "red", "blue")
-		us := m.start(o, pods)
-		o, _ = m.options("eu-west", "m")
-		o.Models = nil
-		salting, err := discovery.ParseURL(newSaltingEngine(t, owner).URL)
-		if err != nil {
-			t.Fatal(err)
-		}
-		o.Keys = ringOf(t, "red", "blue")
-		o.Sources = []discovery.Source{discovery.NewPod(salting)}
-		eu := m.start(o, nil)
-		regionstest.Eventually(t, testTimeout, eu.ready, "the target has a pod")
-		row := spillRowFrom("us-east", "m", eu.target(8))
-		row.Table = 1
-		m.sends(us, row)
-		for _, members := range []string{"", `"cache_salt":"own",`} {
-			got := fmt.Sprint(eu.isToldOfHit("blue", members), us.isToldOfHit("red", members), us.isToldOfHit("blue", members), eu.isToldOfHit("red", members))
-			if got != want {
-				t.Errorf("%s with %q: the hits are %s, want %s", owner, members, got, want)
-			}
-		}
-	}
-}
 
 // echoSequence responds to each request with the sequence ID that it got: over gRPC as the response's ID.
 func echoSequence(w http.ResponseWriter, r *http.Request) {

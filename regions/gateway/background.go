@@ -125,6 +125,7 @@ func (g *Gateway) detach(inbound *requestState) func() {
 	inbound.rec.Tokens = usage.Tokens{}
 	return func() {
 		tokens, ok := g.follow(inbound, engineID)
+		tokens = inbound.rec.WithOwnHits(tokens)
 		if !ok {
 			tokens = estimate
 			g.metrics.unsettled.Inc()

@@ -1,74 +1,150 @@
 package gateway
 
 import (
-	"encoding/json"
-	"maps"
-	"strconv"
+	"bytes"
+	"net/http"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
+	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
-// This file removes from a response every count that shows how much of its prompt was cached. In a cache that
+// This file sets to zero every count in a response that shows how much of its prompt was cached. In a cache that
 // tenants share, those counts would tell one tenant what another has sent.
+
+// hitHider hides a response's counts of cached tokens, unless they are known to be the tenant's own. The proxy has read the
+// counts before.
+type hitHider struct {
+	http.ResponseWriter
+	account *meter.Account
+	json    *rewrite.JSON // nil unless the response is edited
+	started bool
+}
+
+func (w *hitHider) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w *hitHider) WriteHeader(status int) {
+	w.started = status >= http.StatusOK
+	kind := heads.Get(w.Header(), "Content-Type")
+	isStream := strings.Contains(kind, "event-stream") // it may move to another pod
+	if status == http.StatusOK && (isStream || strings.Contains(kind, "json") && !w.account.HasOwnHits(false)) {
+		w.Header().Del("Content-Length")
+		w.json = &rewrite.JSON{To: w.ResponseWriter, Edits: cacheHitEdits, Keeps: w.keeps}
+	}
+	w.ResponseWriter.WriteHeader(status)
+}
+
+// keeps reports whether the client gets a value with counts as it is.
+func (w *hitHider) keeps(e *rewrite.Edit, value []byte) bool {
+	return string(value) == "null" || w.account.HasOwnHits(e.Key == "usage" && meter.HasCacheHit(value))
+}
+
+func (w *hitHider) Write(p []byte) (int, error) {
+	if !w.started {
+		w.WriteHeader(http.StatusOK)
+	}
+	if w.json == nil {
+		return w.ResponseWriter.Write(p)
+	}
+	return w.json.Write(p)
+}
 
 // cacheHitEdits make a response read as if nothing had been cached. The result has the same form with and without a hit.
 var cacheHitEdits = []rewrite.Edit{
-	{Key: "usage", ReplaceValue: inObject(hideHitsInUsage)},
-	{Parent: "message", Key: "usage", ReplaceValue: inObject(hideHitsInUsage)},
-	{Parent: "response", Key: "usage", ReplaceValue: inObject(hideHitsInUsage)},
+	{Key: "usage", ReplaceValue: hideHitsInUsage},
+	{Parent: "message", Key: "usage", ReplaceValue: hideHitsInUsage},
+	{Parent: "response", Key: "usage", ReplaceValue: hideHitsInUsage},
 	// llama.cpp
-	{Key: "timings", ReplaceValue: inObject(hideHitsInTimings)},
-	{Parent: "__verbose", Key: "timings", ReplaceValue: inObject(hideHitsInTimings)},
-	{Key: "prompt_progress", ReplaceValue: func([]byte) []byte { return []byte("null") }},
+	{Key: "timings", ReplaceValue: hideHitsInTimings},
+	{Parent: "__verbose", Key: "timings", ReplaceValue: hideHitsInTimings},
+	{Key: "prompt_progress", ReplaceValue: null},
 	// Ollama
-	{Key: "prompt_eval_cached_count", ReplaceValue: func([]byte) []byte { return []byte("0") }},
+	{Key: "prompt_eval_cached_count", ReplaceValue: zero},
+	// SGLang's own API
+	{Parent: "meta_info", Key: "cached_tokens", ReplaceValue: zero},
+	{Parent: "meta_info", Key: "cached_tokens_details", ReplaceValue: null},
+	// Dynamo
+	{Parent: "nvext", Key: "timing", ReplaceValue: zeroMembers(func(name string) bool { return name == "kv_hit_rate" })},
 }
 
-type jsonObject map[string]json.RawMessage
+func zero([]byte) []byte { return []byte("0") }
+func null([]byte) []byte { return []byte("null") }
 
-// inObject returns a function that applies edit to a JSON value, if that is an object.
-func inObject(edit func(jsonObject)) func([]byte) []byte {
+func mentionsCache(name string) bool { return strings.Contains(name, "cache") }
+
+// hideHitsInUsage writes the counts of hits at the end and in every response, because some engines send them only after a hit.
+func hideHitsInUsage(value []byte) []byte {
+	usage, ok := parseMembers(value)
+	if !ok {
+		return value
+	}
+	out := make(objectText, 0, len(value)+64)
+	for _, m := range usage {
+		switch name := string(m.name); {
+		case name == "input_tokens": // Anthropic's input excludes the others
+			out = out.with(m.name, usage.sum(name, "cache_read_input_tokens", "cache_creation_input_tokens"))
+		case name == "input_tokens_details": // the Responses API requires this member
+			out = out.with(m.name, zeroMembers(mentionsCache)(m.value))
+		case name != "prompt_tokens_details" && !mentionsCache(name):
+			out = out.with(m.name, m.value)
+		}
+	}
+	switch {
+	case usage.get("prompt_tokens") != nil:
+		out = out.with([]byte("prompt_tokens_details"), hideHitsInDetails(usage.get("prompt_tokens_details")))
+	case usage.get("input_tokens") != nil && usage.get("total_tokens") == nil && usage.get("input_tokens_details") == nil:
+		out = out.with([]byte("cache_creation_input_tokens"), zero(nil)).with([]byte("cache_read_input_tokens"), zero(nil))
+	}
+	return out.closed()
+}
+
+// hideHitsInDetails keeps only the other counts that are not 0, since an engine would have sent those without a hit too.
+func hideHitsInDetails(value []byte) []byte {
+	details, _ := parseMembers(value) // none if it is missing or null
+	out := objectText(`{"cached_tokens":0`)
+	for _, m := range details {
+		if !mentionsCache(string(m.name)) && bytes.ContainsAny(m.value, "123456789") {
+			out = out.with(m.name, m.value)
+		}
+	}
+	return out.closed()
+}
+
+func hideHitsInTimings(value []byte) []byte {
+	timings, ok := parseMembers(value)
+	if !ok {
+		return value
+	}
+	var out objectText
+	for _, m := range timings {
+		switch name := string(m.name); name {
+		case "prompt_n":
+			m.value = timings.sum(name, "cache_n")
+		case "cache_n", "prompt_per_token_ms", "prompt_per_second": // with prompt_ms, either rate gives the tokens that were read
+			m.value = zero(nil)
+		}
+		out = out.with(m.name, m.value)
+	}
+	return out.closed()
+}
+
+// zeroMembers returns a function that sets the selected members of an object to 0, or empties them if they are lists.
+func zeroMembers(selects func(name string) bool) func([]byte) []byte {
 	return func(value []byte) []byte {
-		var members jsonObject
-		if value[0] != '{' || json.Unmarshal(value, &members) != nil {
+		all, ok := parseMembers(value)
+		if !ok {
 			return value
 		}
-		edit(members)
-		edited, _ := json.Marshal(members) // its values were just decoded
-		return edited
+		var out objectText
+		for _, m := range all {
+			if isSelected := selects(string(m.name)); isSelected && m.value[0] == '[' {
+				m.value = []byte("[]")
+			} else if isSelected {
+				m.value = zero(nil)
+			}
+			out = out.with(m.name, m.value)
+		}
+		return out.closed()
 	}
-}
-
-func hideHitsInUsage(usage jsonObject) {
-	usage.addTo("input_tokens", "cache_read_input_tokens", "cache_creation_input_tokens") // Anthropic's input excludes those
-	maps.DeleteFunc(usage, func(name string, _ json.RawMessage) bool {
-		return strings.Contains(name, "cache") || name == "prompt_tokens_details" // some engines send details only after a hit
-	})
-	if usage["input_tokens_details"] != nil { // the Responses API requires this member
-		usage["input_tokens_details"] = json.RawMessage(`{"cached_tokens":0}`)
-	}
-}
-
-func hideHitsInTimings(timings jsonObject) {
-	timings.addTo("prompt_n", "cache_n")
-	if timings["cache_n"] != nil {
-		timings["cache_n"] = json.RawMessage("0")
-	}
-	// With prompt_ms, either rate gives the number of tokens that were read.
-	delete(timings, "prompt_per_token_ms")
-	delete(timings, "prompt_per_second")
-}
-
-// addTo adds the counts named parts to the count named total, if the object has that.
-func (o jsonObject) addTo(total string, parts ...string) {
-	sum, err := strconv.Atoi(string(o[total]))
-	if err != nil {
-		return
-	}
-	for _, part := range parts {
-		count, _ := strconv.Atoi(string(o[part])) // 0 if it is missing or null
-		sum += count
-	}
-	o[total] = json.RawMessage(strconv.Itoa(sum))
 }

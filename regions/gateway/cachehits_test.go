@@ -25,7 +25,27 @@ func TestCacheHitAndMissLookAlike(t *testing.T) {
 		"chat": {
 			`{"usage": {"prompt_tokens":9,"prompt_tokens_details":{"cached_tokens":8},"prompt_cache_miss_tokens":1},"id":"x"}`,
 			`{"usage": {"prompt_tokens":9,"prompt_tokens_details":null},"id":"x"}`,
-			`{"usage": {"prompt_tokens":9},"id":"x"}`,
+			`{"usage": {"prompt_tokens":9,"prompt_tokens_details":{"cached_tokens":0}},"id":"x"}`,
+		},
+		"details that come with a hit": {
+			`{"usage":{"prompt_tokens_details":{"audio_tokens":0,"cached_tokens":8,"created_cache_tokens":1,"x":null},"prompt_tokens":9}}`,
+			`{"usage":{"prompt_tokens":9}}`,
+			`{"usage":{"prompt_tokens":9,"prompt_tokens_details":{"cached_tokens":0}}}`,
+		},
+		"other details": {
+			`{"usage":{"prompt_tokens":9,"prompt_tokens_details":{"image_tokens":5,"cached_tokens":8}}}`,
+			`{"usage":{"prompt_tokens":9,"prompt_tokens_details":{"image_tokens":5}}}`,
+			`{"usage":{"prompt_tokens":9,"prompt_tokens_details":{"cached_tokens":0,"image_tokens":5}}}`,
+		},
+		"responses of vLLM": {
+			`{"usage":{"input_tokens":9,"input_tokens_details":{"cache_write_tokens":1,"cached_tokens":8,"cached_tokens_per_turn":[8]}}}`,
+			`{"usage":{"input_tokens":9,"input_tokens_details":{"cache_write_tokens":9,"cached_tokens":0,"cached_tokens_per_turn":[0]}}}`,
+			`{"usage":{"input_tokens":9,"input_tokens_details":{"cache_write_tokens":0,"cached_tokens":0,"cached_tokens_per_turn":[]}}}`,
+		},
+		"SGLang and Dynamo": {
+			`{"meta_info":{"cached_tokens":8,"cached_tokens_details":{"device":8}},"nvext":{"timing":{"ttft_ms":1,"kv_hit_rate":0.9}}}`,
+			`{"meta_info":{"cached_tokens":0,"cached_tokens_details":null},"nvext":{"timing":{"ttft_ms":1,"kv_hit_rate":0.0}}}`,
+			`{"meta_info":{"cached_tokens":0,"cached_tokens_details":null},"nvext":{"timing":{"ttft_ms":1,"kv_hit_rate":0}}}`,
 		},
 		"responses": {
 			"event: e\ndata: {\"response\":{\"usage\":{\"input_tokens\":9,\"input_tokens_details\":{\"cached_tokens\":8}}}}\n\n",
@@ -35,12 +55,12 @@ func TestCacheHitAndMissLookAlike(t *testing.T) {
 		"messages": {
 			`{"message":{"usage":{"cache_read_input_tokens":7,"cache_creation_input_tokens":1,"input_tokens":1}}}`,
 			`{"message":{"usage":{"input_tokens":9}}}`,
-			`{"message":{"usage":{"input_tokens":9}}}`,
+			`{"message":{"usage":{"input_tokens":9,"cache_creation_input_tokens":0,"cache_read_input_tokens":0}}}`,
 		},
 		"llama.cpp": {
 			`{"usage":null,"timings":{"cache_n":8,"prompt_n":1,"prompt_per_second":2,"predicted_n":3},"prompt_progress":{"cache":8}}`,
 			`{"usage":null,"timings":{"cache_n":0,"prompt_n":9,"prompt_per_second":18,"predicted_n":3},"prompt_progress":{"cache":0}}`,
-			`{"usage":null,"timings":{"cache_n":0,"predicted_n":3,"prompt_n":9},"prompt_progress":null}`,
+			`{"usage":null,"timings":{"cache_n":0,"prompt_n":9,"prompt_per_second":0,"predicted_n":3},"prompt_progress":null}`,
 		},
 		"ollama": {
 			"{\"prompt_eval_count\":900,\"prompt_eval_cached_count\":800}\n",

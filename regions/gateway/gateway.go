@@ -351,7 +351,7 @@ func (g *Gateway) SetPolicy(p Policy) {
 	policy.routes = slices.Clone(p.Routes)
 	policy.responses = newIDSealer(p.Keys.Secret("response IDs"))
 	policy.shareResponses = p.ShareResponses
-	policy.tenancy = newTenancy(&p)
+	policy.tenancy = newTenancy(&p, g.policy.Load())
 	if p.Keys != nil {
 		var before *keyring.Limiter
 		if old := g.policy.Load(); old != nil {
@@ -558,7 +558,7 @@ func (g *Gateway) request(inbound *requestState, r *http.Request) regions.Reques
 		OutOfReach:  !inbound.isSpilledIn() && g.isOutOfReach(inbound, inbound.route.model),
 	}
 	if inbound.takesSalt() {
-		req.CacheSalt = inbound.fields.Caches.Salt("")
+		req.CacheSalt = inbound.fields.Salt()
 		req.HasCacheSalt = inbound.fields.HasSalt
 	}
 	g.setPrompt(&req, inbound, inbound.promptBytes, inbound.blocks)

@@ -82,7 +82,7 @@ func (it *itinerary) sendToProvider(w *missFilter) {
 	}()
 	g.forwarder.Relay(w, r, regions.Request{
 		Model: ours, Frontend: regions.OpenAI, Streams: req.Streams, Replayable: true, PromptBytes: req.PromptBytes, Until: req.Until,
-		Only: req.Only, Residency: req.Residency,
+		Only: req.Only, Residency: req.Residency, CacheSalt: req.CacheSalt, Blocks: req.Blocks,
 	}, claim)
 	if w.fate == discard {
 		inbound.rec.Tokens = usage.Tokens{}

@@ -56,6 +56,8 @@ type requestState struct {
 	done             bool     // the handler returned without a panic
 	refusalText      string   // what the client was told, if the gateway refused the request
 
+	keepsCacheApart bool // the request is of one of several tenants, which do not share caches
+
 	residency    regions.Residency // of the host name, the key and the request
 	confinement  regions.Residency // applies because the host name is unlisted; see [Gateway.bindHost]
 	hostsUnknown bool              // the restrictions of host names have not been received

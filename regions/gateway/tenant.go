@@ -1,40 +1,43 @@
 package gateway
 
 import (
+	"cmp"
 	"io"
-	"net/http"
-	"strings"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/gateway/tenant"
-	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // tenancy says which of the engines' state is kept apart for each tenant. A tenant is a team, or a key without a team.
 type tenancy struct {
 	root                        tenant.Secret
 	shareCaches, shareSequences bool
-	hasSeveral                  bool // a tenant could find what another has left in a cache
+	// hasSeveral reports that a tenant could find what another has left in a cache. Otherwise first is the only one, if any.
+	hasSeveral bool
+	first      string
 }
 
-func newTenancy(p *Policy) tenancy {
+// newTenancy returns the tenancy of a policy that replaces old, which may be nil. Tenants that have been removed still count,
+// because the caches may hold their prompts.
+func newTenancy(p *Policy, old *accessPolicy) tenancy {
 	t := tenancy{root: tenant.Root(p.Keys.Secret("tenants")), shareCaches: p.ShareCaches, shareSequences: p.ShareSequences}
+	if old != nil {
+		t.hasSeveral, t.first = old.tenancy.hasSeveral, old.tenancy.first
+	}
 	if p.Keys == nil {
 		return t
 	}
-	t.hasSeveral = p.HasIssuers
-	first := ""
+	t.hasSeveral = t.hasSeveral || p.HasIssuers
 	for id := range p.Keys.IDs() {
-		name := tenantOf(p.Keys.Named(id))
-		if first != "" && name != first {
-			t.hasSeveral = true
+		if t.hasSeveral {
 			break
 		}
-		first = name
+		name := tenantOf(p.Keys.Named(id))
+		t.first = cmp.Or(t.first, name)
+		t.hasSeveral = name != t.first
 	}
 	return t
 }
@@ -61,15 +64,17 @@ func (t *tenancy) separate(inbound *requestState) {
 	if !t.shareSequences && !inbound.isSpilledIn() {
 		inbound.fields.Sequences = secret
 	}
-	if t.hasSeveral && !t.shareCaches && !inbound.isSpilledIn() && inbound.route.mayCountCacheHits() {
+	inbound.keepsCacheApart = t.hasSeveral && !t.shareCaches
+	if inbound.keepsCacheApart && inbound.route.mayCountCacheHits() {
 		inbound.ResponseWriter = &hitHider{ResponseWriter: inbound.ResponseWriter, account: &inbound.rec}
 	}
 }
 
-// takesSalt reports whether a request is for a tenant's cache, and is a JSON object with a prompt or reads a stored response.
+// takesSalt reports whether a request is for the cache of one of several tenants, and is a JSON object with a prompt or reads a
+// stored response. A single tenant gets no salt, because some routers cannot find the cached prompts of salted requests.
 func (inbound *requestState) takesSalt() bool {
 	hasPrompt := inbound.fields.HasMembers && !inbound.route.takesNoSlot() && inbound.route.frontend == regions.OpenAI
-	return !inbound.fields.Caches.IsShared() && (hasPrompt || inbound.route.name == routeStoredResponse)
+	return inbound.keepsCacheApart && (hasPrompt || inbound.route.name == routeStoredResponse)
 }
 
 // mayCountCacheHits reports whether engines say in their responses on this route how much of a prompt was cached.
@@ -93,36 +98,4 @@ func (inbound *requestState) withOwnSequences(messages io.Reader) io.Reader {
 		return messages
 	}
 	return rewrite.LeadingFields(messages, inbound.fields.Sequences.ReplaceSequence)
-}
-
-// hitHider removes the counts of cached tokens from a response, unless it came from the tenant's own cache. The proxy has
-// read the counts before, so the bill has them.
-type hitHider struct {
-	http.ResponseWriter
-	account *meter.Account
-	json    *rewrite.JSON // nil unless the response is edited
-	started bool
-}
-
-func (w *hitHider) Unwrap() http.ResponseWriter { return w.ResponseWriter }
-
-func (w *hitHider) WriteHeader(status int) {
-	w.started = status >= http.StatusOK
-	if status == http.StatusOK && !w.account.HasOwnCache.Load() {
-		if kind := heads.Get(w.Header(), "Content-Type"); strings.Contains(kind, "json") || strings.Contains(kind, "event-stream") {
-			w.Header().Del("Content-Length")
-			w.json = &rewrite.JSON{To: w.ResponseWriter, Edits: cacheHitEdits}
-		}
-	}
-	w.ResponseWriter.WriteHeader(status)
-}
-
-func (w *hitHider) Write(p []byte) (int, error) {
-	if !w.started {
-		w.WriteHeader(http.StatusOK)
-	}
-	if w.json == nil || w.account.HasOwnCache.Load() { // a stream may begin with comments, before it has a pod
-		return w.ResponseWriter.Write(p)
-	}
-	return w.json.Write(p)
 }

@@ -66,3 +66,21 @@ func TestUsersOfAnIdentityProviderAreSeparateTenants(t *testing.T) {
 		}
 	}
 }
+
+func TestSaltBeginsWithTheSecondTenant(t *testing.T) {
+	e := newEngines(t, gateway.Policy{}, keyring.Key{ID: "a"})
+	image := e.imageOf("a")
+	if salt := e.reqs[0].CacheSalt; salt != "" {
+		t.Errorf("the only tenant has the salt %q", salt)
+	}
+	// The caches still hold the prompts of a tenant that has been replaced.
+	for _, keys := range [][]keyring.Key{{{ID: "b"}}, {{ID: "b"}, {ID: "a"}}, {{ID: "a"}}} {
+		var tokens []string
+		e.policy.Keys, tokens = ring(t, keys...)
+		e.tokens[keys[0].ID] = tokens[0]
+		e.gateway.SetPolicy(e.policy)
+		if own := e.imageOf(keys[0].ID); e.reqs[len(e.reqs)-1].CacheSalt == "" || (own == image) != (keys[0].ID == "a") {
+			t.Errorf("with the keys %v, the salt is %q and the image %q", keys, e.reqs[len(e.reqs)-1].CacheSalt, own)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/caches/cachesize"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
+	"github.com/rhumb-lb/rhumb/regions/caches/saltcheck"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
@@ -22,21 +23,23 @@ type cache struct {
 	retention prefix.Retention
 	recent    prefix.RecentText
 	book      cachedtokens.Book
-	lastSent  time.Time    // when this agent last sent the pod a prompt
-	emptied   time.Time    // when the engine last started or loaded another version
-	match     prefix.Match // scratch space for Claim
+	salts     *saltcheck.Checks // of the engine's current process
+	lastSent  time.Time         // when this agent last sent the pod a prompt
+	emptied   time.Time         // when the engine last started or loaded another version
+	match     prefix.Match      // scratch space for Claim
 }
 
 // empty records that the cache is empty, because the engine has started or has loaded another version of the model.
 func (c *cache) empty(now time.Time) {
 	c.emptied = now
+	c.salts = new(saltcheck.Checks)
 	if c.meter != nil {
 		c.meter.Empty()
 	}
 }
 
 // forget discards what was learned about the cache of an earlier process. It keeps the book, which holds running requests.
-func (c *cache) forget() { *c = cache{emptied: c.emptied, book: c.book} }
+func (c *cache) forget() { *c = cache{emptied: c.emptied, book: c.book, salts: new(saltcheck.Checks)} }
 
 // sharedMeter returns the meter that measures the cache's size, which may be that of another backend. It returns nil if
 // there is none.
@@ -61,6 +64,8 @@ type prompt struct {
 	forecast *prefix.Forecast    // the expected cache hit; nil unless the request has prompt hashes
 	turn     *conversations.Turn // nil unless the model's ledger counts the request
 	quote    cachedtokens.Quote
+	own      cachedtokens.Quote
+	salts    *saltcheck.Checks
 	entry    cachedtokens.Ticket
 }
 
@@ -141,6 +146,9 @@ func (l *Lease) recordPrompt(now time.Time, req *regions.Request, cached int) {
 
 // endPrompt removes the lease's request, which has ended with out, from the backend's book and the model's ledger.
 func (l *Lease) endPrompt(now time.Time, out *regions.Outcome) {
+	if out.NoneCached {
+		l.backend.cache.book.ReportNone(l.prompt.entry)
+	}
 	l.backend.cache.book.Close(l.prompt.entry, int64(out.PromptTokens), int64(out.CachedTokens))
 	if l.prompt.turn != nil {
 		l.backend.model.ledger.End(now, l.prompt.turn, out)
@@ -196,6 +204,9 @@ func (l *Lease) learnRetention(now time.Time, out regions.Outcome) {
 // CachedTokens returns the estimate that applies if the response reports no cached tokens.
 func (l *Lease) CachedTokens() cachedtokens.Quote { return l.prompt.quote }
 
+// OwnTokens returns the estimate of what the request's own tenant has sent the pod before.
+func (l *Lease) OwnTokens() cachedtokens.Quote { return l.prompt.own }
+
 // quoteCachedTokens enters req in the backend's book. seen is the bytes of it that the pod was sent before, if the model has no
 // cache-aware balancing.
 func (l *Lease) quoteCachedTokens(now time.Time, req *regions.Request, seen int) {
@@ -205,12 +216,14 @@ func (l *Lease) quoteCachedTokens(now time.Time, req *regions.Request, seen int)
 	b := l.backend
 	path, _, _ := strings.Cut(req.URI, "?")
 	prompt := cachedtokens.Prompt{By: l.by, Path: path, Bytes: req.PromptBytes, Blocks: max(len(req.Blocks), len(req.Prefix))}
+	prompt.HasRivals = req.CacheSalt != ""
 	if len(req.Prefix) > 0 {
 		prompt.Match = b.cache.match
 	} else if _, bypassesCache := b.model.selector.(balance.CacheAware); !bypassesCache {
 		prompt.Match = prefix.Match{Whole: prefix.Sent{Bytes: seen}}
 	}
 	l.prompt.quote, l.prompt.entry = b.cache.book.Open(now, prompt)
+	l.prompt.own = cachedtokens.Own(prompt)
 }
 
 // countCachedTokens passes a new report from the pod to its book.

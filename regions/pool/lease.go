@@ -90,6 +90,7 @@ func (p *Pool) newLeaseLocked(b *backend) *Lease {
 	p.leases = p.leases[1:]
 	l.pool, l.backend, l.spec = p, b, b.pod.spec
 	l.fingerprint = leaseFingerprint{b.facts.Fingerprint, b.facts.incarnation}
+	l.prompt.salts = b.cache.salts
 	return l
 }
 

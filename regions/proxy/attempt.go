@@ -43,7 +43,6 @@ type attempt struct {
 	// The request.
 	sent           answer.Payload // the request's body
 	resuming       bool           // the attempt resumes an interrupted response
-	hasOwnCache    bool           // the pod keeps the tenant's prompts apart; see salt.go
 	terms          terms
 	wire           wireState
 	remoteWait     remoteWait

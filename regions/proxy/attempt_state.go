@@ -60,11 +60,13 @@ type grpcState struct {
 
 // metering counts an attempt's tokens; see usage.go.
 type metering struct {
-	asksUsage bool               // the request asks for token counts that the client did not
-	tokens    meter.Meter        // counts the tokens of a response that is not streamed
-	opaque    meter.Opaque       // measures a response whose format is unknown
-	message   []byte             // a response with tensors, kept to count its tokens
-	quote     cachedtokens.Quote // see usage_cached.go
+	asksUsage  bool               // the request asks for token counts that the client did not
+	tokens     meter.Meter        // counts the tokens of a response that is not streamed
+	opaque     meter.Opaque       // measures a response whose format is unknown
+	message    []byte             // a response with tensors, kept to count its tokens
+	quote      cachedtokens.Quote // see usage_cached.go
+	own        cachedtokens.Quote // the most that is billed as cached if tenants may share the cache
+	isFiltered bool               // a peer has sent ownCacheHeader
 }
 
 // copyState tracks an attempt's copies; see copy.go.

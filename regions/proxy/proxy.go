@@ -23,6 +23,7 @@
 //   - probe.go, nolink.go: testing the link to a region, and refusing a request for lack of one.
 //   - lostorigin.go: freeing the slots of a lost region's spilled requests.
 //   - serveas.go, rank.go: renaming the model, and naming a data-parallel server's rank.
+//   - salt.go, salt_check.go: giving a pod the tenant's cache salt, and measuring whether it obeys it.
 //   - grpc_load.go, grpc_prompts.go: counting a gRPC stream's requests, and recording their prompts.
 //   - suspects.go, errortext.go: a pod that fails requests which cannot be retried, and the error that operators see.
 //   - podwait.go, usage_triton.go: not billing a request that only waited in its pod, or a prompt that was echoed.

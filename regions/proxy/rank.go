@@ -13,15 +13,15 @@ import (
 
 func (a *podAttempt) nameRank(h http.Header) {
 	if rank, isChosen := a.place.Pod.Rank(); isChosen && a.x.refusedRank == nil && h[engine.RankHeader] == nil {
-		h[engine.RankHeader] = []string{strconv.Itoa(rank)}
-		a.namesRank = true
+		a.rank = strconv.Itoa(rank)
+		h[engine.RankHeader] = []string{a.rank}
 	}
 }
 
 // refusesRank reports whether the request should be repeated without a rank after a response.
 func (a *podAttempt) refusesRank(res *http.Response) bool {
 	status := res.StatusCode
-	if !a.namesRank || status < http.StatusBadRequest || engine.MeansFull(status) {
+	if a.rank == "" || status < http.StatusBadRequest || engine.MeansFull(status) {
 		return false
 	}
 	text, _ := peekError(res) // a part is enough
@@ -37,7 +37,7 @@ func (a *podAttempt) refusesRank(res *http.Response) bool {
 func (a *podAttempt) confirmRank() {
 	x := a.x
 	switch {
-	case a.namesRank:
+	case a.rank != "":
 		a.place.Pod.RecordRankAccepted(a.begun, true)
 	case x.refusedRank != nil:
 		x.refusedRank.RecordRankAccepted(a.begun, false)

@@ -17,10 +17,11 @@ import (
 // [http.ErrAbortHandler].
 func (x *exchange) relay(res *http.Response) {
 	defer res.Body.Close()
-	x.reportOwnCache(res)
 	announced := 0
 	s, streams := res.Body.(*stream)
-	if !x.beat.sentHead() {
+	hasHead := x.beat.sentHead()
+	x.account.SetCache(x)
+	if !hasHead {
 		announced = x.writeHead(res)
 	} else if !streams {
 		x.failInStream(errorMessage(res))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/caches/saltcheck"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
@@ -20,13 +21,17 @@ import (
 )
 
 // podAttempt is an attempt at a pod of this region. Its other files are keepalive.go, linger.go, podhealth.go,
-// podrefusal.go, podwait.go, rank.go, salt.go, serveas.go and suspects.go.
+// podrefusal.go, podwait.go, rank.go, salt.go, salt_check.go, serveas.go and suspects.go.
 type podAttempt struct {
 	attempt
 	router *engine.Router // nil unless the pod is another router's frontend
 
-	namesRank bool          // see rank.go
-	salted    saltedPayload // the zero value unless a salt was added
+	rank string // the rank that the request names, if any; see rank.go
+
+	salting    salting
+	salted     saltedPayload // the zero value unless a salt was added to the body
+	saltHeader string        // see [engine.Engine.SaltHeader]
+	saltChecks *saltcheck.Checks
 
 	detached bool          // the pod keeps working after a disconnect; see linger.go
 	finished chan struct{} // closed when such a pod's response has ended
@@ -40,6 +45,7 @@ func newPodAttempt(x *exchange, at place.Place, body answer.Payload) *attempt {
 	a.init(a, retry.Pod, x, at, body)
 	a.seat.Pod = at.PodID()
 	a.metering.quote = at.Pod.CachedTokens()
+	a.metering.own = at.Pod.OwnTokens()
 	a.sent = a.withOwnName(body)
 	traits := engine.Named(x.proxy.opts.Engine(at.PodID()))
 	a.addSalt(&traits)
@@ -75,6 +81,7 @@ func (a *podAttempt) prepare(out *http.Request) {
 	opts.Prepare(out)
 	a.renameInPath(out.URL)
 	a.nameRank(out.Header)
+	a.saltHeaders(out.Header)
 	if opts.Prioritize != nil {
 		opts.Prioritize(pod, x.req.Class, out.Header)
 	}
@@ -187,7 +194,7 @@ func (a *podAttempt) editResponse(res *http.Response) {
 	x.shareEcho(res)
 	a.shareQuote(res.Header)
 	res.Header[RegionHeader] = []string{string(x.proxy.opts.Region)}
-	if a.hasOwnCache && x.isSpilledIn() {
+	if x.req.CacheSalt != "" && x.isSpilledIn() { // the gateway hides any other hits
 		res.Header.Set(ownCacheHeader, "true")
 	}
 	if x.proxy.opts.ExposePod {

@@ -21,6 +21,7 @@ type providerAttempt struct {
 func newProviderAttempt(x *exchange, at place.Place, body answer.Payload, transport http.RoundTripper) *attempt {
 	a := &providerAttempt{transport: transport}
 	a.initRemote(a, retry.Provider, x, at, body)
+	a.quoteOwnTokens()
 	return &a.attempt
 }
 

@@ -241,6 +241,7 @@ func (a *attempt) addTokens(out *regions.Outcome) {
 	t := x.reportedTokens()
 	out.PromptTokens = int(t.Input)
 	out.CachedTokens = int(t.Cached)
+	out.NoneCached = t.NoneCached
 	if t.Estimated {
 		t = x.tokens()
 	}

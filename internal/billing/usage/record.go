@@ -20,6 +20,8 @@ type Tokens struct {
 	// Estimated is true if Input or Output was estimated because the engine did not report it, and CachedEstimated if Cached was.
 	Estimated       bool `json:"estimated"`
 	CachedEstimated bool `json:"cached_estimated,omitempty"`
+	// NoneCached is true if the engine gave Cached as 0, and did not just omit it. It is not stored.
+	NoneCached bool `json:"-"`
 }
 
 // Total returns the number of input and output tokens.
@@ -27,7 +29,10 @@ func (t Tokens) Total() int64 { return t.Input + t.Output }
 
 // Plus returns the sum of t and u.
 func (t Tokens) Plus(u Tokens) Tokens {
-	return Tokens{t.Input + u.Input, t.Cached + u.Cached, t.Output + u.Output, t.Estimated || u.Estimated, t.CachedEstimated || u.CachedEstimated}
+	return Tokens{
+		Input: t.Input + u.Input, Cached: t.Cached + u.Cached, Output: t.Output + u.Output,
+		Estimated: t.Estimated || u.Estimated, CachedEstimated: t.CachedEstimated || u.CachedEstimated,
+	}
 }
 
 // Outcome says how a request ended.
@@ -81,7 +86,9 @@ type Record struct {
 	Queue Duration `json:"queue_ms"` // time spent waiting for a slot
 	TTFT  Duration `json:"ttft_ms"`  // time from the end of the request body to the first output
 	Tokens
-	Cost Money `json:"cost,omitempty"` // of Tokens, at the prices of that time
+	// PodCached is the cached tokens that the pod reported, which may include other tenants' prompts. It is not stored.
+	PodCached int64 `json:"-"`
+	Cost      Money `json:"cost,omitempty"` // of Tokens, at the prices of that time
 	// Pricing says how Cost came about, so that reports can apply later corrections.
 	Pricing Basis `json:"pricing,omitzero"`
 	Retries int   `json:"retries"`

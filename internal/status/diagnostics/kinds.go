@@ -53,6 +53,19 @@ func NoKeys(log *slog.Logger, refuses bool) {
 	Set(log, title, Problem{Kind: Other, Title: title, Remedy: "Create one with `rhumb keys create NAME`."}, cause)
 }
 
+// IgnoredSalts records the pods that have been measured to ignore the salt by which tenants' caches are kept apart.
+func IgnoredSalts(log *slog.Logger, pods []string) {
+	const (
+		title  = "Pods ignore the cache salt"
+		remedy = "Tenants share their caches, so response times can reveal prompts. Upgrade the engine or its cache plugin, or set `agent.auth.share_caches`."
+	)
+	var cause error
+	if len(pods) > 0 {
+		cause = errors.New(joinNames(pods))
+	}
+	Set(log, title, Problem{Kind: Other, Title: title, Remedy: remedy}, cause)
+}
+
 // Wrote records the result of the latest attempt to write something, such as "the usage records".
 func Wrote(log *slog.Logger, what string, err error) {
 	Set(log, what, Problem{Kind: Output, Title: "Cannot write " + what, Remedy: "Check the disk's free space and the file's permissions."}, err)

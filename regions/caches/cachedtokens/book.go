@@ -23,7 +23,8 @@ const (
 	maxCredit = 1 << 30
 )
 
-// Book follows the requests of one model on one pod. The zero value makes no estimates until [Book.Count] is called.
+// Book follows the requests of one model on one pod. The zero value estimates from the index alone, until
+// [Book.Count] finds counters.
 type Book struct {
 	engine   Engine // the latest reading
 	hasRead  bool
@@ -47,6 +48,25 @@ type Prompt struct {
 	// Bytes is the prompt's size, and Blocks the number of its hashes. Match is what the pod was sent of it before.
 	Bytes, Blocks int
 	Match         prefix.Match
+	// HasRivals reports that other tenants use the pod, whose text it may find in its cache.
+	HasRivals bool
+}
+
+// size returns the prompt's size on the scale of its hashes, which leave out some punctuation.
+func (p *Prompt) size() int {
+	size := max(1, min(max(p.Bytes, prefix.Bytes(p.Blocks)), prefix.Bytes(p.Blocks+1)))
+	if p.Blocks == 0 {
+		return max(size, p.Bytes)
+	}
+	return size
+}
+
+// Own returns the quote for the part of a prompt that the index is sure of. Since a tenant's hashes are its own, that part does not
+// depend on what others have sent.
+func Own(p Prompt) Quote {
+	size := p.size()
+	share := int32(int64(min(p.Match.Whole.Bytes, size)) * whole / int64(size))
+	return Quote{expected: share, most: share, place: whole, block: 1}
 }
 
 // Ticket identifies a request in its book. The zero value is a request that is not followed.
@@ -59,6 +79,7 @@ type entry struct {
 	kind  kind
 	quote Quote
 
+	hasRivals  bool // see [Prompt.HasRivals]
 	isOpen     bool
 	isExact    bool   // the engine reports its cached tokens
 	endedAfter uint64 // the number of the last reading before its end
@@ -80,19 +101,21 @@ const (
 
 // Open adds a request. Unless the ticket is zero, the caller must call [Book.Close].
 func (b *Book) Open(now time.Time, p Prompt) (Quote, Ticket) {
-	if !b.hasRead || b.engine.IsOff {
+	if b.engine.IsOff {
 		return Quote{}, 0
 	}
 	if len(b.entries) >= maxEntries {
 		b.forgetRequests()
 	}
-	e := entry{by: p.By, path: p.Path, isOpen: true, isExact: slices.Contains(b.reporter, p.Path)}
+	e := entry{by: p.By, path: p.Path, hasRivals: p.HasRivals, isOpen: true, isExact: slices.Contains(b.reporter, p.Path)}
 	e.kind, e.quote = b.judge(now, &p)
 	owed, isKnown := b.owed[p.By]
 	switch {
-	case e.isExact, !b.engine.countsHits():
+	case e.isExact:
 		e.quote.place = 0
-	case e.kind == unmatched && !isKnown: // a new tenant's cache lacks even the template
+	case !b.engine.countsHits(): // the index is all that there is
+		e.quote.place = whole
+	case e.kind == unmatched && (!isKnown || p.HasRivals): // a new tenant's cache lacks even the template
 		e.quote.place = whole
 	default:
 		e.quote.place = b.lessons[e.kind].place()
@@ -110,11 +133,7 @@ func (b *Book) Open(now time.Time, p Prompt) (Quote, Ticket) {
 
 // judge returns what the index alone says about a prompt.
 func (b *Book) judge(now time.Time, p *Prompt) (kind, Quote) {
-	hashed := prefix.Bytes(p.Blocks)
-	size := max(1, min(max(p.Bytes, hashed), prefix.Bytes(p.Blocks+1)))
-	if p.Blocks == 0 {
-		size = max(size, p.Bytes)
-	}
+	hashed, size := prefix.Bytes(p.Blocks), p.size()
 	// A match ends somewhere in the block that follows it.
 	endOf := func(matched int) int { return min(nextEnd(matched), size) }
 	share := func(bytes int) int32 { return int32(int64(min(bytes, size)) * whole / int64(size)) }
@@ -158,9 +177,7 @@ func (b *Book) Close(t Ticket, input, cached int64) {
 	if cached > 0 {
 		e.isExact = true
 		e.cached = cached
-		if len(b.reporter) < maxAPIs && !slices.Contains(b.reporter, e.path) {
-			b.reporter = append(b.reporter, strings.Clone(e.path)) // it may be part of a request's head
-		}
+		b.addReporter(e.path)
 	} else {
 		e.cached = e.quote.base(input)
 		unused -= e.quote.Tokens(input) - e.cached
@@ -168,6 +185,24 @@ func (b *Book) Close(t Ticket, input, cached int64) {
 	e.path = ""
 	if unused != 0 {
 		b.owe(e.by, unused)
+	}
+	for !b.hasRead && len(b.entries) > 0 && !b.entries[0].isOpen { // no reading will settle them
+		b.entries = b.entries[1:]
+		b.first++
+	}
+}
+
+// ReportNone records, before [Book.Close], that a response gave its cached tokens as 0. Unless there are counters to contradict it,
+// the engine is taken at its word from then on.
+func (b *Book) ReportNone(t Ticket) {
+	if t > b.first && !b.engine.countsHits() {
+		b.addReporter(b.entries[t-b.first-1].path)
+	}
+}
+
+func (b *Book) addReporter(path string) {
+	if len(b.reporter) < maxAPIs && !slices.Contains(b.reporter, path) {
+		b.reporter = append(b.reporter, strings.Clone(path)) // it may be part of a request's head
 	}
 }
 

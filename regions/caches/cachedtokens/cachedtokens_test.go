@@ -62,6 +62,9 @@ type rig struct {
 	template []string
 	// hidesSize keeps the cache's size and block from the book, and reports puts the hits in responses.
 	hidesSize, reports bool
+	// hasNoMetrics keeps all of that from the book, and hasRivals is passed to it.
+	hasNoMetrics, hasRivals bool
+	ignoresSalt             bool
 
 	hits, billed map[sender.ID]int64
 }
@@ -89,7 +92,9 @@ func (r *rig) tick() {
 		reading.Size = 0
 		reading.Block = 0
 	}
-	r.book.Count(r.now, reading)
+	if !r.hasNoMetrics {
+		r.book.Count(r.now, reading)
+	}
 }
 
 type request struct {
@@ -108,14 +113,19 @@ func (r *rig) send(requests ...request) {
 		var hasher prefix.Hasher
 		size, _ := fmt.Fprint(&hasher, q.by, q.prompt)
 		if req := (&regions.Request{Prefix: hasher.Blocks()}); !q.isForeign {
-			quotes[i], tickets[i] = r.book.Open(r.now, Prompt{By: q.by, Bytes: size, Blocks: len(req.Prefix), Match: r.index.Find(r.now, "pod", req)})
+			prompt := Prompt{By: q.by, Bytes: size, Blocks: len(req.Prefix), Match: r.index.Find(r.now, "pod", req), HasRivals: r.hasRivals}
+			quotes[i], tickets[i] = r.book.Open(r.now, prompt)
 			r.index.Add(r.now, "pod", req)
 		}
 	}
 	for i, q := range requests {
 		tokens := slices.Concat(r.template, q.prompt)
-		input, hits := int64(len(tokens)), r.pod.read(q.by, tokens)
-		r.pod.read(q.by, slices.Concat(tokens, q.answer))
+		salt := q.by
+		if r.ignoresSalt {
+			salt = 0
+		}
+		input, hits := int64(len(tokens)), r.pod.read(salt, tokens)
+		r.pod.read(salt, slices.Concat(tokens, q.answer))
 		r.pod.Queries += uint64(input)
 		r.pod.Hits += uint64(hits)
 		if i%2 == 0 {
@@ -226,6 +236,69 @@ func TestEstimatesFollowTheEnginesCounter(t *testing.T) {
 	}
 }
 
+func TestEstimatesOfSeveralTenantsFollowTheEnginesCounter(t *testing.T) {
+	for name, run := range workloads {
+		if name == "short prompts" { // only the template is cached, which cannot be told from another tenant's text
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			r := newRig(16, 30_000)
+			r.hasRivals = true
+			run(r)
+			r.expectWithin(t, 0.1)
+		})
+	}
+}
+
+func TestCountersCreditNoHitsOnAnotherTenantsText(t *testing.T) {
+	billed := func(ignoresSalt bool, common int) int64 {
+		r := newRig(16, 300_000)
+		r.hasRivals, r.ignoresSalt, r.template = true, ignoresSalt, nil
+		start := r.words(common)
+		for _, size := range []int{800, 400, 2000, 800, 800} {
+			text := slices.Concat(start, r.words(size))
+			r.send(request{by: 1, prompt: text})
+			r.tick()
+			r.send(request{by: 2, prompt: text})
+			r.tick()
+		}
+		return r.billed[2]
+	}
+	if got := billed(true, 0); got != 0 {
+		t.Errorf("a tenant that repeated nothing was billed for %d cached tokens", got)
+	}
+	if got, want := billed(true, 1000), billed(false, 1000); got > want+want/20 {
+		t.Errorf("with a common system prompt, it was billed for %d cached tokens, and for %d in a cache of its own", got, want)
+	}
+}
+
+func TestIndexAloneGivesAnEstimate(t *testing.T) {
+	for _, name := range []string{"one prompt ten times", "documents", "documents in a queue", "one key has all hits"} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(1, 300_000)
+			r.hasNoMetrics, r.template = true, nil
+			workloads[name](r)
+			r.expectWithin(t, 0.1)
+			if len(r.book.entries) > 0 {
+				t.Errorf("%d entries are left", len(r.book.entries))
+			}
+		})
+	}
+}
+
+func TestEngineWithoutCountersIsBelievedIfItReportsZero(t *testing.T) {
+	prompt := Prompt{By: 1, Bytes: 4096, Blocks: 20}
+	prompt.Match.Whole.Bytes = prefix.Bytes(20)
+	var b Book
+	b.Count(time.Unix(0, 0), Engine{})
+	_, ticket := b.Open(time.Unix(1, 0), Prompt{By: 1})
+	b.ReportNone(ticket)
+	b.Close(ticket, 1000, 0)
+	if q, _ := b.Open(time.Unix(2, 0), prompt); q.Tokens(1000) != 0 {
+		t.Errorf("%d of 1000 tokens", q.Tokens(1000))
+	}
+}
+
 func TestEvictedPromptsAreNotDiscounted(t *testing.T) {
 	r := newRig(16, 30_000)
 	r.template = nil
@@ -252,10 +325,10 @@ func TestReportedCountsAreKept(t *testing.T) {
 	r.expectWithin(t, 0)
 }
 
-func TestNoEstimateWithoutEvidenceOfACache(t *testing.T) {
+func TestNoEstimateIfTheCacheIsOff(t *testing.T) {
 	prompt := Prompt{By: 1, Bytes: 4096, Blocks: 20}
 	prompt.Match.Whole.Bytes = prefix.Bytes(20)
-	for engine, wantsEstimate := range map[Engine]bool{{}: false, {Block: 16, IsOff: true}: false, {Block: 16}: true, {Queries: 1}: true} {
+	for engine, wantsEstimate := range map[Engine]bool{{}: true, {Block: 16, IsOff: true}: false, {Block: 16}: true, {Queries: 1}: true} {
 		var b Book
 		b.Count(time.Unix(0, 0), engine)
 		if q, _ := b.Open(time.Unix(1, 0), prompt); (q.Tokens(1000) > 0) != wantsEstimate {

@@ -1,8 +1,9 @@
-// Package cachedtokens estimates the cached tokens of requests whose engine counts its cache hits only in its metrics.
+// Package cachedtokens estimates the cached tokens of requests whose engine does not report them in its responses.
 //
 // The prompt index says which part of a prompt a pod may have. A [Book] turns that into a [Quote] when the request starts
 // (book.go). It later divides the growth of the engine's counters among the requests (settle.go), and adds each key's
-// difference to that key's next quotes. The sum of the estimates thus follows the engine's count.
+// difference to that key's next quotes. The sum of the estimates thus follows the engine's count. Without counters,
+// the index alone decides.
 //
 // The package has no clock, lock or I/O.
 package cachedtokens

@@ -85,7 +85,9 @@ func (b *Book) settle(sent []entry, r *reading) {
 		all.hits -= b.carried.hits
 		others = 0
 	}
-	b.divide(sent[:n], all.hits, others)
+	if b.engine.countsHits() {
+		b.divide(sent[:n], all.hits, others)
+	}
 	b.entries = slices.Delete(b.entries, 0, n)
 	b.first += Ticket(n)
 }
@@ -100,7 +102,7 @@ func (b *Book) divide(counted []entry, hits, others int64) {
 			hits -= e.cached
 			continue
 		}
-		expected, most := e.quote.bounds(e.input)
+		expected, most := e.bounds()
 		sum.expected += expected
 		sum.base += e.cached
 		sum.most += most
@@ -112,19 +114,29 @@ func (b *Book) divide(counted []entry, hits, others int64) {
 		if e.isExact || e.input == 0 {
 			continue
 		}
-		expected, most := e.quote.bounds(e.input)
+		expected, most := e.bounds()
 		var part int64
 		switch {
 		case hits <= sum.base:
 			part = scale(e.cached, hits, sum.base)
 		case hits <= sum.most:
 			part = e.cached + scale(most-e.cached, hits-sum.base, sum.most-sum.base)
+		case e.hasRivals: // the further hits may be on another tenant's text, which a credit would reveal
+			continue
 		default: // the pod has text that the index has forgotten
 			part = most + scale(e.input-most, hits-sum.most, sum.input-sum.most)
 		}
 		b.owe(e.by, part-e.cached)
 		b.lessons[e.kind].add(min(part, most), expected, most)
 	}
+}
+
+// bounds returns the tokens that were probably cached, and the most that can have been of the tenant's own text.
+func (e *entry) bounds() (expected, most int64) {
+	if e.hasRivals && e.kind == unmatched {
+		return 0, 0
+	}
+	return e.quote.bounds(e.input)
 }
 
 // scale returns n times part over all, rounded, or 0 if all is.

@@ -93,8 +93,10 @@ type Engine struct {
 	SendsFinishReasons bool
 	// LeavesUnfinished reports that a healthy engine ends a stream without its final event if the output repeats itself.
 	LeavesUnfinished bool
-	// Salted lists the beginnings of the paths on which the engine keeps cached prompts apart by [SaltField].
+	// Salted lists the beginnings of the paths on which the engine accepts a cache salt. Whether it obeys the salt is measured.
 	Salted []string
+	// SaltHeader carries the salt in the place of [SaltField]. It is empty for most engines.
+	SaltHeader string
 	// NeedsMaxTokens reports that the engine ignores max_completion_tokens.
 	NeedsMaxTokens bool
 	// Usage is how a stream reports its token counts.
@@ -104,8 +106,8 @@ type Engine struct {
 // SaltField is the field of a request whose value divides an engine's prefix cache.
 const SaltField = "cache_salt"
 
-// ReadsSalt reports whether the engine reads [SaltField] in a request for path.
-func (e *Engine) ReadsSalt(path string) bool {
+// AcceptsSalt reports whether the engine accepts a cache salt in a request for path.
+func (e *Engine) AcceptsSalt(path string) bool {
 	return slices.ContainsFunc(e.Salted, func(start string) bool { return strings.HasPrefix(path, start) })
 }
 
@@ -256,6 +258,7 @@ var engines = []Engine{
 			Path: "/metrics", Running: "dynamo_frontend_active_requests", Waiting: "dynamo_frontend_queued_requests",
 			Generated: "dynamo_frontend_output_tokens_total", Slots: "dynamo_frontend_model_max_num_seqs", ModelLabel: "model",
 		},
+		Salted: []string{"/v1/chat/completions", "/v1/completions", "/v1/messages", "/v1/responses"}, SaltHeader: dynamoTenant,
 	},
 	{Name: SGLangRouter, Router: listingRouter(Generic, SGLang), HealthPath: readinessPath, SendsEveryToken: true},
 	Engine{Name: VLLMRouter, Router: listingRouter(VLLM), HealthPath: readinessPath}.fronting(vllm),

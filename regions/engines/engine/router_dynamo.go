@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	dynamoOwner          = "nvidia" // in its model list
+	dynamoOwner          = "nvidia"      // in its model list
+	dynamoTenant         = "X-Tenant-Id" // overrides the cache salts in a request's body
 	dynamoPriority       = "X-Dynamo-Request-Priority"
 	dynamoStrictPriority = "X-Dynamo-Request-Strict-Priority"
 )

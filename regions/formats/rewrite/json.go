@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+
+	"github.com/rhumb-lb/rhumb/regions/formats/jsontext"
 )
 
 // maxText is the length of the longest string that JSON can match or replace. It holds 255 bytes
@@ -33,6 +35,8 @@ type Edit struct {
 type JSON struct {
 	To    io.Writer
 	Edits []Edit
+	// Keeps, if set, reports whether a value stays as it is although an edit applies to it.
+	Keeps func(e *Edit, value []byte) bool
 
 	depth           int
 	inText, escaped bool
@@ -47,7 +51,13 @@ type JSON struct {
 // Write implements io.Writer.
 func (j *JSON) Write(p []byte) (int, error) {
 	done := 0 // bytes of p that were written or are held
-	for i, c := range p {
+	for i := 0; i < len(p); i++ {
+		if j.inText && j.holding == nil && !j.escaped && (j.depth > 2 || len(j.text) > maxText) { // the text cannot be a key to match
+			if i += jsontext.StringRun(p[i:]); i == len(p) {
+				break
+			}
+		}
+		c := p[i]
 		if j.holding != nil && j.endsHeld(c) {
 			if err := j.release(true); err != nil {
 				return done, err
@@ -130,10 +140,13 @@ func (j *JSON) match() {
 // release writes the value that was held back: replaced if it is complete, and unchanged otherwise.
 func (j *JSON) release(isComplete bool) error {
 	out := j.held
+	isComplete = isComplete && (j.Keeps == nil || !j.Keeps(j.holding, j.held))
 	if isComplete && j.holding.ReplaceValue != nil {
 		out = j.holding.ReplaceValue(j.held)
-	} else if old, ok := unquote(j.held); ok && isComplete {
-		out, _ = json.Marshal(j.holding.Replace(string(old))) // a string always marshals
+	} else if isComplete {
+		if old, ok := unquote(j.held); ok {
+			out, _ = json.Marshal(j.holding.Replace(string(old))) // a string always marshals
+		}
 	}
 	j.holding = nil
 	j.held = j.held[:0]

@@ -32,8 +32,7 @@ type Account struct {
 	// SetPrompt, if not nil, makes req describe the prompt of a later message on a gRPC stream. Any goroutine may use it.
 	SetPrompt func(req *regions.Request, message []byte)
 
-	// HasOwnCache reports that the pod keeps the tenant's prompts apart from others'. Any goroutine may use it.
-	HasOwnCache atomic.Bool
+	cache atomic.Value // holds a Cache once a response is relayed; see cache.go
 
 	// Permit, if not nil, is the right by which the request was accepted. Any goroutine may use it.
 	Permit Permit

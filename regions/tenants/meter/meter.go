@@ -37,6 +37,7 @@ type tally struct {
 	events, text int64
 	allEvents    int64
 	counts       [fields]int64 // the latest value that the engine reported for each field, or 0
+	hasCached    bool          // it has reported its cached tokens, if only as 0
 }
 
 // Member is a top-level member of an event that holds counts.
@@ -147,6 +148,7 @@ func (m *Meter) report(f field, n int64) {
 		return
 	}
 	s := &m.scanner
+	m.hasCached = m.hasCached || (f == fieldCached || f == fieldCacheRead || f == fieldReused) && s.scope() != inRequiredDetails
 	s.zeros[f] = n == 0
 	s.hasPrompt = s.hasPrompt || n > 0
 	for part, isZero := range s.zeros {
@@ -192,6 +194,7 @@ func (y *tally) reported() usage.Tokens {
 		t.Input = c[fieldEvaluated] + c[fieldReused]
 	}
 	t.Cached = min(t.Input, max(c[fieldCached], c[fieldCacheRead], c[fieldReused]))
+	t.NoneCached = y.hasCached && t.Cached == 0
 	return t
 }
 

@@ -39,9 +39,10 @@ const (
 	inTop           // the whole document
 	inWrapper       // the "message" or "response" of an event
 	inUsage
-	inDetails // the details of the input tokens
-	inTimings // llama.cpp's statistics
-	inChoices // the array of choices
+	inDetails         // the details of the input tokens
+	inRequiredDetails // the same in the Responses API, where an engine that does not count cached tokens must still send 0
+	inTimings         // llama.cpp's statistics
+	inChoices         // the array of choices
 )
 
 // child returns the scope of the object that is the value of key.
@@ -53,8 +54,10 @@ func (s scope) child(key []byte) scope {
 		return inUsage
 	case s == inTop && k == "timings":
 		return inTimings
-	case s == inUsage && (k == "prompt_tokens_details" || k == "input_tokens_details"):
+	case s == inUsage && k == "prompt_tokens_details":
 		return inDetails
+	case s == inUsage && k == "input_tokens_details":
+		return inRequiredDetails
 	default:
 		return inOther
 	}
@@ -77,8 +80,9 @@ var fieldNames = [...]map[string]field{
 		"prompt_tokens": fieldPrompt, "input_tokens": fieldInput, "completion_tokens": fieldOutput, "output_tokens": fieldOutput,
 		"total_tokens": fieldTotal, "cache_read_input_tokens": fieldCacheRead, "cache_creation_input_tokens": fieldCacheWrite,
 	},
-	inDetails: {"cached_tokens": fieldCached},
-	inTimings: {"prompt_n": fieldEvaluated, "cache_n": fieldReused, "predicted_n": fieldPredicted},
+	inDetails:         {"cached_tokens": fieldCached},
+	inRequiredDetails: {"cached_tokens": fieldCached},
+	inTimings:         {"prompt_n": fieldEvaluated, "cache_n": fieldReused, "predicted_n": fieldPredicted},
 }
 
 // isText reports whether the strings under key are generated text.
