@@ -51,7 +51,7 @@ func TestOpenAIThroughARegion(t *testing.T) {
 				s.slow(false)
 			})
 			switch {
-			case got.err != nil, !strings.HasPrefix(want, got.text), got.done != c.resumed, got.failed == c.resumed:
+			case (got.err != nil) != got.failed, !strings.HasPrefix(want, got.text), got.done != c.resumed, got.failed == c.resumed:
 				t.Errorf("with a crash: %+v", got)
 			case c.resumed && got.text != want:
 				t.Errorf("with a crash it is %q, want %q", got.text, want)

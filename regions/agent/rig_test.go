@@ -311,8 +311,8 @@ func (s *site) do(method, url, body string, fields ...string) (*http.Response, s
 		return nil, "", err
 	}
 	defer func() { _ = res.Body.Close() }()
-	text, err := io.ReadAll(res.Body)
-	return res, string(text), err
+	text, err := regionstest.ReadEvents(res)
+	return res, text, err
 }
 
 // get sends a GET request and fails the test on error.

@@ -309,7 +309,7 @@ func TestEventsAreFlushedIndividually(t *testing.T) {
 		_ = res.Body.Close()
 
 		res, cancel = read("cut")
-		if text, err := io.ReadAll(res.Body); err != nil || !strings.Contains(string(text), `"code":"stream_interrupted"`) {
+		if text, err := io.ReadAll(res.Body); err == nil || !strings.Contains(string(text), `"code":"stream_interrupted"`) {
 			b.t.Errorf("a cut stream ended with %q, %v", text, err)
 		}
 		cancel()

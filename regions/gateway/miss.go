@@ -1,7 +1,9 @@
 package gateway
 
 import (
+	"bufio"
 	"maps"
+	"net"
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -32,6 +34,24 @@ type missFilter struct {
 }
 
 func (w *missFilter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// Hijack keeps an aborted response from resetting the connection, unless the client gets that response.
+func (w *missFilter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	if w.fate != deliver {
+		return nil, nil, http.ErrNotSupported
+	}
+	return http.NewResponseController(w.ResponseWriter).Hijack()
+}
+
+// catchAbort must be deferred. It ends the panic that aborts a discarded response, so that the request can go on.
+func (w *missFilter) catchAbort() {
+	if w.fate != discard {
+		return
+	}
+	if cause := recover(); cause != nil && cause != any(http.ErrAbortHandler) {
+		panic(cause)
+	}
+}
 
 func (w *missFilter) Header() http.Header {
 	if w.status != 0 && w.fate == deliver {

@@ -79,15 +79,16 @@ func (it *itinerary) sendToProvider(w *missFilter) {
 		inbound.rec.SpilledTo = ""
 		inbound.rec.Provider = claim.Name
 		inbound.rec.Geography = strings.Join(claim.Geographies, ",")
+		if w.fate == discard {
+			inbound.rec.Tokens = usage.Tokens{}
+			inbound.resort.End()
+		}
 	}()
+	defer w.catchAbort()
 	g.forwarder.Relay(w, r, regions.Request{
 		Model: ours, Frontend: regions.OpenAI, Streams: req.Streams, Replayable: true, PromptBytes: req.PromptBytes, Until: req.Until,
 		Only: req.Only, Residency: req.Residency, CacheSalt: req.CacheSalt, Blocks: req.Blocks,
 	}, claim)
-	if w.fate == discard {
-		inbound.rec.Tokens = usage.Tokens{}
-		inbound.resort.End()
-	}
 }
 
 // providerFailed reports whether a response is an error that the fleet might do better on.

@@ -43,7 +43,7 @@ func TestStreamWithoutFinishReason(t *testing.T) {
 		"ends with an error":              {engine.LlamaCPPPython, firstChunk + doneEvent, interrupted},
 		"ends with an error after EOF":    {engine.Generic, firstChunk, interrupted},
 		"is whole from an unknown server": {engine.Generic, firstChunk + doneEvent, unchanged(firstChunk + doneEvent)},
-		"keeps the engine's error":        {engine.SGLang, firstChunk + invalid + doneEvent, unchanged(firstChunk + invalid + doneEvent)},
+		"keeps the engine's error":        {engine.SGLang, firstChunk + invalid + doneEvent, unchanged(firstChunk + invalid)},
 		"may have one in an odd chunk":    {engine.SGLang, firstChunk + several + doneEvent, unchanged(firstChunk + several + doneEvent)},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -39,6 +39,7 @@ var (
 	errPodDied          = errors.New("the pod died before any output")
 	errAborted          = errors.New("the pod dropped the request before any output")
 	errLocalResources   = errors.New("the gateway lacks the file descriptors, ports or memory to connect")
+	errIncomplete       = errors.New("the stream has ended with an error event")
 	errSwitched         = errors.New("unexpected 101 Switching Protocols response")
 
 	errDeadline   error = errorResponse{status: http.StatusGatewayTimeout, reason: "deadline", text: "Deadline Exceeded: the client's own timeout has passed", client: true}

@@ -59,6 +59,7 @@ type exchange struct {
 	candidates  []regions.PodID
 	stream      *stream // nil unless the response is streamed
 	beat        heartbeat
+	aborted     bool // see abort
 	end         regions.End
 	modelSeries *modelSeries // nil until series is called
 
@@ -194,10 +195,10 @@ func (x *exchange) finish() {
 		a.settle(end)
 		if end == regions.EndPodLost || end == regions.EndTimeout || end == regions.EndOverdue {
 			x.proxy.log.Warn("response interrupted", "model", x.req.Model, "at", a.place.String(), "end", end.String(), "err", a.bodyErr)
-			if !x.in.ProtoAtLeast(1, 1) {
-				x.w.Reset()
-			}
 		}
+	}
+	if x.aborted && !x.in.ProtoAtLeast(1, 1) {
+		x.w.Reset()
 	}
 	x.policy.Acquit()
 	if x.end != regions.EndServed {

@@ -65,7 +65,7 @@ func (s *stream) restartObject() bool {
 // gathered returns the response assembled from all events.
 func (s *stream) gathered(res *http.Response) (*http.Response, error) {
 	x := s.x
-	if status, body, failed := s.object.Failed(x.current.status); failed {
+	if status, body, failed := s.object.Failure(x.current.status); failed {
 		return withJSONBytes(res, status, body), nil
 	}
 	switch {
@@ -97,7 +97,7 @@ func (s *stream) handleErrorResponse(res *http.Response) (*http.Response, error)
 		return nil, s.x.current.lost(err)
 	}
 	s.object.Hear(text)
-	if status, body, failed := s.object.Failed(res.StatusCode); failed {
+	if status, body, failed := s.object.Failure(res.StatusCode); failed {
 		return withJSONBytes(res, status, body), nil
 	}
 	return withJSONBytes(res, res.StatusCode, text), nil

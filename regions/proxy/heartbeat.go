@@ -218,9 +218,10 @@ func (h *heartbeat) writeLocked(out []byte) (err error) {
 	return err
 }
 
-// failInStream reports a failure to a client that has had only headers and keep-alives.
+// failInStream reports a failure to a client that has had only headers and keep-alives, and aborts the response.
 func (x *exchange) failInStream(message string) {
 	_ = x.beat.send(x.stream.Interrupt(message + x.killsNote())) // the Writer records any error
+	x.abort()
 }
 
 // errorMessage returns the message of a response that is not the expected stream.

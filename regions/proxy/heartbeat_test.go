@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/formats/keepalive"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // readByLine returns the name and data of each event but pings. Like openai-go before 3.43, it ends an event at every
@@ -63,7 +64,7 @@ func readAcrossSilence(t *testing.T, body io.Reader, last string, gate chan stru
 		}
 	}
 	close(gate)
-	if _, err := io.Copy(&text, body); err != nil {
+	if _, err := io.Copy(&text, body); regionstest.CheckEnd(text.String(), err) != nil {
 		t.Fatalf("after %q: %v", &text, err)
 	}
 	return text.String()

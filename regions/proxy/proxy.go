@@ -190,8 +190,8 @@ func (p *Proxy) CloseIdleTo(pod regions.Pod) {
 // untrusted X-Forwarded-Proto and X-Forwarded-Host headers. req.Client becomes X-Forwarded-For.
 //
 // A failure before the first response byte produces an error in the client's format. A later
-// one that cannot be reported in-band panics with [http.ErrAbortHandler], so that a truncated
-// response never looks complete. Enclosing handlers must propagate that panic.
+// one is reported in-band where the format allows. Except in a gRPC status, it then panics with [http.ErrAbortHandler],
+// so that a truncated response never looks complete. Enclosing handlers must propagate that panic.
 func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
 	p.Relay(w, r, req, nil)
 }

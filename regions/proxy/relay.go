@@ -13,8 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// relay sends a response to the client. If its body fails, relay aborts the response by panicking with
-// [http.ErrAbortHandler].
+// relay sends a response to the client. It aborts one whose body fails, or whose events end in an error.
 func (x *exchange) relay(res *http.Response) {
 	defer res.Body.Close()
 	announced := 0
@@ -40,10 +39,7 @@ func (x *exchange) relay(res *http.Response) {
 			// connection for a stale one, and might repeat the request. The framing shows that the rest is missing.
 			_ = x.w.FlushError() // the Writer records any error
 		}
-		// Outside a server, as when a test calls Forward, nothing would recover the panic.
-		if x.ctx.Value(http.ServerContextKey) != nil {
-			panic(http.ErrAbortHandler)
-		}
+		x.abort()
 		return
 	}
 	if len(res.Trailer) > 0 && !unaryCall && !streams {
@@ -58,6 +54,16 @@ func (x *exchange) relay(res *http.Response) {
 		if len(values) > 0 {
 			h[prefix+name] = slices.Concat(h[prefix+name], values)
 		}
+	}
+}
+
+// abort breaks the response off, as an engine's death would, so that it fails even for a client that skips error events.
+// It panics with [http.ErrAbortHandler].
+func (x *exchange) abort() {
+	x.aborted = true
+	// Outside a server, as when a test calls Forward, nothing would recover the panic.
+	if x.ctx.Value(http.ServerContextKey) != nil {
+		panic(http.ErrAbortHandler)
 	}
 }
 
@@ -100,6 +106,9 @@ func (x *exchange) copyStream(s *stream) error {
 		out, err := s.next()
 		if errors.Is(err, io.EOF) {
 			return x.beat.end()
+		}
+		if errors.Is(err, errIncomplete) {
+			return cmp.Or(x.beat.end(), err)
 		}
 		if err == nil {
 			err = x.beat.send(out)

@@ -211,8 +211,8 @@ func (g *rig) do(req *http.Request) (*http.Response, string, error) {
 		return nil, "", err
 	}
 	defer res.Body.Close()
-	text, err := io.ReadAll(res.Body)
-	return res, string(text), err
+	text, err := regionstest.ReadEvents(res)
+	return res, text, err
 }
 
 // newRequest makes a request with fields given as name, value pairs.

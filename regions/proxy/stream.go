@@ -242,12 +242,14 @@ func (s *stream) opensWithError() bool {
 }
 
 // next returns the next bytes for the client, resuming the stream if necessary. They are valid until the
-// following call.
+// following call. After an error event, the stream ends with errIncomplete.
 func (s *stream) next() ([]byte, error) {
 	for len(s.out) == 0 {
 		switch {
 		case s.cut != nil:
 			s.resumeOrFail()
+		case errors.Is(s.end, io.EOF) && s.endsInError():
+			return nil, errIncomplete
 		case s.end != nil:
 			s.setTrailers()
 			return nil, s.end
@@ -306,6 +308,9 @@ func (s *stream) resumed() int {
 	return s.resumes + max(0, there)
 }
 
+// endsInError reports whether the client's last event is an error. A gRPC stream fails by its status instead.
+func (s *stream) endsInError() bool { return s.calls == nil && (s.lost != nil || s.Failed()) }
+
 // Close closes the current pod's response.
 func (s *stream) Close() error { return s.from.Close() }
 
@@ -328,7 +333,7 @@ func (s *stream) hear(p []byte, err error) {
 	case h.Cut != nil || h.End != nil || err == nil:
 	case errors.Is(err, io.EOF):
 		h = h.Then(s.Over(s.x.current.trailers()))
-	case s.Complete():
+	case s.Complete(), s.Failed(): // a peer breaks the connection after its error event
 		h.End = io.EOF
 	default:
 		h.Cut = err

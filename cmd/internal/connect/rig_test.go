@@ -29,6 +29,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
+	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 const (
@@ -208,7 +209,13 @@ func (g *rig) post(key, path, body string) (r reply) {
 			r.text += event.Choices[0].Text
 		}
 	}
-	if r.took = time.Since(began); err != io.EOF { //nolint:errorlint // a clean end is an unwrapped io.EOF
+	if r.took = time.Since(began); err == io.EOF { //nolint:errorlint // a clean end is an unwrapped io.EOF
+		err = nil
+	}
+	if r.status == http.StatusOK {
+		err = regionstest.CheckEnd(r.body, err)
+	}
+	if err != nil {
 		g.Errorf("%s: %v after %q", path, err, r.body)
 	}
 	return r

@@ -39,6 +39,8 @@ type Answer interface {
 	Narrator
 	// Complete reports whether the client has received the last event. A connection that breaks after that is no interruption.
 	Complete() bool
+	// Failed reports whether an error event of the pod or of a peer has ended the client's response.
+	Failed() bool
 	// Finishing reports whether the response is known to be about to end; see [resume.Session.Finishing].
 	Finishing() bool
 	// Usage returns the tokens so far. [Calls] has none, because it counts each inference on its own.

@@ -219,6 +219,9 @@ func (e *Events) hearPiece(h Heard, piece []byte, last bool) Heard {
 
 // hearEvent adds a complete event to h.
 func (e *Events) hearEvent(h Heard, event []byte) Heard {
+	if e.failed && isEndMarker(sse.Parse(event).Data) {
+		return h
+	}
 	releases := e.session.Withholds()
 	out, err := e.session.Event(event)
 	if podErr, ok := errors.AsType[*resume.PodError](err); ok {
@@ -293,7 +296,9 @@ func (e *Events) finish(h Heard) Heard {
 	if len(last) == 0 && !e.session.Stopped() {
 		last = e.split.Rest()
 	}
-	h.Out = append(h.Out, last...)
+	if !e.failed || e.blocks { // otherwise only the end marker is left
+		h.Out = append(h.Out, last...)
+	}
 	h.End = io.EOF
 	return h
 }

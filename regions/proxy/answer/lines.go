@@ -20,6 +20,7 @@ type lines struct {
 	partial bool   // an oversized line is being relayed in pieces
 	begun   bool   // the client has output
 	ended   bool   // the client has the final object, or an error
+	failed  bool   // it has an error
 	meter   meter.Meter
 }
 
@@ -83,7 +84,7 @@ func (l *lines) passLine(h *Heard) {
 		return
 	case object.Error != "":
 		h.Told++
-		l.ended = true
+		l.ended, l.failed = true, true
 	case object.Done:
 		l.meter.Document(line)
 		l.ended = true

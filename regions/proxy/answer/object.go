@@ -113,9 +113,9 @@ func (o *Object) Interrupt(string) []byte { return nil }
 // Refusal implements Narrator.
 func (o *Object) Refusal() resume.Reason { return o.gather.Refusal() }
 
-// Failed returns the status and body for the pod error that ended the response, or false if
+// Failure returns the status and body for the pod error that ended the response, or false if
 // there was none. status is the pod's HTTP status.
-func (o *Object) Failed(status int) (int, []byte, bool) {
+func (o *Object) Failure(status int) (int, []byte, bool) {
 	if o.podError == nil {
 		return 0, nil, false
 	}

@@ -31,6 +31,7 @@ type relayProgress struct {
 	output  bool   // the model has produced something
 	expects bool   // the stream's format has a final event
 	ended   bool   // the final event was relayed
+	failed  bool   // the latest event with data was an error
 	partial bool   // an oversized event is being relayed in pieces
 	kind    string // type of that event, if its first piece has it
 	meter   meter.Meter
@@ -68,6 +69,7 @@ func (r *relay) Hear(b []byte) (h Heard) {
 			if event = r.split.Drain(); !p.partial {
 				event = keepalive.Trim(event)
 				p.begun, p.partial, p.kind = true, true, sse.PeekType(event)
+				p.failed = p.failed && p.ended
 				p.output = p.output || !isPreamble(p.kind)
 				p.meter.Document(event[max(0, bytes.IndexByte(event, '{')):])
 			} else {
@@ -83,6 +85,9 @@ func (r *relay) Hear(b []byte) (h Heard) {
 			r.noteType(p.kind)
 		default:
 			event = keepalive.Trim(event)
+			if p.failed && isEndMarker(sse.Parse(event).Data) {
+				continue
+			}
 			if r.inspect(&h, event); h.Cut != nil {
 				h.Some, h.Output = p.begun && len(h.Out) > 0, p.output
 				return h
@@ -112,6 +117,7 @@ func (r *relay) inspect(h *Heard, event []byte) {
 			p.begun, h.Cut = false, podErr
 			return
 		}
+		p.failed = p.failed || !p.ended
 		p.ended = p.ended || r.audio // a stream of unknown format may continue after an error
 		return
 	}
@@ -120,7 +126,8 @@ func (r *relay) inspect(h *Heard, event []byte) {
 		return
 	}
 	p.output = p.output || hasOutput(data)
-	p.ended = p.ended || string(data) == "[DONE]"
+	p.failed = p.failed && p.ended
+	p.ended = p.ended || isEndMarker(data)
 	r.noteType(kind)
 }
 
@@ -137,6 +144,9 @@ func (r *relay) noteType(kind string) {
 // Over implements Listener.
 func (r *relay) Over(http.Header) (h Heard) {
 	rest := r.split.Rest()
+	if r.progress.failed && isEndMarker(sse.Parse(rest).Data) {
+		rest = nil
+	}
 	if json.Valid(sse.Parse(rest).Data) { // the last event is complete except for its closing blank line
 		r.inspect(&h, rest)
 	}
