@@ -275,3 +275,4 @@ agent:
   #     split_by: conversation   # or request, or key
   #     fallback: Mistral-7B-Instruct-v0.3
   #     fallback_wait: 2s
+  #     same_model: false        # true lets each of them serve embeddings

@@ -48,6 +48,7 @@ func newRoutes() *cobra.Command {
 type routeFlags struct {
 	host, splitBy, fallback string
 	fallbackWait            time.Duration
+	sameModel               bool
 }
 
 func newRoutesSet(f *changeFlags) *cobra.Command {
@@ -55,7 +56,9 @@ func newRoutesSet(f *changeFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set NAME MODEL[/versions/N][=WEIGHT]...", Short: "Send a model name to other models in all regions", Args: cobra.MinimumNArgs(2),
 		Long: `Make NAME an alias of one model, or split its requests between several by weight.
-This replaces the whole route, and overrides one of that name in agent.routes.`,
+This replaces the whole route, and overrides one of that name in agent.routes.
+Without --same-model, embeddings never fall back, and a split refuses them unless
+NAME is one of its models, which then serves them all.`,
 		Example: "  rhumb routes set chat llama-8b=90 llama-8b-tuned=10\n  rhumb routes set gpt-4o llama-70b --fallback llama-8b",
 		RunE: f.withRecords(func(ctx context.Context, s store, args []string) error {
 			r, err := settings.parse(args[0], args[1:])
@@ -73,12 +76,13 @@ This replaces the whole route, and overrides one of that name in agent.routes.`,
 	cmd.Flags().StringVar(&settings.splitBy, "split-by", splitUnits[0], "`unit` that a split keeps together: conversation, request or key")
 	cmd.Flags().StringVar(&settings.fallback, "fallback", "", "`model` that serves a request if no pod of the chosen one can take it")
 	cmd.Flags().DurationVar(&settings.fallbackWait, "fallback-wait", 2*time.Second, "`time` to wait for a slot before using the fallback")
+	cmd.Flags().BoolVar(&settings.sameModel, "same-model", false, "state that all these models have the same weights, so that each may serve embeddings")
 	cmd.Flags().BoolVar(&f.force, "force", false, "apply even if no region has pods for a target")
 	return cmd
 }
 
 func (f *routeFlags) parse(name string, targets []string) (names.Route, error) {
-	r := names.Route{Name: regions.ModelName(name), Host: f.host, Fallback: regions.ModelName(f.fallback)}
+	r := names.Route{Name: regions.ModelName(name), Host: f.host, Fallback: regions.ModelName(f.fallback), SameModel: f.sameModel}
 	unit := slices.Index(splitUnits, f.splitBy)
 	switch label := cmp.Or(f.host, r.Name.Label()); {
 	case unit < 0:
@@ -228,12 +232,13 @@ func listRoutes(ctx context.Context, s store, _ []string) error {
 type routeInfo struct {
 	Name string `json:"name"`
 	// Targets are in the form that rhumb routes set takes. They are absent if this release cannot read the route.
-	Targets  []string  `json:"targets,omitempty"`
-	SplitBy  string    `json:"split_by,omitempty"`
-	Fallback string    `json:"fallback,omitempty"`
-	Host     string    `json:"host,omitempty"`
-	By       string    `json:"by"`
-	At       time.Time `json:"at"`
+	Targets   []string  `json:"targets,omitempty"`
+	SplitBy   string    `json:"split_by,omitempty"`
+	Fallback  string    `json:"fallback,omitempty"`
+	SameModel bool      `json:"same_model,omitempty"`
+	Host      string    `json:"host,omitempty"`
+	By        string    `json:"by"`
+	At        time.Time `json:"at"`
 }
 
 func describeRoute(c *changeset.Change) routeInfo {
@@ -247,7 +252,7 @@ func describeRoute(c *changeset.Change) routeInfo {
 }
 
 func infoOf(r *names.Route) routeInfo {
-	info := routeInfo{Fallback: string(r.Fallback), Host: r.Host}
+	info := routeInfo{Fallback: string(r.Fallback), SameModel: r.SameModel, Host: r.Host}
 	if r.SplitBy != names.ByConversation && int(r.SplitBy) < len(splitUnits) {
 		info.SplitBy = splitUnits[r.SplitBy]
 	}
@@ -271,6 +276,9 @@ func (r routeInfo) summary() string {
 		if flag[1] != "" {
 			text += " " + flag[0] + " " + flag[1]
 		}
+	}
+	if r.SameModel {
+		text += " --same-model"
 	}
 	return text
 }

@@ -207,3 +207,16 @@ func TestErrorsOfAProvidersOwnModelCountUnderItsName(t *testing.T) {
 		}
 	})
 }
+
+func TestProviderServesOnlyTheEmbeddingsOfTheSameModel(t *testing.T) {
+	withProvider(t, func(int64, string) hostedReply { return hostedReply{200, `{"data":[{"embedding":[0.5]}]}`} }, func(s *hostedSite) {
+		s.pods[0].Crash()
+		for model, want := range map[string]bool{"llama": false, "chat": false, "hosted-only": true} {
+			before := s.calls.Load()
+			got := s.send("paid", http.MethodPost, "/v1/embeddings", `{"input":"hi","model":"`+model+`"}`)
+			if strings.HasPrefix(got, "200") != want || (s.calls.Load() > before) != want {
+				s.t.Errorf("%s: got %s after %d calls", model, got, s.calls.Load()-before)
+			}
+		}
+	})
+}

@@ -67,7 +67,7 @@ func (s *hostedSite) start(m *members, providerURL string, roots *x509.CertPool)
 	o.Providers = []provider.Config{{
 		Name: "acme", URL: providerURL + "/openai/v1?api-version=1", Credential: "operator", Roots: roots,
 		Models: map[regions.ModelName]string{"llama": "acme/llama", "hosted-only": "acme/other"}, TokensPerDay: 1000,
-		Drop: []string{"top_k"},
+		Drop: []string{"top_k"}, SameModels: []regions.ModelName{"hosted-only"},
 	}}
 	pepper := make([]byte, keyring.HashSize)
 	hash := keyring.Hash(pepper, "secret")

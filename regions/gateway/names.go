@@ -84,7 +84,7 @@ func (g *Gateway) fleetModels(inbound *requestState) (models []regions.ModelName
 func (g *Gateway) usableNames(inbound *requestState) []regions.ModelName {
 	models := g.fleetModels(inbound)
 	if inbound.key != nil && g.opts.Providers != nil {
-		for _, name := range g.opts.Providers.Models(inbound.key.Providers, inbound.residency) {
+		for _, name := range g.opts.Providers.Models(inbound.key.Providers, inbound.residency, false) {
 			models = append(models, inbound.names.Canonical(name))
 		}
 	}

@@ -32,7 +32,7 @@ func (g *Gateway) providersFor(inbound *requestState, req *regions.Request, fall
 	}
 	need := provider.Need{
 		Key: inbound.key.ID, Limits: inbound.key.Limits, Providers: inbound.key.Providers, Models: inbound.names.SpellingsOf(req.Model),
-		Residency: req.Residency, Size: g.sizeOf(inbound), Streams: req.Streams,
+		Residency: req.Residency, Size: g.sizeOf(inbound), Streams: req.Streams, Embeds: inbound.route.embeds(),
 	}
 	if fallback {
 		need.Models = append(need.Models, inbound.names.SpellingsOf(inbound.routing.route.Fallback)...)

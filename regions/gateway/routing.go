@@ -58,6 +58,11 @@ func (g *Gateway) resolve(inbound *requestState, r *http.Request) error {
 		g.serveBy(inbound, names.Target{Model: model})
 		return nil
 	}
+	part := inbound.usablePart(route, inbound.names)
+	if part == nil {
+		return mixedVectors(route)
+	}
+	route, inbound.routing.route = part, part
 	if target, ok := g.holder(inbound); ok {
 		g.serveBy(inbound, target)
 		return nil

@@ -45,7 +45,8 @@ func (g *Gateway) isUp(inbound *requestState, t names.Target) bool {
 		return true
 	}
 	isTarget := func(name regions.ModelName) bool { return inbound.names.Canonical(name) == t.Model }
-	return inbound.routing.mayBeHosted && slices.ContainsFunc(g.opts.Providers.Models(inbound.key.Providers, g.spillResidency(inbound)), isTarget)
+	return inbound.routing.mayBeHosted &&
+		slices.ContainsFunc(g.opts.Providers.Models(inbound.key.Providers, g.spillResidency(inbound), inbound.route.embeds()), isTarget)
 }
 
 // needsOf returns the part of a request for a target that decides which pods and regions may serve it.
@@ -83,6 +84,9 @@ func (g *Gateway) chooseAgain(inbound *requestState, from names.Target) (choice,
 	route := rights.Route(inbound.asked)
 	if route == nil { // it has been removed
 		route = &names.Route{Name: inbound.asked, Targets: []names.Target{{Model: table.Canonical(inbound.asked), Weight: 1}}}
+	}
+	if route = inbound.usablePart(route, table); route == nil {
+		return choice{}, false
 	}
 	c, ok := g.choose(inbound, route, rights.Via(route))
 	if !ok || c.target.Same(from) || !g.canCharge(inbound, c.target.Model) {

@@ -67,6 +67,8 @@ type Route struct {
 	Fallback string `mapstructure:"fallback"`
 	// Time to wait for a slot before using the fallback. Defaults to 2s.
 	FallbackWait time.Duration `mapstructure:"fallback_wait"`
+	// Whether the targets and the fallback have the same weights. Only then does more than one of them serve embeddings.
+	SameModel bool `mapstructure:"same_model"`
 }
 
 // Target is a model that serves a share of a route's requests.

@@ -52,7 +52,7 @@ func (i *Issuer) options() issuer.Issuer {
 // Options returns the route in the form that the gateway applies.
 func (r *Route) Options() names.Route {
 	o := names.Route{
-		Name: regions.ModelName(r.Name), Host: r.Host, SplitBy: splitUnits[r.SplitBy],
+		Name: regions.ModelName(r.Name), Host: r.Host, SplitBy: splitUnits[r.SplitBy], SameModel: r.SameModel,
 		Fallback: regions.ModelName(r.Fallback), FallbackWait: cmp.Or(r.FallbackWait, defaultFallbackWait),
 	}
 	for _, t := range r.Split {

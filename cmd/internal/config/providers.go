@@ -45,6 +45,8 @@ type ProviderModel struct {
 	Name string `mapstructure:"name"`
 	// The provider's name for it. Defaults to `name`.
 	As string `mapstructure:"as"`
+	// Whether the provider's model has the same weights. Only then does it serve embeddings.
+	SameModel bool `mapstructure:"same_model"`
 }
 
 // ProviderField maps a field of a request to a provider's.
@@ -129,6 +131,9 @@ func (p *Provider) settings() provider.Config {
 	}
 	for _, m := range p.Models {
 		o.Models[regions.ModelName(m.Name)] = cmp.Or(m.As, m.Name)
+		if m.SameModel {
+			o.SameModels = append(o.SameModels, regions.ModelName(m.Name))
+		}
 	}
 	return o
 }

@@ -35,6 +35,8 @@ type Route struct {
 	FallbackWait time.Duration `json:"FallbackWait"`
 	// Synonym means that Name is another spelling of the only target. A key that lists either may send both.
 	Synonym bool `json:"Synonym"`
+	// SameModel means that the targets and the fallback have the same weights, so that their embeddings can be compared.
+	SameModel bool `json:"SameModel,omitempty"`
 }
 
 // Target is a model that serves a share of a route's requests.
@@ -138,6 +140,33 @@ func (r *Route) Only(passes func(Target) bool) *Route {
 		}
 	}
 	return &part
+}
+
+// ForEmbeddings returns the part of the route whose vectors all come from one model, or nil if that would be an arbitrary
+// choice. own is the canonical form of the route's name: a client that names a target means that one.
+func (r *Route) ForEmbeddings(own regions.ModelName) *Route {
+	if r.SameModel {
+		return r
+	}
+	part := r.Only(func(Target) bool { return true })
+	if part.weighted() > 1 {
+		part = r.Only(func(t Target) bool { return t.Model == own })
+	}
+	if part.weighted() != 1 {
+		return nil
+	}
+	part.Fallback = ""
+	return part
+}
+
+// weighted returns the number of targets that get new requests.
+func (r *Route) weighted() (n int) {
+	for _, t := range r.Targets {
+		if t.Weight > 0 {
+			n++
+		}
+	}
+	return n
 }
 
 // Find returns the first permitted target that matches, whatever its weight, or else the fallback if

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/url"
 	"path"
+	"slices"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -30,6 +31,8 @@ type Config struct {
 	Roots *x509.CertPool
 	// Models maps the fleet's names of models to the provider's.
 	Models map[regions.ModelName]string
+	// SameModels are those for which the provider has the fleet's own weights. It serves the embeddings of no other.
+	SameModels []regions.ModelName
 	// Drop lists the fields that are not sent, and Rename maps fields of chats to the provider's names. Preset names
 	// defaults for both.
 	Preset string
@@ -39,6 +42,11 @@ type Config struct {
 	Geographies []string
 	// Concurrency and TokensPerDay are fleet-wide limits. Zero means none.
 	Concurrency, TokensPerDay int64
+}
+
+// serves reports whether the provider may serve a model, or with embeds its embeddings.
+func (c *Config) serves(model regions.ModelName, embeds bool) bool {
+	return c.Models[model] != "" && (!embeds || slices.Contains(c.SameModels, model))
 }
 
 // Validate returns the name of the first invalid setting, and an error of the form "problem; remedy".

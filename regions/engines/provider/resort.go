@@ -23,6 +23,8 @@ type Need struct {
 	Residency regions.Residency
 	Size      quota.Size
 	Streams   bool
+	// Embeds means that the response has vectors; see [Config.SameModels].
+	Embeds bool
 	// Key is the ID of the request's key, and Limits are its own.
 	Key    string
 	Limits quota.Limits
@@ -74,7 +76,7 @@ type choice struct {
 func (s *Set) For(need Need) *Resort {
 	var choices []choice
 	for _, p := range s.allowed(need.Providers, need.Residency) {
-		if i := slices.IndexFunc(need.Models, func(m regions.ModelName) bool { return p.Models[m] != "" }); i >= 0 {
+		if i := slices.IndexFunc(need.Models, func(m regions.ModelName) bool { return p.serves(m, need.Embeds) }); i >= 0 {
 			c := choice{provider: p, model: need.Models[i], health: p.healthOf[need.Models[i]]}
 			if p.TokensPerDay > 0 && need.Size.Choices > 1 && need.Size.Choices > need.allowance()/cmp.Or(need.Size.Output, unstatedOutput) {
 				c.tries = maxTries

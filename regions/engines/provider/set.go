@@ -82,10 +82,15 @@ func (s *Set) Update(configs []Config) {
 	s.byName.Store(&after)
 }
 
-// Models returns the models of those among the named providers that a residency allows.
-func (s *Set) Models(names []string, residency regions.Residency) (all []regions.ModelName) {
+// Models returns the models of those among the named providers that a residency allows. With embeds, it returns only
+// those whose embeddings they serve.
+func (s *Set) Models(names []string, residency regions.Residency, embeds bool) (all []regions.ModelName) {
 	for _, p := range s.allowed(names, residency) {
-		all = slices.AppendSeq(all, maps.Keys(p.Models))
+		for model := range p.Models {
+			if p.serves(model, embeds) {
+				all = append(all, model)
+			}
+		}
 	}
 	slices.Sort(all)
 	return slices.Compact(all)

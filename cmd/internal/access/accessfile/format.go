@@ -92,4 +92,7 @@ func writeRoute(b *strings.Builder, r *names.Route) {
 	if r.Fallback != "" {
 		fmt.Fprintf(b, "  fallback: %q\n  fallback_wait: %v\n", r.Fallback, r.FallbackWait)
 	}
+	if r.SameModel {
+		b.WriteString("  same_model: true\n")
+	}
 }

@@ -27,6 +27,7 @@ routes:
     split_by: key
     fallback: small
     fallback_wait: 1500ms
+    same_model: true
 keys:
   - id: batch
     regions: [eu-west]
