@@ -205,8 +205,9 @@ agent:
   tls:
     cert_file: /etc/rhumb/gateway.pem
     key_file: /etc/rhumb/gateway.key
-  # acme:                          (for example) an automatic certificate, in place of tls; needs zone.name
+  # acme:                          (for example) an automatic certificate, in place of tls; in a fleet, needs zone.name
   #   directory: https://acme.example.com/directory
+  #   hosts: [llm.example.com]     only outside a fleet
   #   email: ops@example.com
   #   profile: shortlived
   #   eab_key_id: kid-1

@@ -151,7 +151,7 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 		return badInput{err}
 	}
 	addr := s.Agent().Addrs()[0]
-	banner := newBanner(addr, s.AdminAddr(), &s.Initial, s.HasState())
+	banner := newBanner(s.AdminAddr(), &s.Initial, s.HasState())
 	banner.signIn(s.Initial.Admin, s.TokenFile(), isWatched)
 	cmd.PrintErr(listenNotice(addr, &s.Initial, state.Keys))
 	g, ctx := errgroup.WithContext(cmd.Context())
@@ -160,6 +160,6 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 		defer stopped()
 		return s.Run(ctx)
 	})
-	g.Go(func() error { return announce(ctx, cmd, s.Agent(), banner, s.HasKeys) })
+	g.Go(func() error { return announce(ctx, cmd, s.Agent(), s.Initial.TLS, banner, s.HasKeys) })
 	return g.Wait()
 }

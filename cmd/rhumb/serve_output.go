@@ -41,10 +41,7 @@ func clientURL(addr netip.AddrPort, c *tls.Config) string {
 	if c == nil {
 		return localURL(addr)
 	}
-	var leaf *x509.Certificate
-	if len(c.Certificates) > 0 { // an automatic one comes later
-		leaf = c.Certificates[0].Leaf
-	}
+	leaf := leafOf(c)
 	plain := strings.TrimPrefix(localURL(addr), "http://")
 	if host, _, _ := net.SplitHostPort(plain); leaf != nil && leaf.VerifyHostname(host) != nil {
 		for _, name := range leaf.DNSNames {
@@ -54,6 +51,17 @@ func clientURL(addr netip.AddrPort, c *tls.Config) string {
 		}
 	}
 	return "https://" + plain
+}
+
+// leafOf returns the certificate that a listener shows, or nil while it waits for an automatic one.
+func leafOf(c *tls.Config) *x509.Certificate {
+	if len(c.Certificates) > 0 {
+		return c.Certificates[0].Leaf
+	}
+	if pair, err := c.GetCertificate(new(tls.ClientHelloInfo)); err == nil {
+		return pair.Leaf
+	}
+	return nil
 }
 
 // listenNotice returns the start-up message, with a warning if no client has a key, or if other machines can reach
@@ -68,15 +76,16 @@ func listenNotice(addr netip.AddrPort, o *agent.Options, keysFile string) string
 	case o.Keys == nil:
 		text += "Warning: there are no API keys, so anyone who can reach this address can use the backends. To require one, run rhumb keys create NAME.\n"
 	case o.TLS == nil:
-		text += "Warning: API keys cross the network unencrypted. Add --tls-cert and --tls-key or set agent.tls, unless a proxy in front provides TLS.\n"
+		text += "Warning: API keys cross the network unencrypted. Set agent.acme, or add --tls-cert and --tls-key, unless a proxy in front provides TLS.\n"
 	}
 	return text
 }
 
-// announce completes s with an example request and prints it, once a model is ready.
-func announce(ctx context.Context, cmd *cobra.Command, a *agent.Agent, s serving, hasKeys func() bool) error {
+// announce completes s with an example request and prints it, once a model is ready and any certificate is there.
+func announce(ctx context.Context, cmd *cobra.Command, a *agent.Agent, secure *tls.Config, s serving, hasKeys func() bool) error {
 	for {
-		if model, frontend, ok := a.Ready(); ok {
+		if model, frontend, ok := a.Ready(); ok && (secure == nil || leafOf(secure) != nil) {
+			s.URL = clientURL(a.Addrs()[0], secure)
 			s.Model, s.Example = model, exampleRequest(s.URL, model, frontend)
 			if s.hasKeys = hasKeys(); s.hasKeys {
 				s.Example += " \\\n" + `    -H "Authorization: Bearer $OPENAI_API_KEY"`
@@ -103,8 +112,8 @@ type serving struct {
 }
 
 // newBanner describes a gateway. found means that admin commands find it in the state directory.
-func newBanner(addr netip.AddrPort, adminAddr string, o *agent.Options, found bool) serving {
-	s := serving{URL: clientURL(addr, o.TLS), Dashboard: "http://" + adminAddr, status: "rhumb status"}
+func newBanner(adminAddr string, o *agent.Options, found bool) serving {
+	s := serving{Dashboard: "http://" + adminAddr, status: "rhumb status"}
 	if o.Admin.TLS != nil {
 		s.Dashboard = "https://" + adminAddr
 	}

@@ -7,7 +7,11 @@ import (
 	"net/mail"
 	"net/netip"
 	"net/url"
+	"reflect"
+	"slices"
 	"strings"
+
+	"golang.org/x/net/idna"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/autotls"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
@@ -17,7 +21,7 @@ import (
 // acme checks the automatic certificate of the listener whose section is at parent.
 func (c *checker) acme(parent string, a *ACME, files TLS) {
 	at := parent + ".acme"
-	if *a == (ACME{}) {
+	if reflect.ValueOf(*a).IsZero() {
 		return
 	}
 	if u, err := url.Parse(a.Directory); err != nil || u.Scheme != "https" || u.Host == "" {
@@ -26,7 +30,7 @@ func (c *checker) acme(parent string, a *ACME, files TLS) {
 	if parsed, err := mail.ParseAddress(a.Email); a.Email != "" && (err != nil || parsed.Address != a.Email) {
 		c.fail(at+".email", fmt.Sprintf("%q is not an email address", a.Email), "write it like ops@example.com")
 	}
-	if a.StateFile == "" {
+	if a.StateFile == "" && !c.cfg.loaded.standalone {
 		c.fail(at+".state_file", "is missing", "name a file on persistent storage, because authorities limit how often they issue a certificate")
 	}
 	c.outputFile(at+".state_file", &a.StateFile)
@@ -38,12 +42,35 @@ func (c *checker) acme(parent string, a *ACME, files TLS) {
 	if files.CertFile != "" {
 		c.fail(at, "cannot be combined with "+parent+".tls", "remove one of them")
 	}
-	if c.cfg.loaded.standalone || c.cfg.Director == nil && c.cfg.Zone.Name == "" {
+	switch {
+	case c.cfg.loaded.standalone:
+		c.acmeHosts(at+".hosts", a.Hosts)
+	case len(a.Hosts) > 0:
+		c.fail(at+".hosts", "is only for a gateway outside a fleet", "remove it; a fleet's certificates have the names of its zone and endpoints")
+	case c.cfg.Director == nil && c.cfg.Zone.Name == "":
 		c.fail(at, "needs zone.name and a fleet whose directors serve that zone", "set zone.name and join a fleet, or use "+parent+".tls with your own certificate")
 	}
 }
 
-// listenerTLS is like serverTLS for a listener that can use ACME. With ACME, the caller must set GetCertificate.
+// acmeHosts checks the names of a lone gateway's certificate, and writes them as an authority does.
+func (c *checker) acmeHosts(at string, hosts []string) {
+	if len(hosts) == 0 {
+		c.fail(at, "is missing", "list the host names under which clients reach the gateway, like [llm.example.com]")
+	}
+	for i, host := range hosts {
+		name, err := idna.Lookup.ToASCII(strings.TrimSuffix(host, "."))
+		_, notIP := netip.ParseAddr(name)
+		switch path := fmt.Sprintf("%s[%d]", at, i); {
+		case err != nil, notIP == nil, slices.Contains(strings.Split(name, "."), ""):
+			c.fail(path, fmt.Sprintf("%q is not a host name", host), "write one like llm.example.com, without a wildcard, scheme or port")
+		case slices.Contains(hosts[:i], name):
+			c.fail(path, fmt.Sprintf("%q is listed twice", host), "keep one of the two")
+		}
+		hosts[i] = name
+	}
+}
+
+// listenerTLS is like serverTLS for a listener that can use ACME. With ACME, the caller must add the certificate.
 func listenerTLS(path string, files TLS, a ACME) (*tls.Config, error) {
 	if a.Directory != "" {
 		return &tls.Config{MinVersion: tls.VersionTLS12}, nil

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -39,10 +40,34 @@ func TestACMESettings(t *testing.T) {
 		{"  acme:", "  tls: {cert_file: x, key_file: y}\n  acme:", "cannot be combined with agent.tls"},
 		{"state_file:", "eab_key_id: a, state_file:", "only one of eab_key_id and eab_key_file"},
 		{"zone:", "#", "needs zone.name"},
+		{"state_file:", "hosts: [a.test], state_file:", "only for a gateway outside a fleet"},
 	} {
 		_, err := Parse("agent.yaml", []byte(strings.Replace(acmeAgent, c.old, c.edited, 1)), Source{SkipFiles: true})
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q in place of %q: got %v, want %q", c.edited, c.old, err, c.want)
+		}
+	}
+}
+
+func TestLoneGatewaysACMEHosts(t *testing.T) {
+	for hosts, want := range map[string]string{
+		`LLM.Example.com., bücher.example`: "[llm.example.com xn--bcher-kva.example]",
+		``:                                 "agent.acme.hosts: is missing",
+		`"*.example.com"`:                  "is not a host name",
+		`"https://llm.example.com"`:        "is not a host name",
+		`"llm.example.com:443"`:            "is not a host name",
+		`llm..example.com`:                 "is not a host name",
+		`192.0.2.1`:                        "is not a host name",
+		`a.test, A.test`:                   "is listed twice",
+	} {
+		text := `agent: {backends: ["http://localhost:8000"], acme: {directory: "https://acme.test/dir", hosts: [` + hosts + `]}}`
+		cfg, err := Parse("serve.yaml", []byte(text), Source{SkipFiles: true})
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = fmt.Sprint(cfg.Agent.ACME.Hosts)
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", hosts, got, want)
 		}
 	}
 }

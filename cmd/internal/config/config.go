@@ -82,6 +82,8 @@ type TLS struct {
 type ACME struct {
 	// URL of the certificate authority's ACME directory. Setting it accepts the authority's terms of service.
 	Directory string `mapstructure:"directory"`
+	// The certificate's host names, only for a gateway outside a fleet. The authority must reach it under each, on port 443.
+	Hosts []string `mapstructure:"hosts"`
 	// Optional contact address of the account.
 	Email string `mapstructure:"email"`
 	// Certificate profile to order, such as Let's Encrypt's shortlived. By default the authority chooses.
@@ -90,7 +92,8 @@ type ACME struct {
 	EABKeyID string `mapstructure:"eab_key_id"`
 	// File containing the HMAC key of that binding, in base64url.
 	EABKeyFile string `mapstructure:"eab_key_file"`
-	// File in which the daemon keeps its account, certificate and key. Required. Each daemon needs its own.
+	// File in which the daemon keeps its account, certificate and key. Each daemon needs its own. Required in a fleet;
+	// otherwise acme.json in the state directory by default.
 	StateFile string `mapstructure:"state_file" file:"output"`
 }
 

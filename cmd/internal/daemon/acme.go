@@ -4,22 +4,35 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
+	"path/filepath"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/autotls"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/expiry"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
 // secureGateway connects an agent's listener to its automatic certificate, if it has one.
 func (k *daemonEnv) secureGateway(cfg *config.Config, o *agent.Options) error {
+	a, watched := cfg.Agent.ACME, expiry.Certificate{Name: "gateway", Setting: "agent.acme"}
+	if o.Standalone {
+		if a.Directory != "" && a.StateFile == "" {
+			dir, err := home.Dir()
+			if err != nil {
+				return fmt.Errorf("agent.acme.state_file is not set, and there is no state directory: %w", err)
+			}
+			a.StateFile = filepath.Join(dir, home.ACMEName)
+		}
+		return k.useACME(o.TLS, a, o.SpillTLS, autotls.LoneNames(a.Hosts), watched)
+	}
 	var geographies []string
 	if id := o.Gossip.Identity; id != nil {
 		geographies = id.Cert.Grant.Geographies
 	}
-	return k.useACME(o.TLS, cfg.Agent.ACME, o.SpillTLS, autotls.GatewayNames(cfg.Zone.Name, cfg.Agent.Region, cfg.GatewayHosts(geographies...)...),
-		expiry.Certificate{Name: "gateway", Setting: "agent.acme"})
+	return k.useACME(o.TLS, a, o.SpillTLS, autotls.GatewayNames(cfg.Zone.Name, cfg.Agent.Region, cfg.GatewayHosts(geographies...)...), watched)
 }
 
 // secureRedirector connects a director's listeners to their automatic certificate, if they have one.
@@ -48,7 +61,7 @@ func (k *daemonEnv) useACME(listener *tls.Config, a config.ACME, trust *tls.Conf
 		}
 	}
 	k.acme.SetNames(names)
-	listener.GetCertificate = k.acme.GetCertificate
+	k.acme.Secure(listener)
 	return nil
 }
 

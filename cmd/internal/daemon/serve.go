@@ -182,6 +182,8 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 		return o, errors.New("it has settings of a fleet; use it with rhumb agent")
 	case cfg.Agent.Auth.KeysFile != "" && s.opts.KeysFile != "":
 		return o, errors.New("both --keys and agent.auth name the API keys; remove one")
+	case cfg.Agent.ACME.Directory != "" && s.opts.TLS != (config.TLS{}):
+		return o, errors.New("both --tls-cert and agent.acme give the gateway a certificate; remove one")
 	}
 	if err := s.keepUsage(cfg, &o); err != nil {
 		return o, err

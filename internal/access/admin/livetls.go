@@ -39,7 +39,8 @@ func (l *LiveTLS) Allows(c *tls.Config) error {
 func (l *LiveTLS) Set(c *tls.Config) { l.current.Store(c) }
 
 // Server returns a listener config that uses the current configuration for each
-// handshake. protocols are offered by ALPN (RFC 7301) in order of preference.
+// handshake. protocols are offered by ALPN (RFC 7301) in order of preference. A configuration's own
+// GetConfigForClient comes first.
 func (l *LiveTLS) Server(protocols ...string) *tls.Config {
 	// Each connection keeps its configuration, so they share one until it is replaced.
 	type derived struct{ from, config *tls.Config }
@@ -47,8 +48,13 @@ func (l *LiveTLS) Server(protocols ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		NextProtos: protocols,
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			current, d := l.current.Load(), latest.Load()
+			if current.GetConfigForClient != nil {
+				if own, err := current.GetConfigForClient(hello); own != nil || err != nil {
+					return own, err
+				}
+			}
 			if d == nil || d.from != current {
 				d = &derived{current, current.Clone()}
 				d.config.NextProtos = protocols

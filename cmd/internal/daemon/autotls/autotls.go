@@ -1,7 +1,9 @@
 // Package autotls obtains and renews a daemon's TLS certificate from an ACME authority (RFC 8555). The daemon makes
-// its own account and keys, and proves its names by DNS-01 challenges that the directors serve.
+// its own account and keys. A fleet's member proves its names by DNS-01 challenges that the directors serve, and a lone
+// gateway by TLS-ALPN-01 challenges on its own port.
 //
-// autotls.go has the loop, schedule.go its timing, order.go the protocol and state.go the stored file.
+// autotls.go has the loop, schedule.go its timing, order.go the protocol, dns.go and alpn.go the challenges, and state.go the
+// stored file.
 package autotls
 
 import (
@@ -60,6 +62,7 @@ type authority interface {
 type Manager struct {
 	opts      Options
 	authority authority
+	alpn      *alpnSolver
 	failing   prometheus.Gauge
 	maxWait   time.Duration
 
@@ -76,7 +79,8 @@ type Manager struct {
 
 // New returns a manager that serves the stored certificate, if there is one. It does not contact the authority.
 func New(o Options) (*Manager, error) {
-	m := &Manager{opts: o, authority: newClient(o), renamed: make(chan struct{}, 1), failing: newFailingGauge(o.Registry), maxWait: maxWait}
+	c := newClient(o)
+	m := &Manager{opts: o, authority: c, alpn: &c.alpn, renamed: make(chan struct{}, 1), failing: newFailingGauge(o.Registry), maxWait: maxWait}
 	m.opts.Log = o.Log.With("component", "acme")
 	m.names.Store(&o.Names)
 	var err error
@@ -92,6 +96,11 @@ func New(o Options) (*Manager, error) {
 }
 
 var errNoCertificate = errors.New("the ACME authority has not issued a certificate yet")
+
+// Secure makes a listener serve the certificate, and respond to challenges.
+func (m *Manager) Secure(listener *tls.Config) {
+	listener.GetCertificate, listener.GetConfigForClient = m.GetCertificate, m.alpn.configFor
+}
 
 // GetCertificate is for [tls.Config].
 func (m *Manager) GetCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
@@ -148,7 +157,7 @@ func (m *Manager) Run(ctx context.Context, via Presenter) {
 var orderFailing = diagnostics.Problem{
 	Kind:   diagnostics.Other,
 	Title:  "Cannot obtain or store a TLS certificate",
-	Remedy: "Any previous certificate stays in use. rhumb check delegation finds the usual causes.",
+	Remedy: "Any previous certificate stays in use. In a fleet, rhumb check delegation finds the usual causes.",
 }
 
 var errNoDirectors = errors.New("the directors cannot serve challenges")
@@ -163,9 +172,10 @@ func (m *Manager) step(ctx context.Context, via Presenter) (wait time.Duration, 
 		if wait := time.Until(m.state.Backoff.NotBefore); wait > 0 && wait <= maxRetryAfter {
 			return wait, errors.New("the authority has asked for a pause with Retry-After")
 		}
-		// This check costs the authority nothing, so it can be repeated often.
-		if err := via.PresentChallenges(ctx, nil); err != nil {
-			return directorsRetry, fmt.Errorf("%w: %w", errNoDirectors, err)
+		if names.zone != "" { // this check costs the authority nothing, so it can be repeated often
+			if err := via.PresentChallenges(ctx, nil); err != nil {
+				return directorsRetry, fmt.Errorf("%w: %w", errNoDirectors, err)
+			}
 		}
 		began := time.Now()
 		if err := m.renew(ctx, names, via); err != nil {

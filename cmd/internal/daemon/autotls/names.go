@@ -13,7 +13,7 @@ import (
 type Names struct {
 	Hosts []string
 
-	zone string
+	zone string // empty if no directors can prove the names
 	own  string // the member's own name, at which hosts outside the zone are proved
 }
 
@@ -29,6 +29,9 @@ func GatewayNames(zone, region string, hosts ...string) Names {
 	}
 	return n
 }
+
+// LoneNames returns the names of a gateway outside any fleet.
+func LoneNames(hosts []string) Names { return Names{Hosts: hosts} }
 
 // RedirectorNames returns the names of a director's redirector and DNS over TLS.
 func RedirectorNames(zone, director string) Names {

@@ -13,7 +13,6 @@ import (
 	"github.com/mholt/acmez/v3"
 	"github.com/mholt/acmez/v3/acme"
 
-	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
@@ -22,9 +21,6 @@ const (
 	// orderTimeout bounds one order, and requestTimeout each of its requests.
 	orderTimeout   = 5 * time.Minute
 	requestTimeout = 30 * time.Second
-	// cacheWait lets a resolver's copy of a challenge name expire, which may hold only another
-	// region's values. Directors serve these records with a TTL of one second.
-	cacheWait = 2 * time.Second
 	// lookupWait keeps the records of a failed validation for a resolver that is still trying directors that are down.
 	// Without them it gets SERVFAIL from the others and goes on for minutes, which also fails the next order.
 	lookupWait = 5 * time.Second
@@ -35,6 +31,7 @@ type client struct {
 	opts      Options
 	transport http.RoundTripper
 	wait      time.Duration // see retryAfter
+	alpn      alpnSolver
 }
 
 func newClient(o Options) *client {
@@ -65,11 +62,15 @@ func (c *client) RoundTrip(r *http.Request) (*http.Response, error) {
 func (c *client) retryAfter() time.Duration { return c.wait }
 
 func (c *client) order(ctx context.Context, accountKey string, names Names, replaces *x509.Certificate, via Presenter) (chain, keyPEM string, err error) {
-	solver := &solver{names: names, via: via}
-	defer solver.withdraw(ctx)
+	solvers := map[string]acmez.Solver{acme.ChallengeTypeTLSALPN01: &c.alpn}
+	if names.zone != "" {
+		solver := &dnsSolver{names: names, via: via}
+		defer solver.withdraw(ctx)
+		solvers = map[string]acmez.Solver{acme.ChallengeTypeDNS01: solver}
+	}
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
-	session := acmez.Client{Client: c.session(), ChallengeSolvers: map[string]acmez.Solver{acme.ChallengeTypeDNS01: solver}}
+	session := acmez.Client{Client: c.session(), ChallengeSolvers: solvers}
 	account, err := c.account(ctx, session.Client, accountKey)
 	if problem, _ := errors.AsType[acme.Problem](err); problem.Type == acme.ProblemTypeExternalAccountRequired {
 		err = fmt.Errorf("%w; set acme.eab_key_id and acme.eab_key_file", err)
@@ -93,8 +94,11 @@ func (c *client) order(ctx context.Context, accountKey string, names Names, repl
 	params.Profile = c.opts.Profile
 	chains, err := session.ObtainCertificate(ctx, params)
 	problem, _ := errors.AsType[acme.Problem](err)
+	isUnproven := problem.Type == acme.ProblemTypeDNS || problem.Type == acme.ProblemTypeUnauthorized
 	switch {
-	case problem.Type == acme.ProblemTypeDNS || problem.Type == acme.ProblemTypeUnauthorized:
+	case names.zone == "" && (isUnproven || problem.Type == acme.ProblemTypeConnection || problem.Type == acme.ProblemTypeTLS):
+		return "", "", fmt.Errorf("%w; each of agent.acme.hosts must resolve to this machine, and its port 443 must lead to the gateway without a proxy that ends TLS", err)
+	case isUnproven:
 		wakeup.Sleep(ctx, lookupWait)
 		return "", "", fmt.Errorf("%w; run rhumb check delegation %s", err, names.zone)
 	case err != nil:
@@ -149,40 +153,4 @@ func (c *client) wantsRenewal(ctx context.Context, leaf *x509.Certificate) bool 
 	defer cancel()
 	info, err := c.session().GetRenewalInfo(ctx, leaf)
 	return err == nil && time.Now().After(info.SelectedTime)
-}
-
-// solver collects the challenges of an order and presents them together.
-type solver struct {
-	names     Names
-	via       Presenter
-	records   []gossip.DNSChallenge
-	presented int // number of records that the directors have
-}
-
-// Present implements acmez.Solver.
-func (s *solver) Present(_ context.Context, c acme.Challenge) error {
-	s.records = append(s.records, gossip.DNSChallenge{Name: s.names.recordName(c.Identifier.Value), Value: c.DNS01KeyAuthorization()})
-	return nil
-}
-
-// Wait implements acmez.Waiter. It is called for each challenge, after Present has been called for all.
-func (s *solver) Wait(ctx context.Context, _ acme.Challenge) error {
-	if s.presented == len(s.records) {
-		return nil
-	}
-	if err := s.via.PresentChallenges(ctx, s.records); err != nil {
-		return err
-	}
-	s.presented = len(s.records)
-	wakeup.Sleep(ctx, cacheWait)
-	return ctx.Err()
-}
-
-// CleanUp implements acmez.Solver. The records are removed together, by withdraw.
-func (*solver) CleanUp(context.Context, acme.Challenge) error { return nil }
-
-func (s *solver) withdraw(ctx context.Context) {
-	if len(s.records) > 0 {
-		_ = s.via.PresentChallenges(ctx, nil) // records that stay behind expire
-	}
 }

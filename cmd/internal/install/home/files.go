@@ -62,10 +62,13 @@ func (i *Installation) Files() []File {
 		all = append(all, memberFiles(i.member)...)
 	}
 	if i.Dir != "" {
-		all = append(all, patterns(Disposable, i.Dir, contextName, Serve+".json", Agent+".json", "*.lock", "admin*.token", "changes/*")...)
+		all = append(all, patterns(Disposable, i.Dir, contextName, Serve+".json", Agent+".json", "*.lock", "admin*.token", ACMEName, "changes/*")...)
 	}
 	return all
 }
+
+// ACMEName is the default file of a lone gateway's automatic certificate, in the state directory.
+const ACMEName = "acme.json"
 
 func gatewayFiles(g *Gateway) []File {
 	all := []File{
