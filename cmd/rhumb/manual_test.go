@@ -1,7 +1,11 @@
 package main
 
 import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/x509"
+	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -143,11 +147,30 @@ func (s *exampleSite) configure(example string) string {
 	if hasSecureBackend := strings.Contains(fmt.Sprint(agent["backends"]), "https:"); hasSecureBackend && agent["upstream"] == nil {
 		agent["upstream"] = map[string]any{"tls": map[string]any{"enabled": true, "ca_file": s.localizeText("ca_file", "ca.pem")}}
 	}
+	if acme, isSet := agent["acme"].(map[string]any); isSet {
+		s.storeCertificate(acme)
+	}
 	text, err := yaml.Marshal(settings)
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	return s.write("serve.yaml", text)
+}
+
+// storeCertificate makes it look as if the authority of an acme section had already issued the site's certificate.
+func (s *exampleSite) storeCertificate(acme map[string]any) {
+	account, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	accountDER, _ := x509.MarshalECPrivateKey(account) // the curve is supported
+	chain, _ := os.ReadFile(s.localizeText("cert_file", "acme.crt"))
+	key, _ := os.ReadFile(s.localizeText("key_file", "acme.key"))
+	state, _ := json.Marshal(map[string]any{
+		"version": 1, "directory": acme["directory"], "certificate": string(chain), "key": string(key),
+		"account_key": string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: accountDER})),
+	})
+	acme["hosts"], acme["state_file"] = s.secure.Certificate().DNSNames[:1], s.write("acme.json", state)
 }
 
 // localize replaces the hosts and paths in the value of a setting.
