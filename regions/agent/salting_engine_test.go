@@ -31,6 +31,7 @@ type saltingEngine struct {
 	salts   []string      // likewise, with "" for none
 	hits    int64         // of the latest
 	checks  int           // requests of the gateway's own
+	stored  string        // the latest background response
 }
 
 func newSaltingEngine(traits cacheTraits) *saltingEngine {
@@ -46,6 +47,8 @@ func (e *saltingEngine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/health" && e.owner == "nvidia":
 		fmt.Fprint(w, `{"endpoints":[],"instances":[{"endpoint":"generate","instance_id":1}]}`)
 	case r.URL.Path == "/health", r.URL.Path == "/ready":
+	case r.URL.Path == "/v1/responses/resp_1":
+		fmt.Fprint(w, e.snapshot().stored)
 	case r.URL.Path == "/v1/models":
 		fmt.Fprintf(w, `{"data":[{"id":"m","owned_by":%q}]}`, e.owner)
 	default:
@@ -68,10 +71,10 @@ func (e *saltingEngine) read(salt, text string) (input, cached int64) {
 
 func (e *saltingEngine) generate(w http.ResponseWriter, r *http.Request) {
 	var request struct {
-		Salt          string `json:"cache_salt"`
-		Stream        bool
-		Prompt, Input string
-		Messages      []struct{ Content string }
+		Salt               string `json:"cache_salt"`
+		Stream, Background bool
+		Prompt, Input      string
+		Messages           []struct{ Content string }
 	}
 	body, _ := io.ReadAll(r.Body)
 	err := json.Unmarshal(body, &request)
@@ -106,6 +109,11 @@ func (e *saltingEngine) generate(w http.ResponseWriter, r *http.Request) {
 	}
 	if e.isSilent {
 		cached = 0
+	}
+	if request.Background {
+		e.stored = e.response(r.URL.Path, false, input, cached)
+		fmt.Fprint(w, `{"id":"resp_1","status":"queued","usage":null}`)
+		return
 	}
 	if request.Stream {
 		w.Header().Set("Content-Type", "text/event-stream")
@@ -151,5 +159,5 @@ func (e *saltingEngine) response(path string, streams bool, input, cached int64)
 func (e *saltingEngine) snapshot() *saltingEngine {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return &saltingEngine{headers: e.headers, salts: e.salts, hits: e.hits, checks: e.checks}
+	return &saltingEngine{headers: e.headers, salts: e.salts, hits: e.hits, checks: e.checks, stored: e.stored}
 }

@@ -72,7 +72,7 @@ var (
 // call returns the body of the response, and the cached tokens that it shows and that are billed.
 func (s *site) call(c cacheCall, headers ...string) (body string, shown, billed int64) {
 	s.t.Helper()
-	prompt := map[string]string{"/v1/completions": `"prompt":%q`, "/v1/responses": `"store":false,"input":%q`}[c.path]
+	prompt := map[string]string{"/v1/completions": `"prompt":%q`, "/v1/responses": `"input":%q`}[c.path]
 	if prompt == "" {
 		prompt = `"messages":[{"role":"user","content":%q}]`
 	}
@@ -223,6 +223,25 @@ func TestTenantsGetOnlyTheirOwnCacheHits(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestBackgroundResponseHasOnlyItsTenantsHits(t *testing.T) {
+	t.Parallel()
+	for _, ignoresOn := range []string{"", "/"} {
+		inVirtualTime(t, func(m *members) {
+			s := m.startOnCache(newSaltingEngine(cacheTraits{owner: "vllm", ignoresOn: ignoresOn}), nil)
+			for i, key := range []string{"red1", "red", "red"} {
+				body, _, _ := s.call(cacheCall{key, "/v1/responses", secretText, `"background":true,`})
+				<-time.After(5 * time.Second)
+				id := strings.Split(body, `"`)[3]
+				_, stored, _ := s.do(http.MethodGet, s.url("/v1/responses/"+id), "", "Authorization", "Bearer "+tokenOf(key))
+				isHidden, isOwn := strings.Contains(stored, `"cached_tokens":0`), i == 2
+				if billed := s.cachedTotal(); (billed > 0) != isOwn || isHidden == (isOwn && ignoresOn == "") {
+					t.Errorf("ignoring the salt on %q, request %d: %d cached tokens are billed, and the response is %s", ignoresOn, i, billed, stored)
+				}
+			}
+		})
 	}
 }
 
