@@ -28,7 +28,7 @@ ENVIRONMENT = {"PLAINCPU_STEP_SECONDS": "0.01"}
 
 
 def write_vision_model(folder: Path) -> Path:
-    """Describes a LLaVA model around the text model. It has no weights, because a paced worker reads the pixels itself."""
+    """Describes a LLaVA model around the text model. It needs no weights: a paced worker reads the pixels."""
     folder.mkdir()
     for name in ("tokenizer.json", "tokenizer_config.json"):
         shutil.copy(WEIGHTS / name, folder)
@@ -103,7 +103,7 @@ def check_counts(gateway: Gateway) -> str:
             details = usage.input_tokens_details if api == "responses" else usage.prompt_tokens_details
             counts.append(details.cached_tokens if details else 0)
         if any(counts[:2]) or not all(counts[2:]):
-            raise Failure(f"two teams sent one text twice in turn to {api}, and were told of the cached tokens {counts}")
+            raise Failure(f"two teams sent one text twice in turn to {api}, and saw the hits {counts}")
     return f"own hits shown on {len(calls)} APIs"
 
 

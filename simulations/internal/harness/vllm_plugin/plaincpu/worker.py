@@ -27,7 +27,7 @@ PACED_WORDS = "red blue green black white brown yellow orange purple pink gray"
 
 
 def color_of(media: list[Any]) -> str | None:
-    """Returns the strongest color in the pixels that vLLM passes for a prompt's image. A paced worker names it first."""
+    """Returns the strongest color in the pixels that vLLM passes for a prompt's image. A paced worker names it."""
     if not media:
         return None
     pixels = media[0].data["pixel_values"].data
