@@ -11,7 +11,7 @@ import (
 
 // Weights is what an engine says about the files of a model.
 type Weights struct {
-	// Path is a directory, a file or a repository on a model hub.
+	// Path is a directory, a file, a repository on a model hub, or Ollama's digest.
 	Path    string `json:"path"`
 	Version string `json:"version,omitempty"` // SGLang
 	Bytes   int64  `json:"bytes,omitempty"`   // llama.cpp
@@ -29,7 +29,7 @@ func (w Weights) String() string {
 	return text
 }
 
-// IsLike reports whether w and other seem to be copies of the same weights. Engines report no checksum, and regions mount a
+// IsLike reports whether w and other seem to be copies of the same weights. Most engines report no checksum, and regions mount a
 // model in different places. So it compares the name at the end of the paths, and only those directories that name a variant.
 func (w Weights) IsLike(other Weights) bool {
 	if w.Version != other.Version || !agree(w.Bytes, other.Bytes) {

@@ -224,7 +224,7 @@ var engines = []Engine{
 		// owned_by is the namespace of a model, which is "library" unless its name has one.
 		Name: Ollama, Owners: []string{"library"}, KnownByHealthPath: true, HealthText: `"version"`,
 		HealthPath: ollama.VersionPath, LoadsOnDemand: true, LoadedPath: ollama.RunningPath, Small: true, Serial: true,
-		DefaultTag: ":latest", NeedsMaxTokens: true, LeavesUnfinished: true,
+		InfoPath: ollama.TagsPath, DefaultTag: ":latest", NeedsMaxTokens: true, LeavesUnfinished: true,
 	},
 	{
 		// Every route of its API takes one lock, and a stream ends as soon as another request waits for it.

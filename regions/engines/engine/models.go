@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"slices"
+	"strings"
 
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
@@ -172,12 +173,31 @@ type Info struct {
 	Template string `json:"chat_template"`
 	// Sleeping reports that the engine has unloaded its model, and loads it again for the next request.
 	Sleeping bool `json:"is_sleeping"`
+	// Models has the digests of Ollama's models, each of which covers the weights, the template and the parameters.
+	Models []struct {
+		Name   regions.ModelName `json:"name"`
+		Digest string            `json:"digest"`
+	} `json:"models"`
+}
+
+// Digests returns the digests that the engine reports by model, or nil. They are as short as ollama list shows them.
+func (i Info) Digests() (all map[regions.ModelName]string) {
+	for _, m := range i.Models {
+		if m.Digest == "" {
+			continue
+		}
+		if all == nil {
+			all = map[regions.ModelName]string{}
+		}
+		all[m.Name] = fmt.Sprintf("sha256:%.12s", strings.TrimPrefix(m.Digest, "sha256:"))
+	}
+	return all
 }
 
 // Fingerprint identifies a model's weights as far as the engine describes them.
 // It ignores what differs between replicas, such as start time, slots and context size.
 func (e Engine) Fingerprint(m Model, info Info) regions.Fingerprint {
 	h := fnv.New64a()
-	_, _ = fmt.Fprintf(h, "%q %d", []string{e.Name, string(m.Name), m.weights.Root, info.Path, info.Version, info.Template}, m.weights.Meta)
+	_, _ = fmt.Fprintf(h, "%q %d", []string{e.Name, string(m.Name), m.weights.Root, cmp.Or(info.Digests()[m.Name], info.Path), info.Version, info.Template}, m.weights.Meta)
 	return regions.Fingerprint{Version: 1, ConfigHash: max(1, h.Sum64())}
 }

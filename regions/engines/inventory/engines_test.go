@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 	"github.com/rhumb-lb/rhumb/regions"
@@ -251,5 +252,25 @@ func TestEachMissingModelIsLogged(t *testing.T) {
 	}
 	if logs := f.logs.String(); strings.Count(logs, "does not list the model") != 2 {
 		t.Error(logs)
+	}
+}
+
+func TestOllamasWeightsAreComparedByDigest(t *testing.T) {
+	weightsOf := func(digest string) ([]listing.Weights, regions.Fingerprint) {
+		f := inspected(t, network{openaiPort: {
+			"/v1/models": recorded(t, "ollama-models.json"), "/api/version": recorded(t, "ollama-version.json"),
+			"/api/tags": `200 {"models":[{"name":"smol:135m","digest":"0000"},{"name":"smol:latest","digest":"` + strings.Repeat(digest, 32) + `"}]}`,
+		}}, regions.Pod{OpenAI: openaiPort})
+		fingerprint, err := f.Fingerprint(t.Context(), openaiPort, "smol")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return f.Catalog(nil, nil, &Catalog{}).Described["smol:latest"].Weights, fingerprint
+	}
+	weights, fingerprint := weightsOf("a1")
+	for digest, want := range map[string]bool{"a1": true, "b2": false} {
+		if other, f := weightsOf(digest); len(other) != 1 || listing.Covers(weights, other) != want || (f == fingerprint) != want {
+			t.Errorf("%s: the weights are %v and %v, and the fingerprints %v and %v", digest, weights, other, fingerprint, f)
+		}
 	}
 }

@@ -39,6 +39,8 @@ type Server struct {
 	Slots int
 	// weights is what the engine's description of itself says about them.
 	weights listing.Weights
+	// digests identify them by model, on an engine that has several.
+	digests map[regions.ModelName]string
 	// index is the repository index of a KServe pod.
 	index repository
 	// versions holds the loaded versions of its models.
@@ -188,7 +190,7 @@ func (inv *Inventory) inspect(ctx context.Context, last *state, settled bool) (S
 		return s, err
 	}
 	s.Slots = last.server.Slots
-	s.weights = last.server.weights
+	s.weights, s.digests = last.server.weights, last.server.digests
 	inv.markAdapters(ctx, last, &s)
 	router, err := inv.findRouter(ctx, &pod, &list, &last.server.Engine)
 	if err != nil {
@@ -216,7 +218,7 @@ func (inv *Inventory) addInfo(ctx context.Context, at netip.AddrPort, s Server) 
 	}
 	if err = unlessAbsent(err); err == nil {
 		s.Slots, s.sleeping = info.Slots, info.Sleeping
-		s.weights = weightsIn(info)
+		s.weights, s.digests = weightsIn(info), info.Digests()
 	}
 	// A 401 means that the pod rejects the agent's key only if the agent sent one. If the agent has
 	// no credential, clients may be sending the pod's key themselves, so the pod can still serve

@@ -45,7 +45,7 @@ func (c *Catalog) describe(server *Server, served engine.ByName, pod regions.Pod
 		} else if server.KServe {
 			found.Versions = []int64{listing.Unknown}
 		}
-		if path := cmp.Or(server.weights.Path, m.Details.Root); path != "" && m.Base == "" {
+		if path := cmp.Or(server.digests[m.Name], server.weights.Path, m.Details.Root); path != "" && m.Base == "" {
 			found.Weights = []listing.Weights{{Path: path, Version: server.weights.Version, Bytes: m.Details.Bytes()}}
 		}
 		if m.Name == name {
