@@ -32,10 +32,10 @@ func TestOperatorsChecksNeedNoKeyAndCountNowhere(t *testing.T) {
 			}
 		}
 		for range 5 {
-			expect("/v2/models/llama/generate", checkpass.Issue(operator, "llama", time.Now()), http.StatusNotImplemented)
-			pass := checkpass.Issue(operator, "llama", time.Now())
+			expect("/v2/models/llama/generate", checkpass.Issue(operator, "eu", "llama", time.Now()), http.StatusNotImplemented)
+			pass := checkpass.Issue(operator, "eu", "llama", time.Now())
 			expect("/v1/completions", pass, http.StatusOK)
-			expect("/v1/completions", checkpass.Issue(operator, "other", time.Now()), http.StatusForbidden)
+			expect("/v1/completions", checkpass.Issue(operator, "eu", "other", time.Now()), http.StatusForbidden)
 			<-time.After(time.Second)
 		}
 		if status := l.mustRun(us, "status").stdout; strings.Contains(status, "fail") {
@@ -46,7 +46,8 @@ func TestOperatorsChecksNeedNoKeyAndCountNowhere(t *testing.T) {
 			l.t.Errorf("the checks are billed:\n%s", bill)
 		}
 		expect("/v1/completions", "forged", http.StatusUnauthorized)
-		pass := checkpass.Issue(operator, "llama", time.Now())
+		expect("/v1/completions", checkpass.Issue(operator, "us", "llama", time.Now()), http.StatusUnauthorized)
+		pass := checkpass.Issue(operator, "eu", "llama", time.Now())
 		expect("/v1/completions", pass, http.StatusOK)
 		expect("/v1/completions", pass, http.StatusUnauthorized)
 	})

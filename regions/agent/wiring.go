@@ -230,7 +230,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Registry = o.Registry
 	if !o.Standalone {
 		gw.Guest = a.spillVerifier(voucher.NewChecker(o.Region, o.Gossip.Roots))
-		gw.Check = checkpass.NewChecker(o.Gossip.Roots).Check
+		gw.Check = checkpass.NewChecker(o.Region, o.Gossip.Roots).Check
 		gw.Geographies, gw.BoundHosts = a.geographies, a.boundHosts.get
 		gw.LedgerWait = ledgerWait
 		gw.Status = a.statusResponder()

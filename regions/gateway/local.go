@@ -7,6 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 func writeJSON(w http.ResponseWriter, v any) {
@@ -42,7 +43,10 @@ func (g *Gateway) serverMetadata(inbound *requestState) {
 }
 
 // live responds like Triton, with an empty 200.
-func (g *Gateway) live(inbound *requestState) { inbound.WriteHeader(http.StatusOK) }
+func (g *Gateway) live(inbound *requestState) {
+	inbound.Header().Set(proxy.RegionHeader, string(g.opts.Region)) // for an operator's pass
+	inbound.WriteHeader(http.StatusOK)
+}
 
 // ready responds like Triton, with an empty 200 if ready and an empty 400 otherwise.
 func (g *Gateway) ready(inbound *requestState) {

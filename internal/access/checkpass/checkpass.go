@@ -27,23 +27,26 @@ type pass struct {
 	Model regions.ModelName `json:"model"`
 	At    time.Time         `json:"at"`
 	Nonce []byte            `json:"nonce"`
+	// Region keeps a gateway from using the pass elsewhere. Only the commands of release 0.9.0 leave it out.
+	Region *regions.ID `json:"region,omitempty"`
 }
 
-// Issue returns a pass for one request to a model.
-func Issue(operator *fleet.Identity, model regions.ModelName, now time.Time) string {
-	message, _ := json.Marshal(pass{model, now, replay.NewNonce()}) // plain data always marshals
+// Issue returns a pass for one request to a model in a region.
+func Issue(operator *fleet.Identity, region regions.ID, model regions.ModelName, now time.Time) string {
+	message, _ := json.Marshal(pass{model, now, replay.NewNonce(), &region}) // plain data always marshals
 	return operator.Token(domain, message)
 }
 
 // Checker verifies the passes that one gateway receives. It is safe for concurrent use.
 type Checker struct {
+	region  regions.ID
 	signers *fleet.TokenVerifier
 	nonces  *replay.Guard
 }
 
-// NewChecker returns a Checker that trusts the operators' certificates issued by roots.
-func NewChecker(roots *fleet.Roots) *Checker {
-	return &Checker{signers: fleet.NewTokenVerifier(roots), nonces: replay.NewGuard(lifetime)}
+// NewChecker returns the Checker of a gateway in a region. It trusts the operators' certificates issued by roots.
+func NewChecker(region regions.ID, roots *fleet.Roots) *Checker {
+	return &Checker{region: region, signers: fleet.NewTokenVerifier(roots), nonces: replay.NewGuard(lifetime)}
 }
 
 // Check marks a pass as used, and returns the model for which an operator has signed it.
@@ -62,6 +65,8 @@ func (c *Checker) Check(text string, now time.Time) (regions.ModelName, error) {
 		return "", fmt.Errorf("%s is not an operator", signer.Name)
 	case err != nil || !p.Model.Valid() || len(p.Nonce) != replay.NonceSize:
 		return "", errors.New("it is malformed")
+	case p.Region != nil && *p.Region != c.region:
+		return "", fmt.Errorf("it is for the region %.70q, and this is %s", *p.Region, c.region)
 	case now.Sub(p.At).Abs() > lifetime:
 		return "", errors.New("its time is over a minute from the gateway's; synchronize the clocks")
 	case !c.nonces.Use([replay.NonceSize]byte(p.Nonce), now):

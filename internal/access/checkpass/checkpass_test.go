@@ -1,10 +1,12 @@
 package checkpass
 
 import (
+	"encoding/json"
 	"testing"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/access/replay"
 )
 
 func FuzzOnlyAnOperatorsRecentUnusedPassIsValid(f *testing.F) {
@@ -25,15 +27,20 @@ func FuzzOnlyAnOperatorsRecentUnusedPassIsValid(f *testing.F) {
 	authority, issue := newFleet()
 	_, issueElsewhere := newFleet()
 	operator := issue(fleet.RoleOperator)
-	checker := NewChecker(fleet.NewRoots(authority).WithJobs())
-	used := Issue(operator, "llama", now)
+	checker := NewChecker("eu", fleet.NewRoots(authority).WithJobs())
+	used := Issue(operator, "eu", "llama", now)
 	if model, err := checker.Check(used, now.Add(30*time.Second)); err != nil || model != "llama" {
 		f.Errorf("got %q, %v", model, err)
 	}
+	of090, _ := json.Marshal(pass{Model: "llama", At: now, Nonce: replay.NewNonce()})
+	if _, err := checker.Check(operator.Token(domain, of090), now); err != nil {
+		f.Errorf("a pass of release 0.9.0: %v", err)
+	}
 	for _, text := range []string{
-		"", used, Issue(operator, "llama", now.Add(-2*time.Minute)), Issue(operator, "llama", now.Add(2*time.Minute)), Issue(operator, "", now),
-		Issue(issue(fleet.RoleDirector), "llama", now), Issue(issue(fleet.RoleAccessEditor), "llama", now),
-		Issue(issueElsewhere(fleet.RoleOperator), "llama", now), operator.Token("another use", []byte(`{"model":"llama","at":"2026-01-01T00:00:00Z"}`)),
+		Issue(operator, "us", "llama", now), Issue(operator, "", "llama", now),
+		"", used, Issue(operator, "eu", "llama", now.Add(-2*time.Minute)), Issue(operator, "eu", "llama", now.Add(2*time.Minute)), Issue(operator, "eu", "", now),
+		Issue(issue(fleet.RoleDirector), "eu", "llama", now), Issue(issue(fleet.RoleAccessEditor), "eu", "llama", now),
+		Issue(issueElsewhere(fleet.RoleOperator), "eu", "llama", now), operator.Token("another use", []byte(`{"model":"llama","at":"2026-01-01T00:00:00Z"}`)),
 	} {
 		f.Add(text)
 	}

@@ -17,6 +17,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"text/tabwriter"
 	"time"
 
@@ -161,14 +162,14 @@ func (o *Options) measure(ctx context.Context, t *Result, label, path, request s
 		GotConn:              func(httptrace.GotConnInfo) { t.Ready = since() },
 		GotFirstResponseByte: func() { t.First = since() },
 	})
-	status, servedBy, err := o.send(ctx, label, t.Model, path, request)
+	status, servedBy, err := o.send(ctx, label, t.Region, t.Model, path, request)
 	if t.All, t.ServedBy = since(), servedBy; err != nil {
 		t.Failed = err.Error()
 	}
 	return status
 }
 
-func (o *Options) send(ctx context.Context, label, model, path, request string) (status int, servedBy string, err error) {
+func (o *Options) send(ctx context.Context, label, region, model, path, request string) (status int, servedBy string, err error) {
 	host := label + "." + strings.TrimSuffix(o.Zone, ".")
 	if o.Port != 0 {
 		host = net.JoinHostPort(host, strconv.Itoa(int(o.Port)))
@@ -182,18 +183,17 @@ func (o *Options) send(ctx context.Context, label, model, path, request string) 
 	if o.Key != "" {
 		req.Header.Set("Authorization", "Bearer "+o.Key)
 	}
+	dial := o.dial
 	if o.Operator != nil {
-		req.Header.Set(checkpass.Header, checkpass.Issue(o.Operator, regions.ModelName(model), time.Now()))
-	}
-	c := http.Client{
-		Transport:     &http.Transport{DisableKeepAlives: true, DialContext: o.dial, TLSClientConfig: o.Roots, ForceAttemptHTTP2: true},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
-	res, err := c.Do(req)
-	if err != nil {
-		if inner := (*url.Error)(nil); errors.As(err, &inner) {
-			err = inner.Err // omit the URL; the result already names the region
+		if region == anyRegion {
+			if region, dial, err = o.findGateway(ctx, to); err != nil {
+				return 0, "", err
+			}
 		}
+		req.Header.Set(checkpass.Header, checkpass.Issue(o.Operator, regions.ID(region), regions.ModelName(model), time.Now()))
+	}
+	res, err := o.do(req, dial)
+	if err != nil {
 		return 0, "", err
 	}
 	defer func() { _ = res.Body.Close() }()
@@ -208,6 +208,40 @@ func (o *Options) send(ctx context.Context, label, model, path, request string) 
 		return res.StatusCode, "", fmt.Errorf("%s without a model's output: %q", res.Status, excerpt)
 	}
 	return res.StatusCode, res.Header.Get("Rhumb-Region"), nil
+}
+
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// findGateway returns the region to which a name leads now, and a function that connects to the same address again.
+func (o *Options) findGateway(ctx context.Context, at url.URL) (region string, redial dialFunc, err error) {
+	var reached atomic.Value
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) { reached.Store(c.Conn.RemoteAddr().String()) }})
+	at.Path = "/v2/health/live"
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String(), http.NoBody)
+	if err != nil {
+		return "", nil, err
+	}
+	res, err := o.do(req, o.dial)
+	if err != nil {
+		return "", nil, err
+	}
+	_ = res.Body.Close()
+	return res.Header.Get("Rhumb-Region"), func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, reached.Load().(string))
+	}, nil
+}
+
+// do sends a request over a new connection.
+func (o *Options) do(req *http.Request, dial dialFunc) (*http.Response, error) {
+	c := http.Client{
+		Transport:     &http.Transport{DisableKeepAlives: true, DialContext: dial, TLSClientConfig: o.Roots, ForceAttemptHTTP2: true},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	res, err := c.Do(req)
+	if inner, ok := errors.AsType[*url.Error](err); ok {
+		err = inner.Err // omit the URL; the result already names the region
+	}
+	return res, err
 }
 
 // dial connects to a name in the zone. It looks the name up as an absolute one. Otherwise a Kubernetes pod, which has

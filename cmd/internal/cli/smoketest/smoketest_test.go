@@ -16,6 +16,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/access/checkpass"
 )
 
 // startResolver serves 127.0.0.1 for every A query and an empty answer otherwise.
@@ -185,5 +189,38 @@ func TestLookupsAreAbsolute(t *testing.T) {
 	}
 	if asked != "eu.route.zone.test." {
 		t.Errorf("looked up %q", asked)
+	}
+}
+
+func TestPassNamesTheRegionThatGetsIt(t *testing.T) {
+	now := time.Now()
+	authority, err := fleet.NewAuthority("test", now, 1000*time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	operator, err := authority.Issue(fleet.Request{Role: fleet.RoleOperator, Name: "a", Lifetime: time.Hour}, now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	here, elsewhere := checkpass.NewChecker("us", fleet.NewRoots(authority)), checkpass.NewChecker("eu", fleet.NewRoots(authority))
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if w.Header().Set("Rhumb-Region", "us"); r.Method == http.MethodGet {
+			return
+		}
+		if _, err := elsewhere.Check(r.Header.Get(checkpass.Header), now); err == nil {
+			t.Error("another region accepts the pass")
+		}
+		if _, err := here.Check(r.Header.Get(checkpass.Header), now); err != nil {
+			http.Error(w, err.Error(), http.StatusUnauthorized)
+			return
+		}
+		_, _ = io.WriteString(w, `{"text_output":"!"}`)
+	}))
+	defer s.Close()
+	o := Options{Zone: "zone.test", Scheme: "http", Port: s.Listener.Addr().(*net.TCPAddr).AddrPort().Port(), Resolver: startResolver(t), Operator: operator}
+	for _, got := range []Result{o.Check(t.Context(), "us", "llama"), o.CheckName(t.Context(), "llama", "llama")} {
+		if got.Failed != "" {
+			t.Errorf("%+v", got)
+		}
 	}
 }
