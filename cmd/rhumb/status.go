@@ -92,6 +92,12 @@ func printStatus(cmd *cobra.Command, c *adminclient.Client, out io.Writer, keeps
 	_ = c.Get(cmd.Context(), "/api/v1/warnings", &warnings) // the status is useful without them
 	var overview adminapi.Overview
 	_ = c.Get(cmd.Context(), overviewPath, &overview) // nor this one
+	if slices.ContainsFunc(overview.Providers, func(b backends.Backend) bool { return b.LastError != "" }) {
+		var list backends.List // unlike the overview, it has the errors' messages, for the admin token
+		if c.Get(cmd.Context(), backends.Path, &list) == nil && len(list.Providers()) == len(overview.Providers) {
+			overview.Providers = list.Providers()
+		}
+	}
 	attention := formatProviders(overview.Providers) + formatLeftOut(overview.LeftOut) + formatBusy(&overview) + formatFindings(overview.Attention, warnings)
 	if wantsJSON(cmd) {
 		fmt.Fprint(cmd.ErrOrStderr(), attention)

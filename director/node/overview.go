@@ -69,7 +69,7 @@ func (d *dashboardState) mount(m *admin.Mux, build func() *adminapi.Overview, wa
 }
 
 func (d *dashboardState) setBackends(list *backends.List) {
-	d.backends.Store(list)
+	d.backends.Store(new(list.Shared()))
 	d.recorder.SetWaits(list.Pressure)
 }
 

@@ -104,7 +104,7 @@ func (s *Standalone) overview() *adminapi.Overview { return s.assess(s.snapshot(
 // assess builds the overview.
 func (s *Standalone) assess(snapshot regions.Snapshot) *adminapi.Overview {
 	now := snapshot.Reports[0].Heard
-	list := s.Backends()
+	list := s.Backends().Shared()
 	s.recorder.SetWaits(list.Pressure)
 	hosted := list.Providers()
 	findings := slices.Concat(s.problems(), overview.Providers(hosted), overview.WeightsDiffer.Warnings(list.MixedWeights))

@@ -106,7 +106,7 @@ func (x *exchange) judgeAttempts() {
 		if result, counts := resultOnPod(try, tries); counts {
 			x.proxy.podErrors.Add(poderrors.Attempt{
 				Seat: regions.Seat{Pod: regions.PodID(try.To), Model: x.req.Model}, By: sender.Of(&x.req),
-				Ended: x.account.Arrived.Add(try.Start + try.Took), Result: result, Error: try.Error,
+				Ended: x.account.Arrived.Add(try.Start + try.Took), Result: result,
 			})
 		}
 	}

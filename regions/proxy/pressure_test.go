@@ -43,7 +43,7 @@ func TestWhichAttemptsCountAgainstAPod(t *testing.T) {
 			t.Errorf("%s: got %+v", name, got)
 		}
 		for _, f := range got {
-			if f.Pod != "a" || f.Failed != seconds || f.LastError != "ECC" {
+			if f.Pod != "a" || f.Failed != seconds {
 				t.Errorf("%s: got %+v", name, f)
 			}
 		}

@@ -106,9 +106,9 @@ func TestFleetSumsKeys(t *testing.T) {
 }
 
 func TestFailingPodIsOneFinding(t *testing.T) {
-	r := overload.Report{Region: "eu", Pods: []overload.FailingPod{{Pod: "p", Model: "llama", Failed: 6, Requests: 20, LastError: "ECC\x1berror"}}}
+	r := overload.Report{Region: "eu", Pods: []overload.FailingPod{{Pod: "p", Model: "llama", Failed: 6, Requests: 20}}}
 	got := FailingPods(&adminapi.Overview{}, []overload.Report{r, r})
-	if len(got) != 1 || got[0].Region != "eu" || !strings.Contains(got[0].Detail, "12 of 40") || !strings.HasSuffix(got[0].Detail, "ECC error") {
+	if len(got) != 1 || got[0].Region != "eu" || !strings.Contains(got[0].Detail, "12 of 40") {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -1,7 +1,6 @@
 package overview
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,23 +20,19 @@ func FailingPods(o *adminapi.Overview, reports []overload.Report) []adminapi.Fin
 			at := [...]string{r.Region, p.Pod, p.Model}
 			p.Failed += sums[at].Failed
 			p.Requests += sums[at].Requests
-			p.LastError = cmp.Or(p.LastError, sums[at].LastError)
 			sums[at] = p
 		}
 	}
 	var f findings
 	for _, at := range slices.SortedFunc(maps.Keys(sums), func(a, b [3]string) int { return slices.Compare(a[:], b[:]) }) {
 		p := sums[at]
-		of, name, lastError := scope{model: p.Model}, mark.Name(p.Pod), ""
+		of, name := scope{model: p.Model}, mark.Name(p.Pod)
 		if !o.Standalone {
 			of.region = at[0]
 			name += " in " + mark.Name(of.region)
 		}
-		if p.LastError != "" {
-			lastError = "Its last error: " + printable(p.LastError)
-		}
 		f.add(podErrors, adminapi.Warning, of, printable(fmt.Sprintf("Pod %s keeps failing requests for %s", name, mark.Name(p.Model))),
-			fmt.Sprintf("It has failed %d of %d recent requests. Read its log, and restart or replace it.", p.Failed, p.Requests), lastError)
+			fmt.Sprintf("It has failed %d of %d recent requests. Read its log, and restart or replace it.", p.Failed, p.Requests))
 	}
 	return f
 }

@@ -40,6 +40,13 @@ const (
 // [Error] sets the HTTP status; any other error yields 500.
 type Handler func(r *http.Request) (any, error)
 
+// Quoter is a response with text that may quote a client's request, such as an engine's error. Only the admin token gets
+// that text, so findings, events and metrics, which all readers share, must not have any.
+type Quoter interface {
+	// WithoutQuotes returns a copy without that text.
+	WithoutQuotes() any
+}
+
 // Error is an error with an HTTP response status.
 type Error struct {
 	Status int
@@ -128,6 +135,9 @@ func (m *Mux) Handle(pattern string, h Handler) {
 	m.HandleHTTP(pattern, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 		v, err := h(r)
+		if quoter, ok := v.(Quoter); ok && !m.tokens.Load().isFull(r) {
+			v = quoter.WithoutQuotes()
+		}
 		status := http.StatusOK
 		if err != nil {
 			status = http.StatusInternalServerError

@@ -108,6 +108,19 @@ type Requests struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
+// WithoutQuotes returns a copy without the engines' errors, for readers other than the admin token.
+func (all Requests) WithoutQuotes() any {
+	all.Requests = slices.Clone(all.Requests)
+	for i := range all.Requests {
+		steps := slices.Clone(all.Requests[i].Steps)
+		for j := range steps {
+			steps[j].EngineError = ""
+		}
+		all.Requests[i].Steps = steps
+	}
+	return all
+}
+
 // Request is one agent's record of a recent request, with where its time went.
 type Request struct {
 	Record
@@ -138,6 +151,7 @@ type Step struct {
 	// Why is set on the last step in another region, and says why the request went there: "shorter-wait", "faster-batch",
 	// "cached-there", "cache-room", "queue-overflow", "no-local-pod" or "local-trouble".
 	Why string `json:"why,omitempty"`
-	// EngineError is the start of the error that came from there, up to 256 bytes. It may quote the request.
+	// EngineError is the start of the error that came from there, up to 256 bytes. It may quote the request, so only
+	// the admin token gets it.
 	EngineError string `json:"engine_error,omitempty"`
 }

@@ -60,7 +60,8 @@ type LeftOut struct {
 
 // Health is an agent's experience of a model at a provider.
 type Health struct {
-	State     string    `json:"state,omitempty"`
+	State string `json:"state,omitempty"`
+	// LastError begins with the provider's status, if it has sent one. Only the admin token gets the message after it.
 	LastError string    `json:"last_error,omitempty"`
 	ErrorTime time.Time `json:"error_time,omitzero"`
 }

@@ -132,11 +132,10 @@ func sumUsers(keys []Key, parts []Holders) (all []User) {
 
 // FailingPod is a pod that keeps failing a large part of its requests for a model.
 type FailingPod struct {
-	Pod       string `json:"pod"`
-	Model     string `json:"model"`
-	Failed    int    `json:"failed"`
-	Requests  int    `json:"requests"`
-	LastError string `json:"last_error,omitempty"` // the start of the engine's text
+	Pod      string `json:"pod"`
+	Model    string `json:"model"`
+	Failed   int    `json:"failed"`
+	Requests int    `json:"requests"`
 }
 
 // Busy names the keys that hold and wait for a model whose slots are taken in some region.

@@ -42,7 +42,6 @@ type period struct {
 type history struct {
 	periods     [keptPeriods]period
 	lastFailure uint64 // number of its period
-	lastError   string
 }
 
 func (h *history) add(number uint64, by sender.ID, r Result) {

@@ -3,7 +3,6 @@
 package poderrors
 
 import (
-	"cmp"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -30,7 +29,6 @@ type Attempt struct {
 	By     sender.ID
 	Ended  time.Time
 	Result Result
-	Error  string // the engine's text, if any
 }
 
 // Pods holds the results of each pod that has recently failed a request. The zero value is ready to use, and it is safe
@@ -58,7 +56,6 @@ func (p *Pods) Add(a Attempt) {
 	h.add(periodOf(a.Ended), a.By, a.Result)
 	if a.Result != Served {
 		h.lastFailure = max(h.lastFailure, periodOf(a.Ended))
-		h.lastError = cmp.Or(a.Error, h.lastError)
 	}
 }
 
@@ -86,7 +83,7 @@ func (p *Pods) Failing(now time.Time) (all []overload.FailingPod) {
 	for at, h := range watched {
 		p.mu.Lock() // for one pod at a time, so that requests do not wait for all
 		if n, isFailing := h.judge(periodOf(now)); isFailing {
-			all = append(all, overload.FailingPod{Pod: string(at.Pod), Model: string(at.Model), Failed: n.failed, Requests: n.requests, LastError: h.lastError})
+			all = append(all, overload.FailingPod{Pod: string(at.Pod), Model: string(at.Model), Failed: n.failed, Requests: n.requests})
 		}
 		p.mu.Unlock()
 	}

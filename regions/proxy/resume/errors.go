@@ -45,8 +45,8 @@ func (e *PodError) ByServer() bool {
 	return e.Code >= http.StatusInternalServerError || e.Code == http.StatusTooManyRequests
 }
 
-// Error returns the pod's message.
-func (e *PodError) Error() string { return e.Text }
+// Error leaves out the pod's message, which may quote the request and must stay out of logs.
+func (*PodError) Error() string { return "the pod reported an error; see rhumb requests" }
 
 // statusLast is the highest HTTP status code (RFC 9110 section 15).
 const statusLast = 599
