@@ -36,7 +36,7 @@ func (f *pageFlags) check() error {
 
 // rule returns the rule for a gateway with the given addresses. One that other machines reach may have any name.
 func (f *pageFlags) rule(listen, origins []string) *localonly.Rule {
-	rule := &localonly.Rule{Hosts: f.hosts, Origins: origins}
+	rule := &localonly.Rule{Hosts: f.hosts, Origins: origins, HostRemedy: "start Rhumb with --allow-host NAME"}
 	if slices.ContainsFunc(listen, func(address string) bool { return !localname.IsLoopback(address) }) {
 		rule.Hosts = []string{localonly.AnyHost}
 	}

@@ -136,7 +136,7 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 	state := home.OpenServeState(f.keysFile, keyRule(cmd))
 	o := daemon.ServeOptions{
 		File: f.config, Source: src, KeysFile: f.keysFile, BackendKeyFile: f.keyFile, TLS: f.tls,
-		Origins: f.pages.origins, PageRule: f.pages.rule,
+		Origins: f.pages.origins, Hosts: f.pages.hosts, PageRule: f.pages.rule,
 		State:  &state,
 		Stderr: cmd.ErrOrStderr(), TextLogger: newServeLogger,
 	}

@@ -57,7 +57,7 @@ func (a *Agent) newAccess(o *Options) *access {
 	a.tokens.Set(o.Issuers, o.IssuerCache)
 	x := &access{
 		policy: gateway.Policy{
-			TrustedProxies: o.TrustedProxies, ExtraPaths: o.ExtraPaths, Controls: o.Controls,
+			TrustedProxies: o.TrustedProxies, ExtraPaths: o.ExtraPaths, Controls: o.Controls, ServesKeyless: o.ServesKeyless,
 			Tokens: a.tokens, Origins: o.Origins, Book: o.Book, HasIssuers: len(o.Issuers) > 0,
 			ShareResponses: o.ShareResponses, ShareCaches: o.ShareCaches, ShareSequences: o.ShareSequences,
 		},

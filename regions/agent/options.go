@@ -147,6 +147,8 @@ type Options struct {
 	// other regions. Nil uses package net; simulations supply their own.
 	ListenStream func(ctx context.Context, network, address string) (net.Listener, error)
 	Dial         func(ctx context.Context, network, address string) (net.Conn, error)
+	// ServesKeyless is [gateway.Policy.ServesKeyless].
+	ServesKeyless func(*http.Request) bool
 	// Intercept wraps the gateway's handler, so that another service can share its listeners. It may be nil.
 	Intercept func(gateway http.Handler) http.Handler
 	// Countries loads a function that maps an address to its country. Client statistics use it to

@@ -31,6 +31,8 @@ var (
 	errNoTickets  = errors.New("this gateway does not accept tickets")
 	errInvalidKey = unauthenticated(invalidKeyText)
 	errTwoKeys    = unauthenticated(invalidKeyText)
+	errOutsider   = unauthenticated("this gateway has no API keys, so it serves only direct requests from its own machine, and none " +
+		"through a proxy or over HTTP/1.0; its operator can create a key with rhumb keys create NAME")
 
 	errKeysPending = notStarted("this gateway has not received the fleet's API keys yet; try again")
 )
@@ -86,10 +88,14 @@ func (g *Gateway) bearerToken(inbound *requestState, r *http.Request, sealed str
 // authenticate verifies a request's API key and applies the key's rate limit.
 // Health checks need no key, nor does any request if no keys are configured.
 func (g *Gateway) authenticate(policy *accessPolicy, inbound *requestState, r *http.Request, path, sealed string) error {
-	if policy.keys == nil || inbound.route.name == routeHealth || strings.HasPrefix(path, healthPrefix) {
+	switch {
+	case inbound.route.name == routeHealth, strings.HasPrefix(path, healthPrefix):
 		return nil
-	}
-	if policy.pending {
+	case inbound.isOutsider:
+		return errOutsider
+	case policy.keys == nil:
+		return nil
+	case policy.pending:
 		return errKeysPending
 	}
 	if err := g.findKey(policy, inbound, r, sealed); err != nil {

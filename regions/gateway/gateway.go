@@ -248,6 +248,8 @@ type Policy struct {
 	TrustedProxies []netip.Prefix
 	// Keys holds the API keys. Nil disables authentication.
 	Keys *keyring.Ring
+	// ServesKeyless reports whether a request is served while Keys is nil. If it is nil, all are.
+	ServesKeyless func(*http.Request) bool
 	// KeysPending means that Keys may lack keys and revocations. Requests that need a key then get 503.
 	KeysPending bool
 	// ExtraPaths are further paths whose POST requests are forwarded to the OpenAI
@@ -275,6 +277,8 @@ type Policy struct {
 
 // accessPolicy is a Policy prepared for lookups. Only the limiter's counters and the names are mutable.
 type accessPolicy struct {
+	servesKeyless func(*http.Request) bool
+
 	trusted    regions.TrustedProxies
 	extraPaths []string
 	controls   []string
@@ -344,6 +348,7 @@ func New(o Options) *Gateway {
 func (g *Gateway) SetPolicy(p Policy) {
 	policy := &accessPolicy{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, pending: p.KeysPending, extraPaths: p.ExtraPaths}
 	policy.controls = p.Controls
+	policy.servesKeyless = p.ServesKeyless
 	policy.book = p.Book
 	policy.teamClasses = teamClassesOf(p.Keys)
 	policy.tokens = p.Tokens
@@ -406,7 +411,8 @@ func (g *Gateway) handle(policy *accessPolicy, inbound *requestState, r *http.Re
 	if err != nil {
 		return err
 	}
-	g.bindHost(inbound, r) // before clientOf removes X-Forwarded-Host
+	inbound.isOutsider = policy.keys == nil && policy.servesKeyless != nil && !policy.servesKeyless(r)
+	g.bindHost(inbound, r) // both before clientOf removes X-Forwarded-Host
 	inbound.client, inbound.direct = clientOf(r, policy.trusted)
 	if cors.IsPreflight(r) {
 		return preflight(inbound, r, originAllowed)

@@ -27,6 +27,7 @@ type requestState struct {
 	begun       time.Time
 	client      netip.Addr
 	direct      bool         // the client has not come through a proxy
+	isOutsider  bool         // the gateway has no keys, and is not open to this client
 	forwards    bool         // the request has passed all checks, and is for the Forwarder
 	key         *keyring.Key // nil if unauthenticated
 	permit      permit

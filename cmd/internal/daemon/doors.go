@@ -7,8 +7,10 @@ import (
 	"fmt"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
+	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/localonly"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
+	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
 // This file decides who may use a gateway and an admin API.
@@ -33,6 +35,17 @@ func CheckAgentKeys(cfg *config.Config, rule home.KeyRule) error {
 			address, openRemedy)
 	default:
 		return nil
+	}
+}
+
+// limitKeyless makes a gateway without keys serve only this machine's own clients, unless the operator has opened it.
+func limitKeyless(cfg *config.Config, rule home.KeyRule, o *agent.Options) {
+	switch {
+	case cfg.Agent.Auth.Mode != "", rule == home.KeysIfFound:
+	case o.Standalone:
+		o.ServesKeyless = localonly.IsLocal
+	default: // clients of a fleet use the names of its zone
+		o.ServesKeyless = localonly.IsDirect
 	}
 }
 

@@ -34,6 +34,7 @@ func agentRole(rule home.KeyRule) role[agent.Options] {
 			if err != nil {
 				return o, err
 			}
+			limitKeyless(cfg, rule, &o)
 			tokenFile := k.protectAdmin(cfg, &o.Admin, home.TokenNameAt(cfg.Admin.Listen))
 			if o.Standalone {
 				k.gateway = describeAgent(cfg, k.file)

@@ -48,6 +48,9 @@ type ServeOptions struct {
 	TLS            config.TLS
 	Origins        []string
 
+	// Hosts are the public names by which clients reach the gateway although it listens on loopback.
+	Hosts []string
+
 	// PageRule returns the rule for web pages that applies while no key is required.
 	PageRule func(listen, origins []string) *localonly.Rule
 
@@ -163,7 +166,9 @@ func (s *Server) guard(o *agent.Options) {
 	if o.Keys != nil {
 		s.keyless.Store(nil)
 	} else {
-		s.keyless.Store(s.opts.PageRule(o.Listen, o.Origins))
+		rule := s.opts.PageRule(o.Listen, o.Origins)
+		rule.HostRemedy = "require API keys with rhumb keys create NAME" // the rule then ends
+		s.keyless.Store(rule)
 	}
 }
 
@@ -207,9 +212,10 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 	g.TokenFile = k.protectAdmin(cfg, &o.Admin, tokenName)
 	if auth := &cfg.Agent.Auth; auth.KeysFile != "" {
 		g.Keys, g.Pepper = absolute(auth.KeysFile), absolute(auth.PepperFile)
-	} else if err := s.addOwnKeys(&o, auth.Unguarded(o.Listen)); err != nil {
+	} else if err := s.addOwnKeys(&o, auth.Unguarded(slices.Concat(o.Listen, s.opts.Hosts))); err != nil {
 		return o, err
 	}
+	limitKeyless(cfg, s.opts.State.Rule(), &o)
 	if o.Keys == nil && s.HasKeys() {
 		return o, errors.New("only a restart can open a gateway that requires API keys")
 	}

@@ -3,6 +3,7 @@ package admin
 import (
 	"net/http"
 
+	"github.com/rhumb-lb/rhumb/internal/net/localname"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -33,7 +34,8 @@ func (t *tokens) isReadOnly(r *http.Request) bool {
 
 func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
 
-// OpenWhile waives a generated token while isKeyless returns true. It must be called before the Mux starts to serve.
+// OpenWhile waives a generated token while isKeyless returns true, except for requests through a proxy. It must be called
+// before the Mux starts to serve.
 func (m *Mux) OpenWhile(isKeyless func() bool) { m.isKeyless = isKeyless }
 
 // Allows reports whether r carries a token that is sufficient for its method, or no token is required. A handler that
@@ -43,5 +45,5 @@ func (m *Mux) Allows(r *http.Request) bool {
 	if t == nil || t.isFull(r) || isRead(r) && t.isReadOnly(r) {
 		return true
 	}
-	return t.generated && (r.URL.Path == metricsPath || m.isKeyless != nil && m.isKeyless())
+	return t.generated && (r.URL.Path == metricsPath || m.isKeyless != nil && m.isKeyless() && !localname.IsProxied(r))
 }

@@ -1,4 +1,4 @@
-// Package localname recognizes the host names and web origins that belong to a client's own machine.
+// Package localname recognizes the host names, web origins and requests that belong to a client's own machine.
 package localname
 
 import (

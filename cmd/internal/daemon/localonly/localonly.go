@@ -1,5 +1,6 @@
 // Package localonly keeps web pages from using a gateway on the browser's own machine. A page can post to a loopback
 // port without a preflight request, and can read the responses by making its own host name resolve to that address.
+// It also tells local clients from those that a proxy on this machine passes on.
 package localonly
 
 import (
@@ -26,7 +27,17 @@ const AnyHost = "*"
 type Rule struct {
 	Hosts   []string
 	Origins cors.Origins
+	// HostRemedy tells the operator how to serve another name.
+	HostRemedy string
 }
+
+// IsDirect reports whether a request has come from this machine, and not through a proxy.
+func IsDirect(r *http.Request) bool {
+	return localname.IsLoopback(r.RemoteAddr) && !localname.IsProxied(r)
+}
+
+// IsLocal reports whether a request is direct, and for a name of this machine.
+func IsLocal(r *http.Request) bool { return IsDirect(r) && isPrivate(localname.Bare(r.Host)) }
 
 // Guard returns a handler that refuses the requests from this machine that break the current rule, if there is one.
 // It logs the first ten refusals, and then one a second.
@@ -50,7 +61,7 @@ func (rule *Rule) check(r *http.Request) string {
 	case rule == nil, !localname.IsLoopback(r.RemoteAddr):
 		return ""
 	case !rule.allowsHost(localname.Bare(r.Host)):
-		return fmt.Sprintf("the host %.255q is not a name of this machine; use localhost, or start Rhumb with --allow-host NAME", r.Host)
+		return fmt.Sprintf("the host %.255q is not a name of this machine; use localhost, or %s", r.Host, rule.HostRemedy)
 	case !rule.allowsPage(r):
 		return fmt.Sprintf("pages of %.255q may not use this gateway; to allow them, start Rhumb with --allow-origin ORIGIN", r.Header.Get("Origin"))
 	default:
@@ -58,16 +69,17 @@ func (rule *Rule) check(r *http.Request) string {
 	}
 }
 
-// allowsHost accepts the names that no public name server controls, which include those of containers and their host.
-func (rule *Rule) allowsHost(name string) bool {
+// isPrivate reports whether no public name server controls a name, which is so for those of containers and their host.
+func isPrivate(name string) bool {
 	if _, err := netip.ParseAddr(name); err == nil {
 		return true
 	}
 	dot := strings.LastIndexByte(name, '.')
-	if dot < 0 || slices.Contains([]string{".localhost", ".localdomain", ".local", ".internal"}, name[dot:]) {
-		return true
-	}
-	return slices.ContainsFunc(rule.Hosts, func(host string) bool { return host == AnyHost || localname.Bare(host) == name })
+	return dot < 0 || slices.Contains([]string{".localhost", ".localdomain", ".local", ".internal"}, name[dot:])
+}
+
+func (rule *Rule) allowsHost(name string) bool {
+	return isPrivate(name) || slices.ContainsFunc(rule.Hosts, func(host string) bool { return host == AnyHost || localname.Bare(host) == name })
 }
 
 // allowsPage accepts requests that come from no page, from a local or listed one, or from the gateway's own site.

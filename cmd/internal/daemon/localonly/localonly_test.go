@@ -10,7 +10,7 @@ import (
 
 func TestGuard(t *testing.T) {
 	const here, local = "127.0.0.1:5000", "127.0.0.1:8400"
-	listed := &Rule{Hosts: []string{"LLM.example.com"}, Origins: []string{"https://*.example.com"}}
+	listed := &Rule{Hosts: []string{"LLM.example.com"}, Origins: []string{"https://*.example.com"}, HostRemedy: "pass --allow-host"}
 	for _, c := range []struct {
 		rule                     *Rule
 		from, host, origin, want string
