@@ -506,6 +506,7 @@ rhumb requests ID      # where that request went, and how long each step took
 |---|---|
 | 401 after a redirect | The client [dropped \`Authorization\`](clients.md#credentials-and-redirects). Send \`X-Api-Key\` |
 | 404 \`unknown-model\` | Use a name from \`GET /v1/models\`, or add it to \`agent.only_models\` if that is set |
+| 400 \`mixed-vectors\` | The name is a split, which [serves no embeddings](models.md#embeddings) unless its models are the same |
 | 404 for a path that the engine serves | Add it to \`agent.extra_paths\` |
 | 429 \`queue-full\` or \`queue-timeout\` | All slots are taken. Look for [a key that floods the model](#one-key-floods-a-model), or add pods |
 | 501 \`no-port\` | No pod has the port for this API. Add it to \`agent.discovery\` |
@@ -571,7 +572,7 @@ check that clients' timeouts allow a wait of five minutes.
 ### A pod keeps failing
 
 The pod passes its health checks, but has failed at least 15% of its requests for about 30 s. Retries may hide that from
-clients. The finding has the engine's last error. Read the pod's log, and restart or replace the pod.
+clients. \`rhumb requests --errors\` lists them, and \`rhumb requests ID\` has the engine's error. Read the pod's log, and restart or replace the pod.
 
 ### RhumbRequestsFail
 
