@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 
@@ -37,10 +36,7 @@ func (g *Gateway) omitsAdapter(inbound *requestState, r *http.Request) bool {
 // name or in SGLang's form MODEL:ADAPTER.
 func (g *Gateway) checkAdapters(key *keyring.Key, table *names.Table, to route, f *fields.Request) *refusal {
 	if f.Forbidden != "" {
-		return &refusal{
-			status: http.StatusForbidden, param: f.Forbidden,
-			text: fmt.Sprintf("the gateway cannot check this %q against the API key; remove it, or have the operator add it to agent.allow_controls", f.Forbidden),
-		}
+		return &refusal{status: http.StatusForbidden, param: f.Forbidden, text: forbiddenField(f.Forbidden)}
 	}
 	if f.Incomplete && listsModels(key) && g.mayHaveAdapters(to) {
 		return &refusal{status: http.StatusBadRequest, text: "the request is malformed, or has too many or too large parameters to check against the API key"}
@@ -61,32 +57,6 @@ func (g *Gateway) checkAdapters(key *keyring.Key, table *names.Table, to route, 
 // mayHaveAdapters reports whether a request to Triton is known to be for a text model.
 func (g *Gateway) mayHaveAdapters(to route) bool {
 	return to.name == routeGenerate || to.name == routeGenerateStream || g.opts.Generates(to.model)
-}
-
-// findAdapterTensors records the tensors that select an adapter in an HTTP infer request to a text model.
-func (g *Gateway) findAdapterTensors(inbound *requestState, r *http.Request) {
-	if inbound.route.name != routeInfer || !listsModels(inbound.key) || !g.opts.Generates(inbound.route.model) {
-		return
-	}
-	d := json.NewDecoder(g.storedBody(r).Content())
-	d.UseNumber()
-	var previous json.Token
-	for depth := 0; depth > 0 || previous == nil; { // binary tensors may follow the object
-		token, err := d.Token()
-		name, _ := token.(string)
-		switch kind, _ := fields.KindOf(name); {
-		case err != nil:
-			inbound.fields.Incomplete = true
-			return
-		case token == json.Delim('{'):
-			depth++
-		case token == json.Delim('}'):
-			depth--
-		case kind == fields.UnnamedAdapter && previous == "name":
-			inbound.fields.SetInput(name, "")
-		}
-		previous = token
-	}
 }
 
 // formBoundary returns the boundary of a request's multipart form, or "" if the body is no form.

@@ -65,7 +65,7 @@ func TestKeyMustListTheAdaptersInLoraPath(t *testing.T) {
 }
 
 func TestPaddingHidesNoAdapterOnTheGenerateRoutes(t *testing.T) {
-	e := newEngines(t, gateway.Policy{}, keyring.Key{ID: "any"}, keyring.Key{ID: "listed", Models: []regions.ModelName{"v1"}})
+	keys := map[string]keyring.Key{"any": {ID: "any"}, "listed": {ID: "listed", Models: []regions.ModelName{"v1"}}}
 	padded := `{"n":1.` + strings.Repeat("0", 300) + `,"lora_name":"other"}`
 	for _, c := range []struct{ key, route, want string }{
 		{"listed", "generate", "400"},
@@ -73,6 +73,7 @@ func TestPaddingHidesNoAdapterOnTheGenerateRoutes(t *testing.T) {
 		{"listed", "infer", "v1"},
 		{"any", "generate", "v1"},
 	} {
+		e := newEngines(t, gateway.Policy{}, keys[c.key]) // several tenants cannot send such a body at all
 		if got := e.served(c.key, "POST /v2/models/v1/"+c.route, padded); got != c.want {
 			t.Errorf("key %s on %s: got %s, want %s", c.key, c.route, got, c.want)
 		}

@@ -21,7 +21,10 @@ import (
 // modelHeader names the model of a request whose path and body do not.
 const modelHeader = "Rhumb-Model"
 
-const errTruncatedCall = peek.BodyError("the gRPC call ended before its first message was complete")
+const (
+	errTruncatedCall = peek.BodyError("the gRPC call ended before its first message was complete")
+	errUnreadFields  = peek.BodyError("the body is no JSON object, or has too large or too deeply nested parameters to check")
+)
 
 // read receives the request body and extracts the fields that affect routing,
 // wherever they are in the body.
@@ -40,7 +43,7 @@ func (g *Gateway) read(policy *accessPolicy, inbound *requestState, r *http.Requ
 	var err error
 	if inbound.route.name == callStreamInfer {
 		limits.Until = deadline
-		err = inbound.readStream(r, limits)
+		err = inbound.readStream(r, limits, g.checkLaterInput)
 	} else {
 		limits.Until = earliest(limits.Until, deadline)
 		inbound.needsHashes = inbound.route.frontend != regions.GRPC && g.needsHashes(inbound)
@@ -113,6 +116,11 @@ func (inbound *requestState) readJSON(r *http.Request, body *client.Body, limits
 	noFields := inbound.fields
 	noState := inbound.state
 	if inbound.scanJSON(body) == nil {
+		// With a JSON size of 0, the body is the only tensor of its model.
+		isTensor := inbound.route.name == routeInfer && r.Header.Get(proxy.JSONSizeHeader) == "0"
+		if inbound.fields.Incomplete && inbound.isOneOfSeveral && !isTensor {
+			return errUnreadFields
+		}
 		return inbound.dropControls(r, body, limits)
 	}
 	normal, err := inbound.replaceBody(r, limits, func(to io.Writer) error { return fields.Normalize(to, body, noFields.Own) })
@@ -160,6 +168,9 @@ func (inbound *requestState) scanJSON(body *client.Body) error {
 			inbound.state.set(key, value)
 			native.set(key, value)
 		}
+	}
+	if inbound.route.name == routeInfer && (inbound.isOneOfSeveral || listsModels(inbound.key)) {
+		o.Input = inbound.fields.RequireInput
 	}
 	if err := inbound.fields.ScanJSON(body, &o); err != nil && !o.Triton {
 		return err

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
+	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -35,13 +37,30 @@ func (policy *accessPolicy) fieldsFor(key *keyring.Key, class regions.Class, fro
 		switch {
 		case slices.Contains(policy.controls, name):
 			return true
+		case fields.NamesSharedState(name, kind) && policy.tenancy.hasSeveral:
+			return false
 		case kind == fields.Priority: // engines differ in whether high or low values come first
 			return class == regions.ClassHigh
 		default:
-			return kind == fields.UnnamedAdapter && !listsModels(key)
+			return kind == fields.Shared || kind == fields.UnnamedAdapter && !listsModels(key)
 		}
 	}
 	return f
+}
+
+// forbiddenField returns the text of the refusal for a field that the client may not send.
+func forbiddenField(name string) string {
+	return fmt.Sprintf("the gateway cannot check this %q against the API key; remove it, or have the operator add it to agent.allow_controls", name)
+}
+
+// checkLaterInput ends a gRPC stream at an input that could reach another tenant's state. The second tenant may be newer than
+// the stream.
+func (g *Gateway) checkLaterInput(input []byte) error {
+	name, kind := fields.InputKind(input)
+	if policy := g.policy.Load(); fields.NamesSharedState(name, kind) && policy.tenancy.hasSeveral && !slices.Contains(policy.controls, name) {
+		return peek.BodyError(forbiddenField(name))
+	}
+	return nil
 }
 
 // listsModels reports whether a key, which may be nil, is restricted to certain models.

@@ -230,8 +230,7 @@ func (it *itinerary) findNext() bool {
 	}
 	to := inbound.route
 	to.model = c.target.Model
-	hasUncheckedTensors := to.name == routeInfer && listsModels(inbound.key) && g.opts.Generates(to.model) && !g.opts.Generates(inbound.route.model)
-	if hasUncheckedTensors || g.checkAdapters(inbound.key, inbound.names, to, &inbound.fields) != nil {
+	if g.checkAdapters(inbound.key, inbound.names, to, &inbound.fields) != nil {
 		return false
 	}
 	it.next = c

@@ -510,7 +510,6 @@ func (g *Gateway) admit(policy *accessPolicy, inbound *requestState, r *http.Req
 	if err := g.resolve(inbound, r); err != nil {
 		return err
 	}
-	g.findAdapterTensors(inbound, r)
 	if no := g.checkAdapters(inbound.key, inbound.names, inbound.route, &inbound.fields); no != nil {
 		return no
 	}

@@ -28,8 +28,8 @@ func mayNameSeveralModels(r *http.Request) bool {
 }
 
 // readStream receives the first message of a gRPC stream, which selects the model
-// and the pod. Later messages are checked as they pass, or diverted if they name another model.
-func (inbound *requestState) readStream(r *http.Request, limits client.Limits) error {
+// and the pod. Later messages are checked as they pass, their inputs by checkInput, or diverted if they name another model.
+func (inbound *requestState) readStream(r *http.Request, limits client.Limits, checkInput func(name []byte) error) error {
 	from := &timedReader{ReadCloser: r.Body, ctl: http.NewResponseController(inbound), limits: limits, due: 1, wait: streamIdle}
 	messages := client.Inflate(r.Header, from, limits)
 	first := &spool.Buffer{Threshold: limits.Buffer, Sender: limits.Sender}
@@ -55,6 +55,9 @@ func (inbound *requestState) readStream(r *http.Request, limits client.Limits) e
 	}
 	from.stop()
 	scanner.Field = nil
+	if inbound.key != nil {
+		scanner.Input = checkInput
+	}
 	inbound.state.decodeMessage()
 	inbound.route.model = regions.ModelName(scanner.Model)
 	size := int64(binary.BigEndian.Uint32(prefix.Bytes()[1:]))

@@ -5,11 +5,13 @@ import (
 	"io"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 )
 
 // Field numbers in a ModelInferRequest, in its input tensors, and in their typed contents.
 const (
-	inputsField      = 5
+	inputsField      = peek.InputsField
 	rawContentsField = 7
 
 	typedContentsField = 5

@@ -57,6 +57,7 @@ type requestState struct {
 	done             bool     // the handler returned without a panic
 	refusalText      string   // what the client was told, if the gateway refused the request
 
+	isOneOfSeveral  bool // the request is of one of several tenants
 	keepsCacheApart bool // the request is of one of several tenants, which do not share caches
 
 	residency    regions.Residency // of the host name, the key and the request

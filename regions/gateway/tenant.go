@@ -64,6 +64,7 @@ func (t *tenancy) separate(inbound *requestState) {
 	if !t.shareSequences && !inbound.isSpilledIn() {
 		inbound.fields.Sequences = secret
 	}
+	inbound.isOneOfSeveral = t.hasSeveral
 	inbound.keepsCacheApart = t.hasSeveral && !t.shareCaches
 	if inbound.keepsCacheApart && inbound.route.mayCountCacheHits() {
 		inbound.ResponseWriter = &hitHider{ResponseWriter: inbound.ResponseWriter, account: &inbound.rec}
@@ -87,9 +88,17 @@ func (r route) mayCountCacheHits() bool {
 	}
 }
 
-// newMessageScanner returns a scanner that rejects the gRPC messages in which withOwnSequences would miss an ID.
+// newMessageScanner returns a scanner that rejects the gRPC messages in which withOwnSequences would miss an ID. With
+// several tenants, it also checks the names of the inputs.
 func (inbound *requestState) newMessageScanner() peek.Messages {
-	return peek.Messages{Field: inbound.state.messageField, NeedsOrder: !inbound.fields.Sequences.IsShared()}
+	m := peek.Messages{Field: inbound.state.messageField, NeedsOrder: !inbound.fields.Sequences.IsShared()}
+	if inbound.isOneOfSeveral {
+		m.Input = func(name []byte) error {
+			inbound.fields.RequireInput(name)
+			return nil
+		}
+	}
+	return m
 }
 
 // withOwnSequences returns a reader of gRPC messages in which the tenant's sequence IDs have replaced the client's.

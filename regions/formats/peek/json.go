@@ -59,6 +59,8 @@ type Object struct {
 	// Media, if set, is called after each [MediaID] or [MediaHash] of a content part, with its Name, Value, First and End. An
 	// error ends the scan.
 	Media func(Member) error
+	// Input, if set, is called with the start of the name of each tensor in "inputs". It must not retain the name.
+	Input func(name []byte)
 	// Model is the value of "model", empty if there was none so far.
 	Model string
 	// Stream is the value of the top-level member "stream". Like Python's engines, the scanner accepts
@@ -92,6 +94,7 @@ type Object struct {
 	member member // current top-level member
 	name   string // latest key read at the top level or in "parameters"
 	prompt bool   // inside the prompt's value
+	isName bool   // the latest key of an input tensor is "name"
 
 	key       bool   // the current string is a key
 	raw       []byte // captured text, still escaped
@@ -125,6 +128,7 @@ const (
 	memberContext
 	memberParameters
 	memberAdapters
+	memberInputs
 )
 
 // state is the scanner's state.
@@ -374,7 +378,7 @@ func (o *Object) beginString(key bool) {
 	switch {
 	case o.member == memberAdapters && !key:
 		o.room = maxName * maxEscaped
-	case key && (o.atMember() || o.seeksParts()):
+	case key && (o.atMember() || o.seeksParts()), o.atInput():
 		o.room = maxKey * maxEscaped
 	case !o.atMember():
 	case o.member == memberModel, o.member == memberStream, o.Scalar != nil:
@@ -466,6 +470,9 @@ func (o *Object) escaped(c byte) error {
 
 // endString processes a complete string.
 func (o *Object) endString() error {
+	if o.atInput() {
+		o.noteInputString()
+	}
 	if o.key {
 		o.state = stateColon
 		if o.seeksParts() {
@@ -526,6 +533,9 @@ func (o *Object) handleKey(name string) error {
 		o.member, seen = memberStream, &o.seen.stream
 	case "parameters":
 		o.member = memberParameters
+		return nil
+	case "inputs":
+		o.member = memberInputs
 		return nil
 	case "lora_path", "lora_name":
 		o.member = memberAdapters

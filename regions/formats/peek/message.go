@@ -21,8 +21,12 @@ const (
 // prefixSize is the length of a gRPC message header: a compression flag and a four-byte length.
 const prefixSize = 5
 
-// ParametersField is the number of the parameters in Triton's ModelInferRequest.
-const ParametersField = 4
+// Numbers of fields in Triton's ModelInferRequest.
+const (
+	IDField         = 3
+	ParametersField = 4
+	InputsField     = 5
+)
 
 // IsLeading reports whether a field of a ModelInferRequest is one of those before its tensors.
 func IsLeading(number protowire.Number, wire protowire.Type) bool {
@@ -43,6 +47,9 @@ type Messages struct {
 	// Field, if set, is called with the number and content of each other
 	// length-delimited field of at most 512 bytes. It must not retain the content.
 	Field func(number int, content []byte)
+	// Input, if set, is called with the first 512 bytes of the name of each input tensor. It must not retain them. An error
+	// ends the scan.
+	Input func(name []byte) error
 	// NeedsOrder rejects a parameter that follows a field that is not leading.
 	NeedsOrder bool
 	// HasLargeParameter is true once a parameter was too large for Field.
@@ -62,6 +69,9 @@ type Messages struct {
 	want   uint64 // full length of the current field's content
 	named  bool   // field 1 was seen in this message
 	isLate bool   // this message's leading fields have ended
+
+	inInput    bool   // the current field is one of an input tensor, and left counts that tensor's bytes
+	afterInput uint32 // bytes of the message after that tensor
 }
 
 // fieldState is the scanner's state.
@@ -74,6 +84,7 @@ const (
 	fieldName // the length of field 1
 	fieldText // the content of a field that is kept
 	fieldSkip
+	fieldInput // the length of an input tensor has just been read
 )
 
 // Enough reports whether the first message's model is known.
@@ -139,15 +150,30 @@ func (m *Messages) settle() {
 		return
 	}
 	if m.state == fieldText && len(m.text) == int(m.want) {
-		if m.field == 1 {
+		switch {
+		case m.inInput:
+			m.err = m.Input(m.text)
+		case m.field == 1:
 			m.named, m.err = true, m.check(string(m.text))
-		} else {
+		default:
 			m.Field(m.field, m.text)
+			if m.field == InputsField && m.Input != nil {
+				m.err = m.nameSmallInput(m.text)
+			}
 		}
-		m.state, m.text = fieldTag, m.text[:0]
+		m.state, m.text = fieldSkip, m.text[:0]
 	}
 	if m.state == fieldSkip && m.skip == 0 {
 		m.state = fieldTag
+	}
+	if m.state == fieldInput && m.skip <= uint64(m.left) {
+		m.inInput, m.afterInput, m.left = true, m.left-uint32(m.skip), uint32(m.skip)
+		m.state, m.skip = fieldTag, 0
+	} else if m.state == fieldInput {
+		m.err = errNoMessage
+	}
+	if m.inInput && m.left == 0 && m.state == fieldTag && m.shift == 0 {
+		m.inInput, m.left = false, m.afterInput
 	}
 	if m.left > 0 || m.err != nil {
 		return
@@ -156,6 +182,25 @@ func (m *Messages) settle() {
 		m.err = errNoMessage
 	}
 	m.First = true // even if the message had no name
+}
+
+// nameSmallInput calls Input for a tensor that has been kept whole for Field.
+func (m *Messages) nameSmallInput(tensor []byte) error {
+	for len(tensor) > 0 {
+		number, wire, tagSize := protowire.ConsumeTag(tensor)
+		_, _, size := protowire.ConsumeField(tensor)
+		if size < 0 {
+			return errNoMessage
+		}
+		if number == 1 && wire == protowire.BytesType {
+			name, _ := protowire.ConsumeBytes(tensor[tagSize:])
+			if err := m.Input(name); err != nil {
+				return err
+			}
+		}
+		tensor = tensor[size:]
+	}
+	return nil
 }
 
 // check compares a message's model name with that of the first message.
@@ -188,12 +233,7 @@ func (m *Messages) varint(c byte) error {
 	case fieldVarint:
 		m.state = fieldTag
 	case fieldLength:
-		m.state, m.skip = fieldSkip, n
-		if m.Field != nil && n <= maxField {
-			m.state, m.want = fieldText, n
-		} else if m.field == ParametersField {
-			m.HasLargeParameter = true
-		}
+		m.beginContent(n)
 	case fieldName:
 		if n > maxName {
 			return errNameLong
@@ -201,6 +241,22 @@ func (m *Messages) varint(c byte) error {
 		m.state, m.want = fieldText, n
 	}
 	return nil
+}
+
+// beginContent decides what to do with a length-delimited field of n bytes.
+func (m *Messages) beginContent(n uint64) {
+	m.state, m.skip = fieldSkip, n
+	switch {
+	case m.inInput && m.field == 1:
+		m.state, m.want, m.skip = fieldText, min(n, maxField), n-min(n, maxField)
+	case m.inInput:
+	case m.Field != nil && n <= maxField:
+		m.state, m.want, m.skip = fieldText, n, 0
+	case m.field == InputsField && m.Input != nil:
+		m.state = fieldInput
+	case m.field == ParametersField:
+		m.HasLargeParameter = true
+	}
 }
 
 // tag processes a field's number and wire type.
@@ -213,6 +269,7 @@ func (m *Messages) tag(n uint64) error {
 	wire := protowire.Type(n & 7)
 	m.isLate = m.isLate || !IsLeading(protowire.Number(field), wire)
 	switch {
+	case m.inInput:
 	case field == ParametersField && m.isLate && m.NeedsOrder:
 		return errLate
 	case field == 1 && wire != protowire.BytesType:
@@ -221,13 +278,16 @@ func (m *Messages) tag(n uint64) error {
 		return errNameTwice
 	case field == 1:
 		m.state = fieldName
-	case wire == protowire.VarintType:
+		return nil
+	}
+	switch wire {
+	case protowire.VarintType:
 		m.state = fieldVarint
-	case wire == protowire.Fixed64Type:
+	case protowire.Fixed64Type:
 		m.state, m.skip = fieldSkip, 8
-	case wire == protowire.BytesType:
+	case protowire.BytesType:
 		m.state = fieldLength
-	case wire == protowire.Fixed32Type:
+	case protowire.Fixed32Type:
 		m.state, m.skip = fieldSkip, 4
 	default:
 		return errNoMessage // groups, which proto3 does not have

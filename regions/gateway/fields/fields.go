@@ -3,6 +3,7 @@
 package fields
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strconv"
@@ -65,6 +66,22 @@ func (r *Request) SetInput(name, value string) {
 	r.set(name, kind, value)
 }
 
+// InputKind returns the name and the kind of an input tensor, if it is guarded. Triton reads a name up to its first zero byte.
+func InputKind(name []byte) (string, Kind) {
+	name, _, _ = bytes.Cut(name, []byte{0})
+	if kind := kinds[string(name)]; kind == UnnamedAdapter || kind == Shared {
+		return string(name), kind
+	}
+	return "", Ordinary
+}
+
+// RequireInput forbids the request unless the client may send the input tensor.
+func (r *Request) RequireInput(name []byte) {
+	if usual, kind := InputKind(name); kind != Ordinary {
+		r.require(usual, kind)
+	}
+}
+
 func (r *Request) set(name string, kind Kind, value string) {
 	switch {
 	case name == SamplingParameters && r.Triton:
@@ -81,6 +98,7 @@ func (r *Request) set(name string, kind Kind, value string) {
 		r.Background = peek.IsTrue(value)
 	case kind == Adapter:
 		r.addAdapters(value)
+	case kind == Shared && value == "false":
 	case kind.Guarded():
 		r.require(name, kind)
 	}

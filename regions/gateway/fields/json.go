@@ -115,9 +115,9 @@ func (in *object) member(m peek.Member) (err error) {
 		in.BypassesCache = m.First == 'f'
 	case kind == Context, kind == Prompt, kind == Extra:
 		in.texts = append(in.texts, text{value, kind})
-	case kind == UnnamedAdapter && value.end-value.start > maxScalar:
+	case (kind == UnnamedAdapter || kind == Shared) && value.end-value.start > maxScalar:
 		in.require(m.Name, kind)
-	case kind == Switch, kind == Limit, kind == Samples, kind == Candidates, kind == UnnamedAdapter:
+	case kind == Switch, kind == Limit, kind == Samples, kind == Candidates, kind == UnnamedAdapter, kind == Shared:
 		return in.setScalar(m.Name, kind, value, maxScalar)
 	case in.Triton && m.Name == SamplingParameters:
 		return in.setScalar(m.Name, kind, value, maxSampling)

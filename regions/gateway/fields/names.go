@@ -26,6 +26,7 @@ const (
 	UnnamedAdapter // selects one in a way that cannot be checked against a key
 	Priority       // orders the engine's queue
 	Control        // identifies a request, addresses a worker or server, or changes what all clients share
+	Shared         // names state that all clients of an engine share, or asks for a report on it
 	Session        // names a conversation for which an engine keeps state
 	Nested         // holds further fields
 	Options        // holds Ollama's options
@@ -68,6 +69,12 @@ var names = map[Kind][]string{
 		"custom_llm_provider", "api_base", "base_url", "api_key", "extra_headers", "user_config", "router_settings_override",
 		"litellm_embedding_config", "additional_drop_params", "num_retries", "model_group_retry_policy",
 	},
+	Shared: {
+		// TensorRT-LLM's keys of cached prompts and of transfers between servers
+		"prompt_table_extra_id", "prompt_table_extra_ids", "multimodal_hashes", "context_phase_params",
+		// and its counts of reused blocks
+		"return_perf_metrics", "sampling_param_return_perf_metrics", "return_kv_cache_reuse_stats",
+	},
 	Session: {"session_id", "conversation_id", "routing_key"},
 	Nested:  {"extra_body", "vllm_xargs", "nvext", "agent_hints", "router"},
 }
@@ -101,7 +108,7 @@ func (n Names) kindOf(name string) (kind Kind, usual string) {
 	return cmp.Or(n[usual], kind), usual
 }
 
-// tritonKind is like KindOf for Triton's own APIs. Their fields are the inputs of arbitrary models, so none is a control.
+// tritonKind is like KindOf for Triton's own APIs. Their fields are the inputs of arbitrary models, so none is left out.
 func tritonKind(name string) Kind {
 	switch kind := kinds[strings.TrimPrefix(name, "sampling_param_")]; {
 	case name == "parameters":
@@ -114,4 +121,12 @@ func tritonKind(name string) Kind {
 }
 
 // Guarded reports whether a field of this kind reaches an engine only if the client has the right to send it.
-func (k Kind) Guarded() bool { return k == UnnamedAdapter || k == Priority || k == Control }
+func (k Kind) Guarded() bool {
+	return k == UnnamedAdapter || k == Priority || k == Control || k == Shared
+}
+
+// NamesSharedState reports whether a field lets one tenant reach what another has left in an engine. TensorRT-LLM caches an
+// adapter under an ID that the client chooses. That cannot be replaced, since the operator's adapters have such IDs too.
+func NamesSharedState(name string, kind Kind) bool {
+	return kind == Shared || name == "lora_task_id" || name == "lora_request"
+}
