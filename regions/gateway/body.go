@@ -50,7 +50,7 @@ func (g *Gateway) read(policy *accessPolicy, inbound *requestState, r *http.Requ
 		err = inbound.readBody(r, limits)
 	}
 	inbound.takeUserFromBody()
-	inbound.state.makeOwn(inbound.fields.Sequences)
+	inbound.state.makeOwn(inbound.fields.Sequences, inbound.fields.RequestIDs)
 	_ = inbound.deadlines.SetWriteDeadline(time.Now().Add(localWriteTimeout))
 	if err == nil {
 		return g.defaultModel(inbound, r)
@@ -120,6 +120,9 @@ func (inbound *requestState) readJSON(r *http.Request, body *client.Body, limits
 		isTensor := inbound.route.name == routeInfer && r.Header.Get(proxy.JSONSizeHeader) == "0"
 		if inbound.fields.Incomplete && inbound.isOneOfSeveral && !isTensor {
 			return errUnreadFields
+		}
+		if inbound.fields.HasOwnID {
+			inbound.restoreRequestIDs(r)
 		}
 		return inbound.dropControls(r, body, limits)
 	}
@@ -209,11 +212,14 @@ func (inbound *requestState) readMessage(r *http.Request, body *client.Body, lim
 	inbound.route.model = regions.ModelName(m.Model)
 	inbound.measureMessage(body.Content, body.Length()-messagePrefix)
 	inbound.state.decodeMessage()
-	if !inbound.state.mentionsSequence && !m.HasLargeParameter || inbound.fields.Sequences.IsShared() {
+	namesSequence := (inbound.state.mentionsSequence || m.HasLargeParameter) && !inbound.fields.Sequences.IsShared()
+	if m.HasID && !inbound.fields.RequestIDs.IsShared() {
+		inbound.restoreRequestIDs(r)
+	} else if !namesSequence {
 		return nil
 	}
 	_, err := inbound.replaceBody(r, limits, func(to io.Writer) error {
-		_, err := io.Copy(to, inbound.withOwnSequences(body.Content()))
+		_, err := io.Copy(to, inbound.withOwnIDs(body.Content()))
 		return err
 	})
 	return err

@@ -66,8 +66,9 @@ func (inbound *requestState) readStream(r *http.Request, limits client.Limits, c
 	inbound.stream = &limitedStream{limits: limits, firstMessage: first.Reader(), ReadCloser: struct {
 		io.Reader
 		io.Closer
-	}{inbound.withOwnSequences(io.MultiReader(first.Reader(), closeOnRead{first}, peek.Scan(messages, scanner))), messages}}
+	}{inbound.withOwnIDs(io.MultiReader(first.Reader(), closeOnRead{first}, peek.Scan(messages, scanner))), messages}}
 	r.Body = inbound.stream
+	inbound.restoreRequestIDs(r)
 	first.Forget()
 	return nil
 }

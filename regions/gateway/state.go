@@ -53,8 +53,11 @@ func (f *stateFields) set(key, value string) {
 // isInSequence reports whether the request names a sequence. Triton treats 0 as none.
 func (f *stateFields) isInSequence() bool { return f.sequence != "" && f.sequence != "0" }
 
-// makeOwn replaces the client's sequence ID with the one that the pod gets.
-func (f *stateFields) makeOwn(sequences tenant.Secret) {
+// makeOwn replaces the client's IDs with those that the pod gets.
+func (f *stateFields) makeOwn(sequences, requests tenant.Secret) {
+	if f.id != "" && !requests.IsShared() {
+		f.id = requests.Prefix() + f.id
+	}
 	if f.isInSequence() && !sequences.IsShared() {
 		f.sequence = strconv.FormatUint(sequences.Sequence(f.sequence), 10)
 	}

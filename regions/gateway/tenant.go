@@ -64,6 +64,9 @@ func (t *tenancy) separate(inbound *requestState) {
 	if !t.shareSequences && !inbound.isSpilledIn() {
 		inbound.fields.Sequences = secret
 	}
+	if t.hasSeveral && inbound.fields.Triton && !inbound.isSpilledIn() {
+		inbound.fields.RequestIDs = secret
+	}
 	inbound.isOneOfSeveral = t.hasSeveral
 	inbound.keepsCacheApart = t.hasSeveral && !t.shareCaches
 	if inbound.keepsCacheApart && inbound.route.mayCountCacheHits() {
@@ -88,10 +91,11 @@ func (r route) mayCountCacheHits() bool {
 	}
 }
 
-// newMessageScanner returns a scanner that rejects the gRPC messages in which withOwnSequences would miss an ID. With
+// newMessageScanner returns a scanner that rejects the gRPC messages in which withOwnIDs would miss an ID. With
 // several tenants, it also checks the names of the inputs.
 func (inbound *requestState) newMessageScanner() peek.Messages {
 	m := peek.Messages{Field: inbound.state.messageField, NeedsOrder: !inbound.fields.Sequences.IsShared()}
+	m.NeedsIDFirst = !inbound.fields.RequestIDs.IsShared()
 	if inbound.isOneOfSeveral {
 		m.Input = func(name []byte) error {
 			inbound.fields.RequireInput(name)
@@ -101,10 +105,11 @@ func (inbound *requestState) newMessageScanner() peek.Messages {
 	return m
 }
 
-// withOwnSequences returns a reader of gRPC messages in which the tenant's sequence IDs have replaced the client's.
-func (inbound *requestState) withOwnSequences(messages io.Reader) io.Reader {
-	if inbound.fields.Sequences.IsShared() {
+// withOwnIDs returns a reader of gRPC messages in which the tenant's IDs of requests and sequences have replaced the client's.
+func (inbound *requestState) withOwnIDs(messages io.Reader) io.Reader {
+	sequences, requests := inbound.fields.Sequences, inbound.fields.RequestIDs
+	if sequences.IsShared() && requests.IsShared() {
 		return messages
 	}
-	return rewrite.LeadingFields(messages, inbound.fields.Sequences.ReplaceSequence)
+	return rewrite.LeadingFields(messages, func(start []byte) []byte { return requests.ReplaceRequestID(sequences.ReplaceSequence(start)) })
 }

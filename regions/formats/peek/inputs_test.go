@@ -77,3 +77,13 @@ func FuzzInputsOfObjects(f *testing.F) {
 		}
 	})
 }
+
+func TestIDMustPrecedeTensors(t *testing.T) {
+	const id, tensor = "\x1a\x017", "\x2a\x03\x1a\x01\x01" // the tensor's shape has the number of the ID
+	for fields, isValid := range map[string]bool{id + tensor: true, tensor + id: false} {
+		m := peek.Messages{NeedsIDFirst: true, Input: func([]byte) error { return nil }}
+		if _, err := m.Write(framed(0, []byte(fields))); (err == nil) != isValid || m.HasID != isValid {
+			t.Errorf("%q: got %v, HasID %v", fields, err, m.HasID)
+		}
+	}
+}

@@ -13,7 +13,7 @@ const ErrCompressed = BodyError("compressed messages are not taken: send without
 const (
 	errNoMessage = BodyError("the gRPC message is not valid protobuf for this method")
 	errNameTwice = BodyError("the gRPC message sets model_name twice")
-	errLate      = BodyError("the gRPC message must have its parameters before its tensors, as protobuf libraries write it")
+	errLate      = BodyError("the gRPC message must have its id and parameters before its tensors, as protobuf libraries write it")
 	errNameLong  = BodyError("the model's name must have at most 255 bytes")
 	errOther     = BodyError("all messages of a gRPC call must name the same model, unless they are on a stream and begin with model_name")
 )
@@ -52,8 +52,12 @@ type Messages struct {
 	Input func(name []byte) error
 	// NeedsOrder rejects a parameter that follows a field that is not leading.
 	NeedsOrder bool
+	// NeedsIDFirst does the same for the request's ID.
+	NeedsIDFirst bool
 	// HasLargeParameter is true once a parameter was too large for Field.
 	HasLargeParameter bool
+	// HasID is true once a message has had a request ID.
+	HasID bool
 
 	err error
 
@@ -246,6 +250,7 @@ func (m *Messages) varint(c byte) error {
 // beginContent decides what to do with a length-delimited field of n bytes.
 func (m *Messages) beginContent(n uint64) {
 	m.state, m.skip = fieldSkip, n
+	m.HasID = m.HasID || m.field == IDField && !m.inInput && n > 0
 	switch {
 	case m.inInput && m.field == 1:
 		m.state, m.want, m.skip = fieldText, min(n, maxField), n-min(n, maxField)
@@ -270,7 +275,7 @@ func (m *Messages) tag(n uint64) error {
 	m.isLate = m.isLate || !IsLeading(protowire.Number(field), wire)
 	switch {
 	case m.inInput:
-	case field == ParametersField && m.isLate && m.NeedsOrder:
+	case m.isLate && (field == ParametersField && m.NeedsOrder || field == IDField && m.NeedsIDFirst):
 		return errLate
 	case field == 1 && wire != protowire.BytesType:
 		return errNoMessage

@@ -16,7 +16,7 @@ import (
 const (
 	errNameNotFirst = peek.BodyError("a gRPC message for a routed model name must start with its model_name field")
 	errTooLong      = peek.BodyError("a gRPC message is too long")
-	errLongStart    = peek.BodyError("the parameters of a gRPC message must take at most 1 MiB")
+	errLongStart    = peek.BodyError("the id and parameters of a gRPC message must take at most 1 MiB")
 	errTruncated    = peek.BodyError("the gRPC call ended in the middle of a message")
 )
 

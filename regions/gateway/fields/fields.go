@@ -26,6 +26,8 @@ type Request struct {
 	// Caches, Sequences and Labels are the secrets that make the request's cache salt, its sequence ID, and the names of its media
 	// and sessions the tenant's own.
 	Caches, Sequences, Labels tenant.Secret
+	// RequestIDs, if it is set, is the secret whose prefix Triton's request IDs get.
+	RequestIDs tenant.Secret
 	// IsReplaced reports that another region has already replaced the client's salt.
 	IsReplaced bool
 
@@ -34,6 +36,8 @@ type Request struct {
 	Adapters            []string
 	// HasMembers reports that the engine gets a JSON object that is not empty, and HasSalt that the object has a cache_salt.
 	HasMembers, HasSalt bool
+	// HasOwnID reports that the ID of a JSON request to Triton has got its prefix.
+	HasOwnID bool
 	// BypassesCache means that the request tells llama.cpp to read its whole prompt.
 	BypassesCache bool
 	// Forbidden names a field that the client may not send, and that cannot be left out.

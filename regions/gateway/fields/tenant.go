@@ -41,6 +41,13 @@ func (in *object) makeOwn(m peek.Member, kind Kind, at span, parts []edit) error
 			in.edits = append(in.edits, edit{at, own})
 		}
 		return err
+	case m.Name == "id" && m.First == '"' && in.depth == 0 && !in.RequestIDs.IsShared():
+		value, err := in.readName(m.Name, at)
+		if err == nil && value != `""` { // unlike other names, it always gets the prefix, which its response then loses
+			in.edits = append(in.edits, edit{at, `"` + in.RequestIDs.Prefix() + value[1:]})
+			in.HasOwnID = true
+		}
+		return err
 	case kind == Session && !in.Labels.IsShared() && !in.allows(m.Name, Control):
 		value, err := in.readName(m.Name, at)
 		if own := in.withPrefix(value); own != value && value != `""` { // an empty name is none

@@ -1,5 +1,6 @@
 // Package tenant derives the values that keep a tenant's state in an engine apart from that of other tenants: the salt of its
-// cached prompts, the names of its media and sessions, and the IDs of its Triton sequences. All gateways with the same pepper derive the same values.
+// cached prompts, the names of its media and sessions, and the IDs of its Triton requests and sequences.
+// All gateways with the same pepper derive the same values.
 package tenant
 
 import (
@@ -80,6 +81,29 @@ func (s Secret) SequenceJSON(value string) string {
 
 // ReplaceSequence returns the start of a ModelInferRequest with the tenant's ID for its sequence.
 func (s Secret) ReplaceSequence(start []byte) []byte {
+	if s.IsShared() {
+		return start
+	}
+	return replaceFields(start, peek.ParametersField, s.replaceParameter)
+}
+
+// ReplaceRequestID returns the start of a ModelInferRequest with the tenant's prefix before its ID, unless that is empty.
+func (s Secret) ReplaceRequestID(start []byte) []byte {
+	if s.IsShared() {
+		return start
+	}
+	return replaceFields(start, peek.IDField, func(field []byte) []byte {
+		_, wire, tagSize := protowire.ConsumeTag(field)
+		id, _ := protowire.ConsumeBytes(field[tagSize:])
+		if wire != protowire.BytesType || len(id) == 0 {
+			return nil
+		}
+		return protowire.AppendString(protowire.AppendTag(nil, peek.IDField, wire), s.Prefix()+string(id))
+	})
+}
+
+// replaceFields replaces each field with the wanted number, unless replace returns nil for it.
+func replaceFields(start []byte, wanted protowire.Number, replace func(field []byte) []byte) []byte {
 	var edited []byte
 	copied := 0
 	for at := 0; at < len(start); {
@@ -87,9 +111,11 @@ func (s Secret) ReplaceSequence(start []byte) []byte {
 		if size < 0 {
 			break
 		}
-		if field := start[at : at+size]; number == peek.ParametersField && bytes.Contains(field, []byte(SequenceParameter)) {
-			edited = append(append(edited, start[copied:at]...), s.replaceParameter(field)...)
-			copied = at + size
+		if number == wanted {
+			if own := replace(start[at : at+size]); own != nil {
+				edited = append(append(edited, start[copied:at]...), own...)
+				copied = at + size
+			}
 		}
 		at += size
 	}
@@ -101,9 +127,12 @@ func (s Secret) ReplaceSequence(start []byte) []byte {
 
 // replaceParameter is ReplaceSequence for one encoded parameter.
 func (s Secret) replaceParameter(field []byte) []byte {
+	if !bytes.Contains(field, []byte(SequenceParameter)) {
+		return nil
+	}
 	var m inferencepb.ModelInferRequest
 	if proto.Unmarshal(field, &m) != nil {
-		return field // the pod rejects the message
+		return nil // the pod rejects the message
 	}
 	switch id := m.GetParameters()[SequenceParameter].GetParameterChoice().(type) {
 	case *inferencepb.InferParameter_Int64Param:

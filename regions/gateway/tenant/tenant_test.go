@@ -67,3 +67,21 @@ func FuzzReplaceSequence(f *testing.F) {
 		}
 	})
 }
+
+func FuzzReplaceRequestID(f *testing.F) {
+	f.Add([]byte("\x0a\x01m\x1a\x017\x1a\x018"))
+	f.Add([]byte("\x1a\x00\x18\x01"))
+	f.Fuzz(func(t *testing.T, message []byte) {
+		var want, got pb.ModelInferRequest
+		edited := red.ReplaceRequestID(message)
+		if proto.Unmarshal(message, &want) != nil {
+			return
+		}
+		if want.Id != "" {
+			want.Id = red.Prefix() + want.Id
+		}
+		if err := proto.Unmarshal(edited, &got); err != nil || !proto.Equal(&got, &want) {
+			t.Errorf("got %v, %v, want %v", &got, err, &want)
+		}
+	})
+}

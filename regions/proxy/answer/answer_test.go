@@ -243,7 +243,7 @@ func TestConcurrentRequestsAreIndependent(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		ids  []string
-		as   []string // IDs sent to the pod
+		as   []string // IDs sent to the pod; one that begins with "~" follows a random text
 		says func(as []string) []byte
 		want []string
 		cut  bool
@@ -274,10 +274,12 @@ func TestConcurrentRequestsAreIndependent(t *testing.T) {
 			c := newCalls(t, bytes.NewReader(requests), 1<<20)
 			defer c.Done()
 			w := c.Open(func() {})
-			for _, as := range tt.as {
-				if got := read(t, w).GetId(); got != as {
+			for i, as := range tt.as {
+				got := read(t, w).GetId()
+				if isRandom := strings.HasPrefix(as, "~"); !strings.HasSuffix(got, as) || (got != as) != isRandom {
 					t.Fatalf("the pod knows it as %q, want %q", got, as)
 				}
+				tt.as[i] = got
 			}
 			h := c.Hear(tt.says(tt.as))
 			if got := answers(t, h.Out); !slices.Equal(got, tt.want) || (h.Cut != nil) != tt.cut {

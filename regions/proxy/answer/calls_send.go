@@ -3,6 +3,7 @@ package answer
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -309,7 +310,8 @@ func (c *Calls) begin(m *inferencepb.ModelInferRequest, frame []byte) {
 const sequenceID = "sequence_id"
 
 // aliasLocked returns a unique request ID for the pod: the client's, with a suffix if that is
-// in use. Many clients leave IDs empty.
+// in use. Many clients leave IDs empty. Those have no prefix of their tenant, so they get a random one:
+// TensorRT-LLM would take equal IDs on any two streams for the same request.
 func (c *Calls) aliasLocked(id string) string {
 	taken := func(id string) bool {
 		_, failed := c.failed[id]
@@ -317,6 +319,9 @@ func (c *Calls) aliasLocked(id string) string {
 	}
 	own := id
 	for taken(id) {
+		if own == "" {
+			own = rand.Text()
+		}
 		c.aliases++
 		id = own + "~" + strconv.Itoa(c.aliases)
 	}
