@@ -3,6 +3,7 @@ package gateway
 import (
 	"bytes"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
@@ -17,9 +18,10 @@ import (
 // counts before.
 type hitHider struct {
 	http.ResponseWriter
-	account *meter.Account
-	json    *rewrite.JSON // nil unless the response is edited
-	started bool
+	account  *meter.Account
+	json     *rewrite.JSON // nil unless the response is edited
+	isStream bool
+	started  bool
 }
 
 func (w *hitHider) Unwrap() http.ResponseWriter { return w.ResponseWriter }
@@ -27,8 +29,8 @@ func (w *hitHider) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 func (w *hitHider) WriteHeader(status int) {
 	w.started = status >= http.StatusOK
 	kind := heads.Get(w.Header(), "Content-Type")
-	isStream := strings.Contains(kind, "event-stream") // it may move to another pod
-	if status == http.StatusOK && (isStream || strings.Contains(kind, "json") && !w.account.HasOwnHits(false)) {
+	w.isStream = strings.Contains(kind, "event-stream") // it may move to another pod
+	if status == http.StatusOK && (w.isStream || strings.Contains(kind, "json") && !w.account.HasOwnHits(false)) {
 		w.Header().Del("Content-Length")
 		w.json = &rewrite.JSON{To: w.ResponseWriter, Edits: cacheHitEdits, Keeps: w.keeps}
 	}
@@ -44,10 +46,19 @@ func (w *hitHider) Write(p []byte) (int, error) {
 	if !w.started {
 		w.WriteHeader(http.StatusOK)
 	}
-	if w.json == nil {
+	isWholeEvents := w.isStream && w.json != nil && w.json.IsBetweenObjects() && bytes.HasSuffix(p, []byte("\n\n"))
+	if w.json == nil || isWholeEvents && !mayHaveCounts(p) {
 		return w.ResponseWriter.Write(p)
 	}
 	return w.json.Write(p)
+}
+
+// countMarks has a part of the name of every count that cacheHitEdits change. The event of a token has none, and searching for
+// them is much quicker than following its JSON.
+var countMarks = [][]byte{[]byte("_tokens"), []byte("cache"), []byte("timing"), []byte("prompt_progress")}
+
+func mayHaveCounts(events []byte) bool {
+	return slices.ContainsFunc(countMarks, func(mark []byte) bool { return bytes.Contains(events, mark) })
 }
 
 // cacheHitEdits make a response read as if nothing had been cached. The result has the same form with and without a hit.

@@ -2,10 +2,13 @@ package gateway
 
 import (
 	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 // hideCacheHits edits a response that arrives in pieces of the given size.
@@ -68,6 +71,8 @@ func TestCacheHitAndMissLookAlike(t *testing.T) {
 			"{\"prompt_eval_count\":900,\"prompt_eval_cached_count\":0}\n",
 		},
 	} {
+		checkHiddenInStream(t, tt.hit, tt.want)
+		checkHiddenInStream(t, tt.miss, tt.want)
 		for _, size := range []int{1, 7, 1000} {
 			if hit, miss := hideCacheHits(t, tt.hit, size), hideCacheHits(t, tt.miss, size); hit != tt.want || miss != tt.want {
 				t.Errorf("%s in pieces of %d: a hit reads\n%s, a miss\n%s, want\n%s", name, size, hit, miss, tt.want)
@@ -91,4 +96,62 @@ func FuzzCacheHitEditsKeepJSONValid(f *testing.F) {
 			t.Errorf("got %q in pieces, and %q at once", got, whole)
 		}
 	})
+}
+
+func newStreamHider(to http.ResponseWriter) *hitHider {
+	to.Header().Set("Content-Type", "text/event-stream")
+	return &hitHider{ResponseWriter: to, account: new(meter.Account)}
+}
+
+const tokenEvent = `data: {"id":"chatcmpl-8f3b2c1d9e7a4f60b5c4d3e2f1a09876","object":"chat.completion.chunk","created":1767225600,"model":"llama",` +
+	`"choices":[{"index":0,"delta":{"content":" word"},"logprobs":null,"finish_reason":null,"token_ids":null}],"usage":null}` + "\n\n"
+
+// checkHiddenInStream sends an event between those of tokens, cut in two at each byte.
+func checkHiddenInStream(t *testing.T, event, want string) {
+	t.Helper()
+	event += "\n\n"
+	for cut := range len(event) {
+		got := httptest.NewRecorder()
+		w := newStreamHider(got)
+		for _, part := range []string{tokenEvent, event[:cut], event[cut:], tokenEvent} {
+			_, _ = w.Write([]byte(part))
+		}
+		if got.Body.String() != tokenEvent+want+"\n\n"+tokenEvent {
+			t.Fatalf("%q, cut at %d, became %s", event, cut, got.Body)
+		}
+	}
+}
+
+func TestEveryCountHasAMark(t *testing.T) {
+	for _, e := range cacheHitEdits {
+		if e.Key != "usage" && !mayHaveCounts([]byte(e.Key)) { // a usage is found by its members
+			t.Errorf("an event with only %q would pass unedited", e.Key)
+		}
+	}
+}
+
+// countingWrites is a response that counts the calls of Write.
+type countingWrites struct {
+	http.ResponseWriter
+	calls int
+}
+
+func (w *countingWrites) Write(p []byte) (int, error) {
+	w.calls++
+	return len(p), nil
+}
+
+func TestEventOfATokenBypassesTheEditor(t *testing.T) {
+	to := &countingWrites{ResponseWriter: httptest.NewRecorder()}
+	if _, _ = newStreamHider(to).Write([]byte(tokenEvent)); to.calls != 1 { // the editor writes the value of "usage" apart
+		t.Errorf("the event took %d writes", to.calls)
+	}
+}
+
+func BenchmarkHitHiderOnAToken(b *testing.B) {
+	w, event := newStreamHider(&countingWrites{ResponseWriter: httptest.NewRecorder()}), []byte(tokenEvent)
+	b.ReportAllocs()
+	for b.Loop() {
+		_, _ = w.Write(event)
+	}
 }

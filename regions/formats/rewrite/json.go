@@ -94,6 +94,9 @@ func (j *JSON) Write(p []byte) (int, error) {
 	return done + n, err
 }
 
+// IsBetweenObjects reports whether all objects so far have ended, so that whole ones may go straight to To.
+func (j *JSON) IsBetweenObjects() bool { return j.depth == 0 && j.holding == nil }
+
 // endsHeld reports whether c follows the end of a held number or literal.
 func (j *JSON) endsHeld(c byte) bool {
 	return !j.inText && j.depth == j.heldDepth && (c == ',' || c == '}' || c <= ' ')
