@@ -136,6 +136,26 @@ func TestQueuedRequestsReserveNothing(t *testing.T) {
 	}
 }
 
+func TestJobLeavesRoomInALimitPerMinute(t *testing.T) {
+	const limit, minutes = 30_000, 5
+	for _, uses := range []int64{200, 2000} {
+		inVirtualTime(t, func(t *testing.T) {
+			job := keyring.Key{ID: "job0", Team: "research", Class: regions.ClassLow}
+			g := newTenantsRig(t, 100, 0, research(quota.Limits{TokensPerMinute: limit}), job, keyring.Key{ID: "alice", Team: "research"})
+			g.start(900*200/int(uses), call{key: job.ID, maxTokens: 2000, uses: uses, takes: 2 * time.Second})
+			for range minutes * 12 {
+				<-time.After(5 * time.Second)
+				if c := g.send(call{key: "alice", maxTokens: 500, uses: 20}); c.response.Code != http.StatusOK || c.waited() > 0 {
+					t.Fatalf("a chat got %d %s after %v", c.response.Code, c.reason(), c.waited())
+				}
+			}
+			if used := g.usedBy(0); used < minutes*limit*2/3 || used > (minutes+1)*limit {
+				t.Errorf("with %d tokens a request, the job has used %d in %d minutes", uses, used, minutes)
+			}
+		})
+	}
+}
+
 func TestLimitIsExceededByAtMostOneQueuedRequest(t *testing.T) {
 	for kind := range 3 {
 		for _, slots := range []int{1, 3, 100} {

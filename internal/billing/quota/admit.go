@@ -138,6 +138,13 @@ func overcommitted(limit, committed, maximum int64) bool {
 	return reached(limit, committed) && committed+maximum > 2*limit
 }
 
+// yields reports whether a request must wait so that each higher priority finds a tenth of a limit per minute unused. Those
+// priorities' own use is in committed too, so they can take more and more. A request counts as at most half of the limit,
+// because a larger one could otherwise never start.
+func yields(limit, committed, maximum int64, outranked int) bool {
+	return limit > 0 && outranked > 0 && committed > 0 && committed+min(maximum, limit/2) > limit-int64(outranked)*limit/10
+}
+
 // check returns the limit that a key has reached, if any, and how long the key must wait.
 func (l *Ledger) check(now time.Time, a *account, limits Limits, used load, size Size) Decision {
 	var d Decision
@@ -171,7 +178,7 @@ func (l *Ledger) check(now time.Time, a *account, limits Limits, used load, size
 	case d.Exceeded != "": // no request waits that another limit refuses
 	case daily == Reserved:
 		d = Decision{Exceeded: Reserved, ReservedOf: DailyTokens, RetryAfter: unknownWait}
-	case size.Outranked > 0 && reached(2*limits.TokensPerMinute, used.ceiling<<size.Outranked): // see overcommitted
+	case yields(limits.TokensPerMinute, used.tokens+used.ceiling, maximum, size.Outranked):
 		d = Decision{Exceeded: Reserved, ReservedOf: Tokens, RetryAfter: unknownWait}
 	}
 	return d

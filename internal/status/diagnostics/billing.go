@@ -28,7 +28,7 @@ func SpentBudgets(log *slog.Logger, accounts []string) {
 // WaitingForLimits records the teams and keys whose requests wait in the queue for a limit.
 func WaitingForLimits(log *slog.Logger, accounts []string) {
 	setNames(log, "Requests wait for a limit", accounts,
-		"Running requests have reserved what is left of it. See `rhumb status limits`; raise the limit, or lower the clients' max_tokens.")
+		"What their priority may take of it is used, or reserved by running requests. See `rhumb status limits`; raise the limit, or lower the clients' max_tokens.")
 }
 
 func setNames(log *slog.Logger, title string, names []string, remedy string) {

@@ -57,7 +57,7 @@ func NoKeys(log *slog.Logger, refuses bool) {
 func IgnoredSalts(log *slog.Logger, pods []string) {
 	const (
 		title  = "Pods ignore the cache salt"
-		remedy = "Tenants share their caches, so response times can reveal prompts. Upgrade the engine or its cache plugin, or set `agent.auth.share_caches`."
+		remedy = "Tenants share their caches, so response times can reveal prompts. Upgrade the engine or its cache plugin, or accept that by setting `agent.auth.share_caches`."
 	)
 	var cause error
 	if len(pods) > 0 {

@@ -40,7 +40,7 @@ func (d *Decision) Text() string {
 	case d.Exceeded == Spent:
 		return fmt.Sprintf("%s has used its %s; it reopens on %s at 00:00 UTC", a.subject(), limit, d.reopens.Format(time.DateOnly))
 	case d.Exceeded == quota.Reserved && a.Outranked > 0:
-		return fmt.Sprintf("%s has requests in progress whose max_tokens cover what this priority may reserve of its %s; retry when they have ended", a.subject(), limit)
+		return fmt.Sprintf("%s has used or reserved what this priority may take of its %s; retry when its other requests have ended", a.subject(), limit)
 	case d.Exceeded == quota.Reserved:
 		return fmt.Sprintf("%s has requests in progress whose max_tokens cover the rest of its %s; retry when they have ended", a.subject(), limit)
 	case d.Exceeded == quota.Tokens && d.Tokens.Remaining > 0:
