@@ -61,6 +61,11 @@ EXPLANATIONS = [
         ),
     ),
     Explanation(
+        "Rhumb breaks a response off after an error event, so that it also fails in a client that skips the event.",
+        r"http/.*/generate stream that fails later",
+        ('"RemoteProtocolError"', "incomplete chunked read"),
+    ),
+    Explanation(
         "tritonclient cannot follow redirects. The redirector's error tells it to use the DNS name.",
         r"triton-.*/redirector/infer non-Latin",
         ('"status": "(307|StatusCode.UNIMPLEMENTED)"', "DNS name inference.test"),
