@@ -37,7 +37,7 @@ func (x *exchange) awaitQuota() error {
 
 func (x *exchange) queueForQuota(now time.Time, quota regions.Quota) error {
 	x.search.Begin(now)
-	if x.search.RefuseIfUnserved(now) {
+	if !x.proxy.opts.Pool.HasModel(x.req.Model) && x.search.RefuseUnlessServedElsewhere(now) { // clients must not create queues
 		_, err := x.found()
 		return err
 	}

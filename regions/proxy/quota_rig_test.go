@@ -33,6 +33,7 @@ const mistral = regions.ModelName("mistral")
 type tenantsRig struct {
 	*rig
 	gateway *gateway.Gateway
+	policy  gateway.Policy
 	tokens  map[string]string // by key
 	clients sync.WaitGroup
 	ctx     context.Context //nolint:containedctx // of all clients
@@ -92,7 +93,7 @@ func newTenantsRig(t *testing.T, slots int, memory int64, teams map[string]budge
 	o.Policy = gateway.Policy{Keys: ring, Book: budget.Book{Teams: teams, Prices: prices}, Routes: []names.Route{
 		{Name: "chat", Targets: []names.Target{{Model: llama, Weight: 1}}, Fallback: mistral, FallbackWait: 2 * time.Second},
 	}}
-	g.gateway = gateway.New(o)
+	g.gateway, g.policy = gateway.New(o), o.Policy
 	t.Cleanup(func() {
 		g.hangUp()
 		g.clients.Wait()

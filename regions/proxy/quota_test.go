@@ -221,6 +221,27 @@ func TestWaitForALimitIsShownButIsNoDemand(t *testing.T) {
 	})
 }
 
+func TestWaitForALimitEndsWithItsClientOrKey(t *testing.T) {
+	revoke := func(g *tenantsRig) {
+		g.policy.Keys, _ = keyring.New(make([]byte, keyring.HashSize), nil) // an empty ring is valid
+		g.gateway.SetPolicy(g.policy)
+	}
+	for want, end := range map[string]func(*tenantsRig){"key-withdrawn": revoke, "client-gone": func(g *tenantsRig) { g.hangUp() }} {
+		inVirtualTime(t, func(t *testing.T) {
+			g := newTenantsRig(t, 4, 0, research(periodLimit(0, 4000)), keyring.Key{ID: "job", Team: "research"})
+			g.start(1, call{key: "job", maxTokens: 4096, takes: 4 * time.Minute})
+			synctest.Wait()
+			if c := g.send(call{key: "job", model: "invented"}); c.reason() != "unknown-model" || c.waited() > 0 {
+				t.Errorf("an unknown model got %s after %v", c.reason(), c.waited())
+			}
+			time.AfterFunc(1050*time.Millisecond, func() { end(g) })
+			if c := g.send(call{key: "job"}); c.reason() != want || c.waited() > 1100*time.Millisecond || g.limits()[0].Waiting != 0 {
+				t.Errorf("got %s after %v, want %s; status has %+v", c.reason(), c.waited(), want, g.limits())
+			}
+		})
+	}
+}
+
 func TestQueueCountsAllThatARequestHolds(t *testing.T) {
 	const size, n = 200_000, 40
 	list := func(item string) string { return strings.Repeat(item+",", size/(len(item)+1)) + item }

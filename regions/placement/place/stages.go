@@ -132,13 +132,13 @@ func (s *Search) waitOrRefuse(now time.Time, refusal pool.Refusal, line admit.Li
 	return admit.Pass
 }
 
-// RefuseIfUnserved ends the search, and reports true, if nothing could serve the request however long it waited.
-func (s *Search) RefuseIfUnserved(now time.Time) bool {
-	refusal := s.check()
-	if s.Request.LastResort != nil || !s.isServedNowhere(now, refusal) {
+// RefuseUnlessServedElsewhere ends the search for a model that the pool lacks, and reports true, if no other region or last
+// resort has the model either.
+func (s *Search) RefuseUnlessServedElsewhere(now time.Time) bool {
+	if s.Request.LastResort != nil || !s.isServedNowhere(now, pool.UnknownModel) {
 		return false
 	}
-	s.refuse(refusal)
+	s.refuse(pool.UnknownModel)
 	return true
 }
 
