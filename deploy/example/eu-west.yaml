@@ -36,6 +36,8 @@ agent:
         - {name: eu-west-2, http: "127.0.2.13:8000", grpc: "127.0.2.13:8001", metrics: "127.0.2.13:8002", openai: "127.0.2.13:9000"}
   listen: ["127.0.2.1:8080"]
   usage: {file: eu-west.jsonl}
+  # Without this, a gateway that has no keys refuses requests with X-Forwarded-For. It listens only on loopback.
+  auth: {mode: none}
   # Local clients do not cache DNS answers for long, so shutdown can be quick.
   linger: 1s
   limits:
