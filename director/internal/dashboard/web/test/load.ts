@@ -43,7 +43,8 @@ export class Load {
     });
     call.started = Date.now();
     call.servedIn = response.headers.get("Rhumb-Region") ?? undefined;
-    call.isFailed = (await response.text()).includes('"error"') || !response.ok;
+    // A stream breaks off when its pod dies and no other can continue it.
+    call.isFailed = await response.text().then((text) => text.includes('"error"') || !response.ok, () => true);
     call.ended = Date.now();
   }
 
