@@ -17,6 +17,9 @@ import (
 // from 20 ms to at least 200 ms, so that no response finishes before the fault is injected.
 const podSlowdown = 10
 
+// loadTokens is the length of each response in the load.
+const loadTokens = 30
+
 // load tracks a batch of requests to one region and their outcomes.
 type load struct {
 	test    *smokeTest
@@ -58,7 +61,7 @@ func (l *load) arrivals() int64 {
 // send sends n more requests to the region.
 func (l *load) send(ctx context.Context, n int, atOnce bool) {
 	for range n {
-		q := client.Question{Model: "llama", ID: fmt.Sprintf("load-%d", l.sent), Tokens: 30, AtOnce: atOnce, From: client.Homes[0]}
+		q := client.Question{Model: "llama", ID: fmt.Sprintf("load-%d", l.sent), Tokens: loadTokens, AtOnce: atOnce, From: client.Homes[0]}
 		l.sent++
 		l.requests.Go(func() error {
 			got, err := l.test.client.Generate(ctx, l.test.l.GatewayURL(l.site.index), q, func() {
@@ -123,5 +126,37 @@ func (t *smokeTest) crashPod(ctx context.Context) (string, error) {
 	if cut == 0 {
 		return "", errors.New("the crash interrupted no stream")
 	}
-	return fmt.Sprintf("all %d requests completed; %d were resumed on another pod", l.sent, cut), t.waitRecovered(ctx)
+	return fmt.Sprintf("all %d requests completed; %d were resumed on another pod", l.sent, cut), t.waitRecoveredInUse(ctx)
+}
+
+// waitRecoveredInUse waits until all clients are routed to their nearest regions, and uses each region meanwhile. Directors
+// avoid a region that was measured as slow, and only further requests correct that measurement.
+func (t *smokeTest) waitRecoveredInUse(ctx context.Context) error {
+	if err := t.w.Ready(ctx); err != nil {
+		return err
+	}
+	for _, home := range client.Homes {
+		s, err := t.w.site(string(home.Nearest))
+		if err != nil {
+			return err
+		}
+		g, waiting := errgroup.WithContext(ctx)
+		var recovered atomic.Bool
+		for range podSlots {
+			g.Go(func() (err error) {
+				for err == nil && !recovered.Load() {
+					_, err = t.client.Generate(waiting, t.l.GatewayURL(s.index), client.Question{Model: "llama", Tokens: loadTokens, From: home}, nil)
+				}
+				return err
+			})
+		}
+		g.Go(func() error {
+			defer recovered.Store(true)
+			return t.check.WaitNearest(waiting, home)
+		})
+		if err := g.Wait(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
