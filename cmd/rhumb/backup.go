@@ -17,9 +17,9 @@ func newBackup() *cobra.Command {
 	var f changeFlags
 	cmd := &cobra.Command{
 		Use: "backup FILE", Short: "Save everything needed to rebuild a fleet or a gateway", Args: cobra.ExactArgs(1),
-		Long: `Write the keys, revocations and routes, and this machine's usage, to FILE. For a
-fleet, run this where rhumb init wrote its directory, which is included. FILE holds
-private keys, so keep it as safe as that directory.
+		Long: `Write the keys, revocations and routes, and this machine's usage and settings, to
+FILE. For a fleet, run this where rhumb init wrote its directory, which is included.
+FILE holds private keys, so keep it as safe as that directory.
 
 ` + targetHelp,
 		Example: "  rhumb backup rhumb-backup.zip",

@@ -39,7 +39,8 @@ rhumb run. If INVITATION is -, it is read from standard input.
 
 The files are in member/ under $RHUMB_HOME, by default ~/.local/state/rhumb, or
 under /var/lib/rhumb for a service. Put your own settings in agent.own.yaml and
-director.own.yaml there.
+director.own.yaml there. If rhumb serve has run here, the first join puts its
+settings into agent.own.yaml, and its backends are the default for --backend.
 
 Joining again renews the certificates and updates the settings and API keys. Your
 edits to the generated files are kept too; an update moves them to the own files.
@@ -70,12 +71,29 @@ func runJoin(cmd *cobra.Command, text string, backends []string, recovers bool) 
 		return badInput{err}
 	}
 	before := loadMember(dir)
+	member := home.MemberIn(filepath.Dir(dir))
+	isFirst := scaffold.JoinedAs(dir) == ""
+	var grown *home.Grown
+	if isFirst {
+		err = member.AsOwner(func() (err error) {
+			grown, err = readEarlierSettings(dir)
+			return err
+		})
+		if err != nil {
+			return badInput{err}
+		}
+	}
+	pods := backends
+	if len(pods) == 0 && grown != nil {
+		pods = grown.Backends
+	}
+	hadPods := home.IsFile(filepath.Join(dir, scaffold.PodsFile))
 	var labels []string
 	if agent := before["agent"]; agent != nil {
 		labels = mapSlice(agent.Zone.Names, func(n config.ServiceName) string { return n.Name })
 	}
 	join := scaffold.Join{
-		Dir: dir, Name: invitation.Name, Pins: invitation.Pins, Backends: backends, Labels: labels, DNSAddresses: nameServerAddresses(),
+		Dir: dir, Name: invitation.Name, Pins: invitation.Pins, Backends: pods, Labels: labels, DNSAddresses: nameServerAddresses(),
 		Redeem: func(request []byte) ([]byte, error) { return invitation.Redeem(cmd.Context(), request) },
 	}
 	if recovers {
@@ -84,7 +102,6 @@ func runJoin(cmd *cobra.Command, text string, backends []string, recovers bool) 
 		}
 		join.Recover = func(seed *changeset.Batch) error { return backup.CheckSeed(dir, seed) }
 	}
-	member := home.MemberIn(filepath.Dir(dir))
 	var machine scaffold.Machine
 	var result *scaffold.Result
 	err = member.AsOwner(func() (err error) {
@@ -104,9 +121,14 @@ func runJoin(cmd *cobra.Command, text string, backends []string, recovers bool) 
 	if home.ServeIsRunning() {
 		out.Warnings = append(out.Warnings, "rhumb serve is running; stop it before you start rhumb run, which can then take over its usage; rhumb service install does both")
 	}
-	out.NoPods = machine.Region != nil && len(backends) == 0 && !out.Again
+	out.NoPods = machine.Region != nil && len(pods) == 0 && !hadPods
 	var cfg *config.Config
 	err = member.AsOwner(func() (err error) {
+		if isFirst && machine.Region != nil {
+			if err := out.keepSettings(grown, pods); err != nil {
+				return err
+			}
+		}
 		cfg, err = out.inspect(machine, before, result.Seed)
 		return err
 	})
@@ -119,7 +141,7 @@ func runJoin(cmd *cobra.Command, text string, backends []string, recovers bool) 
 	if err := show(cmd, out); err != nil {
 		return err
 	}
-	return conflictError(mapSlice(result.Conflicts, func(name string) string { return filepath.Join(dir, name) }))
+	return conflictError(mapSlice(out.Conflicts, func(name string) string { return filepath.Join(dir, name) }))
 }
 
 func isAnyListening(ctx context.Context, daemons map[string]*config.Config) bool {
@@ -168,6 +190,8 @@ type joined struct {
 	Moved    []string `json:"moved,omitempty"`
 	Unused   []string `json:"unused,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Kept is the file that has got the settings of rhumb serve.
+	Kept string `json:"kept_settings,omitempty"`
 	// Conflicts are the edited files that were not updated.
 	Conflicts []string `json:"conflicts,omitempty"`
 
@@ -215,6 +239,9 @@ func (j *joined) saveContext(cfg *config.Config) error {
 // String reports the result and the next step.
 func (j joined) String() string {
 	text := formatWarnings(j.Warnings) + fmt.Sprintf("Joined %s as %s. Files are in %s.\n", j.Zone, j.Roles, j.Dir)
+	if j.Kept != "" {
+		text += "The settings of rhumb serve are now in " + j.Kept + ".\n"
+	}
 	if len(j.Edited) > 0 {
 		text += "Kept your edits in " + strings.Join(j.Edited, ", ") + ".\n"
 	}

@@ -29,6 +29,9 @@ func newRestore() *cobra.Command {
 		Long: `Restore what rhumb backup has saved. Files that exist are kept, and so is every
 later change that a member knows. The command fails if the result does not load.
 
+The settings return to the machine that made the backup. If a file of settings
+exists and differs, the saved one is written to FILE.new.
+
 For a fleet, this restores the directory of rhumb init. If a member is running, it
 gets the saved keys and routes. Otherwise the machines are invited again, and get
 them on joining. If some have survived, name the others.`,
@@ -61,6 +64,7 @@ func reportRestore(cmd *cobra.Command, r *backup.Restore) {
 		cmd.PrintErrln(note)
 	}
 	cmd.PrintErr(formatWarnings(r.Warnings))
+	r.Notes, r.Warnings = nil, nil
 }
 
 func restoreGateway(cmd *cobra.Command, r *backup.Restore) error {
@@ -69,9 +73,11 @@ func restoreGateway(cmd *cobra.Command, r *backup.Restore) error {
 		return err
 	}
 	t := target{Installation: to}
-	return t.work(cmd, func() error {
+	isRestored := false
+	err = t.work(cmd, func() error {
 		err := r.Gateway(to)
 		reportRestore(cmd, r)
+		isRestored = err == nil
 		if err != nil {
 			return err
 		}
@@ -80,6 +86,11 @@ func restoreGateway(cmd *cobra.Command, r *backup.Restore) error {
 		out.note = t.note(out.Applied)
 		return errors.Join(show(cmd, out), err)
 	})
+	if isRestored {
+		err = errors.Join(err, r.GatewaySettings(to))
+		reportRestore(cmd, r)
+	}
+	return err
 }
 
 // restoreDir restores the directory of rhumb init, and makes the command sign as its operator.
@@ -126,7 +137,7 @@ func (f *restoreFlags) restoreFleet(cmd *cobra.Command, r *backup.Restore, invit
 	if allLost {
 		invited = machines
 	}
-	err = r.MemberUsage(dir, machines, invited)
+	err = errors.Join(r.MemberUsage(dir, machines, invited), r.MemberSettings(dir, invited))
 	reportRestore(cmd, r)
 	switch {
 	case err != nil:

@@ -150,6 +150,9 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return badInput{err}
 	}
+	if s.HasState() {
+		f.saveLaunch(cmd, state.Dir)
+	}
 	addr := s.Agent().Addrs()[0]
 	banner := newBanner(s.AdminAddr(), &s.Initial, s.HasState())
 	banner.signIn(s.Initial.Admin, s.TokenFile(), isWatched)

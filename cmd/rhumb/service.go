@@ -2,11 +2,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"os/user"
-	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -16,7 +16,6 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home/statedir"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/service"
 	"github.com/rhumb-lb/rhumb/internal/text/shell"
-	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
 func newService() *cobra.Command {
@@ -26,6 +25,10 @@ func newService() *cobra.Command {
 		Long: `Run this machine's installation under systemd, now and after each reboot. The
 state directory moves to /var/lib/rhumb, with its keys and usage. The flags of
 rhumb serve become /etc/rhumb/serve.yaml. A joined machine need not be running.
+
+If the settings name a file that the service cannot open, such as certbot's
+certificate, the service gets a mirror that a timer keeps current. Run this
+command again after you add such a file.
 
 A running daemon first finishes its requests, and refuses new ones meanwhile. If
 the service then fails, everything is put back. This needs root, and so do the
@@ -56,7 +59,21 @@ where rhumb service install found it. /etc/rhumb, the binary and the account sta
 			return show(cmd, uninstalled(*result))
 		}),
 	}
-	return newGroup("service", "Run Rhumb as a systemd service", install, uninstall)
+	refresh := &cobra.Command{
+		Use: "refresh", Args: cobra.NoArgs,
+		Short: "Give the service the current version of the files that it cannot open",
+		Long: `Update the mirrors that rhumb service install has made, such as those of a renewed
+certificate. The unit rhumb-mirror.timer does this every minute.`,
+		Example: "  sudo rhumb service refresh",
+		RunE: onMachine(func(cmd *cobra.Command, m *service.Machine) error {
+			changed, err := m.Refresh()
+			if len(changed) > 0 {
+				err = errors.Join(show(cmd, refreshed(changed)), err)
+			}
+			return err
+		}),
+	}
+	return newGroup("service", "Run Rhumb as a systemd service", install, refresh, uninstall)
 }
 
 func onMachine(do func(*cobra.Command, *service.Machine) error) func(*cobra.Command, []string) error {
@@ -89,47 +106,6 @@ func stateDirsOfCaller() (dirs []string) {
 	return dirs
 }
 
-// parseDaemonFlags reads the command line of a rhumb serve or rhumb run that was started in dir.
-func parseDaemonFlags(args []string, dir string) (service.Flags, error) {
-	var f serveFlags
-	cmd := f.command() // it has the only flag of rhumb run too
-	cmd.Flags().StringP("output", "o", "", "")
-	if err := cmd.ParseFlags(args[1:]); err != nil {
-		return service.Flags{}, err
-	}
-	path := func(file string) string {
-		if file == "" || filepath.IsAbs(file) {
-			return file
-		}
-		return filepath.Join(dir, file)
-	}
-	settings := map[string]any{}
-	for _, s := range []struct {
-		flag, setting string
-		value         any
-	}{
-		{"backend", "agent.backends", strings.Split(strings.Join(f.backends, ","), ",")},
-		{"listen", "agent.listen", []string{f.listen}},
-		{"admin", "admin.listen", strings.Replace(f.admin, "localhost:", "127.0.0.1:", 1)},
-		{"keys", "agent.auth.mode", "keys"},
-		{"keys", "agent.auth.keys_file", path(f.keysFile)},
-		{"keys", "agent.auth.pepper_file", home.PepperBeside(path(f.keysFile))},
-		{"tls-cert", "agent.tls.cert_file", path(f.tls.CertFile)},
-		{"tls-key", "agent.tls.key_file", path(f.tls.KeyFile)},
-		{"backend-key-file", "agent.upstream.credential_file", path(f.keyFile)},
-		{"cache-aware", "agent.balance", balance.CacheAwareName},
-		{"cache-overflow", "agent.cache_overflow", f.cacheOverflow},
-	} {
-		if flag := cmd.Flag(s.flag); flag.Changed && flag.Value.String() != "" && flag.Value.String() != "false" {
-			settings[s.setting] = s.value
-		}
-	}
-	return service.Flags{
-		Config: path(f.config), Settings: settings, Origins: f.pages.origins, Hosts: f.pages.hosts,
-		IsOpen: keyRule(cmd) == home.KeysIfFound, IsClosed: keyRule(cmd) == home.KeysAlways,
-	}, nil
-}
-
 // installed is the output of rhumb service install.
 type installed service.Result
 
@@ -137,6 +113,12 @@ type installed service.Result
 func (r installed) String() string {
 	return fmt.Sprintf("The service %s is working, and starts at boot.\nIts state is in %s, and its settings are in %s. Run rhumb as root from now on.", r.Unit, r.StateDir, r.Settings)
 }
+
+// refreshed is the output of rhumb service refresh.
+type refreshed []string
+
+// String names the files that have changed.
+func (r refreshed) String() string { return "The service has the new " + strings.Join(r, ", ") + "." }
 
 // uninstalled is the output of rhumb service uninstall.
 type uninstalled service.Result

@@ -44,6 +44,7 @@ nfpms:
     contents:
       - {src: dist/stage/etc/*.yaml, dst: /etc/rhumb/, type: config|noreplace}
       - {src: deploy/release/debian/*.service, dst: /usr/lib/systemd/system/}
+      - {src: deploy/release/debian/rhumb-mirror.timer, dst: /usr/lib/systemd/system/rhumb-mirror.timer}
       - {src: deploy/release/debian/sysusers.conf, dst: /usr/lib/sysusers.d/rhumb.conf}
       - {src: deploy/alerts/*.yaml, dst: /usr/share/rhumb/alerts/}
       - {src: deploy/dashboards/*.json, dst: /usr/share/rhumb/dashboards/}

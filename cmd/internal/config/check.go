@@ -379,7 +379,7 @@ func (c *checker) file(path string, name *string, maker string) {
 		}
 		return
 	}
-	*name = c.resolvePath(*name)
+	*name = originalOrMirror(c.resolvePath(*name))
 	if c.skip {
 		return
 	}
@@ -393,7 +393,7 @@ func (c *checker) file(path string, name *string, maker string) {
 	case errors.Is(err, fs.ErrNotExist):
 		c.fail(path, fmt.Sprintf("file %s does not exist", *name), remedy)
 	case errors.Is(err, fs.ErrPermission):
-		c.fail(path, fmt.Sprintf("no permission to read %s", *name), "run as the file's owner, or change its mode or owner")
+		c.fail(path, fmt.Sprintf("no permission to read %s", *name), "run as the file's owner, or change its mode or owner; for a service, run rhumb service install again")
 	case err != nil:
 		c.fail(path, err.Error(), "use a file that this user can read")
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spf13/viper"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
@@ -153,4 +154,25 @@ func SettingOf(variable string) string {
 		}
 	}
 	return ""
+}
+
+// ValueOf returns the YAML value that the text of a variable stands for in the setting at path.
+func ValueOf(path, text string) *yaml.Node {
+	i := slices.IndexFunc(settings, func(s strict.Setting) bool { return s.Path == path })
+	if i < 0 || settings[i].Type.Kind() != reflect.Slice {
+		return scalarOf(text)
+	}
+	list := &yaml.Node{Kind: yaml.SequenceNode}
+	for item := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' }) {
+		list.Content = append(list.Content, scalarOf(strings.TrimSpace(item)))
+	}
+	return list
+}
+
+func scalarOf(text string) *yaml.Node {
+	node := &yaml.Node{Kind: yaml.ScalarNode, Value: text}
+	if node.ShortTag() == "!!null" {
+		node.Tag = "!!str"
+	}
+	return node
 }

@@ -3,7 +3,7 @@ package debian
 
 import "embed"
 
-// Files are the units of rhumb run and rhumb serve, and the description of their account.
+// Files are the units of rhumb run and rhumb serve, those that update their mirrors, and the description of their account.
 //
-//go:embed rhumb.service rhumb-serve.service sysusers.conf
+//go:embed rhumb.service rhumb-serve.service rhumb-mirror.service rhumb-mirror.timer sysusers.conf
 var Files embed.FS

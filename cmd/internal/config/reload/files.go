@@ -37,6 +37,15 @@ func files(c *config.Config) []file {
 	return out
 }
 
+// Inputs returns the paths of the files and directories that a daemon reads, by setting.
+func Inputs(c *config.Config) map[string]string {
+	paths := map[string]string{}
+	for _, f := range files(c) {
+		paths[f.setting] = f.path
+	}
+	return paths
+}
+
 // collect appends the files that the settings in struct v name. Nested fields inherit the tag
 // reload:"live". The items of a list are searched only if it has the tag file:"input".
 func collect(v reflect.Value, prefix string, live bool, out *[]file) {

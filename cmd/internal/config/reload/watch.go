@@ -199,7 +199,7 @@ func (w *Watcher) poll() digest {
 	}
 	all := []digest{file}
 	for _, f := range w.references.files {
-		all = append(all, w.digestCache.of(f.path))
+		all = append(all, w.digestCache.of(f.path), w.digestCache.of(config.Counterpart(f.path))) // a mirror may come or go
 		if strings.HasSuffix(f.setting, "keys_file") {
 			all = append(all, ofPending(f.path))
 		}

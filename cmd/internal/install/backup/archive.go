@@ -1,7 +1,7 @@
 // Package backup implements rhumb backup and rhumb restore, which work on [home.Installation.Files], and the
 // operator's copy of a fleet's changes.
 //
-// A backup is a ZIP file with the directories [Fleet], and [State] or [Service].
+// A backup is a ZIP file with the directories [Fleet], and [State] or [Service]. settings.go adds the machine's settings.
 //
 // restore_fleet.go gives a backup's changes to members that have lost their state. recover.go carries the changes over to a new
 // CA.

@@ -73,8 +73,9 @@ func writeBackup(w io.Writer, from *home.Installation, file string) (Saved, erro
 	if len(files) == 0 {
 		return Saved{}, access.Invalid(fmt.Errorf("%s has no keys, routes or usage; run this as the gateway's user, or where rhumb init ran", from.Dir))
 	}
+	warnings := append(lacks(from), files.addSettings(from)...)
 	o := origin{Command: from.Command, Gateway: from.Gateway, Machine: from.Machine()}
-	return Saved{file, slices.Sorted(maps.Keys(files)), lacks(from)}, files.write(w, &o)
+	return Saved{file, slices.Sorted(maps.Keys(files)), warnings}, files.write(w, &o)
 }
 
 // list returns the existing files that a backup holds.

@@ -62,7 +62,7 @@ func (i *Installation) Files() []File {
 		all = append(all, memberFiles(i.member)...)
 	}
 	if i.Dir != "" {
-		all = append(all, patterns(Disposable, i.Dir, contextName, Serve+".json", Agent+".json", "*.lock", "admin*.token", ACMEName, "changes/*")...)
+		all = append(all, patterns(Disposable, i.Dir, contextName, Serve+".json", Agent+".json", "*.lock", "admin*.token", ACMEName, LaunchName, RestoredName, "changes/*")...)
 	}
 	return all
 }

@@ -27,7 +27,7 @@ type Request struct {
 	// Environ is the environment for a member that is not running.
 	Environ []string
 	// Parse reads the arguments of a daemon that was started in dir.
-	Parse func(args []string, dir string) (Flags, error)
+	Parse func(args []string, dir string) (home.Launch, error)
 }
 
 // Result describes a service that was installed or removed.
@@ -48,11 +48,11 @@ type installation struct {
 
 	processes []*process // those that a terminal has started
 	running   *process   // the one among them that the unit replaces, or nil
-	flags     Flags
+	flags     home.Launch
 	environ   []string
 	workDir   string
 
-	copies   map[string]string // by the original's path
+	unneeded []string // mirrors to remove once the service runs
 	warnings []string
 	undo     []func(context.Context) error
 }
@@ -65,7 +65,7 @@ func (m *Machine) Install(ctx context.Context, r Request) (*Result, error) {
 		return nil, err
 	}
 	defer func() { _ = lock.Close() }()
-	j := &installation{Machine: m, copies: map[string]string{}}
+	j := &installation{Machine: m}
 	if err := j.choose(ctx, r); err != nil {
 		return nil, err
 	}
@@ -73,7 +73,10 @@ func (m *Machine) Install(ctx context.Context, r Request) (*Result, error) {
 	if err != nil {
 		return nil, j.rollBack(context.WithoutCancel(ctx), err)
 	}
-	result := &Result{Unit: j.unit, StateDir: m.StateDir, Settings: filepath.Dir(j.configFile(m.StateDir)), Warnings: j.warnings}
+	if err := home.RemoveFiles(j.unneeded); err != nil {
+		j.warn("a mirror that the service no longer needs remains: %v", err)
+	}
+	result := &Result{Unit: j.unit, StateDir: m.StateDir, Settings: filepath.Dir(j.configFiles(m.StateDir)[0]), Warnings: j.warnings}
 	if waiting != nil {
 		return result, fmt.Errorf("the service %s is installed and runs, but does not serve yet: %w; see rhumb status and journalctl -u %[1]s", j.unit, waiting)
 	}
@@ -138,6 +141,9 @@ func (j *installation) choose(ctx context.Context, r Request) (err error) {
 			return fmt.Errorf("read the flags of process %d: %w", p.pid, err)
 		}
 	}
+	if j.unit == MemberUnit && j.running == nil {
+		j.environ = append(j.variablesOfGateway(ctx), j.environ...)
+	}
 	// Without a process, only the service's own file says what to serve. It is not meant for a gateway that ran elsewhere.
 	isConfigured := j.from == j.StateDir && exists(j.path(serveFile)) && (hasServed(j.StateDir) || !slices.ContainsFunc(others, hasServed))
 	if j.unit == ServeUnit && j.running == nil && !isConfigured {
@@ -160,26 +166,33 @@ func (j *installation) checkMove() error {
 	return nil
 }
 
-// configFile returns the file of the daemon that clients use.
-func (j *installation) configFile(state string) string {
+// configFiles returns the files of the unit's daemons, beginning with the one that clients use.
+func (j *installation) configFiles(state string) []string {
 	if j.unit == ServeUnit {
-		return j.path(serveFile)
+		return []string{j.path(serveFile)}
 	}
-	if agent := filepath.Join(state, home.MemberName, "agent.yaml"); exists(agent) {
-		return agent
+	agent, director := filepath.Join(state, home.MemberName, "agent.yaml"), filepath.Join(state, home.MemberName, "director.yaml")
+	switch {
+	case !exists(agent):
+		return []string{director}
+	case !exists(director):
+		return []string{agent}
+	default:
+		return []string{agent, director}
 	}
-	return filepath.Join(state, home.MemberName, "director.yaml")
 }
 
-// load returns the configuration of the daemon that a unit runs.
-func (j *installation) load() (*config.Config, error) {
-	file := j.configFile(j.from)
+// load returns the configuration of the daemon that clients use.
+func (j *installation) load() (*config.Config, error) { return j.loadFile(j.configFiles(j.from)[0]) }
+
+// loadFile returns the configuration of one of the unit's daemons.
+func (j *installation) loadFile(file string) (*config.Config, error) {
 	role, other := "agent", "RHUMB_DIRECTOR_"
 	if filepath.Base(file) == "director.yaml" {
 		role, other = "director", "RHUMB_AGENT_"
 	}
 	src := config.Source{Role: role, SkipFiles: true}
-	src.Environ = slices.DeleteFunc(j.unitEnviron(), func(variable string) bool { return strings.HasPrefix(variable, other) })
+	src.Environ = slices.DeleteFunc(j.unitVariables(j.unit), func(variable string) bool { return !isSetting(variable) || strings.HasPrefix(variable, other) })
 	if j.unit == ServeUnit {
 		src.Defaults = map[string]any{"agent.listen": []string{config.ServeAddress}}
 	}
@@ -207,6 +220,9 @@ func (j *installation) run(ctx context.Context) (waiting, err error) {
 		if j.unit == MemberUnit && hasServed(j.StateDir) && len(home.MemberIn(j.StateDir).Paths(home.Records)) == 0 {
 			j.undo = append(j.undo, j.prepareReturn())
 		}
+	}
+	if err := j.startMirroring(ctx); err != nil {
+		return nil, err
 	}
 	if !j.isEnabled(ctx, j.unit) {
 		if err := j.toggle(ctx, "enable", "disable", j.unit); err != nil {
@@ -264,13 +280,10 @@ func (j *installation) rollBack(ctx context.Context, cause error) error {
 
 // writeFiles writes the settings, the binary, the unit and the record, and returns the service's configuration.
 func (j *installation) writeFiles(ctx context.Context) (*config.Config, error) {
-	base := filepath.Dir(j.configFile(j.from))
+	base := filepath.Dir(j.configFiles(j.from)[0])
 	if j.unit == ServeUnit && j.running != nil {
-		base = filepath.Dir(resolve(j.workDir, j.flags.Config))
-		if j.flags.Config == "" {
-			base = j.workDir
-		}
-		if err := j.keepSettings(base); err != nil {
+		base = j.flags.BaseDir()
+		if err := j.keepSettings(); err != nil {
 			return nil, err
 		}
 	}
@@ -285,8 +298,13 @@ func (j *installation) writeFiles(ctx context.Context) (*config.Config, error) {
 		return nil, errors.New("the gateway has no API keys, and the service would refuse every client; run rhumb keys create first, or start the gateway with --require-keys=false")
 	}
 	j.undo = append(j.undo, func(ctx context.Context) error { return j.systemctl(ctx, "daemon-reload") })
-	if err := errors.Join(j.placeBinary(), j.writeUnit()); err != nil {
+	if err := errors.Join(j.mirrorFiles(), j.placeBinary(), j.writeUnit(j.unit)); err != nil {
 		return nil, err
+	}
+	if len(j.record.Mirrored) > 0 {
+		if err := errors.Join(j.writeUnit(mirrorUnit), j.writeUnit(mirrorTimer)); err != nil {
+			return nil, err
+		}
 	}
 	if j.from != j.StateDir {
 		info, err := os.Stat(j.from)
@@ -335,28 +353,35 @@ func (j *installation) placeBinary() error {
 	return os.Symlink(j.path(localBinary), j.path(unitBinary))
 }
 
-func (j *installation) writeUnit() error {
-	name, file := j.unit+".service", j.unitFile(j.unit)
-	isOurs := slices.Contains(j.record.Units, j.unit)
+func (j *installation) writeUnit(unit string) error {
+	file := j.unitFile(unit)
+	name := filepath.Base(file)
+	isOurs := slices.Contains(j.record.Units, unit)
 	switch {
 	case exists(file) && !isOurs:
-		return fmt.Errorf("%s is a unit of your own; remove it, and keep your changes with systemctl edit %s", file, j.unit)
+		return fmt.Errorf("%s is a unit of your own; remove it, and keep your changes with systemctl edit %s", file, unit)
 	case !isOurs && exists(filepath.Join(j.path(packagedUnits), name)):
 		return nil
 	case !isOurs:
-		j.record.Units = append(j.record.Units, j.unit)
+		j.record.Units = append(j.record.Units, unit)
 	}
 	text, _ := debian.Files.ReadFile(name) // embedded files can always be read
 	return j.write(file, text, 0o644)
 }
 
+// makeDir creates a directory unless it exists, and notes how to undo that.
+func (j *installation) makeDir(dir string) error {
+	if exists(dir) {
+		return nil
+	}
+	j.undo = append(j.undo, func(context.Context) error { return home.RemoveFiles([]string{dir}) })
+	return errors.Join(os.Mkdir(dir, 0o700), os.Chmod(dir, 0o755)) //nolint:gosec // like the package's; whatever the umask
+}
+
 // write creates or replaces a file, and notes how to undo that.
 func (j *installation) write(file string, text []byte, mode os.FileMode) error {
-	if dir := filepath.Dir(file); !exists(dir) {
-		j.undo = append(j.undo, func(context.Context) error { return home.RemoveFiles([]string{dir}) })
-		if err := errors.Join(os.Mkdir(dir, 0o700), os.Chmod(dir, 0o755)); err != nil { //nolint:gosec // like the package's; whatever the umask
-			return err
-		}
+	if err := j.makeDir(filepath.Dir(file)); err != nil {
+		return err
 	}
 	before, readErr := os.ReadFile(file)
 	if err := atomicfile.Write(file, text); err != nil {

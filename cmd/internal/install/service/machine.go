@@ -1,7 +1,8 @@
 // Package service turns the installation in a state directory into a systemd service, and back.
 //
 // install.go has the steps and their undoing. process.go finds and stops the daemon that a terminal has started,
-// settings.go turns its flags and variables into files, and move.go moves the state directory.
+// settings.go turns its flags and variables into files, mirror.go supplies the files that it cannot open, and move.go moves the
+// state directory.
 package service
 
 import (
@@ -35,6 +36,7 @@ const (
 	configDir     = "/etc/rhumb"
 	serveFile     = configDir + "/serve.yaml"
 	recordFile    = configDir + "/service.json"
+	mirrorDir     = configDir + "/mirror" // see [config.MirrorDir]
 	unitDir       = "/etc/systemd/system"
 	packagedUnits = "/usr/lib/systemd/system"
 	unitBinary    = "/usr/bin/rhumb"
@@ -158,6 +160,8 @@ type record struct {
 	Owner  Owner  `json:"owner"`
 	// Units are those that did not come with the package.
 	Units []string `json:"units,omitempty"`
+	// Mirrored holds the owner of each file that has a mirror, by its path.
+	Mirrored map[string]int `json:"mirrored,omitempty"`
 }
 
 func (m *Machine) readRecord() (r record, err error) {
@@ -175,7 +179,10 @@ func (m *Machine) readRecord() (r record, err error) {
 }
 
 func (m *Machine) unitFile(unit string) string {
-	return filepath.Join(m.path(unitDir), unit+".service")
+	if filepath.Ext(unit) == "" {
+		unit += ".service"
+	}
+	return filepath.Join(m.path(unitDir), unit)
 }
 
 func isInside(file, dir string) bool { return strings.HasPrefix(file+"/", dir+"/") }

@@ -45,7 +45,7 @@ func TestMain(m *testing.M) {
 type rig struct {
 	*Machine
 	t               *testing.T
-	flags           Flags
+	flags           home.Launch
 	active, enabled map[string]bool
 	failing         string // the command that fails
 	onStart         func()
@@ -80,7 +80,7 @@ func (r *rig) Run(_ context.Context, command ...string) (string, error) {
 	switch {
 	case command[0] == "journalctl":
 		return "the unit's log", nil
-	case verb == "start" && unit != ServeUnit:
+	case verb == "start" && unit == MemberUnit:
 		r.onStart()
 	}
 	if strings.Join(command[1:], " ") == r.failing || verb == "is-active" && !r.active[unit] || verb == "is-enabled" && !r.enabled[unit] {
@@ -157,6 +157,7 @@ func (r *rig) serve(environ ...string) *process {
 	for name, text := range map[string]string{"serve.lock": "", "serve.json": "{}", "keys.yaml": "the keys", "usage.jsonl": "the bill"} {
 		r.put(ownState+"/"+name, text)
 	}
+	r.flags.WorkDir = r.path("/users/alice")
 	r.flags.Settings = map[string]any{"agent.backends": []string{"http://127.0.0.1:8000"}}
 	program, err := os.Executable()
 	r.must(err)
@@ -181,7 +182,7 @@ func (r *rig) join(dir string) {
 func (r *rig) install() (*Result, error) {
 	return r.Install(r.t.Context(), Request{
 		StateDirs: []string{r.path(ownState), r.path("/users/root/state")},
-		Parse:     func([]string, string) (Flags, error) { return r.flags, nil },
+		Parse:     func([]string, string) (home.Launch, error) { return r.flags, nil },
 	})
 }
 
@@ -244,22 +245,19 @@ func TestAGatewayBecomesAServiceAndReturns(t *testing.T) {
 	r.expectFiles(map[string]string{
 		state + "/keys.yaml": "the keys", state + "/usage.jsonl": "the bill", ownState: "-> " + state,
 		unitDir + "/rhumb-serve.service": string(unit), localBinary: "the program", unitBinary: "-> " + localBinary,
-		serveFile + ".former": "the package's example", configDir + "/backend.key": "the backend's key",
+		serveFile + ".former": "the package's example", mirrorDir + r.path("/users/alice/conf/backend.key"): "the backend's key",
 		configDir + "/serve.env": "RHUMB_LOG_LEVEL=\"info\"\nNO_PROXY=\"a\\\"b\"\nSERVE_FLAGS=\"--allow-host=llm.example\"\n",
 	})
 	cfg, err := config.Load(r.path(serveFile), config.Source{SkipFiles: true})
 	r.must(err)
 	a := cfg.Agent
 	got := slices.Concat(a.Backends, cfg.CORSOrigins, []string{a.Upstream.CredentialFile, a.TLS.CertFile, a.TLS.KeyFile})
-	want := "http://127.0.0.1:8000 https://a.example https://b.example /etc/rhumb/backend.key /srv/tls.crt /var/lib/rhumb/tls.key"
+	want := "http://127.0.0.1:8000 https://a.example https://b.example /users/alice/conf/backend.key /srv/tls.crt /var/lib/rhumb/tls.key"
 	if got := strings.ReplaceAll(strings.Join(got, " "), r.Root, ""); got != want {
 		t.Errorf("the settings are %s, want %s", got, want)
 	}
-	if gateway.isRunning() || !strings.Contains(strings.Join(result.Warnings, "\n"), "uses the copy") {
-		t.Errorf("the gateway still runs, or the copy is not named: %q", result.Warnings)
-	}
-	if info, err := os.Stat(r.path(configDir + "/backend.key")); err != nil || info.Mode() != 0o640 {
-		t.Errorf("the copy of a secret: %v, %v", info, err)
+	if gateway.isRunning() || !strings.Contains(strings.Join(result.Warnings, "\n"), "in place of") {
+		t.Errorf("the gateway still runs, or the new configuration is not named: %q", result.Warnings)
 	}
 	account, _ := r.Account()
 	r.expectOwner(state+"/keys.yaml", account)

@@ -42,6 +42,9 @@ func (m *Machine) Uninstall(ctx context.Context) (*Result, error) {
 			return nil, err
 		}
 	}
+	if err := m.stopMirroring(ctx); err != nil {
+		return nil, err
+	}
 	if r.Origin != "" {
 		if err := m.moveBack(r); err != nil {
 			return nil, fmt.Errorf("the service is stopped, but its files have not returned: %w; run this again, or rhumb service install", err)
