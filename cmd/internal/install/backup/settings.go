@@ -31,12 +31,13 @@ var memberSettings = []string{home.AgentOwnName, home.DirectorOwnName, scaffold.
 
 // filesOf returns the paths of the files with a gateway's settings, by their names in a backup.
 func filesOf(l *home.Launch, state string) Files {
-	switch config := l.Moved(l.Config, state); l.Config {
+	switch l.Config {
 	case "":
 		return nil
 	case serviceConfig:
 		return Files{"serve.yaml": l.Config, "serve.own.yaml": settingsfile.Own(l.Config), "serve.env": filepath.Join(filepath.Dir(l.Config), "serve.env")}
 	default:
+		config := l.Moved(l.Config, state)
 		return Files{"serve.yaml": config, "serve.own.yaml": settingsfile.Own(config)}
 	}
 }
@@ -186,9 +187,12 @@ func shareWithOwnerOf(state, file string) error {
 	return errors.Join(os.Chown(file, -1, int(info.Sys().(*syscall.Stat_t).Gid)), os.Chmod(file, 0o640)) //nolint:gosec // like rhumb service install
 }
 
-// restoreLaunch says how to start a gateway that does not run, with the saved settings. isBack is set if its files have returned.
+// restoreLaunch says how to start the gateway with the saved settings, unless it last ran with them. isBack is set if their
+// files are in place.
 func (r *Restore) restoreLaunch(l *home.Launch, to *home.Installation, isBack bool) error {
-	if to.IsRunning() {
+	record := filepath.Join(to.Dir, home.LaunchName)
+	hasRun := !home.IsAbsent(record)
+	if isUnchanged := hasRun && !r.differs(path.Join(settingsDir, home.LaunchName), record); isUnchanged && (isBack || l.Config == "") {
 		return nil
 	}
 	config := l.Moved(l.Config, to.Dir)
@@ -213,7 +217,7 @@ func (r *Restore) restoreLaunch(l *home.Launch, to *home.Installation, isBack bo
 	}
 	r.Notes = append(r.Notes, "to start the gateway with the saved settings, run: "+command)
 	next := home.Launch{StateDir: to.Dir, Config: config, Hosts: l.Hosts, IsOpen: l.IsOpen, IsClosed: l.IsClosed}
-	if !home.IsAbsent(filepath.Join(to.Dir, home.LaunchName)) {
+	if hasRun {
 		return nil
 	}
 	return next.Save(nil) // for a backup or a join before the first start
