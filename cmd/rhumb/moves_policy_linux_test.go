@@ -1,19 +1,19 @@
 package main
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/miekg/dns"
+	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 )
 
 // This file has the policy of [TestMovesLoseNothing], and the requests and queries that show its effect.
@@ -31,7 +31,7 @@ var (
 )
 
 // clientNetworks holds a network that the built-in database places near each region.
-var clientNetworks = map[string]string{"us": "18.9.22.0", "eu": "81.2.69.0"}
+var clientNetworks = map[string]string{"us": "18.9.22.0/24", "eu": "81.2.69.0/24"}
 
 // generatePolicy returns a policy. The key k0 may use everything, k1 only llama, and k2 is disabled.
 func generatePolicy(random *rand.Rand) generatedPolicy {
@@ -218,33 +218,24 @@ func (m *mover) tryQueries() map[string]string {
 		if machine.director == "" {
 			continue
 		}
-		conn, err := m.network.dial(m.t.Context(), machine.addr, netip.AddrPortFrom(machine.addr, 53))
-		m.must(err)
-		m.must(conn.SetDeadline(time.Now().Add(time.Minute)))
 		for _, client := range m.members {
 			for _, label := range askedLabels {
-				results["dns "+machine.region+" from "+client.region+" "+label] = m.query(&dns.Conn{Conn: conn}, label+movesZone+".", clientNetworks[client.region])
+				results["dns "+machine.region+" from "+client.region+" "+label] = m.query(machine, label+movesZone, clientNetworks[client.region])
 			}
 		}
-		_ = conn.Close()
 	}
 	return results
 }
 
-// query returns the response code and the addresses that a client's network gets for a name.
-func (m *mover) query(conn *dns.Conn, name, network string) string {
-	question := new(dns.Msg).SetQuestion(name, dns.TypeA).SetEdns0(dns.DefaultMsgSize, false)
-	subnet := &dns.EDNS0_SUBNET{Code: dns.EDNS0SUBNET, Family: 1, SourceNetmask: 24, Address: net.ParseIP(network)}
-	question.IsEdns0().Option = []dns.EDNS0{subnet}
-	m.must(conn.WriteMsg(question))
-	response, err := conn.ReadMsg()
+// query returns the response code and the addresses that a director gives a client's network for a name.
+func (m *mover) query(director *testMachine, name, network string) string {
+	ctx, cancel := context.WithTimeout(m.t.Context(), time.Minute)
+	defer cancel()
+	reply, err := dnstest.Ask(ctx, dnstest.Query{
+		Server: netip.AddrPortFrom(director.addr, 53), TCP: true, Dial: m.network.dialerOf(director.addr),
+		Name: name, Subnet: netip.MustParsePrefix(network),
+	})
 	m.must(err)
-	var addresses []string
-	for _, record := range response.Answer {
-		if a, ok := record.(*dns.A); ok {
-			addresses = append(addresses, a.A.String())
-		}
-	}
-	slices.Sort(addresses)
-	return dns.RcodeToString[response.Rcode] + " " + strings.Join(addresses, " ")
+	slices.SortFunc(reply.Addrs, netip.Addr.Compare)
+	return reply.Rcode + " " + strings.Join(mapSlice(reply.Addrs, netip.Addr.String), " ")
 }

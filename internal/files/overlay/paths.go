@@ -7,6 +7,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
+// Tree holds settings, for packages that leave reading YAML to this one and to package strict.
+type Tree = yaml.Node
+
 // Get returns the value at a path such as agent.listen, or nil.
 func Get(settings *yaml.Node, path string) *yaml.Node {
 	for key := range strings.SplitSeq(path, ".") {

@@ -12,8 +12,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/files/overlay"
@@ -86,7 +84,7 @@ func (l *Launch) BaseDir() string {
 }
 
 // Merge returns all settings as one configuration, whose paths are absolute. read is like [os.ReadFile].
-func (l *Launch) Merge(read func(file string) ([]byte, error)) (*yaml.Node, error) {
+func (l *Launch) Merge(read func(file string) ([]byte, error)) (*overlay.Tree, error) {
 	settings, err := l.readFiles(read)
 	if err != nil {
 		return nil, err
@@ -106,7 +104,7 @@ func (l *Launch) Merge(read func(file string) ([]byte, error)) (*yaml.Node, erro
 }
 
 // MergeIn is like [Launch.Merge] for a state directory that may have moved since.
-func (l *Launch) MergeIn(state string, read func(file string) ([]byte, error)) (*yaml.Node, error) {
+func (l *Launch) MergeIn(state string, read func(file string) ([]byte, error)) (*overlay.Tree, error) {
 	settings, err := l.Merge(read)
 	if err != nil {
 		return nil, err
@@ -124,7 +122,7 @@ func (l *Launch) ReadIn(state string) func(file string) ([]byte, error) {
 	return func(file string) ([]byte, error) { return os.ReadFile(l.Moved(file, state)) }
 }
 
-func (l *Launch) readFiles(read func(file string) ([]byte, error)) (*yaml.Node, error) {
+func (l *Launch) readFiles(read func(file string) ([]byte, error)) (*overlay.Tree, error) {
 	settings := overlay.At("agent", map[string]any{})
 	if l.Config == "" {
 		return settings, nil
@@ -159,7 +157,7 @@ func IsWritten(setting string) bool {
 }
 
 // ReplacePaths changes the path of each file that settings name.
-func ReplacePaths(settings *yaml.Node, replace func(setting, file string) (string, error)) error {
+func ReplacePaths(settings *overlay.Tree, replace func(setting, file string) (string, error)) error {
 	return overlay.ReplaceStrings(settings, func(setting, value string) (string, error) {
 		if setting = spelling.FoldKey(setting); !NamesFile(setting) || value == "" || value == "off" {
 			return value, nil

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/files/overlay"
@@ -52,7 +50,7 @@ func ReadGrownSettings(state string) (*Grown, error) {
 	if l == nil && err == nil {
 		return nil, nil //nolint:nilnil // most machines have none
 	}
-	var settings *yaml.Node
+	var settings *overlay.Tree
 	if err == nil {
 		settings, err = l.MergeIn(state, l.ReadIn(state))
 	}
