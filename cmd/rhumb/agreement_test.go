@@ -178,7 +178,7 @@ func TestServeKnowsItsNames(t *testing.T) {
 	}
 	expectOutput(t, "keys create carol --model chatt --provider hostd", `(?s)mean chat\?.*mean hosted\?`)
 	expectOutput(t, "keys limit bob --region locall", `mean local\?`)
-	expectOutput(t, "keys list", `LIMITS +PROVIDERS\nalice .* all +normal +none +hosted\n`)
+	expectOutput(t, "keys list", `LIMITS +PROVIDERS +SOURCE\nalice .* all +normal +none +hosted +changed by local\n`)
 	for line, want := range map[string]string{
 		"drain ": "local\n:4", "pin m ": "local\n:4", "retire region l": "local\n:4", "drain local ": ":0",
 		"keys revoke ": "alice\nbob\ncarol\n:4", "usage --key b": "bob\n:4", "keys create ": ":0",

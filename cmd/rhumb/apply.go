@@ -42,6 +42,7 @@ never revives a revoked key, and enables a pruned or disabled key only if the
 file says disabled: false.`,
 		Example: "  rhumb apply access.yaml --dry-run\n  rhumb apply access.yaml --prune",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			collectLess()
 			if err := a.read(args[0], cmd.InOrStdin()); err != nil { // before the command takes the rights of a gateway's owner
 				return badInput{err}
 			}
@@ -89,7 +90,7 @@ func readPiped(stdin io.Reader, limit int64) ([]byte, error) {
 }
 
 func (a *applier) apply(ctx context.Context, s store, _ []string) error {
-	now, err := s.takeSnapshot(ctx)
+	now, err := s.Snapshot(ctx)
 	if err != nil {
 		return err
 	}

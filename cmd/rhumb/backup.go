@@ -24,7 +24,7 @@ FILE holds private keys, so keep it as safe as that directory.
 ` + targetHelp,
 		Example: "  rhumb backup rhumb-backup.zip",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			t := findTarget(cmd, home.Selection{Purpose: home.ForState})
+			t := findTarget(cmd, home.Selection{})
 			if t.Kind == home.Fleet {
 				return f.inFleet(backUpFleet)(cmd, args)
 			}

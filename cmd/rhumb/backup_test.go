@@ -33,7 +33,7 @@ func TestGatewayIsRestored(t *testing.T) {
 		t.Errorf("the backup is not private: %v, %v", info, err)
 	}
 
-	mustRun(t, "removed bob", "keys", "revoke", "bob")
+	mustRun(t, "revoked bob", "keys", "revoke", "bob")
 	mustRun(t, "kept", "restore", "saved.zip")
 	s, stop = startServe(t, "--backend", backend)
 	if status := modelStatus(t, s.URL, bob, "m"); status != 401 {
@@ -55,7 +55,7 @@ func TestGatewayIsRestored(t *testing.T) {
 	t.Setenv(home.Variable, "third")
 	createKey(t, "carol")
 	expectFailure(t, exitUsage, "differs from the backup's", "restore saved.zip")
-	expectFailure(t, exitUsage, "give a file that", "restore third/keys.yaml")
+	expectFailure(t, exitUsage, "give a file that", "restore third/policy.changes")
 }
 
 func TestOnlyAFleetOfJoinedMachinesAdoptsKeysUnasked(t *testing.T) {
@@ -68,7 +68,7 @@ func TestOnlyAFleetOfJoinedMachinesAdoptsKeysUnasked(t *testing.T) {
 		dir := t.TempDir()
 		mustRun(t, "", strings.Fields("init --dir "+dir+" "+flags+describe)...)
 		_, keys, _ := rhumb(t, "keys", "list", "--keys", filepath.Join(dir, "keys", home.KeysName))
-		if home.SameContent("home/pepper", filepath.Join(dir, "keys", "pepper")) != adopts || strings.Contains(keys, "fleet-default") != adopts {
+		if home.SameContent("home/identity/fleet.pem", filepath.Join(dir, "keys", "fleet.pem")) != adopts || strings.Contains(keys, "fleet-default") != adopts {
 			t.Errorf("%s: the fleet has\n%s", flags, keys)
 		}
 		expectFailure(t, exitUsage, "already has a fleet", "init --from-serve --dir "+dir)

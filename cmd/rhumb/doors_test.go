@@ -135,7 +135,7 @@ func TestOnlyATerminalGetsTheToken(t *testing.T) {
 func TestServeKeepsUsageOrRefuses(t *testing.T) {
 	dir, backend := t.TempDir(), chatBackend(t)
 	t.Setenv(home.Variable, dir)
-	token := createKey(t, "alice")
+	token := createKey(t, "alice", "--keys", filepath.Join(dir, home.KeysName))
 	startServe(t, "--backend", backend)
 	second := []string{"serve", "--backend", backend, "--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0"}
 	expectRefusal(t, "set $RHUMB_HOME to another directory", second...)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -52,7 +53,7 @@ func TestALoadTestLeavesNoKeyAndLocksNobodyOut(t *testing.T) {
 		t.Errorf("a gateway without keys got one: %s", during)
 	}
 	createKey(t, "alice")
-	if during, after := interruptLoadTest(t); !strings.Contains(during, "load-test") || strings.Contains(after, "load-test") {
+	if during, after := interruptLoadTest(t); !strings.Contains(during, "load-test") || !regexp.MustCompile(`load-test\S+ +revoked`).MatchString(after) {
 		t.Errorf("the keys were\n%s\nand are\n%s", during, after)
 	}
 }

@@ -3,14 +3,11 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/accessfile"
-	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 )
 
@@ -26,7 +23,7 @@ routes in agent.routes are left out.`,
 	f.addTargetFlags(cmd)
 	f.addIdentityFlags(cmd)
 	cmd.RunE = f.withRecords(func(ctx context.Context, s store, _ []string) error {
-		now, err := s.takeSnapshot(ctx)
+		now, err := s.Snapshot(ctx)
 		if err != nil {
 			return err
 		}
@@ -34,17 +31,6 @@ routes in agent.routes are left out.`,
 		return show(cmd, exported(accessfile.Format(now.State)))
 	})
 	return cmd
-}
-
-// takeSnapshot reads the store, unless the gateway's keys are elsewhere, so that they would seem not to exist.
-func (s store) takeSnapshot(ctx context.Context) (*access.Snapshot, error) {
-	if s.target.Kind == home.Stopped {
-		last := home.Find(home.Selection{Purpose: home.ForState})
-		if home.IsFile(last.Keys) && !home.SameFile(last.Keys, s.target.Keys) {
-			return nil, badInput{fmt.Errorf("rhumb %s last ran with the keys in %s; start it, and run this again", last.Command, last.Keys)}
-		}
-	}
-	return s.Snapshot(ctx)
 }
 
 // exported is the output of rhumb export.

@@ -2,12 +2,11 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/fleetstore"
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
@@ -16,120 +15,105 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 )
 
-// This file passes the changes to a gateway on to the fleet that it is growing into; see [backup.Growth].
+// This file covers the time from rhumb init until a member replaces the lone gateway, which has no gossip to reach the rest
+// of its fleet.
 
-// findGrownFleet returns the directory of rhumb init for a growth, if this user can read it. given is the value of --dir.
-func findGrownFleet(g *backup.Growth, given string) (dir scaffold.Dir, found bool) {
-	for _, dir := range []scaffold.Dir{scaffold.Dir(home.FleetDir(given)), scaffold.DirOf(home.StoredContext().Fleet)} {
-		if dir.HasFleet() && g.LeadsTo(dir.Keys()) {
+// findOwnFleet returns the directory of rhumb init for a lone gateway's fleet, if this user can read one.
+func findOwnFleet(file changefile.File) (dir scaffold.Dir, found bool) {
+	for _, dir := range []scaffold.Dir{scaffold.Dir(home.FleetDir("")), scaffold.DirOf(home.StoredContext().Fleet)} {
+		if dir.HasFleet() && file.IsOf(dir.Keys()) {
 			return dir, true
 		}
 	}
 	return "", false
 }
 
-// pepperOfGrownFleet returns the pepper with which a growing gateway must hash its first key, or nil.
-func pepperOfGrownFleet(t target) []byte {
-	g, _ := backup.FindGrowth(home.Searched()...) // carryChanges reports the error
-	if g == nil || g.Gateway.Pepper != t.Pepper {
-		return nil
+// storeOf returns the store of a lone gateway. Call it before taking the rights of the gateway's owner.
+func storeOf(i *home.Installation) changefile.File {
+	file := i.Store()
+	if dir, found := findOwnFleet(file); found {
+		return file.WithOperatorOf(dir.Keys(), time.Now())
 	}
-	dir, found := findGrownFleet(g, "")
-	if !found {
-		return nil
-	}
-	pepper, _ := os.ReadFile(dir.Keys().Pepper()) // likewise
-	return pepper
+	return file
 }
 
-// carryChanges gives the fleet what has changed on this machine's growing gateway, if there is one. It only warns if a later
-// rhumb run can make up for a failure. given is the value of --dir.
-func carryChanges(cmd *cobra.Command, given string) error {
-	g, err := backup.FindGrowth(home.Searched()...)
-	if g == nil {
-		return err
-	}
-	err = carry(cmd, g, given)
-	if err != nil && !g.Started {
-		cmd.PrintErrf("warning: %v\n", err)
+// shareChanges gives a lone gateway's new changes to its fleet's directory, and to a member that runs beside it.
+func shareChanges(cmd *cobra.Command, file changefile.File, changes []changeset.Change) error {
+	if len(changes) == 0 {
 		return nil
 	}
-	return err
-}
-
-func carry(cmd *cobra.Command, g *backup.Growth, given string) error {
-	changes, err := g.Uncarried(time.Now())
-	if err == nil && len(changes) == 0 {
-		return nil
-	}
-	dir, found := findGrownFleet(g, given)
-	if err == nil && !found {
-		err = fmt.Errorf("this user cannot sign them, such as that to the %s %s", changes[0].Kind, changes[0].Name)
-	}
-	if err == nil {
-		err = g.Carry(dir, func(all []changeset.Change) (*changeset.Batch, error) { return signSeed(string(dir), all) }, time.Now())
-	}
-	if err != nil {
-		return fmt.Errorf("the new fleet lacks changes to rhumb %s: %w; run rhumb init again, without flags and as the user who first did, "+
-			"or delete %s to leave them out", g.Command, err, g.File())
-	}
-	return deliverCarried(cmd, g, dir)
-}
-
-// deliverCarried sends the carried changes to the fleet if it runs here already, and says where they are.
-func deliverCarried(cmd *cobra.Command, g *backup.Growth, dir scaffold.Dir) error {
-	spec, err := scaffold.Load(string(dir))
-	note := "The new fleet gets the changes too, when rhumb run starts here."
-	if err == nil && spec.Deploy != scaffold.DeployJoin {
-		_, err = scaffold.Run(string(dir), scaffold.Change{}, time.Now())
-		note = fmt.Sprintf("The new fleet gets the keys when you deploy %s, and the other changes from rhumb backup FILE and rhumb restore FILE.", dir)
-	}
-	if err != nil {
-		return fmt.Errorf("update %s: %w", dir, err)
-	}
-	if stored := home.StoredContext(); g.Started && len(stored.Admin) > 0 && isListening(cmd.Context(), stored.Admin[0]) {
-		d, err := sendCarried(cmd, g, dir, stored)
-		if err != nil {
-			return fmt.Errorf("the fleet gets the changes only when rhumb run restarts here: %w", err)
+	if dir, found := findOwnFleet(file); found {
+		if err := updateFleetDir(cmd, dir, changes); err != nil {
+			return fmt.Errorf("the change is saved, but %s lacks it: %w", dir, err)
 		}
-		cmd.PrintErrln("The new fleet has the changes too: " + d.String())
-		return d.Err()
 	}
-	cmd.PrintErrln(note)
+	stored := home.StoredContext()
+	isOwn := file.IsOf(scaffold.KeysOf(stored.Fleet)) || file.IsOf(scaffold.Keys(home.FindMember()))
+	if !stored.IsFleet() || !isOwn || !isListening(cmd.Context(), stored.Admin[0]) {
+		return nil
+	}
+	if err := sendToMember(cmd, file, stored, changes); err != nil {
+		return fmt.Errorf("the change is saved, but the other members get it only when rhumb run restarts here: %w", err)
+	}
 	return nil
 }
 
-func sendCarried(cmd *cobra.Command, g *backup.Growth, dir scaffold.Dir, stored home.Context) (*access.Delivery, error) {
+func updateFleetDir(cmd *cobra.Command, dir scaffold.Dir, changes []changeset.Change) error {
+	if err := backup.AppendChanges(dir.Keys().Changes(), changes); err != nil {
+		return err
+	}
+	spec, err := scaffold.Load(string(dir))
+	if err != nil {
+		return err
+	}
+	if spec.Deploy == scaffold.DeployJoin {
+		cmd.PrintErrln("The new fleet gets the changes too, when rhumb run starts here.")
+	} else {
+		cmd.PrintErrln("The new fleet gets the changes from " + sendByRestore + ".")
+	}
+	return backup.PrepareDeployment(dir, changes, time.Now())
+}
+
+// sendByRestore says how a fleet that is deployed without invitations gets the changes in its directory.
+const sendByRestore = "rhumb backup FILE and rhumb restore FILE, both with --admin, once it runs"
+
+func sendToMember(cmd *cobra.Command, file changefile.File, stored home.Context, changes []changeset.Change) error {
 	client, err := adminclient.New(adminclient.Options{Address: stored.Admin[0], TokenFile: stored.TokenFile, CAFile: stored.CAFile})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	signer, err := (&issuer{as: dir.Keys().Operator()}).identity()
+	signer, err := file.Signer(time.Now())
 	if err != nil {
-		return nil, err
+		return err
 	}
-	fleet := fleetstore.Store{Client: client, Signer: signer, Wait: 10 * time.Second}
-	return fleet.Merge(cmd.Context(), mapSlice(g.Changes(), func(c changeset.Change) changeset.Change { return backup.Restorable(c, signer.Cert.NotBefore) }))
+	d, err := (&fleetstore.Store{Client: client, Signer: signer, Wait: 10 * time.Second}).Merge(cmd.Context(), changes)
+	if err != nil {
+		return err
+	}
+	cmd.PrintErrln("The new fleet has the changes too: " + d.String())
+	return d.Err()
 }
 
 // takeOverGateway gives the member in dir the changes and the usage of the gateway that it replaces, if any. The caller must
 // call started once the member's daemons are ready to run.
 func takeOverGateway(cmd *cobra.Command, dir string) (started func() error, err error) {
-	g, err := backup.FindGrowth(home.StateOfMember(dir))
-	if err != nil {
-		return nil, err
-	}
 	started = func() error { return nil }
-	if g != nil && g.LeadsTo(scaffold.Keys(dir)) {
-		if err := carry(cmd, g, ""); err != nil && !g.Started {
-			return nil, err
-		} else if err != nil { // a member that has served must be able to restart
-			cmd.PrintErrf("warning: %v\n", err)
+	gateway := home.LastIn(home.StateOfMember(dir))
+	if file := storeOf(gateway); file.IsOf(scaffold.Keys(dir)) && !file.HasGrown() {
+		var changes *changeset.Batch
+		err = gateway.AsOwner(func() (err error) {
+			changes, err = file.Bequest(time.Now())
+			return err
+		})
+		if err == nil {
+			err = backup.AddToMember(dir, changes)
 		}
-		if err := backup.AddToMember(dir, g.Signed); err != nil {
-			return nil, fmt.Errorf("take over the changes to rhumb %s: %w", g.Command, err)
+		if err != nil {
+			return nil, fmt.Errorf("take over the changes to rhumb %s: %w", gateway.Command, err)
 		}
-		started = g.MemberStarted
+		if gateway.Kind != home.Running {
+			started = func() error { return gateway.AsOwner(file.Retire) }
+		}
 	}
 	return started, home.TakeOverUsage(cmd.ErrOrStderr(), dir)
 }

@@ -5,11 +5,15 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 )
@@ -33,8 +37,12 @@ func whileGrowing(t *testing.T, test func(s storeSuite, join, switchOver func())
 func TestChangesAfterInitHoldInTheFleet(t *testing.T) {
 	whileGrowing(t, func(s storeSuite, join, switchOver func()) {
 		tokens := map[string]string{}
-		for _, id := range []string{"revoked", "rotated", "graced", "suspended", "reused", "kept", "by-hand"} {
+		for _, id := range []string{"revoked", "rotated", "graced", "suspended", "reused", "kept"} {
 			tokens[id] = s.expect("keys create "+id, exitOK)
+		}
+		listed := filepath.Join(s.first().home, home.KeysName)
+		for _, id := range []string{"by-hand", "listed"} {
+			tokens[id] = s.expect("keys create "+id+" --keys "+listed, exitOK)
 		}
 		s.expect("routes set old llama", exitOK)
 		s.expect("prices set llama --input 1 --output 1", exitOK)
@@ -52,7 +60,8 @@ func TestChangesAfterInitHoldInTheFleet(t *testing.T) {
 			tokens["kept"], tokens["graced"], s.expect("keys rotate graced --grace 1h", exitOK), s.expect("keys rotate rotated", exitOK),
 			s.expect("keys create reused", exitOK), s.expect("keys create new --team lab", exitOK), "sk-legacy",
 		}
-		s.must(keysfile.Remove(filepath.Join(s.first().home, home.KeysName), "by-hand"))
+		valid = append(valid, tokens["listed"], s.expect("keys create added --keys "+listed, exitOK))
+		s.removeFromFile(listed, "by-hand")
 		exported := s.expect("export", exitOK)
 		switchOver()
 
@@ -77,26 +86,42 @@ func TestFirstKeyAfterInitHoldsInTheFleet(t *testing.T) {
 		s.gets(http.StatusOK, token)
 
 		// The gateway's files no longer count.
-		s.must(keysfile.Remove(filepath.Join(s.first().home, home.KeysName), "alice"))
 		s.stop(s.first())
+		for _, key := range []string{"fleet.key", "operator.key"} {
+			if file := filepath.Join(s.first().home, changefile.IdentityName, key); !home.IsAbsent(file) {
+				s.t.Errorf("the member can still read %s", file)
+			}
+		}
+		s.expect("serve --backend "+engineURL, exitUsage, "have moved to a fleet")
+		s.remove(filepath.Join(s.first().home, changefile.Name))
 		s.startMembers()
 		s.gets(http.StatusOK, token)
 	})
 }
 
-func TestMemberDoesNotStartWithoutAnUnsignedRevocation(t *testing.T) {
+func TestRevocationAfterInitNeedsNoFleetDirectory(t *testing.T) {
 	whileGrowing(t, func(s storeSuite, join, switchOver func()) {
-		token := s.expect("keys create alice", exitOK)
+		token, kept := s.expect("keys create alice", exitOK), s.expect("keys create default", exitOK)
 		join()
+		own := filepath.Join(s.first().home, changefile.IdentityName, "fleet.pem")
+		if !home.SameContent(own, scaffold.Dir(home.DefaultFleetDir).Keys().FleetCert()) {
+			s.t.Error("the fleet has another CA than the gateway")
+		}
+		first, err := os.ReadFile(filepath.Join(home.DefaultFleetDir, scaffold.TokenFile))
+		s.must(err)
 		s.must(os.Rename(home.DefaultFleetDir, "unreadable"))
-		s.expect("keys revoke alice", exitOK, "warning: the new fleet lacks changes")
-		s.expect("run", exitFailed, "key alice", "run rhumb init again")
-		s.must(os.Rename("unreadable", home.DefaultFleetDir))
-		s.expect("init", exitOK, "The new fleet gets the changes too")
-		s.must(os.Rename(home.DefaultFleetDir, "unreadable"))
+		s.expect("keys revoke alice", exitOK)
 		switchOver()
 		s.gets(http.StatusUnauthorized, token)
+		s.gets(http.StatusOK, kept, strings.TrimSpace(string(first)))
 	})
+}
+
+// removeFromFile removes a key from a keys file, as an operator would with an editor.
+func (s storeSuite) removeFromFile(path, id string) {
+	file, err := keysfile.Open(path)
+	s.must(err)
+	writeText(s.t, path, string(file.Copy(map[string]*keyring.Key{id: nil})))
 }
 
 func TestRevocationReachesAMemberThatRunsBesideTheGateway(t *testing.T) {
@@ -132,12 +157,20 @@ func TestChangesAfterInitReachAMachineThatRanFirst(t *testing.T) {
 
 func TestChangesAfterInitReachTheFilesToDeploy(t *testing.T) {
 	whileGrowing(t, func(s storeSuite, _, _ func()) {
-		s.expect("keys create leaked", exitOK)
-		s.expect("init --deploy copy --from-serve --zone inference.test"+s.first().initFlags(), exitOK)
-		s.expect("keys revoke leaked", exitOK, "when you deploy")
+		listed := " --keys " + filepath.Join(s.first().home, home.KeysName)
+		for _, id := range []string{"early", "leaked", "kept"} {
+			s.expect("keys create "+id+listed, exitOK)
+		}
+		s.expect("keys revoke early", exitOK)
+		s.expect("init --deploy copy --from-serve --zone inference.test"+s.first().initFlags(), exitOK, "including keys")
+		s.expect("keys revoke leaked", exitOK, "rhumb restore FILE")
 		s.expect("keys create next", exitOK)
+		copied, err := backup.ReadCopy(home.DefaultFleetDir)
+		if err != nil || len(copied) != 3 {
+			s.t.Errorf("the operator's copy has %v, %v", copied, err)
+		}
 		keys, err := keysfile.Load(filepath.Join(home.DefaultFleetDir, "machines", s.first().region, home.KeysName))
-		if ids := mapSlice(keys, func(k keyring.Key) string { return k.ID }); err != nil || !slices.Equal(ids, []string{"default", "next"}) {
+		if ids := mapSlice(keys, func(k keyring.Key) string { return k.ID }); err != nil || !slices.Equal(ids, []string{"kept", "default"}) {
 			s.t.Errorf("got %v, %v", ids, err)
 		}
 	})

@@ -22,7 +22,6 @@ type initFlags struct {
 	fromServe, prometheus bool
 	certLifetime          time.Duration
 	invitations           inviteFlags
-	growth                *backup.Growth // set if a new fleet takes over a gateway
 }
 
 func newInit() *cobra.Command {
@@ -72,7 +71,7 @@ merged and deleted it. See deploy/README.md for the fields and files.`,
 	flags.BoolVar(&f.prometheus, "prometheus", false, "machines serve their metrics with TLS and a token, and prometheus/ gets the scrape settings and alerts; a new fleet that is joined has this unless you give --prometheus=false")
 	flags.DurationVar(&f.certLifetime, "cert-expires", 0, "`lifetime` of members' and operators' certificates from now on, such as 365d (default: until the fleet's CA expires)")
 	flags.BoolVar(&f.invite, "invite", false, "deploy by join, and continue with rhumb invite")
-	flags.BoolVar(&f.fromServe, "from-serve", false, "start a new fleet with the API keys and routes of this machine's gateway (default: true for --deploy join)")
+	flags.BoolVar(&f.fromServe, "from-serve", false, "grow this machine's gateway into the fleet, with its API keys and routes (default: true for --deploy join)")
 	flags.BoolVar(&f.invitations.recovers, "recover", false, "on a joined machine, replace a lost directory: make a new CA, and keep the fleet's API keys, routes and prices")
 	cmd.MarkFlagsMutuallyExclusive("recover", "from-serve")
 	cmd.MarkFlagsMutuallyExclusive("recover", "deploy")
@@ -143,16 +142,6 @@ func (f *initFlags) run(cmd *cobra.Command) error {
 	if err := f.saveContext(result.Spec.Deploy); err != nil {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("admin commands will need their flags: %v", err))
 	}
-	if f.growth != nil {
-		if err := f.growth.Begin(scaffold.Dir(f.dir)); err != nil {
-			result.Warnings = append(result.Warnings, fmt.Sprintf("repeat in the fleet any later change to rhumb %s: %v", f.growth.Command, err))
-		}
-	}
-	if !isNew {
-		if err := carryChanges(cmd, f.dir); err != nil {
-			return err
-		}
-	}
 	result.Warnings = append(result.Warnings, warnOfOlderDirectors(&before, &result.Spec)...)
 	out := initResult{Result: result, Dir: f.dir, inviting: f.invite, moved: findMoves(&before, &result.Spec)}
 	for _, name := range f.change.Remove {
@@ -195,7 +184,7 @@ func (f *initFlags) adoptMember(*cobra.Command) (note string, err error) {
 	return "The fleet has a new CA, and the API keys, routes and prices of " + member + ". Its machines join with --recover.\n", nil
 }
 
-// adoptGateway adds the keys and routes of this machine's gateway to a new fleet, and returns a note for the user.
+// adoptGateway makes a new directory continue the fleet of this machine's lone gateway, and returns a note for the user.
 func (f *initFlags) adoptGateway(cmd *cobra.Command) (note string, err error) {
 	isNew := !scaffold.Dir(f.dir).HasFleet() && home.IsAbsent(scaffold.Dir(f.dir).Keys().APIKeys())
 	g := home.FindGrown()
@@ -215,7 +204,7 @@ func (f *initFlags) adoptGateway(cmd *cobra.Command) (note string, err error) {
 		return "", nil
 	}
 	err = g.AsOwner(func() (err error) {
-		f.change.Keys, f.growth, err = backup.ReadGrown(g, time.Now())
+		f.change.Keys, err = backup.ReadGrown(g, time.Now())
 		return err
 	})
 	if err != nil {
@@ -223,7 +212,7 @@ func (f *initFlags) adoptGateway(cmd *cobra.Command) (note string, err error) {
 	}
 	note = "The fleet has the API keys and routes of rhumb " + g.Command + " in " + g.Dir + ".\n"
 	if f.change.Keys[backup.ChangesName] != nil && f.change.Deploy != scaffold.DeployJoin {
-		note += "warning: only invitations deliver routes, teams and prices; once the fleet runs, send them with rhumb backup FILE and rhumb restore FILE\n"
+		note += "warning: only invitations deliver what commands have set, including keys; send that with " + sendByRestore + "\n"
 	}
 	return note, nil
 }

@@ -14,7 +14,7 @@ import (
 
 // expectAllListed fails on a stored file that [home.Installation.Files] does not list.
 func (i *testInstallation) expectAllListed() {
-	found := home.Find(home.Selection{Purpose: home.ForState})
+	found := home.Find(home.Selection{})
 	if found.Kind == home.Fleet {
 		found = home.InFleet(scaffold.Dir(absolute(home.DefaultFleetDir)))
 	}
@@ -85,8 +85,7 @@ func TestRestoreWithoutTheFormerDirectories(t *testing.T) {
 func TestRestoredGatewayIsClosedWithoutItsFlag(t *testing.T) {
 	withInstallation(t, "serve", serveWithKeys, func(i *testInstallation) {
 		i.halt()
-		i.expectText(i.do("keys create stray").stderr, "pass --keys "+absolute(ownKeysFile))
-		i.expectText(i.do("backup saved.zip").stderr, "state/keys.yaml is not included")
+		i.do("backup saved.zip")
 		i.rebuild()
 		i.kind = defaultServe
 		i.expectWhole()
@@ -105,7 +104,7 @@ func TestMissingKeysAreReported(t *testing.T) {
 
 func TestDamageFailsBackupAndRestore(t *testing.T) {
 	for kind, files := range map[installationKind][]string{
-		serveWithKeys: {ownKeysFile, "etc/pepper", "state/routes.json"},
+		serveWithKeys: {ownKeysFile, "etc/pepper", "state/policy.changes", "state/identity/operator.key"},
 		joinedMachine: {"fleet/keys/keys.yaml", "fleet/keys/pepper", "fleet/keys/fleet.key", "fleet/init.json"},
 	} {
 		withInstallation(t, kind.name, kind, func(i *testInstallation) {

@@ -263,7 +263,7 @@ func TestInstallationTable(t *testing.T) {
 		i.rebuild()
 		i.expectWhole()
 	})
-	got := regexp.MustCompile(`routes-[0-9a-f]{8}`).ReplaceAllString(table.String(), "routes-HASH")
+	got := table.String()
 	if *update {
 		writeText(t, file, got)
 	}

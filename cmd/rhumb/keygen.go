@@ -1,6 +1,8 @@
 package main
 
 import (
+	"crypto/rand"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,7 +15,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/access/filestore"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
@@ -244,7 +245,7 @@ func keygenSecret(file string, size int, describe func(file string) fmt.Stringer
 	cmd.Flags().StringVar(&file, "out", file, "`file` to write")
 	cmd.Args = cobra.NoArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := filestore.SaveSecret(file, size); err != nil {
+		if err := saveSecret(file, size); err != nil {
 			return err
 		}
 		keepFromGit(cmd, file)
@@ -343,4 +344,18 @@ func (k zoneKey) String() string {
 		text += "\nOnce all directors sign (rhumb check delegation), add this record to the parent zone:\n" + strings.ReplaceAll(k.DS, "\t", " ")
 	}
 	return text
+}
+
+// saveSecret writes random bytes to a new file, as one line of base64.
+func saveSecret(file string, size int) error {
+	secret := make([]byte, size)
+	_, _ = rand.Read(secret) // never fails
+	err := os.MkdirAll(filepath.Dir(file), 0o700)
+	if err == nil {
+		err = fleet.WriteNew(file, []byte(base64.StdEncoding.EncodeToString(secret)+"\n"))
+	}
+	if err != nil {
+		return badInput{err}
+	}
+	return nil
 }

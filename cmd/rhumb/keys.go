@@ -3,9 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,7 +13,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
-	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 )
@@ -27,7 +24,7 @@ func newKeys() *cobra.Command {
 	var t keyTarget
 	group := newGroup("keys", "Create, list, limit, rotate, disable and revoke API keys")
 	group.Long = "Manage API keys.\n\n" + targetHelp
-	group.PersistentFlags().StringVar(&t.file, "keys", home.KeysName, "keys `file` to work on; the default applies only if there is no other target")
+	group.PersistentFlags().StringVar(&t.file, "keys", "", "keys `file` that create adds to and list reads; for other commands, it selects the lone gateway that reads it")
 	t.addTargetFlags(group)
 	group.AddCommand(newKeysCreate(&t), newKeysList(&t), newKeysLimit(&t), newKeysRotate(&t), newKeysRevoke(&t), newKeysExpire(&t), newKeysImport(&t))
 	group.AddCommand(newKeysDisable(&t), newKeysEnable(&t))
@@ -44,12 +41,11 @@ func newKeys() *cobra.Command {
 func newKeysList(t *keyTarget) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List API keys", Args: cobra.NoArgs,
-		Long: `List API keys. For a fleet, these are the keys that operators have changed, and
-those in the keys.yaml beside the operator's certificate, or else in the agents' own.`,
+		Long: `List the API keys that operators have changed, and those of the keys file. In a
+fleet, that is the keys.yaml beside the operator's certificate, or else the agents' own.`,
 		RunE: t.withKeys(func(ctx context.Context, s store, _ []string) error {
 			keys, err := s.Keys(ctx, time.Now())
-			hasNoneYet := s.target.Kind == home.Running && errors.Is(err, fs.ErrNotExist)
-			if err != nil && !hasNoneYet {
+			if err != nil {
 				return err
 			}
 			return show(s.cmd, keyList(keys))
@@ -62,9 +58,9 @@ func newKeysRevoke(t *keyTarget) *cobra.Command {
 		Use: "revoke ID", Short: "Revoke an API key", Args: cobra.ExactArgs(1),
 		Annotations: map[string]string{anyRelease: "true"},
 		Long: `Make agents refuse an API key. Responses that are already running finish, and
-queued requests get 401. In a fleet, this also applies to a key that the agents'
-keys file lists. If this machine's member is down, the command tries the others
-through their gossip ports.
+queued requests get 401. This also applies to a key that a keys file lists. If
+this machine's member of a fleet is down, the command tries the others through
+their gossip ports.
 
 To revoke the certificate of a member or an operator, use rhumb keygen revoke.`,
 		RunE: t.withKeys(func(ctx context.Context, s store, args []string) error {
@@ -72,11 +68,7 @@ To revoke the certificate of a member or an operator, use rhumb keygen revoke.`,
 			if err != nil {
 				return err
 			}
-			result := "revoked " + args[0]
-			if r.File != "" && !r.Pending {
-				result = fmt.Sprintf("removed %s from %s", args[0], s.keysName())
-			}
-			return s.reportKey(keyChange{Revoked: true, result: result}, &r)
+			return s.reportKey(keyChange{Revoked: true, result: "revoked " + args[0]}, &r)
 		}),
 	}
 }
@@ -96,11 +88,7 @@ func newKeysExpire(t *keyTarget) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			key := args[0]
-			if r.File != "" {
-				key += " in " + s.keysName()
-			}
-			return s.reportKey(keyChange{result: fmt.Sprintf("set the expiry of %s to %s", key, formatExpiry(expires))}, &r)
+			return s.reportKey(keyChange{result: fmt.Sprintf("set the expiry of %s to %s", args[0], formatExpiry(expires))}, &r)
 		}),
 	}
 }

@@ -89,19 +89,23 @@ func newKeysCreate(t *keyTarget) *cobra.Command {
 		Long: `Create an API key. Its token is printed once, alone on standard output, and is
 never stored. ID identifies the key in usage reports, logs and metrics.
 
-A file's first key also creates the secret that hashes tokens, in the file "pepper"
-beside it.`,
+With --keys, the key is added to that file. A file's first key also creates the
+secret that hashes tokens, in the file "pepper" beside it.`,
 		RunE: t.withKeys(func(ctx context.Context, s store, args []string) error {
 			k, err := f.parse(args[0], time.Now())
 			if err != nil {
 				return badInput{err}
 			}
-			r, err := access.CreateKey(ctx, s, k)
+			to := s.Store
+			if t.file != "" {
+				to = keysFileWriter{s}
+			}
+			r, err := access.CreateKey(ctx, to, k)
 			if err != nil {
 				return err
 			}
-			if r.File != "" {
-				return s.reportToken(apiKey{Entry: keysfile.Entry(r.Key)}, fmt.Sprintf("added %s to %s", k.ID, s.keysName()), &r)
+			if t.file != "" {
+				return s.reportToken(apiKey{Entry: keysfile.Entry(r.Key), File: t.file}, fmt.Sprintf("added %s to %s", k.ID, t.file), &r)
 			}
 			return s.reportToken(apiKey{}, "created "+k.ID, &r)
 		}),
@@ -148,7 +152,7 @@ type apiKey struct {
 	Token string `json:"token"`
 	Entry string `json:"entry,omitempty"`     // for the keys file
 	File  string `json:"keys_file,omitempty"` // set if the entry was appended
-	// Delivery is set, in place of Entry, if the key was sent to a fleet.
+	// Delivery is set if the key was sent to a member of a fleet.
 	Delivery *access.Delivery `json:"fleet,omitempty"`
 	// Applied is set if a gateway outside any fleet has confirmed the key.
 	Applied bool `json:"applied,omitempty"`

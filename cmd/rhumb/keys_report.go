@@ -10,13 +10,12 @@ import (
 // keyChange is the output of rhumb keys revoke, disable, enable, expire and limit.
 type keyChange struct {
 	ID       string           `json:"id"`
-	File     string           `json:"keys_file,omitempty"` // set unless Delivery is
 	Revoked  bool             `json:"revoked"`
 	Disabled bool             `json:"disabled,omitempty"`
 	Expires  time.Time        `json:"expires,omitzero"`
 	Delivery *access.Delivery `json:"fleet,omitempty"`
 	Applied  bool             `json:"applied,omitempty"` // a gateway outside any fleet has confirmed the change
-	// Pending is set if the keys file lacks the change until its disk has room.
+	// Pending is set if the change is recorded beside the gateway's file, because the disk is full.
 	Pending bool `json:"pending,omitempty"`
 
 	result string
@@ -31,7 +30,7 @@ func (s store) reportKey(out keyChange, r *access.KeyResult) error {
 	out.ID, out.Expires = r.Key.ID, r.Key.Expires
 	out.Disabled = r.Key.Disabled
 	out.Pending = r.Pending
-	out.File, out.Delivery, out.Applied = s.keysName(), r.Delivery, r.Applied
+	out.Delivery, out.Applied = r.Delivery, r.Applied
 	out.result = withNotes(out.result, r.Notes) + s.keyNotes(r)
 	return errors.Join(show(s.cmd, out), r.Unconfirmed)
 }
@@ -41,7 +40,7 @@ func (s store) reportToken(out apiKey, result string, r *access.KeyResult) error
 	s.cmd.PrintErr(terminalWarnings(r.Warnings))
 	if wantsJSON(s.cmd) {
 		out.ID, out.Token = r.Key.ID, r.Token
-		out.File, out.Delivery, out.Applied = s.keysName(), r.Delivery, r.Applied
+		out.Delivery, out.Applied = r.Delivery, r.Applied
 		return errors.Join(show(s.cmd, out), r.Unconfirmed)
 	}
 	s.cmd.PrintErrln(withNotes(result+"; the new token cannot be shown again", r.Notes) + s.keyNotes(r))
@@ -53,16 +52,5 @@ func (s store) keyNotes(r *access.KeyResult) string {
 	if r.Delivery != nil {
 		return "\n" + r.Delivery.KeyNotes()
 	}
-	if r.Pending && !r.Applied {
-		return ""
-	}
 	return s.target.note(r.Applied)
-}
-
-// keysName returns the path of the keys file as the user has written it, or "" for a fleet.
-func (s store) keysName() string {
-	if flag := s.cmd.Flag("keys"); flag.Changed || s.target.Keys == absolute(flag.Value.String()) {
-		return flag.Value.String()
-	}
-	return s.target.Keys
 }

@@ -1,9 +1,10 @@
 package main
 
 import (
-	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"net/url"
 
 	"github.com/spf13/cobra"
 
@@ -16,26 +17,26 @@ type keyTarget struct {
 	file string
 }
 
-// find returns the target of a command.
-func (t *keyTarget) find(cmd *cobra.Command) (target, error) {
-	s := home.Selection{Purpose: home.ForKeys}
-	if cmd.Name() == "create" {
-		s.Purpose = home.ForNewKey
-	}
-	switch given := cmd.Flags().Changed; {
-	case !given("keys"):
-	case given("as") || given("admin"):
-		return target{}, errors.New("--keys selects a file, and --admin and --as select a fleet; give only one")
-	case t.file == "":
-		return target{}, errors.New("--keys is empty; name a file, or leave the flag out")
-	default:
-		s.Keys = t.file
-	}
-	found := findTarget(cmd, s)
-	if found.Kind == home.Stopped && found.Keys == "" {
-		dir, err := home.Dir()
-		return found, cmp.Or(err, fmt.Errorf("this user cannot read %s; run this command with sudo", dir))
-	}
-	found.warnOfOthers(cmd)
-	return found, nil
+// withKeys adapts a command of rhumb keys to cobra's RunE.
+func (t *keyTarget) withKeys(do storeCommand) func(*cobra.Command, []string) error {
+	return t.unlessFleetIsRequired(do, func(cmd *cobra.Command, args []string) error {
+		switch given := cmd.Flags().Changed; {
+		case !given("keys"):
+		case given("as") || given("admin"):
+			return badInput{errors.New("--keys selects a file, and --admin and --as select a fleet; give only one")}
+		case t.file == "":
+			return badInput{errors.New("--keys is empty; name a file, or leave the flag out")}
+		}
+		found := findTarget(cmd, home.Selection{Keys: t.file})
+		err := t.runOn(found, func(ctx context.Context, s store, args []string) error {
+			if found.Keyless {
+				cmd.PrintErrf("warning: rhumb %s requires no keys, and is not affected; set agent.auth there\n", found.Command)
+			}
+			return do(ctx, s, args)
+		}, cmd, args)
+		if found.Kind == home.Fleet && errors.As(err, new(*url.Error)) {
+			return fmt.Errorf("%w; to use a lone gateway instead of the fleet, start it", err)
+		}
+		return err
+	})
 }

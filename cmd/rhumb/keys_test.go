@@ -5,10 +5,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 )
 
 func TestKeysCommands(t *testing.T) {
 	t.Chdir(t.TempDir())
+	t.Setenv(home.Variable, ".")
 	hash := strings.Repeat("ab", 32)
 	const comment = "# owned by the search team"
 	file := "keys:\n  " + comment + "\n  - {id: search, hash: " + hash + ", models: &m [llama], expires: 2001-02-03}\n  - {id: ads, hash: " + hash + ", models: *m}\n"
@@ -23,7 +26,7 @@ func TestKeysCommands(t *testing.T) {
 		{"keygen pepper", exitOK, ""},
 		{"keygen key new --keys keys.yaml --expires 2999-01-31 --rate 2", exitOK, "added to keys.yaml"},
 		{"keygen key old --keys keys.yaml --expires 2001-01-01", exitUsage, "has passed"},
-		{"keys list", exitOK, "search expired 2001-02-03T00:00:00Z llama all normal none ads active never llama all normal none new active 2999-01-31T00:00:00Z all all normal rate=2"},
+		{"keys list", exitOK, "ads active never llama all normal none file new active 2999-01-31T00:00:00Z all all normal rate=2 file search expired 2001-02-03T00:00:00Z llama"},
 		{"keys expire search never", exitOK, "to never"},
 		{"keys expire ads 2999-06-01T12:00:00+02:00", exitOK, "to 2999-06-01T10:00:00Z"},
 		{"keys expire new 0s", exitOK, "set the expiry of new"},
@@ -43,10 +46,15 @@ func TestKeysCommands(t *testing.T) {
 		{"keys limit new", exitUsage, "no setting to change"},
 		{"keys expire new soon", exitUsage, "write a duration like 90d"},
 		{"keys revoke serch", exitUsage, "did you mean search?"},
-		{"keys revoke search", exitUsage, "edit it by hand"}, // ads refers to its list of models
-		{"keys revoke ads", exitOK, "removed ads"},
-		{"keys revoke new", exitOK, "removed new"},
-		{"keys list -o json", exitOK, `[{"id":"search","state":"active","models":["llama"],"priority":"normal"}]`},
+		{"keys revoke ads --keys keys.yaml", exitOK, "revoked ads"},
+		{"keys revoke new", exitOK, "revoked new"},
+		{"keys list", exitOK, "new revoked - - - - - changed by local search active never llama"},
+		{"keys create ads --keys keys.yaml", exitUsage, "prevails over the file"},
+		{"keys create other --keys other/keys.yaml", exitOK, "added other to other/keys.yaml"},
+		{"keys revoke other --keys other/keys.yaml", exitUsage, "edit the file yourself"},
+		{"keys import other/keys.yaml", exitUsage, "another pepper"},
+		{"keygen key more --keys more.yaml", exitOK, ""},
+		{"keys import more.yaml", exitOK, "imported 1 keys"},
 		{"keys list --keys " + filepath.Join("no", "file"), exitUsage, "no such file"},
 	} {
 		code, stdout, stderr := rhumb(t, strings.Fields(step.args)...)
@@ -54,11 +62,7 @@ func TestKeysCommands(t *testing.T) {
 			t.Fatalf("rhumb %s: exit %d: %s\nwant exit %d: %s", step.args, code, got, step.code, step.want)
 		}
 	}
-	if text, err := os.ReadFile("keys.yaml"); err != nil || !strings.Contains(string(text), comment) {
-		t.Errorf("the comment was lost: %s, %v", text, err)
-	}
-	rhumb(t, "keys", "revoke", "search")
-	if code, stdout, stderr := rhumb(t, "keys", "list", "-o", "json"); code != exitOK || stdout != "[]\n" {
-		t.Errorf("after revoking the last key: exit %d: %s%s", code, stdout, stderr)
+	if text, err := os.ReadFile("keys.yaml"); err != nil || !strings.Contains(string(text), comment) || !strings.Contains(string(text), "id: ads") {
+		t.Errorf("the keys file was edited: %s, %v", text, err)
 	}
 }

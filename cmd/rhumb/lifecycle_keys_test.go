@@ -177,6 +177,7 @@ func TestRevokingWhileTheFirstMachineIsDown(t *testing.T) {
 			l.settle()
 			l.create()
 			l.found(l.machines)
+			l.observe(6 * time.Second) // the directors save which members exist
 			id := slices.Collect(maps.Keys(l.keys()))[0]
 			l.stop(l.first())
 			l.mustFail("keys revoke " + id + " --admin " + defaultAdminAddr)

@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strings"
 	"syscall"
 
@@ -30,11 +31,17 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	limitHeapGrowth = daemon.LimitHeapGrowth
+	collectLess = func() { debug.SetGCPercent(shortLivedGCPercent) }
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
 // limitHeapGrowth is called by the commands that run a gateway. It affects the whole process, so tests leave it out.
 var limitHeapGrowth = func() {}
+
+// collectLess is like limitHeapGrowth for a command that reads many keys, and holds them until it exits.
+var collectLess = func() {}
+
+const shortLivedGCPercent = 400
 
 // Exit codes that scripts can use.
 const (

@@ -50,7 +50,7 @@ that a terminal or a script has started needs --detach.`,
 
 // selectRunningGateway points --admin at the gateway that rhumb keys would choose, if that is one outside any fleet.
 func selectRunningGateway(cmd *cobra.Command) error {
-	t := findTarget(cmd, home.Selection{Purpose: home.ForState})
+	t := findTarget(cmd, home.Selection{})
 	if t.Kind != home.Running || t.Admin == "" {
 		return nil
 	}

@@ -68,7 +68,7 @@ immediately. For an upgrade use rhumb restart, which refuses no client.`,
 	flags.StringArrayVar(&f.backends, "backend", nil, "http or https `URL` of an inference server, which may have USER:PASSWORD@ and a path, with or without /v1, and #engine=ENGINE&serve_as=NAME; can be repeated")
 	flags.StringVar(&f.listen, "listen", defaultServeAddr, "`address` for clients")
 	flags.StringVar(&f.admin, "admin", defaultServeAdmin, "loopback `address` for the dashboard, metrics and admin API")
-	flags.StringVar(&f.keysFile, "keys", "", "`file` of API keys, with the file \"pepper\" beside it (default: in the state directory)")
+	flags.StringVar(&f.keysFile, "keys", "", "`file` of API keys, with the file \"pepper\" beside it; rhumb keys overrides it")
 	addRequireKeys(cmd)
 	flags.StringVar(&f.tls.CertFile, "tls-cert", "", "PEM certificate `file`, which enables HTTPS")
 	flags.StringVar(&f.tls.KeyFile, "tls-key", "", "PEM `file` with the certificate's private key")
@@ -156,7 +156,8 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 	addr := s.Agent().Addrs()[0]
 	banner := newBanner(s.AdminAddr(), &s.Initial, s.HasState())
 	banner.signIn(s.Initial.Admin, s.TokenFile(), isWatched)
-	cmd.PrintErr(listenNotice(addr, &s.Initial, state.Keys))
+	cmd.PrintErr(listenNotice(addr, &s.Initial))
+	s.Initial.Changes = nil // the agent has taken what it needs
 	g, ctx := errgroup.WithContext(cmd.Context())
 	ctx, stopped := context.WithCancel(ctx)
 	g.Go(func() error {

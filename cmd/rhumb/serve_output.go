@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"net"
 	"net/netip"
 	"net/url"
@@ -21,6 +22,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/text/shell"
@@ -66,10 +68,10 @@ func leafOf(c *tls.Config) *x509.Certificate {
 
 // listenNotice returns the start-up message, with a warning if no client has a key, or if other machines can reach
 // addr without a key or TLS.
-func listenNotice(addr netip.AddrPort, o *agent.Options, keysFile string) string {
+func listenNotice(addr netip.AddrPort, o *agent.Options) string {
 	text := fmt.Sprintf("Listening on %s. Waiting for a backend with a ready model.\n", addr)
-	if o.Keys != nil && len(o.Issuers) == 0 && len(slices.Collect(o.Keys.IDs())) == 0 {
-		text += "Every client is refused, because there are no API keys in " + keysFile + ". Run rhumb keys create NAME, or start with --require-keys=false.\n"
+	if o.Keys != nil && len(o.Issuers) == 0 && !hasAnyKey(o) {
+		text += "Every client is refused, because there are no API keys. Run rhumb keys create NAME, or start with --require-keys=false.\n"
 	}
 	switch {
 	case addr.Addr().IsLoopback():
@@ -79,6 +81,17 @@ func listenNotice(addr netip.AddrPort, o *agent.Options, keysFile string) string
 		text += "Warning: API keys cross the network unencrypted. Set agent.acme, or add --tls-cert and --tls-key, unless a proxy in front provides TLS.\n"
 	}
 	return text
+}
+
+// hasAnyKey reports whether the keys file or the signed changes have a key that is not revoked.
+func hasAnyKey(o *agent.Options) bool {
+	for id := range o.Keys.IDs() {
+		if !o.Changes.InForce(changeset.Key, id).Remove {
+			return true
+		}
+	}
+	signed, _ := o.Changes.Page(changeset.Key, 0, math.MaxInt)
+	return slices.ContainsFunc(signed, func(c changeset.Change) bool { return !c.Remove })
 }
 
 // announce completes s with an example request and prints it, once a model is ready and any certificate is there.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
@@ -90,11 +91,11 @@ func TestCheckConfigNamesOtherFiles(t *testing.T) {
 func TestCheckConfigReadsTheGatewaysState(t *testing.T) {
 	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "serve.yaml")
 	t.Setenv(home.Variable, dir)
-	createKey(t, "alice")
+	createKey(t, "alice", "--keys", filepath.Join(dir, home.KeysName))
 	rhumb(t, "teams", "set", "research")
 	failOn(t, os.WriteFile(file, []byte("agent: {backends: ["+chatBackend(t)+"]}"), 0o600))
 	startServe(t, "--config", file)
-	for _, name := range []string{home.KeysName, home.RoutesName} {
+	for _, name := range []string{home.KeysName, changefile.Name} {
 		path := filepath.Join(dir, name)
 		intact, err := os.ReadFile(path)
 		failOn(t, err)

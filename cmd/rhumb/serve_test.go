@@ -147,7 +147,7 @@ func TestServeAddresses(t *testing.T) {
 		{"192.0.2.1:8400", "http://192.0.2.1:8400", true},
 	} {
 		addr := netip.MustParseAddrPort(c.listen)
-		url, exposed := localURL(addr), strings.Contains(listenNotice(addr, &agent.Options{}, ""), "Warning")
+		url, exposed := localURL(addr), strings.Contains(listenNotice(addr, &agent.Options{}), "Warning")
 		if url != c.url || exposed != c.exposed {
 			t.Errorf("%s: URL %s, exposed %v", c.listen, url, exposed)
 		}

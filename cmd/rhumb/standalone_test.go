@@ -15,6 +15,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -167,12 +168,12 @@ func TestServeFollowsTheKeysFile(t *testing.T) {
 	}
 	await("", 401, "a key is needed")
 	await(token, 200, "the new key works")
-	expectOutput(t, "keys revoke alice", "removed alice")
+	expectOutput(t, "keys revoke alice", "revoked alice")
 	await(token, 401, "the revoked key is refused")
-	if err := os.Remove(filepath.Join(dir, home.KeysName)); err != nil {
+	if err := os.Remove(filepath.Join(dir, changefile.Name)); err != nil {
 		t.Fatal(err)
 	}
-	expectOutput(t, "status --admin "+s.Dashboard, `warning: Configuration reload rejected\n  .*keys\.yaml`)
+	expectOutput(t, "status --admin "+s.Dashboard, `warning: Configuration reload rejected\n  .*policy\.changes`)
 	await("", 401, "a key is still needed")
 }
 

@@ -1,61 +1,61 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"net/url"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
-	"github.com/rhumb-lb/rhumb/cmd/internal/access/filestore"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/fleetstore"
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 )
 
-// store is the fleet or the files that a command works on.
+// store is the fleet that a command works on, which may be a lone gateway.
 type store struct {
 	access.Store
+	fleet  *fleetstore.Store // behind Store
 	cmd    *cobra.Command
 	target target
 }
 
-// storeCommand is the body of a command that works on any store.
+// storeCommand is the body of a command that works on a store.
 type storeCommand func(ctx context.Context, s store, args []string) error
 
 // runOn calls do with the store of a target.
 func (f *changeFlags) runOn(t target, do storeCommand, cmd *cobra.Command, args []string) error {
-	if t.Kind == home.Fleet {
-		return f.inFleet(func(c *changer, args []string) error { return do(cmd.Context(), store{c, cmd, t}, args) })(cmd, args)
+	switch {
+	case t.Kind == home.Fleet:
+		return f.inFleet(func(c *changer, args []string) error { return do(cmd.Context(), store{c, c.Store, cmd, t}, args) })(cmd, args)
+	case t.Dir != "":
+	case t.Keys == "":
+		dir, err := home.Dir()
+		return badInput{cmp.Or(err, fmt.Errorf("this user cannot read %s; run this command with sudo", dir))}
+	case cmd.Name() == "create":
+	case makesChanges(cmd):
+		return badInput{fmt.Errorf("no lone gateway of this user reads %s, and this command does not edit a keys file; "+
+			"edit the file yourself, or leave --keys out to make a signed change, which prevails over it", t.Keys)}
+	case home.IsAbsent(t.Keys):
+		return badInput{fmt.Errorf("%s: no such file", t.Keys)}
 	}
-	files := &filestore.Store{
-		KeysFile: t.Keys, PepperFile: t.Pepper, RecordsFile: t.Routes,
-		Gateway: adminclient.Options{Address: t.Admin, TokenFile: t.TokenFile},
+	t.warnOfOthers(cmd)
+	collectLess()
+	lone := &fleetstore.Lone{
+		File: storeOf(t.Installation), Gateway: adminclient.Options{Address: t.Admin, TokenFile: t.TokenFile},
 		Confirm: func() (bool, error) { return t.apply(cmd) },
 	}
-	ofFleet := pepperOfGrownFleet(t) // before the command takes the rights of the gateway's owner
-	files.CreatePepper = func() error {
-		defer keepFromGit(cmd, t.Pepper)
-		if ofFleet != nil {
-			return fleet.WriteNew(t.Pepper, ofFleet)
-		}
-		return filestore.SaveSecret(t.Pepper, keyring.HashSize)
-	}
+	fleet := &fleetstore.Store{Lone: lone, KeysFile: t.Keys}
 	if needsSupportedMembers(cmd) {
-		// The files can be edited whether or not their gateway responds.
-		if _, err := access.CheckReleases(cmd.Context(), files.Fetch); err != nil && !errors.Is(err, access.ErrUnchecked) {
+		// The file can be changed whether or not its gateway responds.
+		if _, err := access.CheckReleases(cmd.Context(), fleet.Fetch); err != nil && !errors.Is(err, access.ErrUnchecked) {
 			return err
 		}
 	}
-	err := t.work(cmd, func() error { return do(cmd.Context(), store{files, cmd, t}, args) })
-	if makesChanges(cmd) { // even one that has failed may have saved some
-		err = errors.Join(err, carryChanges(cmd, ""))
-	}
-	return err
+	err := t.work(cmd, func() error { return do(cmd.Context(), store{fleet, fleet, cmd, t}, args) })
+	return errors.Join(err, shareChanges(cmd, lone.File, lone.Submitted)) // even a command that has failed may have saved some
 }
 
 var theFleet = target{Installation: &home.Installation{Kind: home.Fleet}}
@@ -74,36 +74,14 @@ func (f *changeFlags) unlessFleetIsRequired(do storeCommand, search func(*cobra.
 	}
 }
 
-// withKeys adapts a command of rhumb keys to cobra's RunE.
-func (t *keyTarget) withKeys(do storeCommand) func(*cobra.Command, []string) error {
-	return t.unlessFleetIsRequired(do, func(cmd *cobra.Command, args []string) error {
-		found, err := t.find(cmd)
-		if err != nil {
-			return badInput{err}
-		}
-		err = t.runOn(found, do, cmd, args)
-		switch inFleet := found.Kind == home.Fleet; {
-		case inFleet && errors.As(err, new(*url.Error)):
-			return fmt.Errorf("%w; to use a keys file instead of the fleet, pass --keys", err)
-		case !inFleet && errors.Is(err, fs.ErrNotExist) && home.IsAbsent(found.Keys):
-			return badInput{fmt.Errorf("%s: no such file; create a key first, or choose another target with sudo, --keys or --admin", found.Keys)}
-		}
-		return err
-	})
-}
-
 // withRecords adapts a command that works on records other than keys to cobra's RunE.
 func (f *changeFlags) withRecords(do storeCommand) func(*cobra.Command, []string) error {
 	return f.unlessFleetIsRequired(do, func(cmd *cobra.Command, args []string) error {
-		t := findTarget(cmd, home.Selection{Purpose: home.ForRoutes})
+		t := findTarget(cmd, home.Selection{})
 		// A member that was set up by hand has no context.
 		if t.Kind == home.Fleet || t.Kind == home.Stopped && isListening(cmd.Context(), defaultAdminAddr) {
 			return f.runOn(theFleet, do, cmd, args)
 		}
-		if t.Routes == "" {
-			return badInput{fmt.Errorf("there is no state directory for %s; set $%s", cmd.Parent().Name(), home.Variable)}
-		}
-		t.warnOfOthers(cmd)
 		return f.runOn(t, do, cmd, args)
 	})
 }
@@ -114,17 +92,16 @@ func (s store) report(result string, r access.Receipt) error {
 	result = withNotes(result, r.Notes)
 	var out fmt.Stringer = fleetChange{result, r.Delivery}
 	if r.Delivery == nil {
-		out = fileChange{Result: result, File: r.File, Applied: r.Applied, note: s.target.note(r.Applied)}
+		out = fileChange{Result: result, Applied: r.Applied, note: s.target.note(r.Applied)}
 	}
 	return errors.Join(show(s.cmd, out), r.Unconfirmed)
 }
 
 func withNotes(result string, notes []string) string { return append(lines{result}, notes...).String() }
 
-// fileChange is the output of a command that changed the files of a gateway outside any fleet.
+// fileChange is the output of a command that changed a lone gateway.
 type fileChange struct {
 	Result  string `json:"result"`
-	File    string `json:"routes_file,omitempty"`
 	Applied bool   `json:"applied"`
 
 	note string

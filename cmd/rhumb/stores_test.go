@@ -16,10 +16,10 @@ import (
 // storeSuite runs commands on one machine, and asks its real gateway for their effect.
 type storeSuite struct{ *lifecycle }
 
-// onBothStores runs a test against the files of rhumb serve, and against a fleet.
+// onBothStores runs a test against a lone gateway, and against a joined fleet.
 func onBothStores(t *testing.T, test func(storeSuite)) {
 	prepareLifecycles(t)
-	for _, name := range []string{"files", "fleet"} {
+	for _, name := range []string{"lone", "fleet"} {
 		t.Run(name, func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
 				s := storeSuite{newLifecycle(t, 1)}

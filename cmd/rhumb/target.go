@@ -18,7 +18,7 @@ const targetHelp = `The command works on the first of these, and names it:
   1. what --keys, --admin, --as or $RHUMB_CREDENTIAL selects
   2. a running rhumb serve, or a running agent outside any fleet
   3. the fleet of rhumb init or join
-  4. the files of rhumb serve, where it was started last
+  4. the gateway that was started last, or else a new rhumb serve
 
 It looks in $RHUMB_HOME, or else in ~/.local/state/rhumb and /var/lib/rhumb.`
 
@@ -64,11 +64,16 @@ func (t target) client() (*adminclient.Client, error) {
 	return adminclient.New(adminclient.Options{Address: t.Admin, TokenFile: t.TokenFile})
 }
 
-// apply puts changed files into effect, and reports whether a gateway has confirmed that.
+// apply puts changed files into effect in each gateway of the state directory, and reports whether the target has confirmed that.
 func (t target) apply(cmd *cobra.Command) (applied bool, err error) {
-	if t.Kind != home.Running {
-		return false, nil
+	for _, running := range home.RunningIn(t.Dir) {
+		confirmed, failure := target{Installation: running}.reload(cmd)
+		applied, err = applied || confirmed && running.Command == t.Command, errors.Join(err, failure)
 	}
+	return applied, err
+}
+
+func (t target) reload(cmd *cobra.Command) (applied bool, err error) {
 	if t.Admin == "" {
 		cmd.PrintErrln("warning: the gateway cannot be asked to confirm the change; it reloads its files within three seconds, and logs any error")
 		return false, nil
@@ -83,6 +88,9 @@ func (t target) apply(cmd *cobra.Command) (applied bool, err error) {
 		return false, fmt.Errorf("the change is saved, but rhumb %s has not applied it, and still uses its previous keys and routes: %w", t.Command, err)
 	} else if err != nil {
 		return false, fmt.Errorf("the change is saved, but rhumb %s has not confirmed it: %w", t.Command, err)
+	}
+	if !result.Signed && home.IsFile(t.Store().Path()) {
+		return false, fmt.Errorf("the change is saved, but rhumb %s still runs an earlier release, and ignores it; restart it, as with rhumb restart", t.Command)
 	}
 	return true, nil
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
@@ -106,7 +107,7 @@ func TestCommandsAffectTheRunningGateway(t *testing.T) {
 			expect(second, "m", 401)
 			expect(third, "m", 200)
 			mustRun(t, "Target: rhumb "+name, "usage")
-			mustRun(t, "ignores keys.yaml in the working directory", "keys", "revoke", "alice")
+			mustRun(t, "applied by rhumb "+name, "keys", "revoke", "alice")
 			expect(third, "m", 401)
 		})
 	}
@@ -127,7 +128,7 @@ func TestKeysSayWhenNoGatewayIsAffected(t *testing.T) {
 	if status := modelStatus(t, s.URL, bob, "m"); status != 401 {
 		t.Errorf("a mistake in the settings has held up a revocation: status %d", status)
 	}
-	writeText(t, filepath.Join(dir, home.RoutesName), "damaged")
+	writeText(t, filepath.Join(dir, home.KeysName), "damaged")
 	expectFailure(t, exitFailed, "has not applied it", "keys revoke alice")
 }
 
@@ -143,13 +144,13 @@ func TestKeysReachAStoppedService(t *testing.T) {
 	t.Setenv(home.Variable, "")
 	mustRun(t, "applied by rhumb serve", "keys", "create", "alice")
 	stop()
-	mustRun(t, "removed alice from "+service, "keys", "revoke", "alice")
+	mustRun(t, "Target: "+service, "keys", "revoke", "alice")
 }
 
 func TestServeRefusesKeysThatMovedToAFleet(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv(home.Variable, dir)
-	createKey(t, "alice")
+	createKey(t, "alice", "--keys", filepath.Join(dir, home.KeysName))
 	member := filepath.Join(dir, home.MemberName)
 	if err := errors.Join(os.Mkdir(member, 0o700), os.Link(filepath.Join(dir, home.PepperName), filepath.Join(member, home.PepperName))); err != nil {
 		t.Fatal(err)
@@ -173,7 +174,7 @@ func TestRootCreatesKeysThatTheServiceCanRead(t *testing.T) {
 	}
 	t.Setenv(home.Variable, dir)
 	createKey(t, "alice")
-	for _, name := range []string{home.KeysName, home.PepperName} {
+	for _, name := range []string{changefile.Name, changefile.IdentityName + "/operator.key"} {
 		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Sys().(*syscall.Stat_t).Uid != service {
 			t.Errorf("%s does not belong to the service: %v", name, err)
 		}
@@ -186,7 +187,11 @@ func TestRootCreatesKeysThatTheServiceCanRead(t *testing.T) {
 func TestServeDoesNotOpenByAccident(t *testing.T) {
 	dir, backend := t.TempDir(), chatBackend(t)
 	t.Setenv(home.Variable, dir)
-	createKey(t, "alice")
+	createKey(t, "alice", "--keys", filepath.Join(dir, home.KeysName))
+	lost := t.TempDir()
+	failOn(t, os.Mkdir(filepath.Join(lost, changefile.IdentityName), 0o700))
+	t.Setenv(home.Variable, lost)
+	expectFailure(t, exitUsage, changefile.Name, "serve --listen 127.0.0.1:0 --backend "+backend)
 	unmounted := filepath.Join(dir, "unmounted")
 	if err := os.Remove(filepath.Join(dir, home.KeysName)); err != nil || os.Symlink("absent", unmounted) != nil {
 		t.Fatal(err)
@@ -248,4 +253,17 @@ func TestServeReloadsBackendsAndDrains(t *testing.T) {
 	if got := <-status; got != 200 {
 		t.Errorf("the running request got %d", got)
 	}
+}
+
+func TestGatewayThatIgnoresSignedChangesDoesNotConfirmThem(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv(home.Variable, dir)
+	createKey(t, "alice", "--keys", filepath.Join(dir, home.KeysName))
+	earlier := home.ServeIn(dir)
+	earlier.Admin = strings.TrimPrefix(startBackend(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") }), "http://")
+	release, err := earlier.Claim()
+	failOn(t, err)
+	defer release()
+	failOn(t, earlier.Announce())
+	expectFailure(t, exitFailed, "still runs an earlier release", "keys revoke alice")
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/usagesum"
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
@@ -98,7 +99,7 @@ Days and months are in UTC. Besides text and json, --output accepts csv.
 
 // fetchUsage returns the report of the command's target. q is the parsed form of params.
 func fetchUsage(cmd *cobra.Command, admin *adminclient.Options, q usage.Query, params url.Values) (report usage.Report, err error) {
-	t, name := findTarget(cmd, home.Selection{Purpose: home.ForState}), ""
+	t, name := findTarget(cmd, home.Selection{}), ""
 	files := slices.DeleteFunc(t.Paths(home.Records), func(file string) bool { return filepath.Ext(file) != filepath.Ext(t.Usage) })
 	if saved := totals.Series(t.Usage).Totals(); saved != "" {
 		files = []string{saved}
@@ -113,7 +114,7 @@ func fetchUsage(cmd *cobra.Command, admin *adminclient.Options, q usage.Query, p
 	case t.Kind == home.Stopped && len(files) > 0 && !isListening(cmd.Context(), admin.Address):
 		t.warnOfOthers(cmd)
 		sayTarget(cmd, t.String())
-		return sumUsageFiles(q, files, t.Routes)
+		return sumUsageFiles(q, files, t.Store())
 	}
 	err = withClient(admin, func(cmd *cobra.Command, c *adminclient.Client, _ []string) error {
 		sayTarget(cmd, cmp.Or(name, "the daemon at "+admin.Address))
@@ -140,8 +141,8 @@ func savedTotalsHint() string {
 }
 
 // sumUsageFiles returns the report for files and directories of records or totals.
-func sumUsageFiles(q usage.Query, paths []string, changeFiles ...string) (usage.Report, error) {
-	report, err := usagesum.Report(q, paths, time.Now, changeFiles...)
+func sumUsageFiles(q usage.Query, paths []string, gateways ...changefile.File) (usage.Report, error) {
+	report, err := usagesum.Report(q, paths, time.Now, gateways...)
 	if err != nil {
 		return report, badInput{fmt.Errorf("rhumb usage: %w", err)}
 	}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	"unicode/utf8"
 	"unique"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
@@ -47,22 +48,69 @@ type Entry struct {
 
 // Sign signs changes in the name of an operator, or of a job with [fleet.RoleAccessEditor].
 func Sign(by *fleet.Identity, changes ...Change) (Batch, error) {
-	if err := checkSigner(by.Cert); err != nil {
+	entries, err := SignEntries(by, changes...)
+	if err != nil {
 		return Batch{}, err
 	}
-	b := Batch{Certs: [][]byte{by.Cert.DER}}
-	for _, c := range changes {
-		c.By = by.Cert.Name
-		body, err := json.Marshal(c)
-		if err == nil {
-			_, err = decodeBody(body)
-		}
-		if err != nil {
-			return Batch{}, fmt.Errorf("%s %.64q: %w", c.Kind, c.Name, err)
-		}
-		b.Changes = append(b.Changes, Signed{Body: body, Sig: by.Sign(domain, body)})
-	}
+	b := Pack(entries)
+	b.Certs = [][]byte{by.Cert.DER} // even without changes
 	return b, nil
+}
+
+// SignEntries is like [Sign] for a signer who holds the set itself, and so need not verify the result.
+func SignEntries(by *fleet.Identity, changes ...Change) ([]*Entry, error) {
+	if err := checkSigner(by.Cert); err != nil {
+		return nil, err
+	}
+	entries, cert := make([]*Entry, len(changes)), unique.Make(string(by.Cert.DER))
+	for i, c := range changes {
+		c.By = by.Cert.Name
+		e, err := encode(&c)
+		if err != nil {
+			return nil, err
+		}
+		e.sig, e.cert = by.Sign(domain, e.body), cert
+		entries[i] = e
+	}
+	return entries, nil
+}
+
+// Unsigned checks changes, and returns entries for a set that is neither saved nor exchanged.
+func Unsigned(changes ...Change) (entries []*Entry, err error) {
+	entries = make([]*Entry, len(changes))
+	for i := range changes {
+		if entries[i], err = encode(&changes[i]); err != nil {
+			return nil, err
+		}
+	}
+	return entries, nil
+}
+
+// encode makes the checks of [decodeBody] without decoding, unless JSON would change the names.
+func encode(c *Change) (e *Entry, err error) {
+	body, err := json.Marshal(c)
+	switch {
+	case err != nil:
+	case len(body) > maxBody || !utf8.ValidString(c.Kind+" "+c.Name+" "+c.By):
+		e, err = newEntry(body)
+	default:
+		e, err = &Entry{Change: *c, id: idOf(body), body: body}, c.validate()
+		e.At, e.Version = c.At.UTC(), slices.Clone(c.Version)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s %.64q: %w", c.Kind, c.Name, err)
+	}
+	return e, nil
+}
+
+func idOf(body []byte) uint64 {
+	sum := sha256.Sum256(body)
+	return binary.BigEndian.Uint64(sum[:])
+}
+
+func newEntry(body []byte) (*Entry, error) {
+	c, err := decodeBody(body)
+	return &Entry{Change: c, id: idOf(body), body: body}, err
 }
 
 // checkSigner returns an error unless a certificate may sign some kind of change.
@@ -125,12 +173,12 @@ func (b *Batch) decode() ([]*Entry, error) {
 		if s.Cert < 0 || s.Cert >= len(certs) {
 			return nil, fmt.Errorf("%w: a change has no certificate", fleet.ErrRefused)
 		}
-		c, err := decodeBody(s.Body)
+		e, err := newEntry(s.Body)
 		if err != nil {
 			return nil, err
 		}
-		sum := sha256.Sum256(s.Body)
-		entries[i] = &Entry{Change: c, id: binary.BigEndian.Uint64(sum[:]), body: s.Body, sig: s.Sig, cert: certs[s.Cert]}
+		e.sig, e.cert = s.Sig, certs[s.Cert]
+		entries[i] = e
 	}
 	return entries, nil
 }

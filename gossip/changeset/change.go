@@ -101,6 +101,15 @@ func (c *Change) Replace(current []Change, member string, now time.Time, weight 
 	}
 }
 
+// SignableFrom returns c as a certificate that is valid from the given time can sign it. It keeps its version.
+func (c *Change) SignableFrom(validFrom time.Time) Change {
+	signable := *c
+	if c.At.Before(validFrom) {
+		signable.At = validFrom
+	}
+	return signable
+}
+
 func (c *Change) addWeight(weight int64) {
 	c.Generation = min(c.Generation, math.MaxInt64-weight) + weight
 }

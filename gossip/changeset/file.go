@@ -133,9 +133,9 @@ func readFile(in io.Reader) (header string, entries []*Entry, damaged int, err e
 func checksum(text []byte) []byte { return fmt.Appendf(nil, "%08x", crc32.ChecksumIEEE(text)) }
 
 func decodeLine(line []byte) ([]*Entry, bool) {
-	var b Batch
 	sum, text, _ := bytes.Cut(line, []byte(" "))
-	if !bytes.Equal(sum, checksum(text)) || json.Unmarshal(text, &b) != nil {
+	b, err := parseBatch(text)
+	if !bytes.Equal(sum, checksum(text)) || err != nil {
 		return nil, false
 	}
 	entries, err := b.decode()

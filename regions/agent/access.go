@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/cors"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
@@ -70,6 +71,11 @@ func (a *Agent) newAccess(o *Options) *access {
 		x.policy.KeysPending = a.keysPending(x)
 		set, _ := a.gossip.ChangeSet()
 		a.fleetAccess.advance(set, a.log)
+		x.policy.Book = a.fleetAccess.book
+	} else if o.Changes != nil {
+		a.fleetAccess = newFleetAccess() // the set is read anew, and does not follow from the last one
+		a.fleetAccess.advance(o.Changes, a.log)
+		a.fleetAccess.applied = new(changeset.Set) // no peer asks for the signed form, which is most of its memory
 		x.policy.Book = a.fleetAccess.book
 	}
 	x.policy.Keys = o.Keys.With(withoutLapsed(a.fleetAccess.keys, o.Keys))

@@ -152,6 +152,7 @@ func New(o Options) (*Agent, error) {
 			return nil, fmt.Errorf("agent of region %s: %w", o.Region, err)
 		}
 	}
+	a.opts.Changes, o.Changes = nil, nil // see newAccess; the agent keeps pointers into o
 	a.overlap.attach(a)
 	return a, nil
 }

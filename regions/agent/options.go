@@ -28,6 +28,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
@@ -113,6 +114,8 @@ type Options struct {
 	Routes []names.Route
 	// Book holds the teams and prices of a standalone agent. In a fleet, they come from the operators' changes.
 	Book budget.Book
+	// Changes holds the operators' changes for a standalone agent. A member of a larger fleet gets them by gossip.
+	Changes *changeset.Set
 	// Providers are the hosted providers that keys may list.
 	Providers []provider.Config
 	// Balance is the default balancing algorithm, one of [balance.Names].

@@ -42,6 +42,7 @@ func (a *Agent) Reload(o Options) error {
 	a.reloadModels(&o)
 	a.providers.Update(o.Providers)
 	a.reloadAccess(&o)
+	o.Changes = nil // see newAccess; the pointers below keep all of o
 	a.configuredEndpoints.Store(&o.Endpoints)
 	a.extraPaths.Store(&o.ExtraPaths)
 	a.proxy.SetQueueLimits(o.Admit)

@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 )
 
-// Store keeps keys and other records: in the files of one gateway, or as a fleet's signed changes. A method that returns
+// Store keeps keys and other records as a fleet's signed changes. A method that returns
 // a [Receipt] without an error has saved its change.
 type Store interface {
 	// Keys describes all keys.
@@ -47,10 +47,9 @@ var ErrOnlyKeys = errors.New("only the keys file is known")
 
 // Receipt tells where a saved change is in effect.
 type Receipt struct {
-	// Delivery is set by a fleet, and File otherwise.
+	// Delivery is nil for a lone gateway.
 	Delivery *Delivery
-	File     string
-	// Pending is true if File lacks the change until its disk has room.
+	// Pending is true if a lone gateway's file lacks the change, because its disk is full.
 	Pending bool
 	// Applied is true if a gateway outside any fleet has confirmed the change.
 	Applied bool

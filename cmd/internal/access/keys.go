@@ -23,7 +23,7 @@ type KeyResult struct {
 
 // CreateKey adds a key with the settings of k and a new token.
 func CreateKey(ctx context.Context, s Store, k keyring.Key) (r KeyResult, err error) {
-	// Minting may create a pepper, which without keys would look as if they had been lost.
+	// Minting for a keys file may create its pepper, which without keys would look as if they had been lost.
 	if _, _, err := keyring.Make(nil, k); err != nil {
 		return r, Invalid(err)
 	}
@@ -88,7 +88,7 @@ func capWarnings(before, after *keyring.Key) []string {
 
 // EnableKey ends a key's suspension or pruning. It changes nothing if the key's team is missing, as it may be after pruning.
 func EnableKey(ctx context.Context, s Store, id string) (KeyResult, error) {
-	keys, err := storedKeys(ctx, s)
+	keys, err := s.Keys(ctx, time.Now())
 	if err != nil {
 		return KeyResult{}, err
 	}

@@ -2,9 +2,7 @@ package access
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
 	"time"
@@ -76,7 +74,7 @@ func RemoveTeam(ctx context.Context, s Store, name string) (Receipt, error) {
 	if _, exists := teams[name]; !exists {
 		return Receipt{}, Invalid(noSuchTeam(name, slices.Sorted(maps.Keys(teams))))
 	}
-	keys, err := storedKeys(ctx, s)
+	keys, err := s.Keys(ctx, time.Now())
 	if err != nil {
 		return Receipt{}, err
 	}
@@ -110,7 +108,7 @@ func ListTeams(ctx context.Context, s Store) (all []Team, err error) {
 	if err != nil {
 		return nil, err
 	}
-	keys, err := storedKeys(ctx, s)
+	keys, err := s.Keys(ctx, time.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -126,15 +124,6 @@ func ListTeams(ctx context.Context, s Store) (all []Team, err error) {
 // readInto adds a team or a price to a book, unless it is unreadable.
 func readInto(book *budget.Book, c changeset.Change) Origin {
 	return Origin{By: c.By, At: c.At, Unreadable: book.Set(c.Kind, c.Name, c.ReadRecord) != nil}
-}
-
-// storedKeys is like [Store.Keys], but a keys file need not exist yet.
-func storedKeys(ctx context.Context, s Store) ([]keylist.Key, error) {
-	keys, err := s.Keys(ctx, time.Now())
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return keys, err
 }
 
 // keysByTeam returns the IDs in each team. Of several keys with one ID, the first counts.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/accessfile"
-	"github.com/rhumb-lb/rhumb/cmd/internal/access/filestore"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/fleetstore"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
@@ -49,12 +49,14 @@ func writeGatewayImports(t *testing.T, bin string) {
 }
 
 func snapshotOf(t *testing.T, stateDir string) *access.Snapshot {
-	store := filestore.Store{
-		KeysFile:    filepath.Join(stateDir, home.KeysName),
-		PepperFile:  filepath.Join(stateDir, home.PepperName),
-		RecordsFile: filepath.Join(stateDir, home.RoutesName),
-	}
+	gateway := home.ServeIn(stateDir)
+	store := fleetstore.Store{Lone: &fleetstore.Lone{File: gateway.Store()}, KeysFile: gateway.Keys}
 	return must(store.Snapshot(t.Context()))
+}
+
+// listedKeys returns the keys in a state directory's keys file, which only releases up to 0.9.0 have.
+func listedKeys(stateDir string) []keyring.Key {
+	return must(keysfile.Open(filepath.Join(stateDir, home.KeysName))).Keys
 }
 
 func planAccess(name string, store *access.Snapshot) *accessfile.Plan {
@@ -75,7 +77,7 @@ func readGatewayImports(t *testing.T, f *facts, bin string) {
 	t.Setenv(home.Variable, dir)
 	store := snapshotOf(t, dir)
 	plan := planAccess("access.yaml", store)
-	f.add("keys", must(keysfile.Load(filepath.Join(dir, home.KeysName))))
+	f.add("keys", listedKeys(dir))
 	f.add("marks", store.Used)
 	f.add("reapplied.edits", plan.Edits)
 	f.add("reapplied.revoked", plan.Revoked)

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
@@ -96,7 +95,7 @@ func readGatewayBackup(t *testing.T, f *facts, bin string) {
 	t.Setenv(home.Variable, dir)
 	run(t, bin, "restore", "gateway-backup.zip")
 	addRestored(f, saved, backup.State, dir)
-	f.add("keys", must(keysfile.Load(filepath.Join(dir, home.KeysName))))
+	f.add("keys", listedKeys(dir))
 	var routes []struct {
 		Name, Fallback string
 		Targets        []string

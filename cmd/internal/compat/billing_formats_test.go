@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
@@ -156,7 +155,7 @@ func writeGatewayBook(t *testing.T, bin string) {
 func readGatewayBook(t *testing.T, f *facts, bin string) {
 	dir := unpackTree(t, "book.tree")
 	t.Setenv(home.Variable, dir)
-	f.add("keys", must(keysfile.Load(filepath.Join(dir, home.KeysName))))
+	f.add("keys", listedKeys(dir))
 	for _, command := range []string{"teams", "prices"} {
 		var rows []map[string]any
 		check(json.Unmarshal([]byte(run(t, bin, command, "list", "-o", "json")), &rows))

@@ -1,16 +1,13 @@
 package compat
 
 import (
-	"path/filepath"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/access/routesfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
 // TestCorrectionFormats checks the corrections of prices in each place that stores them.
@@ -61,9 +58,14 @@ func writeGatewayCorrections(t *testing.T, bin string) {
 }
 
 func readGatewayCorrections(t *testing.T, f *facts) {
-	var options agent.Options
-	check(routesfile.Apply(filepath.Join(unpackTree(t, "corrections.tree"), home.RoutesName), &options))
-	f.add("terms", budget.TermsOf(&options.Book))
+	gateway := home.ServeIn(unpackTree(t, "corrections.tree"))
+	must(gateway.Store().Settle(written))
+	gateway.Routes = "" // the import has all its records
+	var book budget.Book
+	for _, c := range must(gateway.Store().Read()).InForce() {
+		check(book.Set(c.Kind, c.Name, c.ReadRecord))
+	}
+	f.add("terms", budget.TermsOf(&book))
 }
 
 // writeCorrectedTotals stores an agent's totals with a correction. Each key's usage was priced in another way.

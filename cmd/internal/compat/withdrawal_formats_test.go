@@ -3,13 +3,11 @@ package compat
 import (
 	"encoding/json"
 	"errors"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/credential"
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
@@ -147,7 +145,7 @@ func writeGatewayWithdrawals(t *testing.T, bin string) {
 func readGatewayWithdrawals(t *testing.T, f *facts, bin string) {
 	dir := unpackTree(t, "withdrawals.tree")
 	t.Setenv(home.Variable, dir)
-	f.add("keys", must(keysfile.Load(filepath.Join(dir, home.KeysName))))
+	f.add("keys", listedKeys(dir))
 	whileServing(t, bin, "active.token", func(address string) {
 		for _, id := range []string{"suspended", "revoked", "replaced"} {
 			f.add(id+".status", complete(t, address, string(readFile(id+".token"))))

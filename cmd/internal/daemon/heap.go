@@ -5,6 +5,9 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"time"
+
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 )
 
 // By default the heap doubles between collections, so that their cost stays in proportion to the allocations. But much of
@@ -39,4 +42,15 @@ func adaptGC(current int) {
 		debug.SetGCPercent(percent)
 	}
 	runtime.AddCleanup(new(*byte), adaptGC, percent) // an object with a pointer shares its memory with no other
+}
+
+// manyRecords is the number of records from which reading them leaves several megabytes of garbage.
+const manyRecords = 1000
+
+// releaseAfterReading returns the memory that a large set of changes has taken to the system, once the set has been applied.
+// An idle gateway would keep it for minutes.
+func releaseAfterReading(set *changeset.Set) {
+	if set != nil && set.Len() >= manyRecords {
+		time.AfterFunc(time.Second, debug.FreeOSMemory)
+	}
 }

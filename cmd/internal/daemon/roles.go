@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/access/routesfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/handover"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
@@ -39,18 +38,30 @@ func agentRole(rule home.KeyRule) role[agent.Options] {
 			if o.Standalone {
 				k.gateway = describeAgent(cfg, k.file)
 				k.gateway.Usage, k.gateway.Limits, k.gateway.TokenFile = absolute(o.Usage.File), absolute(o.StateFile), tokenFile
-				err = routesfile.Apply(k.gateway.Routes, &o)
+				signed, err := k.gateway.Store().Read()
+				if err != nil {
+					return o, err
+				}
+				o.Changes = signed.Set
 			}
-			return o, err
+			return o, nil
 		},
 		start: func(o agent.Options, k *daemonEnv) (daemon[agent.Options], error) {
 			listenThrough(process, &o)
 			return newAgentDaemon(o, k)
 		},
 		credentials: agentCredentials,
-		watched:     func(cfg *config.Config, file string) []string { return []string{describeAgent(cfg, file).Routes} },
+		watched: func(cfg *config.Config, file string) []string {
+			if g := describeAgent(cfg, file); cfg.IsStandalone() {
+				return []string{g.Store().Path(), g.Routes}
+			}
+			return nil
+		},
 		stored: func(cfg *config.Config, file string) home.Gateway {
-			return home.Gateway{Routes: describeAgent(cfg, file).Routes}
+			if g := describeAgent(cfg, file); cfg.IsStandalone() {
+				return home.Gateway{Command: g.Command, Dir: g.Dir, Routes: g.Routes}
+			}
+			return home.Gateway{}
 		},
 	}
 }

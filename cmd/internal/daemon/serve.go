@@ -21,7 +21,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/access/routesfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/handover"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/localonly"
@@ -99,11 +98,11 @@ func NewServer(ctx context.Context, o ServeOptions) (*Server, error) {
 	r := role[agent.Options]{name: "agent", keyRule: o.State.Rule(), process: process, start: s.start, credentials: agentCredentials, textLogger: o.TextLogger}
 	r.options = func(cfg *config.Config, k *daemonEnv) (agent.Options, error) { return s.options(ctx, cfg, k) }
 	r.watched = func(*config.Config, string) []string {
-		return []string{o.State.Keys, o.State.Pepper, o.State.Routes, o.BackendKeyFile, o.TLS.CertFile, o.TLS.KeyFile}
+		return []string{o.State.Keys, o.State.Pepper, o.State.Store().Path(), o.State.Routes, o.BackendKeyFile, o.TLS.CertFile, o.TLS.KeyFile}
 	}
 	r.stored = func(cfg *config.Config, _ string) home.Gateway {
 		if cfg.Agent.Auth.KeysFile != "" {
-			return home.Gateway{Routes: o.State.Routes}
+			return home.Gateway{Command: home.Serve, Dir: o.State.Dir, Routes: o.State.Routes}
 		}
 		return o.State.Gateway
 	}
@@ -210,10 +209,19 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 		tokenName = home.TokenNameAt(s.AdminAddr())
 	}
 	g.TokenFile = k.protectAdmin(cfg, &o.Admin, tokenName)
-	if auth := &cfg.Agent.Auth; auth.KeysFile != "" {
+	auth := &cfg.Agent.Auth
+	if auth.KeysFile != "" {
 		g.Keys, g.Pepper = absolute(auth.KeysFile), absolute(auth.PepperFile)
-	} else if err := s.addOwnKeys(&o, auth.Unguarded(slices.Concat(o.Listen, s.opts.Hosts))); err != nil {
+	}
+	signed, err := g.Store().Read()
+	if err != nil {
 		return o, err
+	}
+	o.Changes = signed.Set
+	if auth.KeysFile == "" {
+		if err := s.addOwnKeys(&o, signed.HasKeys(), auth.Unguarded(slices.Concat(o.Listen, s.opts.Hosts))); err != nil {
+			return o, err
+		}
 	}
 	limitKeyless(cfg, s.opts.State.Rule(), &o)
 	if o.Keys == nil && s.HasKeys() {
@@ -225,18 +233,17 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 		}
 	}
 	s.backends, k.gateway = cfg.Agent.Backends, g
-	err = routesfile.Apply(g.Routes, &o)
-	return o, err
+	return o, nil
 }
 
 // addOwnKeys puts the keys of the state directory or of --keys into o. A gateway with issuers need not have any.
 // One that listens at an unguarded address requires keys even before it has any.
-func (s *Server) addOwnKeys(o *agent.Options, unguarded string) (err error) {
-	if _, absent := os.Lstat(s.opts.State.Keys); len(o.Issuers) > 0 && s.opts.KeysFile == "" && errors.Is(absent, fs.ErrNotExist) {
+func (s *Server) addOwnKeys(o *agent.Options, hasSigned bool, unguarded string) (err error) {
+	if _, absent := os.Lstat(s.opts.State.Keys); len(o.Issuers) > 0 && s.opts.KeysFile == "" && errors.Is(absent, fs.ErrNotExist) && !hasSigned {
 		return nil
 	}
 	state := s.opts.State
-	o.Keys, err = state.LoadKeys()
+	o.Keys, err = state.LoadKeys(hasSigned)
 	if err != nil || o.Keys != nil || unguarded == "" || state.Rule() == home.KeysIfFound {
 		return err
 	}
@@ -244,7 +251,7 @@ func (s *Server) addOwnKeys(o *agent.Options, unguarded string) (err error) {
 		return ErrWouldClose(unguarded)
 	}
 	state.RequireKeys()
-	o.Keys, err = state.LoadKeys()
+	o.Keys, err = state.LoadKeys(hasSigned)
 	return err
 }
 
@@ -317,6 +324,7 @@ func (s *Server) start(o agent.Options, k *daemonEnv) (daemon[agent.Options], er
 	s.gateway = newStandalone(a, o.TLS != nil, k, reloadBoth, s.setRecord)
 	s.guard(&o)
 	s.Initial = o
+	releaseAfterReading(o.Changes)
 	return servedGateway{s.gateway, s}, nil
 }
 

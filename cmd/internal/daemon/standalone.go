@@ -23,6 +23,8 @@ const ReloadPath = "/api/v1/reload"
 
 // ReloadResult is the response at ReloadPath.
 type ReloadResult struct {
+	// Signed is true if the gateway reads signed changes, which release 0.9.0 does not.
+	Signed   bool     `json:"signed"`
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -31,7 +33,6 @@ type standalone struct {
 	agentDaemon
 	dashboard *node.Standalone
 	env       *daemonEnv
-	keysFile  string
 	announce  func(home.Gateway)
 	release   func() // frees the state directory after Run, unless it is nil
 }
@@ -51,6 +52,7 @@ func newAgentDaemon(o agent.Options, k *daemonEnv) (daemon[agent.Options], error
 	if err != nil || !o.Standalone {
 		return agentDaemon{a}, err
 	}
+	defer releaseAfterReading(o.Changes)
 	release, err := k.gateway.Claim()
 	if err != nil {
 		k.log.Info("rhumb keys and rhumb routes will not find this agent", "why", err)
@@ -65,14 +67,14 @@ func newStandalone(a *agent.Agent, hasTLS bool, k *daemonEnv, reloadNow func(con
 	a.Admin().Handle("POST "+ReloadPath, func(r *http.Request) (any, error) {
 		switch err := reloadNow(r.Context()); {
 		case errors.Is(err, reload.ErrOnlyFiles):
-			return ReloadResult{[]string{err.Error()}}, nil
+			return ReloadResult{Signed: true, Warnings: []string{err.Error()}}, nil
 		case err != nil:
 			return nil, &admin.Error{Status: http.StatusUnprocessableEntity, Err: err}
 		default:
-			return ReloadResult{}, nil
+			return ReloadResult{Signed: true}, nil
 		}
 	})
-	s := standalone{agentDaemon: agentDaemon{a}, dashboard: node.NewStandalone(a.Admin(), a.Status), env: k, keysFile: k.gateway.Keys, announce: announce}
+	s := standalone{agentDaemon: agentDaemon{a}, dashboard: node.NewStandalone(a.Admin(), a.Status), env: k, announce: announce}
 	s.dashboard.Backends = a.Backends
 	s.dashboard.StatusUpTo = a.StatusUpTo
 	s.dashboard.Logger = k.log
@@ -87,7 +89,7 @@ func newStandalone(a *agent.Agent, hasTLS bool, k *daemonEnv, reloadNow func(con
 // describeAgent returns the keys, routes and admin API of an agent outside any fleet, whose configuration is in file.
 func describeAgent(cfg *config.Config, file string) home.Gateway {
 	auth := &cfg.Agent.Auth
-	g := home.Gateway{Command: home.Agent, Keys: absolute(auth.KeysFile), Pepper: absolute(auth.PepperFile)}
+	g := home.Gateway{Command: home.Agent, Keys: absolute(auth.KeysFile), Pepper: absolute(auth.PepperFile), Keyless: auth.Mode != "keys"}
 	g.Dir, _ = home.Dir() // without one, claiming it fails
 	switch {
 	case cfg.Agent.StateFile != "":
@@ -131,12 +133,12 @@ func (s standalone) Run(ctx context.Context) error {
 	defer sampler.Wait()
 	defer stop()
 	sampler.Go(func() { _ = s.dashboard.Run(sampling) }) // it never fails
-	sampler.Go(func() { saveWithdrawals(sampling, s.keysFile) })
 	return s.Agent.Run(ctx)
 }
 
 // Reload applies o. The caller passes an error on to ReloadFailed.
 func (s standalone) Reload(o agent.Options) error {
+	defer releaseAfterReading(o.Changes)
 	err := s.Agent.Reload(o)
 	if err == nil {
 		s.dashboard.Reloaded(nil)

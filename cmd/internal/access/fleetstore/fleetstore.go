@@ -1,4 +1,5 @@
-// Package fleetstore reads and writes a fleet's signed changes through one member's admin API.
+// Package fleetstore reads and writes a fleet's signed changes through one member: by its admin API, or by its
+// file if it is a lone gateway.
 package fleetstore
 
 import (
@@ -33,6 +34,8 @@ const (
 
 // Store is a fleet as one member knows it.
 type Store struct {
+	// Lone, if set, takes the place of Client, Signer, Wait and Keep.
+	Lone   *Lone
 	Client *adminclient.Client
 	// Signer is the operator or job. Reading needs none.
 	Signer *fleet.Identity
@@ -48,23 +51,17 @@ type Store struct {
 
 // Fetch reads a path of the member's admin API.
 func (s *Store) Fetch(ctx context.Context, path string, out any) error {
-	return s.Client.Get(ctx, path, out)
+	return s.member().fetch(ctx, path, out)
 }
 
 // Coverage returns which changes each agent has applied.
-func (s *Store) Coverage(ctx context.Context) (now operator.Coverage, err error) {
-	err = s.Fetch(ctx, coveragePath, &now)
-	return now, err
-}
-
-func (s *Store) get(ctx context.Context, query url.Values) (list operator.Changes, err error) {
-	err = adminclient.RetryConflicts(ctx, conflictWait, func() error { return s.Fetch(ctx, changesPath+"?"+query.Encode(), &list) })
-	return list, err
+func (s *Store) Coverage(ctx context.Context) (operator.Coverage, error) {
+	return s.member().coverage(ctx)
 }
 
 // AwaitMember waits while the member is starting, and has not met the fleet yet.
 func (s *Store) AwaitMember(ctx context.Context) error {
-	_, err := s.get(ctx, url.Values{"kind": {changeset.Route}, "name": {"-"}})
+	_, err := s.member().get(ctx, url.Values{"kind": {changeset.Route}, "name": {"-"}})
 	return err
 }
 
@@ -85,7 +82,7 @@ func (s *Store) Records(ctx context.Context, kind string) (access.Records, error
 func (s *Store) list(ctx context.Context, kind string) (all map[string][]changeset.Change, member string, err error) {
 	all = map[string][]changeset.Change{}
 	for page := 0; ; {
-		list, err := s.get(ctx, url.Values{"kind": {kind}, "page": {strconv.Itoa(page)}})
+		list, err := s.member().get(ctx, url.Values{"kind": {kind}, "page": {strconv.Itoa(page)}})
 		if err != nil {
 			return nil, "", err
 		}
@@ -126,7 +123,7 @@ func (s *Store) Change(ctx context.Context, kind, name string, decide access.Dec
 func (s *Store) changeWithWeight(ctx context.Context, kind, name string, decide access.Decision, weigh func() int64) (access.Receipt, error) {
 	var accepted operator.Coverage
 	err := adminclient.RetryConflicts(ctx, conflictWait, func() error {
-		list, err := s.get(ctx, url.Values{"kind": {kind}, "name": {name}})
+		list, err := s.member().get(ctx, url.Values{"kind": {kind}, "name": {name}})
 		if err != nil {
 			return err
 		}
@@ -140,13 +137,13 @@ func (s *Store) changeWithWeight(ctx context.Context, kind, name string, decide 
 			return err
 		}
 		next.Replace(list.Changes, list.Member, time.Now(), weigh())
-		accepted, err = s.submit(ctx, changesPath, next)
+		accepted, err = s.member().submit(ctx, []changeset.Change{next})
 		return err
 	})
 	if err != nil {
 		return access.Receipt{}, err
 	}
-	return s.await(ctx, accepted).Receipt(), nil
+	return s.member().await(ctx, accepted), nil
 }
 
 // Resign signs all current changes again, and returns their number.
@@ -160,8 +157,8 @@ func (s *Store) Resign(ctx context.Context) (int, *access.Delivery, error) {
 		changes[i] = current[0]
 		changes[i].Replace(current, member, time.Now(), 0)
 	}
-	d, err := s.submitAll(ctx, changes)
-	return len(changes), d, err
+	receipt, err := s.submitAll(ctx, changes)
+	return len(changes), receipt.Delivery, err
 }
 
 // Restore merges changes that keep their old versions into the fleet's, and waits for the agents. It also ends the
@@ -209,12 +206,12 @@ func (s *Store) post(ctx context.Context, path string, p part) (accepted operato
 }
 
 // submitAll submits any number of changes, and waits for the agents.
-func (s *Store) submitAll(ctx context.Context, changes []changeset.Change) (*access.Delivery, error) {
-	accepted, err := s.submitInParts(ctx, changesPath, changes)
+func (s *Store) submitAll(ctx context.Context, changes []changeset.Change) (access.Receipt, error) {
+	accepted, err := s.member().submit(ctx, changes)
 	if err != nil {
-		return nil, err
+		return access.Receipt{}, err
 	}
-	return s.await(ctx, accepted), nil
+	return s.member().await(ctx, accepted), nil
 }
 
 func (s *Store) submitInParts(ctx context.Context, path string, changes []changeset.Change) (operator.Coverage, error) {

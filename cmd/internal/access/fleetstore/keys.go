@@ -17,13 +17,16 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 )
 
-// deployedKeys returns the keys of KeysFile, or nil if there is no such file.
+// deployedKeys returns the keys of KeysFile, or nil if the agents may have a file that this machine lacks.
 func (s *Store) deployedKeys() (map[string]keyring.Key, error) {
+	byID := map[string]keyring.Key{}
 	keys, err := keysfile.Load(s.KeysFile)
 	if errors.Is(err, fs.ErrNotExist) {
+		if s.Lone != nil {
+			return byID, nil
+		}
 		return nil, nil //nolint:nilnil // no file is no error
 	}
-	byID := map[string]keyring.Key{}
 	for _, k := range keys {
 		byID[k.ID] = k
 	}
@@ -84,6 +87,9 @@ func (s *Store) describeFile(ctx context.Context, deployed map[string]keyring.Ke
 
 // keysInEffect returns the keys of an agent. The list has warnings only if no agent has answered.
 func (s *Store) keysInEffect(ctx context.Context) (list keylist.List) {
+	if s.Lone != nil { // all its keys are known here
+		return list
+	}
 	if err := s.Fetch(ctx, access.KeysPath, &list); err != nil {
 		list.Warnings = []string{err.Error()}
 	}
@@ -105,16 +111,24 @@ func (*Store) Mint(k keyring.Key) (string, keyring.Key, error) {
 // AddKey implements [access.Store].
 func (s *Store) AddKey(ctx context.Context, k keyring.Key) (access.Receipt, error) {
 	return s.Change(ctx, changeset.Key, k.ID, func(current *changeset.Change) (any, error) {
-		deployed, err := s.deployedKeys()
-		_, exists := deployed[k.ID]
+		listed, err := keysfile.Find(s.KeysFile, k.ID)
+		exists := listed != nil
 		if current != nil {
 			exists = !current.Remove
 		}
 		if exists {
-			return nil, fmt.Errorf("the fleet already has a key %q; choose another ID, or revoke that key first", k.ID)
+			return nil, fmt.Errorf("%s already has a key %q; choose another ID, or revoke that key first", s.name(), k.ID)
 		}
 		return k, err
 	})
+}
+
+// name is how messages refer to the store.
+func (s *Store) name() string {
+	if s.Lone != nil {
+		return "the gateway"
+	}
+	return "the fleet"
 }
 
 var errNeedsGrace = errors.New("the previous secret must be sent first")
@@ -167,6 +181,9 @@ func (s *Store) currentKey(id string, current *changeset.Change) (keyring.Key, e
 	if err != nil {
 		return keyring.Key{}, err
 	}
+	if _, inFile := deployed[id]; s.Lone != nil && current == nil && !inFile {
+		return keyring.Key{}, s.Lone.noSuchKey(id, deployed)
+	}
 	return prevailingKey(id, current, deployed)
 }
 
@@ -194,7 +211,8 @@ func hasLapsed(k *keyring.Key, deployed map[string]keyring.Key) bool {
 	return k.FromFile && deployed != nil && deployed[k.ID].Hash != k.Hash
 }
 
-// RemoveKey revokes any ID, since only the agents know the keys in their files. It then fails if none had that key.
+// RemoveKey revokes any ID in a fleet of several, since only the agents know the keys in their files. It then fails if none had
+// that key.
 func (s *Store) RemoveKey(ctx context.Context, id string) (access.Receipt, error) {
 	before, err := s.Coverage(ctx)
 	if err != nil {
@@ -203,10 +221,16 @@ func (s *Store) RemoveKey(ctx context.Context, id string) (access.Receipt, error
 	isNew := false
 	receipt, err := s.Change(ctx, changeset.Key, id, func(current *changeset.Change) (any, error) {
 		isNew = current == nil
+		if isNew && s.Lone != nil {
+			deployed, err := s.deployedKeys() // a damaged file must not fail a revocation
+			if _, inFile := deployed[id]; err == nil && !inFile {
+				return nil, s.Lone.noSuchKey(id, deployed)
+			}
+		}
 		_, err := (&keyring.Key{ID: id, Hash: [keyring.HashSize]byte{1}}).Validate()
 		return nil, err
 	})
-	if err != nil || !isNew {
+	if err != nil || !isNew || s.Lone != nil {
 		return receipt, err
 	}
 	if receipt.Delivery.KeysUnchanged(before) {
@@ -220,15 +244,15 @@ func (s *Store) RemoveKey(ctx context.Context, id string) (access.Receipt, error
 }
 
 // Import adds the keys of a file whose IDs the fleet neither has nor has revoked, and returns their number.
-func (s *Store) Import(ctx context.Context, keys []keyring.Key) (int, *access.Delivery, error) {
+func (s *Store) Import(ctx context.Context, keys []keyring.Key) (int, access.Receipt, error) {
 	known, member, err := s.list(ctx, changeset.Key)
 	if err != nil {
-		return 0, nil, err
+		return 0, access.Receipt{}, err
 	}
 	var marks access.Records
 	if slices.ContainsFunc(keys, func(k keyring.Key) bool { return k.Imported }) {
 		if marks, err = s.Records(ctx, changeset.TokenKind); err != nil {
-			return 0, nil, err
+			return 0, access.Receipt{}, err
 		}
 	}
 	var changes []changeset.Change
@@ -251,7 +275,7 @@ func (s *Store) Import(ctx context.Context, keys []keyring.Key) (int, *access.De
 		}
 		change := changeset.Change{Kind: changeset.Key, Name: k.ID}
 		if err := change.SetRecord(k); err != nil {
-			return 0, nil, err
+			return 0, access.Receipt{}, err
 		}
 		change.Replace(current, member, time.Now(), 0)
 		changes = append(changes, change)
@@ -260,6 +284,6 @@ func (s *Store) Import(ctx context.Context, keys []keyring.Key) (int, *access.De
 			changes = append(changes, markToken(&k, member, time.Now()))
 		}
 	}
-	d, err := s.submitAll(ctx, changes)
-	return count, d, err
+	receipt, err := s.submitAll(ctx, changes)
+	return count, receipt, err
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
-	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 )
 
@@ -114,19 +113,6 @@ func weightOf(e access.Edit, state access.State) int64 {
 	return keyring.Weight(&before, &after)
 }
 
-// signerOrStandIn gives a dry run a signer that no fleet trusts, so that it makes the same checks.
-func (s *Store) signerOrStandIn() (*fleet.Identity, error) {
-	if s.Signer != nil {
-		return s.Signer, nil
-	}
-	now := time.Now()
-	authority, err := fleet.NewAuthority("dry run", now, time.Hour)
-	if err != nil {
-		return nil, err
-	}
-	return authority.Issue(fleet.Request{Role: fleet.RoleOperator, Name: "dry-run"}, now)
-}
-
 func (s *Store) prepare(held *versions, state access.State, edits []access.Edit) (access.Commit, error) {
 	var changes []changeset.Change
 	for _, e := range edits {
@@ -145,21 +131,16 @@ func (s *Store) prepare(held *versions, state access.State, edits []access.Edit)
 	if err := held.checkRoom(changes); err != nil {
 		return nil, access.Invalid(err)
 	}
-	signer, err := s.signerOrStandIn()
-	if err != nil {
-		return nil, err
-	}
-	parts, err := signInParts(signer, changes)
+	_, err := changeset.Unsigned(changes...)
 	return func(ctx context.Context) (access.Receipt, error) {
-		accepted, err := s.submitParts(ctx, changesPath, parts)
+		receipt, err := s.submitAll(ctx, changes)
 		if err != nil {
 			return access.Receipt{}, err
 		}
-		receipt := s.await(ctx, accepted).Receipt()
 		latest, err := s.Coverage(ctx)
 		receipt.Uncontested = err == nil && latest.Added == held.added+len(changes)
 		return receipt, nil
-	}, err
+	}, access.Invalid(err)
 }
 
 // markToken returns the change that must directly follow the first one of an imported key.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
@@ -48,13 +49,13 @@ func (r *reader) overlaps(from, to time.Time) bool {
 	return from.UTC().Format(time.DateOnly) <= r.q.Until && r.q.Since <= to.UTC().Format(time.DateOnly)
 }
 
-func (r *reader) sum(now func() time.Time, changeFiles []string) (usage.Report, error) {
+func (r *reader) sum(now func() time.Time, gateways []changefile.File) (usage.Report, error) {
 	for _, f := range r.files {
 		series, _ := seriesOf(f.path)
 		r.seriesAt(series)
 	}
 	stores, expected := r.readTotals(now) // first, because a running agent goes on writing
-	terms, warnings := withGatewayTerms(r.terms, stores, changeFiles)
+	terms, warnings := withGatewayTerms(r.terms, stores, gateways)
 	r.warnings = append(r.warnings, warnings...)
 	r.bill = budget.NewBill(terms)
 	var failed error

@@ -10,13 +10,14 @@ import (
 	"regexp"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
-// Report sums usage files and directories of them, or else saved totals. changeFiles are further files with the
+// Report sums usage files and directories of them, or else saved totals. gateways are further stores with the
 // corrections of prices, besides those that the totals know.
-func Report(q usage.Query, paths []string, now func() time.Time, changeFiles ...string) (usage.Report, error) {
+func Report(q usage.Query, paths []string, now func() time.Time, gateways ...changefile.File) (usage.Report, error) {
 	var stores []string
 	r := newReader(q)
 	for _, path := range paths {
@@ -28,20 +29,20 @@ func Report(q usage.Query, paths []string, now func() time.Time, changeFiles ...
 		}
 	}
 	if len(stores) == 0 {
-		return r.sum(now, changeFiles)
+		return r.sum(now, gateways)
 	}
 	if len(r.files) > 0 {
 		return usage.Report{}, fmt.Errorf("%s has totals and %s has records; give only one kind", stores[0], r.files[0].path)
 	}
-	return sumStores(q, stores, now, changeFiles)
+	return sumStores(q, stores, now, gateways)
 }
 
-func sumStores(q usage.Query, paths []string, now func() time.Time, changeFiles []string) (usage.Report, error) {
+func sumStores(q usage.Query, paths []string, now func() time.Time, gateways []changefile.File) (usage.Report, error) {
 	store, err := totals.Inspect(now, paths...)
 	if err != nil {
 		return usage.Report{}, err
 	}
-	terms, warnings := withGatewayTerms(store.Terms(), paths, changeFiles)
+	terms, warnings := withGatewayTerms(store.Terms(), paths, gateways)
 	store.SetTerms(terms)
 	report, err := store.Report(q)
 	report.Warnings = append(report.Warnings, warnings...)

@@ -98,7 +98,7 @@ func Append(path string, k keyring.Key) error {
 		return err
 	}
 	defer unlock()
-	save := store
+	save := atomicfile.Replace
 	data, err := read(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -112,7 +112,7 @@ func Append(path string, k keyring.Key) error {
 	}
 	for _, have := range keys {
 		if have.ID == k.ID {
-			return fmt.Errorf("%s already has a key %q; choose another ID, or revoke that key first", path, k.ID)
+			return fmt.Errorf("%s already has a key %q; choose another ID, or remove that entry", path, k.ID)
 		}
 	}
 	data, err = extend(data, Entry(k))
@@ -147,5 +147,9 @@ func extend(data []byte, entry string) ([]byte, error) {
 	list := root.Content[len(root.Content)-1] // "keys" is last; earlier entries only define YAML anchors
 	list.Style = 0
 	list.Content = append(list.Content, item.Content[0].Content...)
-	return encode(&doc)
+	var out bytes.Buffer
+	e := yaml.NewEncoder(&out)
+	e.SetIndent(2)
+	err := errors.Join(e.Encode(&doc), e.Close())
+	return out.Bytes(), err
 }

@@ -1,4 +1,4 @@
-// Package keysfile reads and edits the gateway's API keys file, which contains only hashes.
+// Package keysfile reads a gateway's file of API keys, which contains only hashes, and adds keys to one.
 package keysfile
 
 import (
@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
@@ -72,10 +73,14 @@ func Load(path string) ([]keyring.Key, error) {
 	if len(data) == 0 { // an error, because a writer may just have truncated the file
 		return nil, fmt.Errorf("%s is empty; write \"keys: []\" to reject all clients", path)
 	}
-	return parse(path, data)
+	v, err := decode(path, data)
+	if err != nil {
+		return nil, err
+	}
+	return v.Keys, nil
 }
 
-// read returns the text of a keys file after its pending withdrawals, or nil if the file is empty.
+// read returns the text of a keys file, or nil if the file is empty.
 func read(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -84,18 +89,11 @@ func read(path string) ([]byte, error) {
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
-	pending, err := Pending(path) // first, because a writer removes them last
-	if err != nil {
-		return nil, err
-	}
 	text, err := userfile.Read(path, maxSize)
 	if errors.Is(err, userfile.ErrEmpty) {
 		return nil, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	return withPending(path, text, pending)
+	return text, err
 }
 
 // parse reads the contents of a file of API keys. The error is [strict.Problems].
@@ -179,4 +177,15 @@ func parseHash(text string, into *[keyring.HashSize]byte) bool {
 	hash, err := hex.DecodeString(text)
 	copy(into[:], hash)
 	return err == nil && len(hash) == keyring.HashSize
+}
+
+// ParseExpiry parses a time in RFC 3339 format or a date, which stands for the start of that day in UTC.
+func ParseExpiry(text string) (time.Time, bool) {
+	for _, layout := range [...]string{time.RFC3339, "2006-01-02 15:04:05Z07:00", "2006-01-02T15:04:05Z0700", time.DateOnly} {
+		// The zero time would mean "never", so years before 1970 are not accepted.
+		if t, err := time.Parse(layout, text); err == nil && t.Unix() >= 0 && t.UTC().Year() <= 9999 {
+			return t.UTC().Truncate(time.Second), true
+		}
+	}
+	return time.Time{}, false
 }

@@ -3,7 +3,6 @@ package keysfile
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"maps"
 	"slices"
 	"strings"
 
@@ -44,36 +43,12 @@ func (m Marks) addTokens(keys []keyring.Key) {
 
 func readMarks(root *yaml.Node) Marks {
 	marks := Marks{}
-	if at := settingIndex(root, marksName); at >= 0 {
-		for mark := range strings.FieldsSeq(root.Content[at+1].Value) {
-			marks[mark] = true
+	for setting := range slices.Chunk(root.Content, 2) {
+		if len(setting) == 2 && setting[0].Value == marksName {
+			for mark := range strings.FieldsSeq(setting[1].Value) {
+				marks[mark] = true
+			}
 		}
 	}
 	return marks
-}
-
-// updateMarks records in a file's root what an edit of its keys has used up.
-func updateMarks(root *yaml.Node, before, after []keyring.Key) {
-	marks := readMarks(root)
-	marks.addTokens(before)
-	marks.addTokens(after)
-	stays := map[string]bool{}
-	for i := range after {
-		stays[after[i].ID] = true
-	}
-	for i := range before {
-		if !stays[before[i].ID] {
-			marks[MarkOfID(before[i].ID)] = true
-		}
-	}
-	if len(marks) == 0 {
-		return
-	}
-	if settingIndex(root, marksName) < 0 {
-		name := &yaml.Node{Kind: yaml.ScalarNode, Value: marksName, HeadComment: "Keep these fingerprints, so that rhumb apply revives no revoked key."}
-		root.Content = slices.Insert(root.Content, 0, name, nil) // "keys" must be last
-	}
-	root.Content[settingIndex(root, marksName)+1] = &yaml.Node{
-		Kind: yaml.ScalarNode, Style: yaml.LiteralStyle, Anchor: "rhumb-used", Value: strings.Join(slices.Sorted(maps.Keys(marks)), "\n") + "\n",
-	}
 }

@@ -7,48 +7,29 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 )
 
-// This file lets a key be revoked or suspended on a full disk. The withdrawal is then pending: it is the name of an empty
-// file beside the keys file, which takes no data block and outlasts a restart. Every reader applies the pending withdrawals,
-// so the next writer saves them.
+// On a full disk, a withdrawal is pending: it is the name of an empty file beside the one that lacks it. Up to release 0.9.0,
+// that was the keys file, so its readers apply such withdrawals.
 
-// ErrPending means that a withdrawal holds for all readers of a keys file, but is not in the file yet.
-var ErrPending = errors.New("the disk is full")
-
-// The kinds of pending withdrawal.
-const (
-	revoked  = "revoked"
-	disabled = "disabled"
-)
-
-// replaceFile is changed only by tests.
-var replaceFile = atomicfile.Replace
-
-func pendingPrefix(path string) string {
+// PendingPrefix returns how the paths of a file's pending withdrawals begin.
+func PendingPrefix(path string) string {
 	if to, err := filepath.EvalSymlinks(path); err == nil {
 		path = to
 	}
 	return filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".pending-")
 }
 
-// pendingName includes the key's hash, so that a file which a crash has left does not affect a later key of that ID.
-func pendingName(kind string, k *keyring.Key) string {
-	return kind + "-" + k.ID + "-" + MarkOfToken(k.Hash)
-}
-
-// Pending returns the names of the withdrawals that a keys file lacks.
+// Pending returns the names of the withdrawals that a file lacks.
 func Pending(path string) (names []string, err error) {
 	if path == "" {
 		return nil, nil
 	}
-	dir, prefix := filepath.Split(pendingPrefix(path))
+	dir, prefix := filepath.Split(PendingPrefix(path))
 	entries, err := os.ReadDir(filepath.Clean(dir))
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // see hidesNames
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // writers leave none where names are hidden
 		return nil, nil
 	}
 	for _, entry := range entries {
@@ -59,89 +40,23 @@ func Pending(path string) (names []string, err error) {
 	return names, err
 }
 
-// withPending returns the text of a keys file after the named withdrawals.
-func withPending(path string, text []byte, names []string) ([]byte, error) {
+// withdraw applies the named withdrawals. A name includes the key's hash, so that it does not affect a later key of that ID.
+func (v *Version) withdraw(names []string) {
 	if len(names) == 0 {
-		return text, nil
+		return
 	}
-	keys, err := parse(path, text)
-	if err != nil {
-		return nil, err
-	}
-	changed := map[string]*keyring.Key{}
-	for _, k := range keys {
-		switch {
-		case slices.Contains(names, pendingName(revoked, &k)):
-			changed[k.ID] = nil
-		case slices.Contains(names, pendingName(disabled, &k)):
+	v.Withdrawn = map[string]*keyring.Key{}
+	var kept []keyring.Key
+	for _, k := range v.Keys {
+		switch suffix := "-" + k.ID + "-" + MarkOfToken(k.Hash); {
+		case slices.Contains(names, "revoked"+suffix):
+			v.Withdrawn[k.ID] = nil
+			continue
+		case slices.Contains(names, "disabled"+suffix):
 			k.SetDisabled(true)
-			changed[k.ID] = &k
+			v.Withdrawn[k.ID] = &k
 		}
+		kept = append(kept, k)
 	}
-	if len(changed) == 0 {
-		return text, nil
-	}
-	return (&Version{keys, path, text}).revised(changed)
-}
-
-// store replaces a keys file by a text that includes its pending withdrawals. The caller must have locked the directory.
-func store(path string, text []byte) error {
-	if err := replaceFile(path, text); err != nil {
-		return err
-	}
-	names, err := Pending(path)
-	for _, name := range names {
-		err = errors.Join(err, os.Remove(pendingPrefix(path)+name))
-	}
-	return err
-}
-
-// leavePending makes an edit of one key pending, if it only withdraws that key and has failed for want of space. It then
-// returns [ErrPending], and otherwise failure.
-func leavePending(path string, before, after []keyring.Key, index int, failure error) error {
-	if !errors.Is(failure, syscall.ENOSPC) && !errors.Is(failure, syscall.EDQUOT) {
-		return failure
-	}
-	suspended := before[index]
-	suspended.SetDisabled(true)
-	var kind string
-	switch {
-	case len(after) == len(before)-1:
-		kind = revoked
-	case len(after) == len(before) && Entry(after[index]) == Entry(suspended):
-		kind = disabled
-	default:
-		return failure
-	}
-	file := pendingPrefix(path) + pendingName(kind, &suspended)
-	if hidesNames(filepath.Dir(file)) {
-		return failure
-	}
-	// On most file systems, a link does not even need a free inode.
-	if os.WriteFile(file, nil, 0o600) != nil && os.Link(path, file) != nil {
-		return failure
-	}
-	if atomicfile.SyncDir(filepath.Dir(path)) != nil {
-		return failure
-	}
-	return ErrPending
-}
-
-// hidesNames reports whether someone may open the files in dir without being allowed to list them. Such a reader would miss a
-// pending withdrawal.
-func hidesNames(dir string) bool {
-	info, err := os.Stat(dir)
-	return err != nil || (info.Mode()&0o111<<2)&^info.Mode() != 0
-}
-
-// SavePending writes the pending withdrawals, if there are any, to a keys file.
-func SavePending(path string) error {
-	if names, err := Pending(path); len(names) == 0 {
-		return err
-	}
-	v, err := Open(path)
-	if err != nil || v.text == nil {
-		return err
-	}
-	return v.replace(v.text)
+	v.listed, v.Keys = v.Keys, kept
 }

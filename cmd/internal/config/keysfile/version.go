@@ -3,121 +3,111 @@ package keysfile
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 )
 
 // Version is a keys file as it was at one time.
 type Version struct {
 	Keys []keyring.Key
-	path string
-	text []byte
+	// Withdrawn has the keys that pending withdrawals have suspended, and nil for those that they have revoked.
+	Withdrawn map[string]*keyring.Key
+
+	listed []keyring.Key // before any such withdrawals
+	text   []byte
 }
 
 // Open reads a keys file. One that does not exist has no keys.
 func Open(path string) (*Version, error) {
-	if to, err := filepath.EvalSymlinks(path); err == nil && path != "" {
-		path = to
-	}
 	text, err := read(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	keys, err := parse(path, text)
-	return &Version{keys, path, text}, err
+	return decode(path, text)
 }
 
-// Text returns the file's text.
-func (v *Version) Text() []byte { return v.text }
+func decode(path string, text []byte) (*Version, error) {
+	pending, err := Pending(path)
+	if err != nil {
+		return nil, err
+	}
+	v := &Version{text: text}
+	if v.Keys, err = parse(path, text); err != nil {
+		return nil, err
+	}
+	v.withdraw(pending)
+	return v, nil
+}
+
+// Find returns one key of a file, or nil if the file lacks it or does not exist. It parses only a file that may list the key.
+func Find(path, id string) (*keyring.Key, error) {
+	text, err := read(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	mayEncode := bytes.ContainsAny(text, `\!`) // by an escape or a tag
+	if !mayEncode && !bytes.Contains(text, []byte(id)) {
+		return nil, nil //nolint:nilnil // no key is no error
+	}
+	v, err := decode(path, text)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(v.Keys, func(k keyring.Key) bool { return k.ID == id }); i >= 0 {
+		return &v.Keys[i], nil
+	}
+	return nil, nil //nolint:nilnil // no key is no error
+}
 
 // Used returns the file's marks.
 func (v *Version) Used() Marks {
 	marks := Marks{}
 	var doc yaml.Node
-	if yaml.Unmarshal(v.text, &doc) == nil && len(doc.Content) > 0 {
+	if bytes.Contains(v.text, []byte(marksName)) && yaml.Unmarshal(v.text, &doc) == nil && len(doc.Content) > 0 {
 		marks = readMarks(doc.Content[0])
 	}
 	marks.addTokens(v.Keys)
+	marks.addTokens(v.listed)
+	for id, k := range v.Withdrawn {
+		if k == nil {
+			marks[MarkOfID(id)] = true
+		}
+	}
 	return marks
 }
 
-// Draft prepares a file in which the given keys replace those of the same ID, and a nil key removes one. save writes it
-// atomically, unless the file has changed since [Open].
-func (v *Version) Draft(changed map[string]*keyring.Key) (save func() error, err error) {
-	text, err := v.revised(changed)
-	return func() error { return v.replace(text) }, err
-}
-
-func (v *Version) revised(changed map[string]*keyring.Key) ([]byte, error) {
-	text, keys, err := v.withNew(changed)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", v.path, err)
-	}
-	return revise(v.path, "some keys", text, keys, func(list *yaml.Node) (want []keyring.Key, err error) {
-		items := list.Content
-		list.Content = nil
-		for i, k := range keys {
-			next, isChanged := changed[k.ID]
-			if isChanged && next == nil {
-				continue
-			}
-			if isChanged && i < len(v.Keys) {
-				if err := rewrite(items[i], Entry(k), Entry(*next)); err != nil {
-					return nil, err
-				}
-				k = *next
-			}
-			want = append(want, k)
-			list.Content = append(list.Content, items[i])
-		}
-		_, err = keyring.New(make([]byte, keyring.HashSize), want) // as the gateway will
-		return want, err
-	})
-}
-
-// withNew returns the file's text and keys after appending the changed keys that it lacks.
-func (v *Version) withNew(changed map[string]*keyring.Key) (text []byte, keys []keyring.Key, err error) {
-	added := maps.Clone(changed)
-	for i := range v.Keys {
-		delete(added, v.Keys[i].ID)
-	}
-	keys = slices.Clone(v.Keys)
+// Copy returns the text for a copy of the file, in which the given keys replace those of the same ID, and a nil key removes
+// one. It keeps the marks, and unless a key differs also the comments.
+func (v *Version) Copy(changed map[string]*keyring.Key) []byte {
+	differs, marks := len(v.Withdrawn) > 0, v.Used()
 	var entries strings.Builder
-	for _, id := range slices.Sorted(maps.Keys(added)) {
-		if k := added[id]; k != nil {
-			keys = append(keys, *k)
-			entries.WriteString(Entry(*k))
+	for _, k := range v.Keys {
+		next, isChanged := changed[k.ID]
+		switch {
+		case !isChanged:
+			entries.WriteString(Entry(k))
+		case next == nil:
+			differs, marks[MarkOfID(k.ID)] = true, true
+		default:
+			differs = differs || Entry(*next) != Entry(k)
+			entries.WriteString(Entry(*next))
 		}
 	}
+	if !differs {
+		return v.text
+	}
+	text := "keys:\n" + entries.String()
 	if entries.Len() == 0 {
-		return v.text, keys, nil
+		text = "keys: []\n"
 	}
-	text, err = extend(slices.Clone(v.text), entries.String())
-	return text, keys, err
-}
-
-func (v *Version) replace(text []byte) error {
-	unlock, err := atomicfile.LockDir(filepath.Dir(v.path))
-	if err != nil {
-		return err
+	if len(marks) > 0 {
+		text = marksName + ": &rhumb-used |\n  " + strings.Join(slices.Sorted(maps.Keys(marks)), "\n  ") + "\n" + text
 	}
-	defer unlock()
-	switch now, err := read(v.path); {
-	case errors.Is(err, fs.ErrNotExist) && v.text == nil:
-		return atomicfile.Write(v.path, text)
-	case err != nil:
-		return err
-	case !bytes.Equal(now, v.text):
-		return fmt.Errorf("something else has just changed %s", v.path)
-	}
-	return store(v.path, text)
+	return []byte(text)
 }

@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/access/filestore"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/fleetstore"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
 
@@ -81,8 +81,7 @@ func TestPathFollowsTheBody(t *testing.T) {
 }
 
 func TestTheKeyIsNarrowExpiresAndIsRevokedAfterAnInterrupt(t *testing.T) {
-	dir := t.TempDir()
-	s := &filestore.Store{KeysFile: filepath.Join(dir, "keys.yaml"), PepperFile: filepath.Join(dir, "pepper"), Confirm: func() (bool, error) { return true, nil }}
+	s := &fleetstore.Store{Lone: &fleetstore.Lone{File: changefile.File{Dir: t.TempDir()}, Confirm: func() (bool, error) { return true, nil }}}
 	p, err := NewPlan(Options{Model: "big", Regions: []string{"eu"}}, twoRegions(), "")
 	if err != nil {
 		t.Fatal(err)
@@ -97,7 +96,7 @@ func TestTheKeyIsNarrowExpiresAndIsRevokedAfterAnInterrupt(t *testing.T) {
 		interrupt()
 		return ctx.Err()
 	})
-	if keys, listErr := s.Keys(t.Context(), time.Now()); !errors.Is(err, context.Canceled) || listErr != nil || len(keys) > 0 {
+	if keys, listErr := s.Keys(t.Context(), time.Now()); !errors.Is(err, context.Canceled) || listErr != nil || len(keys) != 1 || keys[0].State != "revoked" {
 		t.Errorf("got %v, and the keys %v, %v", err, keys, listErr)
 	}
 }

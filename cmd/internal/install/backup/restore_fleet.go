@@ -15,6 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 )
 
 // savedKeys is the keys directory within a backup.
@@ -98,35 +99,38 @@ func (r *Restore) lastRegion() (region string) {
 	return region
 }
 
-// PrepareDeployment updates the files of a fleet that is deployed by Helm or by copying. Its members may start without
-// the changes, so the keys that those revoke, replace or suspend leave the keys file, or are suspended there.
+// PrepareDeployment updates the files that a fleet's machines get. A member may start without the changes, so the keys that
+// those revoke, replace or suspend leave the keys file, or are suspended there.
 func PrepareDeployment(dir scaffold.Dir, changes []changeset.Change, now time.Time) error {
-	file := dir.Keys().APIKeys()
-	listed, err := keysfile.Load(file)
+	file, err := keysfile.Open(dir.Keys().APIKeys())
 	if err != nil {
 		return access.Invalid(err)
 	}
-	var outdated []string
-	for _, c := range changes {
-		var current keyring.Key
-		isListed := c.Kind == changeset.Key && slices.ContainsFunc(listed, func(k keyring.Key) bool { return k.ID == c.Name })
-		keepsSecret := !c.Remove && c.ReadRecord(&current) == nil && current.FromFile
-		if isListed && !keepsSecret {
-			outdated = append(outdated, c.Name)
+	if withdrawn := withdrawnKeys(file, changes); len(withdrawn) > 0 {
+		if err := atomicfile.Replace(dir.Keys().APIKeys(), file.Copy(withdrawn)); err != nil {
+			return err
 		}
-		if isListed && keepsSecret && current.Disabled {
-			err := keysfile.Update(file, c.Name, func(k *keyring.Key) error {
-				k.SetDisabled(true)
-				return nil
-			})
-			if err != nil {
-				return err
-			}
-		}
-	}
-	if err := keysfile.Remove(file, outdated...); err != nil {
-		return err
 	}
 	_, err = scaffold.Run(string(dir), scaffold.Change{}, now)
 	return access.Invalid(err)
+}
+
+// withdrawnKeys returns the keys of a file that changes suspend, and nil for those that they revoke or replace.
+func withdrawnKeys(file *keysfile.Version, changes []changeset.Change) map[string]*keyring.Key {
+	listed, withdrawn := map[string]keyring.Key{}, map[string]*keyring.Key{}
+	for _, k := range file.Keys {
+		listed[k.ID] = k
+	}
+	for _, c := range changes {
+		var current keyring.Key
+		switch k, isListed := listed[c.Name]; {
+		case c.Kind != changeset.Key || !isListed:
+		case c.Remove || c.ReadRecord(&current) != nil || !current.FromFile:
+			withdrawn[c.Name] = nil
+		case current.Disabled:
+			k.SetDisabled(true)
+			withdrawn[c.Name] = &k
+		}
+	}
+	return withdrawn
 }

@@ -7,6 +7,7 @@ import (
 	"path"
 	"path/filepath"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 )
 
@@ -45,7 +46,7 @@ func (r *Restore) formerGateway() *home.Installation {
 // checkWritable returns an error if a missing file outside the state directory cannot be created.
 func checkWritable(i *home.Installation) error {
 	for _, f := range i.Files() {
-		if !f.Role.IsSaved() || !home.IsAbsent(f.Path) || filepath.Dir(f.Path) == i.Dir {
+		if !f.Role.IsSaved() || !home.IsAbsent(f.Path) || f.Path == filepath.Join(i.Dir, f.Name) || filepath.Dir(f.Path) == i.Dir {
 			continue
 		}
 		probe, err := os.CreateTemp(filepath.Dir(f.Path), ".probe")
@@ -64,18 +65,21 @@ func (r *Restore) Gateway(to *home.Installation) error {
 	if r.differs(path.Join(r.state, home.PepperName), to.Pepper) {
 		return errDiffers(to.Pepper, "move it and its keys away, or set $"+home.Variable)
 	}
+	if cert := to.Store().Identity().FleetCert(); r.differs(path.Join(r.state, changefile.IdentityName, filepath.Base(cert)), cert) {
+		return errDiffers(cert, "move its directory and "+to.Store().Path()+" away, or set $"+home.Variable)
+	}
 	if err := r.restoreState(to, "this again"); err != nil {
 		return err
 	}
 	if err := verify(to); err != nil {
 		return err
 	}
-	needsKeys := home.IsFile(to.Pepper) || r.origin.Gateway.Keys != home.ServeIn(r.origin.Gateway.Dir).Keys
+	needsKeys := home.IsFile(to.Pepper) && !to.HasKeys() || r.origin.Gateway.Keys != home.ServeIn(r.origin.Gateway.Dir).Keys
 	switch {
 	case to.Keys == "", !home.IsAbsent(to.Keys):
 	case needsKeys && r.origin.Gateway.Keys != "":
 		return fmt.Errorf("the backup lacks %s, which the gateway needs; restore an earlier backup too, or create new keys", to.Keys)
-	default:
+	case !to.HasKeys():
 		r.warnf("the backup has no API keys for this gateway")
 	}
 	r.warnOfMoves(to)

@@ -9,9 +9,9 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
-	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 )
@@ -65,6 +65,7 @@ func writeBackup(w io.Writer, from *home.Installation, file string) (Saved, erro
 	if err := from.Check(); err != nil {
 		return Saved{}, fmt.Errorf("%w; no backup was made, so correct or restore that file first", err)
 	}
+	unsaved := settle(from)
 	files, err := list(from)
 	if err != nil {
 		return Saved{}, err
@@ -75,7 +76,19 @@ func writeBackup(w io.Writer, from *home.Installation, file string) (Saved, erro
 	}
 	warnings := append(lacks(from), files.addSettings(from)...)
 	o := origin{Command: from.Command, Gateway: from.Gateway, Machine: from.Machine()}
-	return Saved{file, slices.Sorted(maps.Keys(files)), warnings}, files.write(w, &o)
+	return Saved{file, slices.Sorted(maps.Keys(files)), append(warnings, unsaved...)}, files.write(w, &o)
+}
+
+// settle saves the withdrawals that a lone gateway's file lacks, or warns of them.
+func settle(from *home.Installation) (warnings []string) {
+	store := from.Store()
+	if contents, err := store.Read(); from.Kind == home.Fleet || err != nil || !contents.Pending { // Check has reported the error
+		return nil
+	}
+	if _, err := store.Settle(time.Now()); err != nil {
+		return []string{fmt.Sprintf("revocations or suspensions that were made on a full disk are not included: %v; make another backup once there is room", err)}
+	}
+	return nil
 }
 
 // list returns the existing files that a backup holds.
@@ -114,15 +127,12 @@ func lacks(from *home.Installation) (warnings []string) {
 		case !home.IsAbsent(f.Path):
 		case f.Role == home.FleetFile:
 			warnings = append(warnings, f.Name+" is kept elsewhere, and a restore needs it too")
-		case f.Path == from.Keys:
-			warnings = append(warnings, "no API keys are included, because "+f.Path+" does not exist; "+
+		case f.Path == from.Keys && f.Path != home.ServeIn(from.Dir).Keys:
+			warnings = append(warnings, "no keys file is included, because "+f.Path+" does not exist; "+
 				"if the gateway reads another file, make the backup while it runs")
 		case f.Path == from.Usage && filepath.Dir(f.Path) != from.Dir:
 			warnings = append(warnings, f.Path+" is not included, because it does not exist")
 		}
-	}
-	if pending, _ := keysfile.Pending(from.Keys); len(pending) > 0 { // Check has read them
-		warnings = append(warnings, from.Keys+" lacks revocations or suspensions that were made on a full disk; make another backup once there is room")
 	}
 	if from.Kind == home.Fleet && from.Dir == "" {
 		warnings = append(warnings, "no usage is included, because this user cannot read a member's files on this machine")

@@ -16,10 +16,7 @@ func Restorable(c changeset.Change, validFrom time.Time) changeset.Change {
 	if !c.Remove {
 		c.Generation = min(c.Generation, c.At.UnixMicro())
 	}
-	if c.At.Before(validFrom) {
-		c.At = validFrom
-	}
-	return c
+	return c.SignableFrom(validFrom)
 }
 
 // SeedMember gives a daemon of a machine that has just joined the changes that came with its invitation.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/cmd/internal/access/routesfile"
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
@@ -16,7 +16,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
 	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
-	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
 // Role says what backup, restore and growth do with a file.
@@ -27,7 +26,7 @@ const (
 	Disposable  Role = iota // a daemon or command makes it again, or gets it from the fleet
 	Setup                   // rhumb join writes it again, without the operator's edits
 	APIKeys                 // the keys or their pepper; a new fleet gets a copy
-	Changes                 // routes, teams and prices, which become a new fleet's changes
+	Changes                 // a lone gateway's signed changes, or the identity that signs them
 	Records                 // a usage file, with its rotated files and its totals file
 	Totals                  // the directory with the totals of a usage file
 	FleetTotals             // a director's directory with the totals of all agents
@@ -74,8 +73,11 @@ func gatewayFiles(g *Gateway) []File {
 	all := []File{
 		{APIKeys, PepperName, g.Pepper, checkWith(config.ReadPepper, g.Pepper)},
 		{APIKeys, KeysName, g.Keys, checkKeys(g.Keys, g.Pepper)},
-		{Changes, RoutesName, g.Routes, func() error { return routesfile.Apply(g.Routes, new(agent.Options)) }},
+		{Changes, RoutesName, g.Routes, checkWith(changefile.File.Read, changefile.File{Routes: g.Routes})},
 		{Counts, LimitsName, g.Limits, nil},
+	}
+	if g.Command != "" && g.Dir != "" {
+		all = append(all, storeFiles(g.Store())...)
 	}
 	if g.Limits != "" {
 		all = append(all, patterns(Disposable, "", g.Limits+".capacity")...)
@@ -84,6 +86,14 @@ func gatewayFiles(g *Gateway) []File {
 		all = append(all, usageFiles(UsageName, g.Usage)...)
 	}
 	return slices.DeleteFunc(all, func(f File) bool { return f.Path == "" })
+}
+
+func storeFiles(store changefile.File) []File {
+	all := []File{{Changes, changefile.Name, store.Path(), checkWith(changefile.File.Read, store)}}
+	for _, name := range changefile.IdentityFiles {
+		all = append(all, File{Changes, changefile.IdentityName + "/" + name, store.Identity().Path(name), store.CheckIdentity})
+	}
+	return all
 }
 
 func usageFiles(name, file string) []File {

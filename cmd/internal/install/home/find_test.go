@@ -1,35 +1,43 @@
 package home
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 )
 
-func TestChooseTarget(t *testing.T) {
-	idle, service := ServeIn("/home"), ServeIn(ServiceDir)
-	service.Admin = "127.0.0.1:8488"
-	agent := Gateway{Command: Agent, Dir: "/home", Keys: "/cwd/keys.yaml"}
-	both := []Gateway{service, agent}
-	for name, c := range map[string]struct {
-		surroundings
-		kind Kind
-		keys string
-	}{
-		"nothing yet":                {surroundings{}, Stopped, idle.Keys},
-		"a file in the directory":    {surroundings{cwdKeys: agent.Keys, keysFiles: []string{agent.Keys}}, Stopped, agent.Keys},
-		"and in the state directory": {surroundings{cwdKeys: agent.Keys, keysFiles: []string{idle.Keys, agent.Keys}}, Stopped, idle.Keys},
-		"a stale file and a fleet":   {surroundings{hasFleet: true, cwdKeys: agent.Keys, keysFiles: []string{agent.Keys}}, Fleet, ""},
-		"a stale file and a gateway": {surroundings{running: both[:1], cwdKeys: agent.Keys, keysFiles: []string{agent.Keys}}, Running, service.Keys},
-		"a gateway reads that file":  {surroundings{running: both, cwdKeys: agent.Keys}, Running, agent.Keys},
-		"a gateway and a fleet":      {surroundings{running: both, hasFleet: true}, Running, service.Keys},
-		"--keys of a gateway":        {surroundings{running: both, Selection: Selection{Keys: agent.Keys}}, Running, agent.Keys},
-		"--keys of none":             {surroundings{running: both, Selection: Selection{Keys: "/other.yaml"}}, Stopped, "/other.yaml"},
-		"--admin of a gateway":       {surroundings{running: both, hasFleet: true, Selection: Selection{Admin: "http://127.0.0.1:8488"}}, Running, service.Keys},
-		"--admin of a director":      {surroundings{running: both, Selection: Selection{Admin: "127.0.0.1:8088"}}, Fleet, ""},
-		"--as":                       {surroundings{running: both, Selection: Selection{Signs: true}}, Fleet, ""},
-	} {
-		c.idle = idle
-		if got := c.choose(); got.Kind != c.kind || got.Keys != c.keys {
-			t.Errorf("%s: got %+v", name, got)
+func TestFindChoosesTheTarget(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv(Variable, dir)
+	t.Setenv("RHUMB_OPERATOR", "")
+	serve := ServeIn(dir)
+	agent := Gateway{Command: Agent, Dir: dir, Admin: "127.0.0.1:8089", Keys: filepath.Join(t.TempDir(), KeysName)}
+	expect := func(when string, s Selection, kind Kind, wantDir, keys string) {
+		t.Helper()
+		if got := Find(s); got.Kind != kind || got.Dir != wantDir || got.Keys != keys {
+			t.Errorf("%s, with %+v: got %+v", when, s, got)
 		}
 	}
+	expect("at first", Selection{}, Stopped, dir, serve.Keys)
+	expect("at first", Selection{Keys: serve.Keys}, Stopped, dir, serve.Keys)
+	expect("at first", Selection{Keys: agent.Keys}, Stopped, "", agent.Keys)
+
+	release, err := agent.Claim()
+	if err != nil || agent.Announce() != nil || os.WriteFile(agent.Keys, []byte("keys: []"), 0o600) != nil {
+		t.Fatal("the agent cannot start", err)
+	}
+	t.Setenv("RHUMB_OPERATOR", "alice")
+	const running = "while an agent runs beside a fleet"
+	expect(running, Selection{}, Running, dir, agent.Keys)
+	expect(running, Selection{Keys: agent.Keys}, Running, dir, agent.Keys)
+	expect(running, Selection{Keys: "/other.yaml"}, Stopped, "", "/other.yaml")
+	expect(running, Selection{Admin: "http://" + agent.Admin}, Running, dir, agent.Keys)
+	expect(running, Selection{Admin: "127.0.0.1:8088"}, Fleet, "", "")
+	expect(running, Selection{Signs: true}, Fleet, "", "")
+
+	release()
+	expect("with a fleet", Selection{}, Fleet, "", "")
+	expect("with a fleet", Selection{Keys: agent.Keys}, Stopped, dir, agent.Keys)
+	t.Setenv("RHUMB_OPERATOR", "")
+	expect("after the agent", Selection{}, Stopped, dir, agent.Keys)
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 )
@@ -19,7 +20,7 @@ import (
 const (
 	KeysName   = "keys.yaml"
 	PepperName = "pepper"
-	RoutesName = "routes.json"
+	RoutesName = "routes.json" // up to release 0.9.0
 	UsageName  = "usage.jsonl"
 	LimitsName = "limits.json"
 )
@@ -44,6 +45,13 @@ type Gateway struct {
 	Routes string `json:"routes_file,omitempty"`
 	Usage  string `json:"usage_file,omitempty"`
 	Limits string `json:"state_file,omitempty"`
+	// Keyless is set for an agent whose configuration requires no keys.
+	Keyless bool `json:"keyless,omitempty"`
+}
+
+// Store returns the gateway's signed changes. The gateways of one state directory are one fleet, and share them.
+func (g *Gateway) Store() changefile.File {
+	return changefile.File{Dir: g.Dir, Keys: g.Keys, Routes: g.Routes}
 }
 
 // ServeIn returns the default files of rhumb serve in a state directory.
@@ -159,17 +167,20 @@ func idle() (all []Gateway) {
 	return lastStartedFirst(all)
 }
 
-// stopped is like [idle], but returns the files that each gateway has last used, and includes agents. A gateway that has
-// stored nothing, as after a failed start, does not hide another in its directory.
+// stopped is like [idle], but returns the files that each gateway has last used, and includes agents.
 func stopped() (all []Gateway) {
 	for _, serve := range idle() {
-		used := slices.DeleteFunc(gatewaysIn(serve.Dir), func(g Gateway) bool { return len(g.mainFiles()) == 0 })
-		if len(used) == 0 {
-			used = gatewaysIn(serve.Dir)[:1]
-		}
-		all = append(all, used...)
+		all = append(all, usedIn(serve.Dir)...)
 	}
 	return lastStartedFirst(all)
+}
+
+// usedIn is like [gatewaysIn], but a gateway that has stored nothing, as after a failed start, does not hide another.
+func usedIn(dir string) []Gateway {
+	if used := slices.DeleteFunc(gatewaysIn(dir), func(g Gateway) bool { return len(g.mainFiles()) == 0 }); len(used) > 0 {
+		return used
+	}
+	return gatewaysIn(dir)[:1]
 }
 
 // mainFiles returns those of the gateway's keys, routes and usage files that exist.

@@ -17,12 +17,12 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 )
 
-// This file carries the state of a gateway outside any fleet into a new fleet.
+// This file finds the lone gateway from which a fleet grows, and gives its usage to the member that replaces it.
 
 // FindGrown returns the gateway on this machine that has keys or routes, whether or not it is running, or nil.
 func FindGrown() *Installation {
 	for _, g := range slices.Concat(running(), stopped(), idle()) {
-		if IsFile(g.Keys) || IsFile(g.Routes) {
+		if store := g.Store(); !store.HasGrown() && (IsFile(g.Keys) || IsFile(g.Routes) || IsFile(store.Path())) {
 			return g.installation()
 		}
 	}
@@ -31,23 +31,23 @@ func FindGrown() *Installation {
 
 // FindRunning returns a gateway that runs on this machine outside any fleet, or nil.
 func FindRunning() *Installation {
-	if all := running(); len(all) > 0 {
+	if all := running(); len(all) > 0 && !all[0].Store().HasGrown() {
 		return all[0].installation()
 	}
 	return nil
 }
 
-// HasPepperOf reports whether a member or a fleet can verify the gateway's keys.
-func (g *Gateway) HasPepperOf(keys scaffold.Keys) bool {
+// growsInto reports whether a member continues the gateway's fleet. Up to release 0.9.0, the two shared only the pepper.
+func (g *Gateway) growsInto(keys scaffold.Keys) bool {
 	own, _ := config.ReadPepper(g.Pepper)
 	member, _ := config.ReadPepper(keys.Pepper())
-	return own != nil && bytes.Equal(own, member)
+	return own != nil && bytes.Equal(own, member) || g.Store().IsOf(keys)
 }
 
 // hasSuccessor reports whether a member with the gateway's keys has run in its state directory.
 func (g *Gateway) hasSuccessor() bool {
 	successor := &Installation{member: filepath.Join(g.Dir, MemberName)}
-	return g.HasPepperOf(scaffold.Keys(successor.member)) && len(successor.Paths(Records)) > 0
+	return g.Store().HasGrown() || g.growsInto(scaffold.Keys(successor.member)) && len(successor.Paths(Records)) > 0
 }
 
 // StateOfMember returns the state directory of the member in dir, or "" if it has none.
@@ -79,7 +79,7 @@ func TakeOverUsage(warnings io.Writer, dir string) error {
 	for _, g := range lastStartedFirst(gatewaysIn(state)) {
 		from, own := g.installation(), member.Paths(Records)
 		switch {
-		case !g.HasPepperOf(scaffold.Keys(dir)), len(from.Paths(Records)) == 0, slices.Contains(own, g.Usage):
+		case !g.growsInto(scaffold.Keys(dir)), len(from.Paths(Records)) == 0, slices.Contains(own, g.Usage):
 		case from.Kind == Running, len(own) > 0:
 			fmt.Fprintf(warnings, "warning: the fleet lacks the usage of rhumb %s, which was not stopped before this member first ran; "+
 				"read %s with rhumb usage, and then move it away\n", g.Command, g.Usage)
@@ -95,7 +95,7 @@ func TakeOverUsage(warnings io.Writer, dir string) error {
 // ReturnUsage undoes [TakeOverUsage] for a member that has failed its first start, so that rhumb serve can run again.
 func ReturnUsage(state string) error {
 	gateway, member := InDir(Serve, state), MemberIn(state)
-	if !gateway.HasPepperOf(scaffold.Keys(member.member)) {
+	if !gateway.growsInto(scaffold.Keys(member.member)) {
 		return nil
 	}
 	return gateway.AsOwner(func() error {

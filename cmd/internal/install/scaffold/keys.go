@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
@@ -87,9 +89,6 @@ func (k *keyStore) ensure(s *Spec, isNew bool) error {
 	if err := os.MkdirAll(k.dir, 0o700); err != nil {
 		return err
 	}
-	if err := k.ensureFleet(s, isNew); err != nil {
-		return err
-	}
 	for name, data := range k.initial {
 		if have, _ := os.ReadFile(k.path(name)); bytes.Equal(have, data) {
 			continue // the user has copied it
@@ -97,6 +96,9 @@ func (k *keyStore) ensure(s *Spec, isNew bool) error {
 		if err := k.create(name, data); err != nil {
 			return err
 		}
+	}
+	if err := k.ensureFleet(s, isNew); err != nil {
+		return err
 	}
 	secrets := []string{gossipKey, "pepper", AdminTokenFile}
 	if s.usesHelm() {
@@ -238,7 +240,7 @@ func (k *keyStore) ensureAPIKey() error {
 		return nil
 	}
 	id := "default"
-	if taken, _ := keysfile.Load(k.path("keys.yaml")); slices.ContainsFunc(taken, func(key keyring.Key) bool { return key.ID == id }) {
+	if taken, _ := keysfile.Load(k.path("keys.yaml")); slices.ContainsFunc(taken, func(key keyring.Key) bool { return key.ID == id }) || k.startsWithKey(id) {
 		id = "fleet-default"
 	}
 	pepper, err := config.ReadPepper(k.path("pepper"))
@@ -254,4 +256,15 @@ func (k *keyStore) ensureAPIKey() error {
 	}
 	k.record("keys.yaml")
 	return keysfile.Append(k.path("keys.yaml"), key)
+}
+
+// startsWithKey reports whether the changes with which a fleet starts concern a key, and so would prevail over the keys file.
+func (k *keyStore) startsWithKey(id string) bool {
+	for line := range bytes.Lines(k.initial[ChangesFile]) {
+		var c changeset.Change
+		if json.Unmarshal(line, &c) == nil && c.Kind == changeset.Key && c.Name == id {
+			return true
+		}
+	}
+	return false
 }

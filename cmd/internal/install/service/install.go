@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/deploy/release/debian"
@@ -249,14 +248,13 @@ func (j *installation) run(ctx context.Context) (waiting, err error) {
 }
 
 // prepareReturn returns the function that gives rhumb serve back what a member takes at its first start: the usage, and the
-// record by which later changes, such as revocations, reach the fleet.
+// keys that sign its changes.
 func (j *installation) prepareReturn() func(context.Context) error {
-	growth, _ := backup.FindGrowth(j.StateDir) // a damaged one keeps the member from starting
+	gateway := home.LastIn(j.StateDir)
+	undo := gateway.Store().PrepareReturn()
 	return func(context.Context) error {
-		if growth != nil {
-			if err := growth.Save(); err != nil {
-				return err
-			}
+		if err := gateway.AsOwner(undo); err != nil {
+			return err
 		}
 		return home.ReturnUsage(j.StateDir)
 	}
@@ -323,7 +321,7 @@ func (j *installation) writeFiles(ctx context.Context) (*config.Config, error) {
 // wouldClose reports whether the gateway serves clients without keys only because of a default that the unit does not have.
 func (j *installation) wouldClose(a *config.Agent) bool {
 	isDefault := !j.flags.IsOpen && !j.flags.IsClosed && a.Auth.Mode == "" && a.Auth.Unguarded(a.Listen) == ""
-	return isDefault && !exists(home.ServeIn(j.from).Keys)
+	return isDefault && !new(home.ServeIn(j.from)).HasKeys()
 }
 
 // placeBinary makes the units' path lead to this program. Without the package, that is a link to where the manual installs the

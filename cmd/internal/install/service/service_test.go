@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
-	"github.com/rhumb-lb/rhumb/cmd/internal/install/backup"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/deploy/release/debian"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -400,10 +399,12 @@ func TestAServiceGrowsIntoAFleet(t *testing.T) {
 	r.must(os.Chmod(filepath.Dir(r.Root), 0o755)) // for the service's account
 	r.must(os.Chmod(r.Root, 0o755))
 
-	r.must((&backup.Growth{Command: home.Serve, Gateway: home.ServeIn(r.StateDir)}).Save())
+	r.put(state+"/identity/fleet.pem", "the CA")
+	r.put(state+"/identity/operator.key", "the signer")
+	r.put(state+"/policy.changes", "the changes")
 	r.failing = "start " + MemberUnit
 	r.onStart = func() { // a member takes over the usage before it binds its ports
-		r.must(os.Remove(r.path(state + "/changes/growth.json")))
+		r.must(home.LastIn(r.StateDir).Store().Retire())
 		r.must(os.Rename(r.path(state+"/usage.jsonl"), r.path(state+"/member/usage.jsonl")))
 		r.must(os.Rename(r.path(state+"/limits.json"), r.path(state+"/member/usage.jsonl.limits")))
 	}

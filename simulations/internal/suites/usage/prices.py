@@ -1,6 +1,7 @@
 """Sets a price and a team's budget, and calculates costs independently of Rhumb."""
 
 import json
+import re
 import subprocess
 from collections.abc import Iterable
 from decimal import Decimal
@@ -29,9 +30,13 @@ def operate(fleet: Fleet, *args: str) -> None:
 
 def join_team(fleet: Fleet, keys: Iterable[str]) -> None:
     """Edits the keys file. Call it before the agents start."""
+    file = fleet.folder / "keys.yaml"
+    text = file.read_text()
     for key in keys:
-        command = [str(fleet.rhumb), "keys", "limit", key, "--team", TEAM, "--keys", "keys.yaml"]
-        subprocess.check_output(command, cwd=fleet.folder)
+        text, count = re.subn(rf'^( *)- id: "{key}"\n', rf"\g<0>\1  team: {TEAM}\n", text, flags=re.MULTILINE)
+        if count != 1:
+            raise ValueError(f"{file} has {count} entries for the key {key}")
+    file.write_text(text)
 
 
 def set_up(fleet: Fleet, model: str) -> None:

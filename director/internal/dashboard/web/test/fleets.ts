@@ -272,7 +272,8 @@ export class KeyedDaemons extends Daemons {
   protected override prepare = async (): Promise<void> => {
     await this.shell(`rhumb keys create alice --keys keys.yaml --user-from header:X-User --user-requests-per-minute 9000 > alice.token
       rhumb keys create bob --keys keys.yaml > bob.token
-      rhumb keys create carol --keys keys.yaml > carol.token; rhumb keys disable carol --keys keys.yaml`);
+      rhumb keys create carol --keys keys.yaml > carol.token`);
+    await appendFile(join(this.dir, "keys.yaml"), "    disabled: true\n"); // carol is the last entry
   };
 
   async tokenOf(key: string): Promise<string> {
