@@ -47,6 +47,9 @@ fleet:
   revoked_file: ""       # certificate revocation list (rhumb keygen revoke)
   # gateway_ca_file: tls-ca.crt    (for example) a private CA of the gateways' certificates
 
+# The policy, in the format of rhumb apply (docs/apply.md). Signed changes win over it.
+# policy_file: policy.yaml   (for example; by default, none)
+
 # Proxies in front of the gateway whose X-Forwarded-For header is trusted. Leave this empty if
 # there are none, or clients could spoof their location.
 trusted_proxies: []

@@ -77,6 +77,9 @@ zone:
   #   key_dir: dnssec              (for example)
   #   withdraw: false    # true asks the parent to remove its DS records
 
+# The policy, in the format of rhumb apply (docs/apply.md). Signed changes win over it.
+# policy_file: policy.yaml   (for example; by default, none)
+
 # Proxies in front of the redirector whose X-Forwarded-For header is trusted.
 trusted_proxies: []
 
@@ -131,12 +134,10 @@ director:
   # hold: 15s
   # Name servers that resolve endpoints without addresses. Default: those of the system.
   # resolvers: ["192.0.2.53:53"]   (for example)
-  # Reject a reload that would reroute more than this fraction of the client population for any
-  # name in the zone. 1 accepts every change.
+  # Warn when new rules or settings reroute more than this fraction of the client population for
+  # any name in the zone. 1 turns the warning off.
   # moves: 0.25
-  # One director tries a new configuration or GeoIP database for this long before the others apply
-  # it. If the change exceeds the moves limit by then, it is rolled back. 0s applies changes
-  # everywhere at once.
+  # rhumb status names directors whose rules or settings have differed for this long.
   # rollout: 30s
   # Shadow mode compares this director with an existing DNS service without serving clients
   # (docs/dns.md). Omit dns.listen and redirect.listen when using it.

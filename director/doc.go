@@ -27,5 +27,5 @@
 //   - Daemon: node (start at planloop.go; config reload is in reload.go), redirect, adminapi, acme, journal.
 //   - Planning: mind (controller), market (min-cost flow solver), policy.
 //   - Inputs: census (client statistics), geo, latency, credit (trusted capacity).
-//   - Change safety: canary (config impact), rollout, preflight (override impact), today (shadow comparison).
+//   - Change safety: canary (config impact), preflight (override impact), today (shadow comparison).
 package director

@@ -31,15 +31,15 @@ type applier struct {
 func newApply() *cobra.Command {
 	var a applier
 	cmd := &cobra.Command{
-		Use: "apply FILE", Short: "Make keys, teams, prices and routes match a file", Args: cobra.ExactArgs(1),
-		Long: `Make keys, teams, prices and routes match a file, or standard input if FILE is -.
-rhumb export writes such a file; see docs/apply.md. The command works on the same
-gateway or fleet as rhumb teams.
+		Use: "apply FILE", Short: "Make the policy match a file", Args: cobra.ExactArgs(1),
+		Long: `Make keys, teams, prices, routes, the offered models and the zone's rules match
+a file, or standard input if FILE is -. rhumb export writes such a file; see
+docs/apply.md. The command works on the same gateway or fleet as rhumb teams.
 
-It checks the whole file and prints the differences before it changes anything.
-It succeeds only if the installation then matches the file. It is safe to repeat,
-never revives a revoked key, and enables a pruned or disabled key only if the
-file says disabled: false.`,
+It checks the whole file, and prints the differences and the clients that they
+reroute, before it changes anything. It is safe to repeat. It never revives a
+revoked key or loosens what a command has tightened, and restores a pruned key
+only if the file says disabled: false.`,
 		Example: "  rhumb apply access.yaml --dry-run\n  rhumb apply access.yaml --prune",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			collectLess()
@@ -53,7 +53,7 @@ file says disabled: false.`,
 	a.addSigning(cmd)
 	a.wait = time.Minute // agents verify every change
 	cmd.Flag("wait").DefValue = a.wait.String()
-	cmd.Flags().BoolVar(&a.dryRun, "dry-run", false, "only check the file and print the differences")
+	cmd.Flags().BoolVar(&a.dryRun, "dry-run", false, "only check the file, and print the differences and their effect")
 	cmd.Flags().BoolVar(&a.prune, "prune", false, "remove what the file's lists lack; rhumb keys enable restores such a key")
 	cmd.Flags().BoolVar(&a.showTokens, "show-tokens", false, "print the tokens of new keys; otherwise get them with rhumb keys rotate")
 	cmd.Flags().BoolVar(&a.skipRevoked, "skip-revoked", false, "only warn of listed keys and tokens that were revoked or pruned, and succeed")
@@ -102,6 +102,11 @@ func (a *applier) apply(ctx context.Context, s store, _ []string) error {
 	if err != nil {
 		return err
 	}
+	effect, doubts, err := access.PreviewZone(ctx, s, plan.Edits)
+	if err != nil {
+		return err
+	}
+	warnings = append(warnings, doubts...)
 	commit, tokens, err := a.prepare(s, now, plan)
 	if err != nil {
 		return err
@@ -114,6 +119,7 @@ func (a *applier) apply(ctx context.Context, s store, _ []string) error {
 	}
 	noteLastUse(ctx, s, plan.Differences)
 	out := a.newReport(plan, tokens)
+	out.Effect = effect
 	if !wantsJSON(s.cmd) { // tokens are shown before they are saved, so that an interruption loses none
 		if _, err := io.WriteString(s.cmd.OutOrStdout(), out.preface()); err != nil {
 			return err

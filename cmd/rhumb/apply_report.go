@@ -6,11 +6,13 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/accessfile"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 )
 
 // applyReport is the output of rhumb apply.
 type applyReport struct {
 	Changes   []accessfile.Difference `json:"changes"`
+	Effect    *adminapi.ZonePreview   `json:"effect,omitempty"`
 	Unlisted  []access.Ref            `json:"unlisted,omitempty"`
 	Revoked   []string                `json:"stay_revoked,omitempty"`
 	NewTokens []accessfile.Token      `json:"new_tokens,omitempty"`
@@ -45,6 +47,9 @@ func (r *applyReport) preface() string {
 	for _, d := range r.Changes {
 		fmt.Fprintln(&b, terminalCell(d.String()))
 	}
+	for _, line := range describeEffect(r.Effect) {
+		fmt.Fprintln(&b, terminalCell(line))
+	}
 	if len(r.Unlisted) > 0 {
 		reason := "not in the file, and kept without --prune"
 		if r.pruned {
@@ -58,6 +63,32 @@ func (r *applyReport) preface() string {
 		}
 	}
 	return b.String()
+}
+
+// describeEffect says which clients move, and which models then survive other losses than now. e may be nil.
+func describeEffect(e *adminapi.ZonePreview) (out []string) {
+	if e == nil {
+		return nil
+	}
+	for _, m := range e.Moves {
+		out = append(out, m.Description)
+	}
+	if len(out) == 0 {
+		out = append(out, "no client would be rerouted")
+	}
+	for _, m := range e.Survival {
+		switch {
+		case m.Survives:
+			out = append(out, m.Model+" would survive the loss of any one region")
+		case len(m.Needs) > 0:
+			out = append(out, m.Model+" would not survive the loss of "+strings.Join(m.Needs, " or "))
+		case m.Worst != nil:
+			out = append(out, "it would be unproven whether "+m.Model+" survives the loss of "+m.Worst.Region)
+		default:
+			out = append(out, m.Model+" would have no region")
+		}
+	}
+	return out
 }
 
 // tokenDoubt returns what a failed run must say about the tokens that it has shown.

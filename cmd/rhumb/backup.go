@@ -55,9 +55,12 @@ func backUpFleet(c *changer, args []string) error {
 	if c.as == "" || !dir.HasFleet() {
 		return badInput{errors.New("a backup needs the directory of rhumb init; run this on that machine, or pass --as DIRECTORY/keys/operator")}
 	}
+	uncopied := c.copyZoneFiles(c.cmd.Context())
 	all, _, err := c.All(c.cmd.Context())
 	if err != nil {
 		err = fmt.Errorf("fetch the fleet's keys and routes: %w", err)
+	}
+	if err = cmp.Or(err, uncopied); err != nil {
 		if !home.IsAbsent(file) {
 			return fmt.Errorf("%s was not replaced; to save what this machine has, name a new file: %w", file, err)
 		}

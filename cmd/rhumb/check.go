@@ -124,7 +124,9 @@ func (v checkResult) checkStart(cfg *config.Config, rule home.KeyRule, hasBacken
 // loadAsDaemon loads a configuration with the rights of the daemon that would read it. account is set if those are another user's.
 func loadAsDaemon(file string, src config.Source) (cfg *config.Config, account string, err error) {
 	account, err = home.AsReaderOf(file, func() (err error) {
-		cfg, err = config.Load(file, src)
+		if cfg, err = config.Load(file, src); err == nil && !src.SkipFiles {
+			_, err = daemon.ReadPolicyFile(cfg)
+		}
 		return err
 	})
 	if err != nil && account != "" {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/accessfile"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 )
@@ -14,10 +15,10 @@ import (
 func newExport() *cobra.Command {
 	var f changeFlags
 	cmd := &cobra.Command{
-		Use: "export", Short: "Print keys, teams, prices and routes as a file for rhumb apply", Args: cobra.NoArgs,
-		Long: `Print the keys, teams, prices and routes that exist, as a file for rhumb apply.
-It holds no token, so it does not replace rhumb backup. Revoked keys and the
-routes in agent.routes are left out.`,
+		Use: "export", Short: "Print the policy as a file for rhumb apply", Args: cobra.NoArgs,
+		Long: `Print the keys, teams, prices, routes, offered models and rules of the zone, as a
+file for rhumb apply. It holds no token, so it does not replace rhumb backup.
+Revoked keys are left out, and so is all else that only daemons' files contain.`,
 		Example: "  rhumb export > access.yaml",
 	}
 	f.addTargetFlags(cmd)
@@ -27,7 +28,11 @@ routes in agent.routes are left out.`,
 		if err != nil {
 			return err
 		}
-		cmd.PrintErr(terminalWarnings(accessfile.Omissions(now)))
+		warnings := accessfile.Omissions(now)
+		if len(now.InFiles) > 0 {
+			warnings = append(warnings, "these rules are left out, because they are in a director's files: "+access.SomeOf(mapSlice(now.InFiles, access.Ref.String)))
+		}
+		cmd.PrintErr(terminalWarnings(warnings))
 		return show(cmd, exported(accessfile.Format(now.State)))
 	})
 	return cmd

@@ -82,6 +82,9 @@ func (f *inviteFlags) check() error {
 }
 
 func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error {
+	if len(scaffold.Joined(filepath.Join(dir, scaffold.KeysDir))) > 0 && !f.recovers {
+		copyZoneFilesOf(cmd, scaffold.Dir(dir))
+	}
 	changes, err := backup.ReadCopy(scaffold.Dir(dir))
 	if err != nil {
 		return badInput{err}

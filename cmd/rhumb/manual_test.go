@@ -194,6 +194,8 @@ func (s *exampleSite) localizeText(setting, value string) string {
 	switch {
 	case setting == "listen", setting == "cors_origins":
 		return value // flags override the first, and the second is never contacted
+	case setting == "policy_file":
+		return s.write(value, []byte("teams: [{name: lab}]"))
 	case setting == "server_name":
 		return s.secure.Certificate().DNSNames[0]
 	case setting == "cert_file", setting == "ca_file":

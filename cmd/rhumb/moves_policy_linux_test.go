@@ -27,7 +27,7 @@ type generatedPolicy struct {
 // The names that clients ask for, whether or not a policy has them.
 var (
 	askedModels = []string{"llama", "coder", "alias-0", "alias-1", "alias-2"}
-	askedLabels = []string{"", "llama.", "coder.", "private.", "alias-0.", "us.region.", "unknown."}
+	askedLabels = []string{"", "llama.", "coder.", "private.", "alias-0.", "us.region.", "unknown.", "bound.", "pinned."}
 )
 
 // clientNetworks holds a network that the built-in database places near each region.
@@ -52,6 +52,12 @@ func generatePolicy(random *rand.Rand) generatedPolicy {
 	for i := range 1 + random.IntN(3) {
 		add("  - {name: alias-%d, model: %s}", i, anyModel())
 	}
+	add("only_models: [%s]", strings.Join(append([]string{hiddenModel}, offeredModels...), ", "))
+	anyRegion := func() string { return []string{"us", "eu"}[random.IntN(2)] }
+	add("zone:\n  names:\n    - {name: pinned, policy: first}")
+	add("    - {name: bound, only: [us, eu], policy: first}")
+	add("  policies: [{name: first, kind: failover, to: [{region: %s}]}]", anyRegion())
+	add("  networks: [{cidr: 10.%d.0.0/16, country: DE}]", random.IntN(256))
 	add("keys:")
 	for i := range 4 + random.IntN(3) {
 		id := fmt.Sprint("k", i)

@@ -45,7 +45,7 @@ func (f *changeFlags) runOn(t target, do storeCommand, cmd *cobra.Command, args 
 	collectLess()
 	lone := &fleetstore.Lone{
 		File: storeOf(t.Installation), Gateway: adminclient.Options{Address: t.Admin, TokenFile: t.TokenFile},
-		Confirm: func() (bool, error) { return t.apply(cmd) },
+		Confirm: func() (bool, error) { return t.apply(cmd) }, HasPolicyFile: t.HasPolicyFile,
 	}
 	fleet := &fleetstore.Store{Lone: lone, KeysFile: t.Keys}
 	if needsSupportedMembers(cmd) {

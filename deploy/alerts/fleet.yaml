@@ -238,7 +238,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} rejected its new configuration and still uses the previous one"
-          do: "Search the log for 'configuration not reloaded' or 'configuration rolled back'. Fix the file before the daemon restarts."
+          do: "Search the log for 'configuration not reloaded'. Fix the file before the daemon restarts."
           runbook_url: https://github.com/rhumb-lb/rhumb/blob/main/docs/runbook.md#rhumbreloadrefused
       - alert: RhumbCertificateOrderFailing
         expr: rhumb_acme_failing == 1

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
 	"github.com/rhumb-lb/rhumb/gossip"
@@ -156,7 +156,10 @@ func TestChallengesFollowGeographiesAndRevocations(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	o := m.options()
-	o.Hosts = []director.Host{{Label: "chat.eu", Model: "llama", Geographies: []string{"eu"}}, {Label: "chat.any", Model: "llama"}, {Label: "llama", Model: "llama"}}
+	o.Rules = []zonerules.Rule{
+		zonerules.Name{Label: "chat.eu", Model: "llama", Geographies: []string{"eu"}},
+		zonerules.Name{Label: "chat.any", Model: "llama"}, zonerules.Name{Label: "llama", Model: "llama"},
+	}
 	d := m.director(o)
 	us := m.agent("us-east", virginia, serves("llama", 24, 2))
 	present := func(host string, geographies ...string) error {

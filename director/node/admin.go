@@ -83,12 +83,14 @@ const overviewPath = "/api/v1/overview"
 // accessReads returns the paths against which commands check keys, teams, prices and routes. Jobs may read them too.
 func (n *Node) accessReads() map[string]admin.Handler {
 	return map[string]admin.Handler{
-		overviewPath:       func(*http.Request) (any, error) { return n.dashboard.feed.JSON() },
-		"/api/v1/regions":  func(*http.Request) (any, error) { return n.adminRegions(allEntries), nil },
-		"/api/v1/names":    func(*http.Request) (any, error) { return n.loop.state.Load().directory.Summaries(), nil },
-		"/api/v1/limits":   askAgents(n, n.usage.Limits),
-		"/api/v1/keys":     askAgents(n, n.usage.Keys),
-		"/api/v1/backends": askAgents(n, n.usage.Backends),
+		overviewPath:             func(*http.Request) (any, error) { return n.dashboard.feed.JSON() },
+		adminapi.ZonePath:        n.adminZone,
+		adminapi.ZonePreviewPath: n.adminZonePreview,
+		"/api/v1/regions":        func(*http.Request) (any, error) { return n.adminRegions(allEntries), nil },
+		"/api/v1/names":          func(*http.Request) (any, error) { return n.loop.state.Load().directory.Summaries(), nil },
+		"/api/v1/limits":         askAgents(n, n.usage.Limits),
+		"/api/v1/keys":           askAgents(n, n.usage.Keys),
+		"/api/v1/backends":       askAgents(n, n.usage.Backends),
 	}
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/journal"
-	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
@@ -185,9 +184,7 @@ func TestExplainResolver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Hosts = []director.Host{{Label: "chat", Model: "llama", Policy: &policy.Tree{Kind: policy.Weighted, To: []policy.Branch{
-		{Choice: policy.Choice{Region: "eu-west", Weight: 1}}, {Choice: policy.Choice{Region: "us-east", Weight: 1}},
-	}}}}
+	o.Rules = weighted(1)
 	d := m.director(o)
 	m.agent("eu-west", dublin, serves("llama", 24, 2))
 	m.agent("us-east", virginia, serves("llama", 24, 2))

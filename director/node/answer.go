@@ -57,6 +57,9 @@ func (a *answerer) Lookup(name string, client dnsserver.Client) (*dnsserver.Answ
 	// A director cannot tell whether a challenge reached only its peers. After SERVFAIL, resolvers ask them.
 	case certificate && w.contact.hasPeers:
 		return nil, 0, dnsserver.Unsure
+	// The policy may create or restrict any name but those of regions and redirectors.
+	case w.settings.awaitsPolicy && t.fixed == nil && !certificate:
+		return nil, 0, dnsserver.Unsure
 	// An unknown name may belong to a region that has not reported yet, so it does not get NXDOMAIN. ACME names are
 	// exempt, because regions need their certificates before they can start.
 	case !ok && !w.complete && !certificate:

@@ -3,10 +3,8 @@ package node
 import (
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/rollout"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
@@ -58,9 +56,6 @@ func (n *Node) handleRecord(r gossip.Received) {
 		return
 	}
 	n.loop.peers.add(decodeControl(c, r.From.Name))
-	if z := c.GetZone(); z != nil {
-		n.stage.Hear(r.From.Name, rollout.Word{Settings: z.GetSettings(), Age: time.Duration(z.GetAge()) * time.Second, TakenBack: z.GetTakenBack()}, n.opts.Now())
-	}
 }
 
 // directors returns the names of the live peer directors.
@@ -74,12 +69,9 @@ func (n *Node) directors() []string {
 	return out
 }
 
-// publishControl sends the planner state and rollout status to all directors.
+// publishControl sends the planner state to all directors.
 func (n *Node) publishControl(control *director.Control, frozen bool) {
-	now := n.opts.Now()
-	c, own := encodeControl(&control.Shared, now, frozen), n.stage.Say(now)
-	c.Zone = &wire.Zone{Settings: own.Settings, Age: uint32(own.Age / time.Second), TakenBack: own.TakenBack}
-	payload, err := wire.EncodeControl(c)
+	payload, err := wire.EncodeControl(encodeControl(&control.Shared, n.opts.Now(), frozen))
 	if err == nil {
 		err = n.gossip.Publish(gossip.Record{Kind: wire.Kind_CONTROL, Payload: payload, Audience: gossip.Audience{Role: gossip.RoleDirector}})
 	}

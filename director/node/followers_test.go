@@ -120,8 +120,9 @@ func TestReloadKeepsTheNamesOfAdapters(t *testing.T) {
 		r := three(t, c.before...)
 		r.loadAdapters("us-east", 8, "us")
 		r.after(0)
-		o := &Options{Hosts: c.after, Geo: r.set.geo, TTL: r.set.ttl, Hold: r.set.hold}
-		if got := fmt.Sprint(r.state.Load().predictMoves(o, mind.Measured{})); got != c.want {
+		o := &Options{hosts: c.after, Geo: r.set.geo, TTL: r.set.ttl, Hold: r.set.hold}
+		moves, _ := r.state.Load().predictMoves(o, mind.Measured{})
+		if got := fmt.Sprint(moves); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}

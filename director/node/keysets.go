@@ -109,7 +109,7 @@ func keySetWarnings(s regions.Snapshot, now time.Time) []string {
 	if sets == "" {
 		return nil
 	}
-	return []string{fmt.Sprintf("agents hold different key sets (%s); give all of them the same keys file, pepper and agent.auth.issuers", sets)}
+	return []string{fmt.Sprintf("agents hold different key sets (%s); give all of them the same policy file, keys file, pepper and agent.auth.issuers", sets)}
 }
 
 // routeWarnings returns a warning if a name may lead to different models, depending on the agent.

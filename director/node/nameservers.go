@@ -117,15 +117,22 @@ func hasDirector(server dnsserver.NameServer, members []gossip.Member, certs []g
 	})
 }
 
-// serveZone applies the zone and routing settings of o, with the name servers that the fleet has now. It changes nothing if it
-// fails. The caller must hold zoneMu.
+// serveZone applies the zone and routing settings of o, with the rules and name servers that the fleet has now. It changes nothing
+// if it fails. The caller must hold zoneMu.
 func (n *Node) serveZone(o *Options) error {
-	own := o.address()
-	served := o.following(n.gossip.Addresses(), own.Rest).withoutServers(n.isRetired)
+	inForce, rules := o.withRules(n.stored, n.rules.Load().Listed)
+	own := inForce.address()
+	served := inForce.following(n.gossip.Addresses(), own.Rest).withoutServers(n.isRetired)
 	if err := n.dns.Reload(n.dnsOptions(served)); err != nil {
 		return err
 	}
-	n.loop.pending.Store(served.settings())
+	if own.Rest != n.address.Rest {
+		n.warnOfMoves(served)
+	}
+	set := served.settings()
+	set.awaitsPolicy = n.awaitsPolicy
+	n.loop.pending.Store(set)
+	n.setRules(rules)
 	n.current, n.served = *o, served.Zone
 	n.address, n.addressSent = own, time.Time{}
 	n.wakePlanner()
@@ -153,6 +160,7 @@ func (n *Node) updateNameServers() error {
 			n.log.Warn("failed to announce this director's address", "error", err)
 		}
 	}
+	n.compareDirectors(n.opts.Now())
 	zone := n.current.following(n.gossip.Addresses(), n.address.Rest).withoutServers(n.isRetired).Zone
 	isSame := func(a, b dnsserver.NameServer) bool { return a.Name == b.Name && slices.Equal(a.Addrs, b.Addrs) }
 	if zone.Serial == n.served.Serial && slices.EqualFunc(zone.NS, n.served.NS, isSame) {

@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -26,10 +27,11 @@ import (
 	"github.com/rhumb-lb/rhumb/director/journal"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/node/statefile"
-	"github.com/rhumb-lb/rhumb/director/rollout"
 	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
@@ -71,14 +73,19 @@ type Node struct {
 	dashboard dashboardState
 	peaks     peakState
 
-	stage  *rollout.Stage // config rollout state
-	before *Options       // options to restore if the last reload is rolled back, or nil
+	rules            atomic.Pointer[rulesInForce]
+	directorWarnings atomic.Pointer[[]string] // see compareDirectors
 
-	zoneMu      sync.Mutex     // held by Reload, Review and updateNameServers; guards the following
+	zoneMu      sync.Mutex     // held by Reload, updateRules and updateNameServers; guards the following
 	current     Options        // last applied options
 	served      dnsserver.Zone // that of current, with the name servers that the fleet has now
-	address     gossip.Address // that of current
+	address     gossip.Address // that of current, with the stored rules
 	addressSent time.Time
+	differing   map[string]time.Time // see differingSince
+
+	applied      *changeset.Set
+	stored       zonerules.Stored // of applied
+	awaitsPolicy bool             // applied may lack changes
 
 	warned []string // unknown regions already logged; used only by the planning loop
 	hidden []string // hidden models already logged; used only by the planning loop
@@ -105,8 +112,9 @@ func New(o Options) (*Node, error) {
 		opts: o, log: o.Logger.With("component", "director", "director", o.Gossip.Name), created: o.Now(),
 		wake: make(chan struct{}, 1), planned: make(chan struct{}, 1), changed: make(chan struct{}, 1), killed: make(chan struct{}),
 	}
-	n.current, n.stage = o, rollout.New(o.Gossip.Name, o.digest(), o.Now())
-	n.served, n.address = o.Zone, o.address()
+	n.current, n.served = o, o.Zone
+	n.applied, n.stored = new(changeset.Set), zonerules.Stored{}
+	n.directorWarnings.Store(new([]string))
 	err := n.assemble()
 	if err == nil {
 		err = n.bind()
@@ -151,10 +159,16 @@ func (n *Node) assemble() error {
 		Remembered: kept.Resolved, Changed: n.wakePlanner, Now: o.Now, Log: n.log, Registry: o.Registry,
 	})
 	n.prober = o.prober(node, client, n.addresses, n.log, counters.probes, n.wakePlanner)
-	set := o.settings()
+	n.readChanges()
+	n.rules.Store(&rulesInForce{Merged: zonerules.Merged{Listed: kept.Listed}})
+	inForce, rules := o.withRules(n.stored, kept.Listed)
+	n.setRules(rules)
+	n.address = inForce.address()
+	set := inForce.settings()
+	set.awaitsPolicy = n.awaitsPolicy
 	n.loop = &planLoop{
 		controller: mind.New(set.controllerSettings(), kept.Control), snapshot: n.servedSnapshot, followers: node.Followers, synced: node.Synced, complete: node.Complete, probes: n.prober.all, overrides: node.Overrides, measured: n.measured, surveyed: n.census.Result,
-		members: node.Members, log: n.log, metrics: counters, onPlan: n.onPlan, reason: n.healthReason, set: set, labels: newLabels(o.Hosts, kept.Names),
+		members: node.Members, log: n.log, metrics: counters, onPlan: n.onPlan, reason: n.healthReason, set: set, labels: newLabels(set.hosts, kept.Names),
 	}
 	n.loop.decided = n.loop.controller.Decided
 	n.answerer = &answerer{
@@ -257,6 +271,7 @@ func (n *Node) Run(ctx context.Context) error {
 		g.Go(func() error { return n.shadow.Run(parts) })
 	}
 	g.Go(func() error { return n.followNameServers(parts) })
+	g.Go(func() error { return n.followRules(parts) })
 	g.Go(func() error { return n.saveLoop(parts) })
 	g.Go(func() error { return n.counts.Run(parts) })
 	g.Go(func() error { return metricseries.SweeperOf(n.opts.Registry).Run(parts, n.opts.Now) })

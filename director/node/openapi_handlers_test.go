@@ -179,6 +179,9 @@ func TestOpenAPIMatchesHandlers(t *testing.T) {
 	c.call("GET /api/v1/peaks?since=yesterday", "", nil, http.StatusBadRequest)
 	c.call("GET /api/v1/history?region=*&model=*", "", nil, ok)
 	c.call("GET /api/v1/preflight?drain=us-east&weight=eu-west=100", "", nil, ok)
+	c.call("GET /api/v1/zone", "", nil, ok)
+	c.call("GET /api/v1/zone/preview?changes="+previewQuery(chatIn("us-east")), "", nil, ok)
+	c.call("GET /api/v1/zone/preview?changes=x", "", nil, http.StatusBadRequest)
 	c.call("GET /api/v1/shadow", "", nil, http.StatusNotFound) // on success it has the type of /api/v1/answers
 	c.call("POST /api/v1/backends/probe", "", backends.Probe{Path: backends.ChatPath}, ok)
 	c.call("POST /api/v1/demo", "", adminapi.DemoAction{Action: "heal", Region: "eu-west"}, ok)

@@ -30,6 +30,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/dnsserver/cookie"
 	"github.com/rhumb-lb/rhumb/dnsserver/rrl"
@@ -39,24 +40,23 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
 	"github.com/rhumb-lb/rhumb/internal/net/resolver"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Options configures a director. Start from [DefaultOptions].
 type Options struct {
-	// Zone is the authoritative zone, and Hosts are its configured names. Models without a host get a name
-	// automatically.
+	// Zone is the authoritative zone, and Rules are those in the director's files; see [zonerules.Merge]. Models without a
+	// name get one automatically.
 	Zone  dnsserver.Zone
-	Hosts []director.Host
+	Rules []zonerules.Rule
 	// TTL is the maximum TTL of answers.
 	TTL time.Duration
 	// Hold is the hold-down time: how long a region takes only overflow traffic after it recovers from its first
 	// outage. 0 disables hold-down.
 	Hold time.Duration
-	// Moves is the largest fraction of the client population that a reload may send to another region, for any one
-	// name. A reload that would reroute more is rejected; 1 disables the check.
+	// Moves is the largest fraction of any name's clients that new rules may send to another region without a warning.
 	Moves float64
-	// Rollout is the trial period of a new configuration. One director runs it for this long, and may roll it back,
-	// before the others apply it. 0 applies it everywhere at once.
+	// Rollout is how long another director's settings may differ before that is reported.
 	Rollout time.Duration
 	// Shadow enables shadow mode, which only compares routing with an existing DNS service. The director then
 	// listens only for gossip and admin requests, and sends no spillover targets or planner state.
@@ -111,6 +111,8 @@ type Options struct {
 	Why bool
 	// Geo maps clients to cells; nil uses the embedded database.
 	Geo *geo.Map
+	// Subdivide returns Geo with cells for some subdivisions, which signed policies name. It is nil for a map that has none.
+	Subdivide func(states []regions.CellID) (*geo.Map, error)
 	// Correct lets measured RTTs override Geo for individual networks.
 	Correct bool
 	// Gossip connects the director to the fleet. Its Name is the director's.
@@ -130,6 +132,8 @@ type Options struct {
 	// Demo, if set, adds POST /api/v1/demo and the dashboard's buttons that kill, drain and heal a region. They need no
 	// operator's signature, so only rhumb demo sets it, and no configuration key can.
 	Demo func(context.Context, adminapi.DemoAction) error
+
+	hosts []director.Host // set by withRules
 }
 
 // DefaultOptions returns the defaults.
@@ -155,7 +159,7 @@ func (o *Options) complete() error {
 		errs = append(errs, errors.New("the TTL must be between 0s and 60s"))
 	}
 	if o.Moves < 0 || o.Moves > 1 {
-		errs = append(errs, errors.New("director.moves, the fraction of clients that a reload may reroute, must be between 0 and 1"))
+		errs = append(errs, errors.New("director.moves, a fraction of clients, must be between 0 and 1"))
 	}
 	if o.Rollout < 0 {
 		errs = append(errs, errors.New("rollout duration must not be negative"))
@@ -165,7 +169,7 @@ func (o *Options) complete() error {
 	}
 	switch {
 	case o.isShadow():
-		o.Moves, o.Rollout = 1, 0 // reloads cannot affect clients
+		o.Moves = 1 // reloads cannot affect clients
 		if len(o.DNS)+len(o.DNSOverTLS)+len(o.Redirect) > 0 {
 			errs = append(errs, errors.New("shadow mode does not serve clients; remove the DNS and redirect listeners"))
 		}

@@ -47,7 +47,7 @@ func (n *Node) saveState() {
 	s, w := n.keeper.State(), n.loop.state.Load()
 	complete := s.Gossip.Complete
 	s.Saved, s.Gossip = n.opts.Now().Round(0), n.gossip.Memory()
-	s.Resolved = n.addresses.Resolved()
+	s.Resolved, s.Listed = n.addresses.Resolved(), n.rules.Load().Listed
 	if w.synced {
 		s.Names, s.Control, s.Credit, s.Memory = w.labels.learnt, w.control, w.credit, n.census.Result().Memory()
 	} else {

@@ -36,11 +36,13 @@ type settings struct {
 	why     bool
 	hosts   []director.Host
 	static  map[string]string // see overridingRecords
+	// awaitsPolicy is set while the director may lack signed rules, so that it must not route anyone.
+	awaitsPolicy bool
 }
 
 func (o *Options) settings() *settings {
 	return &settings{
-		name: o.Gossip.Name, geo: o.Geo, correct: o.Correct, ttl: o.TTL, hold: o.Hold, route: o.RouteAddrs, why: o.Why, hosts: o.Hosts,
+		name: o.Gossip.Name, geo: o.Geo, correct: o.Correct, ttl: o.TTL, hold: o.Hold, route: o.RouteAddrs, why: o.Why, hosts: o.hosts,
 		static: overridingRecords(&o.Zone), servers: o.Zone.NS,
 	}
 }
@@ -193,7 +195,7 @@ func (l *planLoop) publish(s regions.Snapshot, view *roster.View, change *mind.C
 		l.log.Warn("model has no DNS name", "model", model, "why", l.labels.refused[model])
 	}
 	w := &routingState{
-		table: table, latency: change.Inputs.Latency, inputs: change.Inputs, geo: l.set.geo, settings: l.set, labels: l.labels.current(), view: view,
+		table: table, latency: change.Inputs.Latency, inputs: change.Inputs, geo: l.set.geo, moves: l.moves, settings: l.set, labels: l.labels.current(), view: view,
 		route: withoutDead(l.set.route, l.contact.deadRedirectors), contact: l.contact, control: l.controller.Control(), credit: l.controller.Accounts(), synced: l.synced(), complete: l.complete(),
 	}
 	w.directory = l.updateNames(table, now)

@@ -146,7 +146,7 @@ func (f *redirectServer) hasFreshConns() bool {
 // Decide implements redirect.Decider using the same table as DNS, and counts the decision as demand.
 func (a *answerer) Decide(label string, model regions.ModelName, client netip.Addr) (director.Decision, error) {
 	w := a.state.Load()
-	if !w.synced {
+	if !w.routes() {
 		return director.Decision{}, redirect.ErrNotReady
 	}
 	if x, known := w.lookupHost(label); known && model == regions.Apex {

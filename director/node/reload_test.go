@@ -19,9 +19,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -159,7 +159,7 @@ func reload(t *testing.T) (r *reloadable, before, after Options) {
 	after.Zone.Serial, after.Zone.Static = 8, []string{`status TXT "two"`}
 	after.Zone.NS = append(after.Zone.NS[:1:1], after.Zone.NS[0])
 	after.Zone.NS[1].Name = "ns2"
-	after.Hosts, after.TTL, after.Why = []director.Host{{Label: "chat", Model: regions.Apex}}, 30*time.Second, false
+	after.Rules, after.TTL, after.Why = []zonerules.Rule{zonerules.Name{Label: "chat"}}, 30*time.Second, false
 	after.Geo, after.RedirectTLS = mapWithCountry(t, "US"), regionstest.Certificate(t, 2)
 	after.Location = redirect.ByName
 	after.Admin.Token = "secret"
@@ -248,40 +248,10 @@ func TestReloadChangesNothing(t *testing.T) {
 	}
 }
 
-// TestReloadMovesNoMoreThanAllowed checks that a large reroute or a removed name requires raising Moves.
-func TestReloadMovesNoMoreThanAllowed(t *testing.T) {
-	t.Parallel()
-	r, before, _ := reload(t)
-	before.Moves = DefaultMoves
-	named := before
-	named.Hosts = []director.Host{{Label: "chat", Model: regions.Apex}}
-	if err := r.Reload(named); err != nil {
-		t.Fatalf("one name more: %v", err)
-	}
-	regionstest.Eventually(t, waitLimit, func() bool { return r.reply("chat.inference.test", "A").Rcode == "NOERROR" }, "the name is there")
-	turned := named
-	turned.Hosts = []director.Host{{Label: "chat", Model: regions.Apex, Only: []regions.ID{"us-east"}}}
-	for what, c := range map[string]struct {
-		o    Options
-		want string
-	}{
-		"a name is gone":    {before, "chat would be removed"},
-		"half of the world": {turned, "moving from eu-west to us-east; if this is intended, set director.moves to 0."},
-	} {
-		if err := r.Reload(c.o); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v, want %q", what, err, c.want)
-		}
-	}
-	turned.Moves = 1
-	if err := r.Reload(turned); err != nil {
-		t.Errorf("meant: %v", err)
-	}
-}
-
 // TestReloadKnowsEveryOption checks that every field of Options is classified as reloaded, compared or ignored.
 func TestReloadKnowsEveryOption(t *testing.T) {
 	known := map[string]bool{}
-	for _, name := range strings.Fields(`Zone Cookies Rate Proxies UpdateKeys Hosts TTL Hold Moves Rollout RouteAddrs Location Scheme Port RedirectTLS DisableTickets Admin TrustedProxies ProxyProtocol Origins Why Geo Correct
+	for _, name := range strings.Fields(`Zone Cookies Rate Proxies UpdateKeys Rules hosts Subdivide TTL Hold Moves Rollout RouteAddrs Location Scheme Port RedirectTLS DisableTickets Admin TrustedProxies ProxyProtocol Origins Why Geo Correct
 		DNS DNSOverTLS DNSOverHTTPS Tap Redirect PreferHTTP2 Shadow StateFile TotalsDir Journal JournalSize Gossip Resolvers ProbeTLS Dial Now Logger Registry OnPlan Demo`) {
 		known[name] = true
 	}

@@ -71,7 +71,7 @@ func (w *routingState) boundHosts(zone string) wire.BoundHosts {
 func (n *Node) publishBoundHosts(w *routingState, last time.Time) time.Time {
 	now := n.opts.Now()
 	inUse := w.hasBoundNames() || slices.ContainsFunc(w.table.Regions, func(p director.Place) bool { return p.Restricted })
-	if !inUse && now.Sub(last) < unboundEvery {
+	if w.settings.awaitsPolicy || !inUse && now.Sub(last) < unboundEvery {
 		return last
 	}
 	hosts := w.boundHosts(strings.TrimSuffix(canonical(n.opts.Zone.Name), "."))

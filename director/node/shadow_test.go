@@ -10,10 +10,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
@@ -67,9 +66,9 @@ func TestShadow(t *testing.T) {
 	if others := d.loop.state.Load().inputs.Others; len(d.directors()) != 1 || len(others) != 0 {
 		t.Errorf("the director counts %v", others)
 	}
-	o.Hosts = []director.Host{{Label: "chat", Model: regions.Apex}}
+	o.Rules = []zonerules.Rule{zonerules.Name{Label: "chat"}}
 	regionstest.Eventually(t, waitLimit, func() bool { return d.Reload(o) == nil }, "the director takes a change over long before a minute")
-	s.Hosts = o.Hosts
+	s.Rules = o.Rules
 	if err := shadow.Reload(s); err != nil {
 		t.Errorf("the shadow waits for others: %v", err)
 	}

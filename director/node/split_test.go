@@ -16,7 +16,6 @@ import (
 	"github.com/rhumb-lb/rhumb/director/census"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/mind"
-	"github.com/rhumb-lb/rhumb/director/rollout"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
@@ -96,7 +95,7 @@ func (h *halves) director(name string) *Node {
 	}
 	n := &Node{
 		opts: Options{Now: time.Now}, log: slog.New(slog.DiscardHandler),
-		wake: make(chan struct{}, 1), planned: make(chan struct{}, 1), changed: make(chan struct{}, 1), stage: rollout.New(name, 1, time.Now()),
+		wake: make(chan struct{}, 1), planned: make(chan struct{}, 1), changed: make(chan struct{}, 1),
 	}
 	n.gossip = h.member(name, fleet.Request{Role: fleet.RoleDirector, Name: name}, n.handleRecord)
 	set := &settings{name: name, geo: earth, ttl: 20 * time.Second}

@@ -21,6 +21,7 @@ type routingState struct {
 	latency   director.Latency // the RTTs that table was planned with
 	inputs    director.Inputs
 	geo       *geo.Map
+	moves     []geo.Move // the corrections in geo
 	settings  *settings
 	names     map[string]name // relative to the zone
 	labels    *labelCopy
@@ -39,6 +40,9 @@ type routingState struct {
 
 	answers *answers.Table
 }
+
+// routes reports whether the director knows enough of the fleet and its policy to route clients.
+func (w *routingState) routes() bool { return w.synced && !w.settings.awaitsPolicy }
 
 // name is a DNS name's target, with either a fixed or a routed answer.
 type name struct {

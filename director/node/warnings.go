@@ -71,7 +71,7 @@ func hostWarnings(hosts []director.Host, t *director.Table, label string, m regi
 func (n *Node) warnings() []adminapi.Finding {
 	return slices.Concat(
 		overview.CutOff.Warnings(n.cutOffWarnings()),
-		overview.ZoneMistake.Warnings(n.zoneWarnings()),
+		overview.ZoneMistake.Warnings(slices.Concat(n.zoneWarnings(), n.rules.Load().problems, *n.directorWarnings.Load())),
 		overview.AccessDrift.Warnings(n.accessWarnings()),
 		overview.Unenforced.Warnings(unenforcedGeographies(n.gossip.Snapshot(), n.gossip.GrantOf, n.opts.Now())),
 		overview.LookupFailing.Warnings(n.addresses.Warnings()),

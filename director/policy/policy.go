@@ -32,12 +32,12 @@ var Kinds = []Kind{Latency, Geoproximity, Geo, Weighted, Failover}
 
 // Policy chooses between regions and other policies.
 type Policy struct {
-	Name string
-	Kind Kind
-	To   []Choice
+	Name string   `json:"Name"`
+	Kind Kind     `json:"Kind"`
+	To   []Choice `json:"To"`
 	// Standby is the share of clients, in millionths, sent to each backup choice of a failover policy to verify
 	// that it works.
-	Standby int64
+	Standby int64 `json:"Standby"`
 }
 
 // Choice is a region, or another policy by its name.

@@ -125,11 +125,11 @@ func checkSigner(c *fleet.Cert) error {
 	}
 }
 
-// kindsOfEditors leaves out corrections of prices, which rewrite past bills, and any kind of a later release.
+// kindsOfEditors leaves out corrections of prices, which rewrite past bills, and the zone and the offered models.
 var kindsOfEditors = []string{Key, Grace, TokenKind, budget.TeamKind, budget.PriceKind, Route}
 
-// checkScope returns an error unless a signer may make a kind of change.
-func checkScope(signer *fleet.Cert, kind string) error {
+// CheckScope returns an error unless a signer may make a kind of change.
+func CheckScope(signer *fleet.Cert, kind string) error {
 	if signer.Role == fleet.RoleOperator || slices.Contains(kindsOfEditors, kind) {
 		return nil
 	}
@@ -232,7 +232,7 @@ func (v Verifier) Verify(b *Batch, held *Set) (authentic []*Entry, refusal error
 		if signer == nil {
 			continue
 		}
-		if err := checkScope(signer, e.Kind); err != nil {
+		if err := CheckScope(signer, e.Kind); err != nil {
 			refusal = cmp.Or(refusal, err)
 			continue
 		}

@@ -1,6 +1,6 @@
-// Package changeset holds the changes that operators have made to a fleet's API keys and model routes.
+// Package changeset holds the changes that operators have made to a fleet's policy.
 //
-// A [Change] replaces or removes the whole record of one key or route. A [Set] keeps, for each of them, the changes
+// A [Change] replaces or removes one whole record, such as a key or a route. A [Set] keeps, for each record, the changes
 // that no other supersedes. Adding to a set is commutative and idempotent, so members that have received the same changes
 // agree, whatever the order. A [Batch] is the signed form, and a [File] keeps a set across restarts.
 //
@@ -10,6 +10,7 @@ package changeset
 import (
 	"bytes"
 	"cmp"
+	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,26 +27,23 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 )
 
-// The kinds of record. Members store and pass on changes of other kinds too.
-const (
-	Key   = "key"
-	Grace = "grace" // a key's previous secret
-	Route = "route"
-)
-
 // maxName is the length in bytes of the longest model name.
 const maxName = 255
 
-// Change is one version of the record of a key or route.
+// Change is one version of a record.
 type Change struct {
-	// Kind is key, grace, route, team, price, correction or token.
+	// Kind is key, grace, token, team, price, correction, route, model, name, policy or network.
 	Kind string `json:"kind"`
-	// Name is the key's ID or the name of the route, team or priced model.
+	// Name is the key's ID, the network's prefix, or the name of the record.
 	Name string `json:"name"`
 	// Remove revokes a key or removes a route.
 	Remove bool `json:"remove,omitempty"`
 	// Record holds the settings. For a key it has a hash of the secret, never the secret.
 	Record json.RawMessage `json:"record,omitempty"`
+	// Held names the settings that a command has tightened, and that rhumb apply therefore does not loosen.
+	Held []string `json:"held,omitempty"`
+	// Copy marks the copy of a rule in a director's files. It applies only at a director whose files have never had the rule.
+	Copy bool `json:"copy,omitempty"`
 	// By is the operator who signed the change.
 	By string    `json:"by"`
 	At time.Time `json:"at"`
@@ -223,8 +221,9 @@ func (c *Change) SetRecord(record any) (err error) {
 }
 
 func withoutZeros(v reflect.Value) any {
-	_, encodesItself := v.Interface().(json.Marshaler)
-	switch {
+	_, isJSON := v.Interface().(json.Marshaler)
+	_, isText := v.Interface().(encoding.TextMarshaler)
+	switch encodesItself := isJSON || isText; {
 	case !encodesItself && v.Kind() == reflect.Struct:
 		fields := map[string]any{}
 		for field, value := range v.Fields() {

@@ -6,13 +6,13 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
-	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -108,8 +108,8 @@ func listChanges(n *gossip.Node, r *http.Request) (Changes, error) {
 	}
 	set, _ := n.ChangeSet()
 	kind := query.Get("kind")
-	if !slices.Contains([]string{changeset.Key, changeset.Grace, changeset.Route, budget.TeamKind, budget.PriceKind, budget.CorrectionKind, changeset.TokenKind}, kind) {
-		return out, admin.Invalid("kind %q: want key, grace, route, team, price, correction or token", kind)
+	if !slices.Contains(changeset.Kinds, kind) {
+		return out, admin.Invalid("kind %q: want one of %s", kind, strings.Join(changeset.Kinds, ", "))
 	}
 	if query.Has("name") {
 		current := set.Current(kind, query.Get("name"))

@@ -10,11 +10,12 @@
 package wire
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -172,7 +173,6 @@ type Control struct {
 	Basis         *Basis                 `protobuf:"bytes,7,opt,name=basis,proto3" json:"basis,omitempty"`           // set while the plan is frozen
 	Asked         *Asked                 `protobuf:"bytes,8,opt,name=asked,proto3" json:"asked,omitempty"`           // demand counted by this director, in thousandths
 	Steady        []uint32               `protobuf:"varint,9,rep,packed,name=steady,proto3" json:"steady,omitempty"` // regions not recently down
-	Zone          *Zone                  `protobuf:"bytes,10,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -270,74 +270,6 @@ func (x *Control) GetSteady() []uint32 {
 	return nil
 }
 
-func (x *Control) GetZone() *Zone {
-	if x != nil {
-		return x.Zone
-	}
-	return nil
-}
-
-// Zone identifies the zone configuration that a director serves.
-type Zone struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Age           uint32                 `protobuf:"varint,2,opt,name=age,proto3" json:"age,omitempty"`                               // seconds since it was applied
-	Settings      uint64                 `protobuf:"fixed64,4,opt,name=settings,proto3" json:"settings,omitempty"`                    // hash of all settings that affect answers
-	TakenBack     uint64                 `protobuf:"fixed64,5,opt,name=taken_back,json=takenBack,proto3" json:"taken_back,omitempty"` // hash of the settings last rolled back, or 0
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Zone) Reset() {
-	*x = Zone{}
-	mi := &file_operate_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Zone) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Zone) ProtoMessage() {}
-
-func (x *Zone) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Zone.ProtoReflect.Descriptor instead.
-func (*Zone) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *Zone) GetAge() uint32 {
-	if x != nil {
-		return x.Age
-	}
-	return 0
-}
-
-func (x *Zone) GetSettings() uint64 {
-	if x != nil {
-		return x.Settings
-	}
-	return 0
-}
-
-func (x *Zone) GetTakenBack() uint64 {
-	if x != nil {
-		return x.TakenBack
-	}
-	return 0
-}
-
 // KnownModel is a model that a region previously served.
 type KnownModel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -350,7 +282,7 @@ type KnownModel struct {
 
 func (x *KnownModel) Reset() {
 	*x = KnownModel{}
-	mi := &file_operate_proto_msgTypes[3]
+	mi := &file_operate_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -362,7 +294,7 @@ func (x *KnownModel) String() string {
 func (*KnownModel) ProtoMessage() {}
 
 func (x *KnownModel) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[3]
+	mi := &file_operate_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -375,7 +307,7 @@ func (x *KnownModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownModel.ProtoReflect.Descriptor instead.
 func (*KnownModel) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{3}
+	return file_operate_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *KnownModel) GetRegion() uint32 {
@@ -410,7 +342,7 @@ type Basis struct {
 
 func (x *Basis) Reset() {
 	*x = Basis{}
-	mi := &file_operate_proto_msgTypes[4]
+	mi := &file_operate_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -422,7 +354,7 @@ func (x *Basis) String() string {
 func (*Basis) ProtoMessage() {}
 
 func (x *Basis) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[4]
+	mi := &file_operate_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -435,7 +367,7 @@ func (x *Basis) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Basis.ProtoReflect.Descriptor instead.
 func (*Basis) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{4}
+	return file_operate_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Basis) GetFigures() []*Figures {
@@ -470,7 +402,7 @@ type Figures struct {
 
 func (x *Figures) Reset() {
 	*x = Figures{}
-	mi := &file_operate_proto_msgTypes[5]
+	mi := &file_operate_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -482,7 +414,7 @@ func (x *Figures) String() string {
 func (*Figures) ProtoMessage() {}
 
 func (x *Figures) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[5]
+	mi := &file_operate_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -495,7 +427,7 @@ func (x *Figures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Figures.ProtoReflect.Descriptor instead.
 func (*Figures) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{5}
+	return file_operate_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Figures) GetRegion() uint32 {
@@ -567,7 +499,7 @@ type Asked struct {
 
 func (x *Asked) Reset() {
 	*x = Asked{}
-	mi := &file_operate_proto_msgTypes[6]
+	mi := &file_operate_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -579,7 +511,7 @@ func (x *Asked) String() string {
 func (*Asked) ProtoMessage() {}
 
 func (x *Asked) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[6]
+	mi := &file_operate_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -592,7 +524,7 @@ func (x *Asked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Asked.ProtoReflect.Descriptor instead.
 func (*Asked) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{6}
+	return file_operate_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Asked) GetCells() []*Times {
@@ -635,7 +567,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_operate_proto_msgTypes[7]
+	mi := &file_operate_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -647,7 +579,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[7]
+	mi := &file_operate_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -660,7 +592,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{7}
+	return file_operate_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Part) GetHost() string {
@@ -689,7 +621,7 @@ type Times struct {
 
 func (x *Times) Reset() {
 	*x = Times{}
-	mi := &file_operate_proto_msgTypes[8]
+	mi := &file_operate_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -701,7 +633,7 @@ func (x *Times) String() string {
 func (*Times) ProtoMessage() {}
 
 func (x *Times) ProtoReflect() protoreflect.Message {
-	mi := &file_operate_proto_msgTypes[8]
+	mi := &file_operate_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -714,7 +646,7 @@ func (x *Times) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Times.ProtoReflect.Descriptor instead.
 func (*Times) Descriptor() ([]byte, []int) {
-	return file_operate_proto_rawDescGZIP(), []int{8}
+	return file_operate_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Times) GetModel() uint32 {
@@ -756,7 +688,7 @@ const file_operate_proto_rawDesc = "" +
 	"\aexpires\x18\n" +
 	" \x01(\x04R\aexpires\x12\x12\n" +
 	"\x04over\x18\v \x01(\x04R\x04over\x12\x16\n" +
-	"\x06within\x18\f \x01(\x04R\x06within\"\xd5\x02\n" +
+	"\x06within\x18\f \x01(\x04R\x06within\"\xb0\x02\n" +
 	"\aControl\x12\x12\n" +
 	"\x04plan\x18\x01 \x01(\x04R\x04plan\x12\x18\n" +
 	"\aregions\x18\x02 \x03(\tR\aregions\x12\x16\n" +
@@ -766,14 +698,8 @@ const file_operate_proto_rawDesc = "" +
 	"\x05known\x18\x06 \x03(\v2\x1b.rhumb.gossip.v1.KnownModelR\x05known\x12,\n" +
 	"\x05basis\x18\a \x01(\v2\x16.rhumb.gossip.v1.BasisR\x05basis\x12,\n" +
 	"\x05asked\x18\b \x01(\v2\x16.rhumb.gossip.v1.AskedR\x05asked\x12\x16\n" +
-	"\x06steady\x18\t \x03(\rR\x06steady\x12)\n" +
-	"\x04zone\x18\n" +
-	" \x01(\v2\x15.rhumb.gossip.v1.ZoneR\x04zoneJ\x04\b\v\x10\f\"_\n" +
-	"\x04Zone\x12\x10\n" +
-	"\x03age\x18\x02 \x01(\rR\x03age\x12\x1a\n" +
-	"\bsettings\x18\x04 \x01(\x06R\bsettings\x12\x1d\n" +
-	"\n" +
-	"taken_back\x18\x05 \x01(\x06R\ttakenBackJ\x04\b\x01\x10\x02J\x04\b\x03\x10\x04\"R\n" +
+	"\x06steady\x18\t \x03(\rR\x06steadyJ\x04\b\n" +
+	"\x10\vJ\x04\b\v\x10\f\"R\n" +
 	"\n" +
 	"KnownModel\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\rR\x06region\x12\x14\n" +
@@ -818,34 +744,32 @@ func file_operate_proto_rawDescGZIP() []byte {
 	return file_operate_proto_rawDescData
 }
 
-var file_operate_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_operate_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_operate_proto_goTypes = []any{
 	(*Override)(nil),   // 0: rhumb.gossip.v1.Override
 	(*Control)(nil),    // 1: rhumb.gossip.v1.Control
-	(*Zone)(nil),       // 2: rhumb.gossip.v1.Zone
-	(*KnownModel)(nil), // 3: rhumb.gossip.v1.KnownModel
-	(*Basis)(nil),      // 4: rhumb.gossip.v1.Basis
-	(*Figures)(nil),    // 5: rhumb.gossip.v1.Figures
-	(*Asked)(nil),      // 6: rhumb.gossip.v1.Asked
-	(*Part)(nil),       // 7: rhumb.gossip.v1.Part
-	(*Times)(nil),      // 8: rhumb.gossip.v1.Times
+	(*KnownModel)(nil), // 2: rhumb.gossip.v1.KnownModel
+	(*Basis)(nil),      // 3: rhumb.gossip.v1.Basis
+	(*Figures)(nil),    // 4: rhumb.gossip.v1.Figures
+	(*Asked)(nil),      // 5: rhumb.gossip.v1.Asked
+	(*Part)(nil),       // 6: rhumb.gossip.v1.Part
+	(*Times)(nil),      // 7: rhumb.gossip.v1.Times
 }
 var file_operate_proto_depIdxs = []int32{
-	3,  // 0: rhumb.gossip.v1.Control.known:type_name -> rhumb.gossip.v1.KnownModel
-	4,  // 1: rhumb.gossip.v1.Control.basis:type_name -> rhumb.gossip.v1.Basis
-	6,  // 2: rhumb.gossip.v1.Control.asked:type_name -> rhumb.gossip.v1.Asked
-	2,  // 3: rhumb.gossip.v1.Control.zone:type_name -> rhumb.gossip.v1.Zone
-	5,  // 4: rhumb.gossip.v1.Basis.figures:type_name -> rhumb.gossip.v1.Figures
-	6,  // 5: rhumb.gossip.v1.Basis.asked:type_name -> rhumb.gossip.v1.Asked
-	8,  // 6: rhumb.gossip.v1.Asked.cells:type_name -> rhumb.gossip.v1.Times
-	8,  // 7: rhumb.gossip.v1.Asked.mix:type_name -> rhumb.gossip.v1.Times
-	7,  // 8: rhumb.gossip.v1.Asked.hosts:type_name -> rhumb.gossip.v1.Part
-	8,  // 9: rhumb.gossip.v1.Asked.uses:type_name -> rhumb.gossip.v1.Times
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	2, // 0: rhumb.gossip.v1.Control.known:type_name -> rhumb.gossip.v1.KnownModel
+	3, // 1: rhumb.gossip.v1.Control.basis:type_name -> rhumb.gossip.v1.Basis
+	5, // 2: rhumb.gossip.v1.Control.asked:type_name -> rhumb.gossip.v1.Asked
+	4, // 3: rhumb.gossip.v1.Basis.figures:type_name -> rhumb.gossip.v1.Figures
+	5, // 4: rhumb.gossip.v1.Basis.asked:type_name -> rhumb.gossip.v1.Asked
+	7, // 5: rhumb.gossip.v1.Asked.cells:type_name -> rhumb.gossip.v1.Times
+	7, // 6: rhumb.gossip.v1.Asked.mix:type_name -> rhumb.gossip.v1.Times
+	6, // 7: rhumb.gossip.v1.Asked.hosts:type_name -> rhumb.gossip.v1.Part
+	7, // 8: rhumb.gossip.v1.Asked.uses:type_name -> rhumb.gossip.v1.Times
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_operate_proto_init() }
@@ -859,7 +783,7 @@ func file_operate_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_operate_proto_rawDesc), len(file_operate_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

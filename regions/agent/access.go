@@ -13,6 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/cors"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -20,11 +21,15 @@ import (
 
 // access is the access policy in effect: the configured one, with the operators' changes. It is immutable.
 type access struct {
-	policy gateway.Policy
-	report regions.Access
+	policy  gateway.Policy
+	report  regions.Access
+	offered []regions.ModelName // empty offers all
 
 	configuredKeys   *keyring.Ring
 	configuredRoutes []names.Route
+	configuredBook   budget.Book
+	configuredOffers []regions.ModelName
+	filesDigest      uint64 // of those two
 	digest           uint64 // of the configured API keys and issuers; never 0
 	issuersDigest    uint64
 	subjectClaims    map[string]string // by issuer
@@ -59,10 +64,11 @@ func (a *Agent) newAccess(o *Options) *access {
 	x := &access{
 		policy: gateway.Policy{
 			TrustedProxies: o.TrustedProxies, ExtraPaths: o.ExtraPaths, Controls: o.Controls, ServesKeyless: o.ServesKeyless,
-			Tokens: a.tokens, Origins: o.Origins, Book: o.Book, HasIssuers: len(o.Issuers) > 0,
+			Tokens: a.tokens, Origins: o.Origins, HasIssuers: len(o.Issuers) > 0,
 			ShareResponses: o.ShareResponses, ShareCaches: o.ShareCaches, ShareSequences: o.ShareSequences,
 		},
 		configuredKeys: o.Keys, configuredRoutes: o.Routes,
+		configuredBook: o.Book, configuredOffers: o.OfferedModels, filesDigest: o.filesDigest(),
 		subjectClaims: o.subjectClaims(),
 		digest:        o.accessDigest(), issuersDigest: (&Options{Issuers: o.Issuers}).accessDigest(), audiencesDigest: o.audiencesDigest(),
 		grantTeams: o.grantTeams(),
@@ -71,12 +77,10 @@ func (a *Agent) newAccess(o *Options) *access {
 		x.policy.KeysPending = a.keysPending(x)
 		set, _ := a.gossip.ChangeSet()
 		a.fleetAccess.advance(set, a.log)
-		x.policy.Book = a.fleetAccess.book
 	} else if o.Changes != nil {
 		a.fleetAccess = newFleetAccess() // the set is read anew, and does not follow from the last one
 		a.fleetAccess.advance(o.Changes, a.log)
 		a.fleetAccess.applied = new(changeset.Set) // no peer asks for the signed form, which is most of its memory
-		x.policy.Book = a.fleetAccess.book
 	}
 	x.policy.Keys = o.Keys.With(withoutLapsed(a.fleetAccess.keys, o.Keys))
 	a.fleetAccess.complete(x)
@@ -101,7 +105,33 @@ func (x *access) refusesAll(now time.Time) bool {
 // setAccess puts x into effect. The gateway gets it first, so that no status reports a revocation too early.
 func (a *Agent) setAccess(x *access) {
 	a.gateway.SetPolicy(x.policy)
-	a.access.Store(x)
+	if old := a.access.Swap(x); !slices.Equal(old.offered, x.offered) {
+		a.podsMu.Lock()
+		defer a.podsMu.Unlock()
+		a.applyLocked(a.catalog.Load().configured)
+	}
+}
+
+// allowedModels returns the models that are in both lists, each of which allows all if it is empty. It returns nil for all.
+func allowedModels(own, offered []regions.ModelName) []regions.ModelName {
+	switch {
+	case len(own)+len(offered) == 0:
+		return nil
+	case len(own) == 0:
+		return offered
+	case len(offered) == 0:
+		return own
+	default:
+		return slices.DeleteFunc(slices.Clone(own), func(m regions.ModelName) bool { return !slices.Contains(offered, m) })
+	}
+}
+
+// filesDigest hashes the configured teams, prices and offered models. It is 0 if there are none.
+func (o *Options) filesDigest() uint64 {
+	if len(o.Book.Teams)+len(o.Book.Prices)+len(o.OfferedModels) == 0 {
+		return 0
+	}
+	return xxhash.Sum64String(fmt.Sprint(o.Book.Teams, o.Book.Prices, o.OfferedModels)) // fmt sorts the keys
 }
 
 // accessReport returns the status's description of the keys and routes in x.

@@ -109,7 +109,11 @@ func (a *Agent) applyLocked(configured []Model) {
 			bases[m.Name] = m.Base
 		}
 	}
-	c := newCatalog(a.inventory.Catalog(bases, a.onlyModels, &last.Catalog), configured, last)
+	offered := a.access.Load().offered
+	isHidden := func(m Model) bool { return len(offered) > 0 && !slices.Contains(offered, m.Name) }
+	found := a.inventory.Catalog(bases, allowedModels(a.onlyModels, offered), &last.Catalog)
+	c := newCatalog(found, slices.DeleteFunc(slices.Clone(configured), isHidden), last)
+	c.configured = configured // with the hidden ones, which may be offered again
 	c.withdraw(a.retired)
 	c.unwanted = slices.AppendSeq(slices.Clone(a.retired), maps.Keys(a.removed))
 	a.reportExcess(c.Excess, last.Excess)

@@ -28,6 +28,7 @@ type fleetAccess struct {
 	keys     map[string]*keyring.Key
 	graces   map[string]keyring.Grace
 	routes   map[regions.ModelName]names.Route
+	offered  map[regions.ModelName]bool
 	book     budget.Book        // replaced rather than changed, because the gateway reads it
 	unusable map[[2]string]bool // by kind and name
 }
@@ -35,7 +36,7 @@ type fleetAccess struct {
 func newFleetAccess() *fleetAccess {
 	return &fleetAccess{
 		applied: new(changeset.Set), keys: map[string]*keyring.Key{}, graces: map[string]keyring.Grace{},
-		routes: map[regions.ModelName]names.Route{}, unusable: map[[2]string]bool{},
+		routes: map[regions.ModelName]names.Route{}, offered: map[regions.ModelName]bool{}, unusable: map[[2]string]bool{},
 	}
 }
 
@@ -59,6 +60,10 @@ func (f *fleetAccess) advance(set *changeset.Set, log *slog.Logger) (changed map
 			f.graces[c.Name], graced = grace, append(graced, c.Name)
 		case changeset.Route:
 			err = f.applyRoute(c)
+		case changeset.Model:
+			if f.offered[regions.ModelName(c.Name)] = true; c.Remove {
+				delete(f.offered, regions.ModelName(c.Name))
+			}
 		case budget.TeamKind, budget.PriceKind, budget.CorrectionKind:
 			err = f.applyToBook(c)
 		}
@@ -159,6 +164,18 @@ func (f *fleetAccess) over(configured []names.Route) []names.Route {
 	return routes
 }
 
+// bookOver returns the fleet's book with the configured teams and prices that no change replaces.
+func (f *fleetAccess) bookOver(configured *budget.Book) budget.Book {
+	if len(configured.Teams)+len(configured.Prices) == 0 {
+		return f.book
+	}
+	book := f.book.Over(configured)
+	for name := range f.unusable {
+		book.Remove(name[0], name[1])
+	}
+	return book
+}
+
 // logOverridden logs the configured keys and routes that have no effect, so that editing them is not ignored silently.
 func (f *fleetAccess) logOverridden(keys *keyring.Ring, routes []names.Route, log *slog.Logger) {
 	var names []string
@@ -205,7 +222,7 @@ func (a *Agent) followChanges(ctx context.Context) error {
 	}
 }
 
-// applyChanges gives the gateway the keys and routes of the latest set of changes.
+// applyChanges gives the gateway the policy of the latest set of changes.
 func (a *Agent) applyChanges() {
 	a.accessMu.Lock()
 	defer a.accessMu.Unlock()
@@ -217,7 +234,6 @@ func (a *Agent) applyChanges() {
 	}
 	x.policy.KeysPending = pending
 	x.policy.Keys = x.policy.Keys.With(withoutLapsed(a.fleetAccess.advance(set, a.log), x.configuredKeys))
-	x.policy.Book = a.fleetAccess.book
 	a.fleetAccess.complete(&x)
 	a.setAccess(&x)
 	a.requestPublish()
@@ -229,11 +245,13 @@ func (a *Agent) keysPending(x *access) bool {
 	return x.configuredKeys != nil && a.gossip.ChangesMissing() != nil && !a.gossip.FleetIsBeingSetUp()
 }
 
-// complete sets the routes and the report of x, whose keys are up to date.
+// complete sets the routes, the book, the offered models and the report of x, whose keys are up to date.
 func (f *fleetAccess) complete(x *access) {
 	x.policy.Routes = f.over(x.configuredRoutes)
+	x.policy.Book = f.bookOver(&x.configuredBook)
+	x.offered = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Clone(x.configuredOffers), maps.Keys(f.offered)))))
 	x.report = regions.Access{
-		Changes: f.applied.Digest(), Keys: (x.policy.Keys.Checksum() + x.issuersDigest) | 1, Routes: routesDigest(x.policy.Routes),
+		Changes: f.applied.Digest(), Keys: (x.policy.Keys.Checksum() + x.issuersDigest + x.filesDigest) | 1, Routes: routesDigest(x.policy.Routes),
 		Open: x.policy.Keys == nil, Unusable: uint32(len(f.unusable)), Audiences: x.audiencesDigest,
 	}
 }

@@ -57,6 +57,8 @@ type Options struct {
 	Models []Model
 	// OnlyModels, unless empty, lists the only models and adapters to serve.
 	OnlyModels []regions.ModelName
+	// OfferedModels, with those of operators' changes, is the policy's list of that kind. A model must pass both lists.
+	OfferedModels []regions.ModelName
 	// Sources find the pods. Two sources must not find the same pod.
 	Sources []discovery.Source
 	// SourcesKey identifies the configuration of Sources. [Agent.Reload] replaces the running
@@ -112,7 +114,7 @@ type Options struct {
 	Origins []string
 	// Routes are the aliases, splits and fallbacks of model names.
 	Routes []names.Route
-	// Book holds the teams and prices of a standalone agent. In a fleet, they come from the operators' changes.
+	// Book holds the configured teams and prices. The operators' changes win over them.
 	Book budget.Book
 	// Changes holds the operators' changes for a standalone agent. A member of a larger fleet gets them by gossip.
 	Changes *changeset.Set

@@ -90,6 +90,7 @@ func (decide Decision) Next(kind, name string, current *changeset.Change) (chang
 	next := changeset.Change{Kind: kind, Name: name, Remove: record == nil}
 	if err == nil && record != nil {
 		err = next.SetRecord(record)
+		next.Held = HeldAfter(current, record)
 	}
 	return next, Invalid(err)
 }

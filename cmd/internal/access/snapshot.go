@@ -1,13 +1,11 @@
 package access
 
 import (
-	"cmp"
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
@@ -15,36 +13,32 @@ import (
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Ref names a key, team, price or route, as a [changeset.Change] does.
-type Ref struct {
-	Kind string `json:"kind"`
-	Name string `json:"name"`
-}
+// Ref names a record.
+type Ref = changeset.Ref
 
 // KeyRef returns the name of a key's record.
-func KeyRef(id string) Ref { return Ref{changeset.Key, id} }
+func KeyRef(id string) Ref { return Ref{Kind: changeset.Key, Name: id} }
 
-func (r Ref) String() string { return r.Kind + " " + r.Name }
-
-// SortedRefs returns the keys of a map, ordered by kind and name.
-func SortedRefs[V any](all map[Ref]V) []Ref {
-	return slices.SortedFunc(maps.Keys(all), func(a, b Ref) int {
-		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
-	})
-}
-
-// State holds records. By its kind, each is a [keyring.Key], [budget.Team], [budget.Price] or [names.Route].
+// State holds records. By its kind, each is a [keyring.Key], [budget.Team], [budget.Price], [names.Route], [Offer] or
+// [zonerules.Rule].
 type State map[Ref]any
+
+// Offer is the record of a model in the list of offered models.
+type Offer struct{}
 
 // Edit replaces a record of a [State], or removes it if Record is nil.
 type Edit struct {
 	Ref
 	Record any
+	// Held is that of a [changeset.Change].
+	Held []string
 }
 
 // Change returns the edit without an author and version.
 func (e Edit) Change() (changeset.Change, error) {
-	return Decision(func(*changeset.Change) (any, error) { return e.Record, nil }).Next(e.Kind, e.Name, nil)
+	c, err := Decision(func(*changeset.Change) (any, error) { return e.Record, nil }).Next(e.Kind, e.Name, nil)
+	c.Held = e.Held
+	return c, err
 }
 
 // Snapshot is all that a store held at one time.
@@ -52,6 +46,10 @@ type Snapshot struct {
 	Time time.Time
 	// State has no hash for a key that is only in the agents' keys file.
 	State State
+	// Held has the settings that commands have tightened.
+	Held map[Ref][]string
+	// InFiles has the rules that a director takes from its own files, and that State therefore lacks.
+	InFiles []Ref
 	// Unreadable has the reason for each record that exists, but is not in State.
 	Unreadable map[Ref]error
 	// Partial is set if gateways may have keys that are in neither map.
@@ -69,7 +67,7 @@ type Commit func(context.Context) (Receipt, error)
 
 // NewSnapshot returns a snapshot of a keys file.
 func NewSnapshot(file *keysfile.Version) *Snapshot {
-	s := &Snapshot{Time: time.Now(), State: State{}, Unreadable: map[Ref]error{}, Used: file.Used()}
+	s := &Snapshot{Time: time.Now(), State: State{}, Held: map[Ref][]string{}, Unreadable: map[Ref]error{}, Used: file.Used()}
 	for _, k := range file.Keys {
 		s.State[KeyRef(k.ID)] = k
 	}
@@ -78,7 +76,7 @@ func NewSnapshot(file *keysfile.Version) *Snapshot {
 
 // Add puts a record's prevailing change into the snapshot. It ignores the kinds that a [State] lacks.
 func (s *Snapshot) Add(c *changeset.Change) {
-	ref := Ref{c.Kind, c.Name}
+	ref := c.Ref()
 	delete(s.State, ref)
 	if c.Remove {
 		if c.Kind == changeset.Key {
@@ -90,6 +88,9 @@ func (s *Snapshot) Add(c *changeset.Change) {
 		s.Unreadable[ref] = err
 	} else if record != nil {
 		s.State[ref] = record
+	}
+	if len(c.Held) > 0 {
+		s.Held[ref] = c.Held
 	}
 }
 
@@ -108,6 +109,10 @@ func readRecord(c *changeset.Change) (record any, err error) {
 		record, err = readAs[budget.Team](c)
 	case budget.PriceKind:
 		record, err = readAs[budget.Price](c)
+	case changeset.Model:
+		record, err = readAs[Offer](c)
+	case changeset.ZoneName, changeset.RoutingPolicy, changeset.Network:
+		record, err = zonerules.Read(c)
 	}
 	return record, err
 }

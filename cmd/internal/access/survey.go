@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
@@ -16,6 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
+	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -143,10 +145,15 @@ func CheckBudgets(ctx context.Context, s Store, keys ...keyring.Key) (warnings [
 	if err != nil {
 		return nil, err
 	}
+	fileTeams := sync.OnceValue(func() []string {
+		var inEffect keylist.List
+		_ = s.Fetch(ctx, KeysPath, &inEffect) // without a gateway, only the store's teams are known
+		return inEffect.FileTeams
+	})
 	for _, k := range keys {
 		team, exists := v.book.Teams[k.Team]
 		switch {
-		case k.Team == "", exists:
+		case k.Team == "", exists, slices.Contains(fileTeams(), k.Team):
 		case v.onlyKeys:
 			warnings = append(warnings, fmt.Sprintf("gateways refuse the key unless they have the team %s, which cannot be checked here", k.Team))
 		default:

@@ -27,7 +27,7 @@ func TestBudgetsNeedEveryMembersReport(t *testing.T) {
 			_, price := SetPrice(ctx, s, budget.Item{Model: "m"}, budget.Price{})
 			_, create := CreateKey(ctx, s, keyring.Key{ID: "k", Limits: quota.Limits{TokensPerMonth: 1}})
 			_, limit := LimitKey(ctx, s, "k", func(k *keyring.Key) { k.Limits.Budget = budget.Unit })
-			_, apply := NewPreview(s, []Edit{{KeyRef("k"), keyring.Key{Team: "lab"}}}).Check(ctx)
+			_, apply := NewPreview(s, []Edit{{Ref: KeyRef("k"), Record: keyring.Key{Team: "lab"}}}).Check(ctx)
 			for i, err := range []error{team, price, create, limit, apply} {
 				if err == nil || !strings.Contains(err.Error(), want) {
 					t.Errorf("%s: operation %d: %v, want %q", overview, i, err, want)

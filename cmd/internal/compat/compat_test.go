@@ -132,7 +132,7 @@ var changedDefaults = map[string]string{
 // retiredFields are parts of the lines of fields that releases have stored, and that readers now skip on purpose.
 var retiredFields = []string{
 	"plan.In.Calm ", "plan.In.LegacyRules ", "plan.In.Undamped ", "plan.In.Control.Shared.Short", "state.Control.Shared.Short", "control.Short",
-	".Curve", ".UsualTTFT ", ".ReadsRosters ", ".Converses ",
+	".Curve", ".UsualTTFT ", ".ReadsRosters ", ".Converses ", "control.Zone.",
 }
 
 // promisedPart returns what must still be observed of a baseline's line, or "".

@@ -48,6 +48,7 @@ func (c *checker) all() {
 	}
 	c.detectStandalone()
 	c.common()
+	c.file("policy_file", &c.cfg.PolicyFile, optional)
 	c.zone(&c.cfg.Zone)
 	if c.cfg.Director != nil {
 		c.director(c.cfg.Director)

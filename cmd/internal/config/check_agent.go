@@ -311,7 +311,7 @@ func (c *checker) auth(a *Auth) {
 	if a.Mode == "keys" {
 		keygen, pepper = "rhumb keygen key ID --keys FILE", "rhumb keygen pepper"
 	}
-	if len(a.Issuers) > 0 {
+	if len(a.Issuers) > 0 || c.cfg.PolicyFile != "" {
 		keygen = optional
 	}
 	if c.cfg.loaded.standalone && a.hasOnlyIssuers() && a.PepperFile == "" {

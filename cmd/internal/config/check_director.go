@@ -156,10 +156,10 @@ const (
 	maxBits6 = 48
 )
 
-func (c *checker) overrides(list []Override) {
+func (c *checker) overrides(path string, list []Override) {
 	first := map[netip.Prefix]string{}
 	for i, o := range list {
-		at := index("director.geo.overrides", i)
+		at := index(path, i)
 		c.overrideLocation(at, o)
 		if !c.network(at+".cidr", o.CIDR) {
 			continue

@@ -11,6 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/director/policy"
+	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -131,7 +132,7 @@ func (c *checker) choice(at, kind string, to Choice) {
 		if err := policy.Place(place, c.ownCell); err != nil {
 			c.fail(index(at+".places", i), err.Error(), "use one of these forms")
 		} else if countryShape.MatchString(place) && !geo.HasCountry(place) {
-			c.fail(index(at+".places", i), fmt.Sprintf("addresses in %s have no known location, so no client would match", place), "remove it, or locate its networks in director.geo.overrides and list them here")
+			c.fail(index(at+".places", i), fmt.Sprintf("addresses in %s have no known location, so no client would match", place), "remove it, or give its networks a location and list them here")
 		}
 	}
 }
@@ -151,14 +152,11 @@ func (z *Zone) places() iter.Seq2[string, string] {
 	}
 }
 
-// stateShape matches a country subdivision, given as an ISO 3166-2 code or by its database name.
-var stateShape = regexp.MustCompile(`^[A-Z]{2}-.`)
-
 // subdivisions checks that every country subdivision named in a policy is in parts, the list that
 // the GeoIP database knows. Clients in an unknown subdivision would silently be routed elsewhere.
 func (c *checker) subdivisions(database string, parts []regions.CellID) {
 	for at, place := range c.cfg.Zone.places() {
-		if !stateShape.MatchString(place) || slices.Contains(parts, regions.CellID(place)) {
+		if !zonerules.IsState(place) || slices.Contains(parts, regions.CellID(place)) {
 			continue
 		}
 		var available []string

@@ -30,6 +30,8 @@ type Config struct {
 	Fleet Fleet `mapstructure:"fleet"`
 	// The DNS zone, identical on all directors. Optional for agents.
 	Zone Zone `mapstructure:"zone"`
+	// A policy file in the format of `rhumb apply`, which the daemon reads and never edits. A signed change wins over it.
+	PolicyFile string `mapstructure:"policy_file" reload:"live"`
 	// Networks whose X-Forwarded-For header is trusted. Empty trusts none, so that clients cannot
 	// choose their own location.
 	TrustedProxies []netip.Prefix `mapstructure:"trusted_proxies" reload:"live"`

@@ -21,9 +21,9 @@ type Director struct {
 	// Hold-down: how long a recovered region gets no new clients while others have capacity. Doubles
 	// with each further loss within ten minutes.
 	Hold time.Duration `mapstructure:"hold" default:"15s" reload:"live"`
-	// Largest fraction of clients that a reload may reroute for any name.
+	// Largest fraction of a name's clients that new rules or settings may reroute without a warning in the log and the dashboard.
 	Moves float64 `mapstructure:"moves" default:"0.25" reload:"live"`
-	// How long one director tries a new configuration before the others apply it.
+	// How long the directors' rules and settings may differ before `rhumb status` names them.
 	Rollout time.Duration `mapstructure:"rollout" default:"30s" reload:"live"`
 	// Recursive name servers (IP:port) for endpoints that have only a host name. Default: those in
 	// `/etc/resolv.conf`.

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/regions"
 )
@@ -281,6 +282,9 @@ agent:
 		t.Fatal(err)
 	}
 	database, err := c.geoMap()
+	if err == nil {
+		database, err = database.WithOverrides(zonerules.Overrides(zoneRules(&c.Zone, c.Director.Geo.Overrides)))
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
@@ -71,7 +72,7 @@ func (c *checker) geoSettings(g *Geo) {
 	case g.File == "" && len(g.Files) == 0:
 		c.subdivisions("the built-in database", nil) // it has only countries
 	}
-	c.overrides(g.Overrides)
+	c.overrides("director.geo.overrides", g.Overrides)
 }
 
 // geoDatabases loads and checks the configured GeoIP databases.
@@ -108,28 +109,31 @@ func (c *checker) geoDatabases(g *Geo) {
 	}
 }
 
-// geoMap returns the map of the GeoIP databases with the overrides applied.
-func (c *Config) geoMap() (m *geo.Map, err error) {
-	g := &c.Director.Geo
-	if m = c.loaded.geo; m == nil {
-		key, paths := g.paths()
-		if m, err = new(geoCache).load(paths, c.Zone.states()); err != nil {
-			return nil, fmt.Errorf("%s: %w", key, err)
-		}
+// geoMap returns the map of the GeoIP databases.
+func (c *Config) geoMap() (*geo.Map, error) {
+	if c.loaded.geo != nil {
+		return c.loaded.geo, nil
 	}
-	var all []geo.Override
-	for _, o := range g.Overrides {
-		x := geo.Override{Prefix: o.CIDR, Country: o.Country}
-		switch {
-		case o.Location != "":
-			x.Location, _, _ = cloudRegion(o.Location) // already validated
-		case o.Country == "":
-			x.Location = microdegrees(o.Lat, o.Lon)
-		}
-		all = append(all, x)
-	}
-	if m, err = m.WithOverrides(all); err != nil {
-		return nil, fmt.Errorf("director.geo.overrides: %w", err)
+	key, paths := c.Director.Geo.paths()
+	m, err := new(geoCache).load(paths, c.Zone.states())
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", key, err)
 	}
 	return m, nil
+}
+
+// subdivider returns the function that builds the map of the GeoIP databases for other subdivisions, or nil without such
+// databases. It has its own cache, because a director calls it at any time.
+func (c *Config) subdivider() func([]regions.CellID) (*geo.Map, error) {
+	_, paths := c.Director.Geo.paths()
+	if len(paths) == 0 {
+		return nil
+	}
+	var mu sync.Mutex
+	var cache geoCache
+	return func(states []regions.CellID) (*geo.Map, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		return cache.load(paths, states)
+	}
 }

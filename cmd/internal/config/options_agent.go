@@ -326,7 +326,7 @@ func (a Auth) LoadKeys() (*keyring.Ring, error) {
 	if err != nil {
 		return nil, fmt.Errorf("agent.auth.pepper_file: %w", err)
 	}
-	if a.hasOnlyIssuers() {
+	if a.KeysFile == "" {
 		return keyring.New(pepper, nil)
 	}
 	keys, err := keysfile.Load(a.KeysFile)

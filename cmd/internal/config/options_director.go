@@ -7,16 +7,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/dnsserver/rrl"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -52,7 +51,12 @@ func (c *Config) DirectorOptions(now time.Time) (node.Options, error) {
 	if o.Geo, err = c.geoMap(); err != nil {
 		return o, err
 	}
-	o.Correct = d.Geo.Correct
+	o.Correct, o.Subdivide, o.Rules = d.Geo.Correct, c.subdivider(), zoneRules(&c.Zone, d.Geo.Overrides)
+	if networks := zonerules.Overrides(o.Rules); len(networks) > 0 {
+		if _, err := o.Geo.WithOverrides(networks); err != nil {
+			return o, fmt.Errorf("director.geo.overrides: %w", err)
+		}
+	}
 	c.Zone.apply(&o)
 	o.Zone.Static = append(o.Zone.Static, c.loaded.records...)
 	if o.Zone.Keys, err = c.Zone.keys(); err != nil {
@@ -103,14 +107,6 @@ func (ns NameServer) host() string {
 // apply puts the zone into a director's options.
 func (z Zone) apply(o *node.Options) {
 	o.Zone, o.TTL = z.options(), z.TTL
-	for _, n := range z.Names {
-		h := director.Host{Label: n.Name, Model: regions.ModelName(n.Model), Places: n.Answers, Geographies: n.Geographies, CNAMEs: n.CNAMEs}
-		h.Only = strict.Names[regions.ID](n.Only)
-		if n.Policy != "" {
-			h.Policy, _ = policy.Build(z.policies(), n.Policy) // already validated
-		}
-		o.Hosts = append(o.Hosts, h)
-	}
 	for _, r := range z.Static {
 		o.Zone.Static = append(o.Zone.Static, r.line())
 	}
@@ -185,14 +181,7 @@ func (z *Zone) keys() (*dnssec.Keys, error) {
 }
 
 // states returns the country subdivisions that policies list.
-func (z *Zone) states() (out []regions.CellID) {
-	for _, place := range z.places() {
-		if stateShape.MatchString(place) {
-			out = append(out, regions.CellID(place))
-		}
-	}
-	return out
-}
+func (z *Zone) states() []regions.CellID { return zonerules.States(zoneRules(z, nil)) }
 
 func (z *Zone) policies() []policy.Policy {
 	out := make([]policy.Policy, len(z.Policies))

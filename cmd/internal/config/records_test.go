@@ -72,8 +72,8 @@ func TestOrdinaryZoneSettings(t *testing.T) {
 	for _, ns := range o.Zone.NS {
 		got = append(got, ns.Name)
 	}
-	for _, h := range o.Hosts {
-		got = append(got, h.Label)
+	for _, rule := range o.Rules {
+		got = append(got, rule.Ref().Name)
 	}
 	if want := []string{"a.other.test.", "b.other.test.", "ns2", "ns1", "chat.eu", "api"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

@@ -35,8 +35,7 @@ import (
 type daemon[O any] interface {
 	Run(ctx context.Context) error
 	Reload(o O) error
-	// Review and ReloadFailed are the Review and Failed of a [reload.Watcher].
-	Review() error
+	// ReloadFailed is the Failed of a [reload.Watcher].
 	ReloadFailed(error)
 	Admin() *admin.Mux
 	autotls.Presenter
@@ -216,7 +215,7 @@ func (r role[O]) watch(ctx context.Context, w *reload.Watcher, d daemon[O], k *d
 		k.level.Set(level)
 		return nil
 	}
-	w.Review, w.Failed = d.Review, d.ReloadFailed
+	w.Failed = d.ReloadFailed
 	return w.Run(ctx)
 }
 

@@ -28,6 +28,9 @@ func agentRole(rule home.KeyRule) role[agent.Options] {
 			}
 			o, err := agentOptions(cfg, k)
 			if err == nil {
+				err = addPolicyFile(cfg, &o)
+			}
+			if err == nil {
 				err = k.keepUsage(cfg, &o)
 			}
 			if err != nil {
@@ -99,6 +102,11 @@ func directorRole() role[node.Options] {
 			if err != nil {
 				return o, err
 			}
+			policy, err := ReadPolicyFile(cfg)
+			if err != nil {
+				return o, err
+			}
+			policy.ConfigureDirector(&o)
 			o.Logger, o.Registry = k.log, k.registry
 			k.protectAdmin(cfg, &o.Admin, home.TokenNameAt(cfg.Admin.Listen))
 			return o, k.secureRedirector(cfg, &o)

@@ -203,7 +203,7 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 	}
 	g := s.opts.State.Gateway
 	g.Usage, g.Limits = absolute(o.Usage.File), absolute(o.StateFile)
-	g.Admin = plainAdmin(cfg, s.AdminAddr())
+	g.Admin, g.HasPolicyFile = plainAdmin(cfg, s.AdminAddr()), cfg.PolicyFile != ""
 	tokenName := home.TokenName
 	if g.Admin == "" || !s.HasState() { // commands then find it only by its address
 		tokenName = home.TokenNameAt(s.AdminAddr())
@@ -218,10 +218,17 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 		return o, err
 	}
 	o.Changes = signed.Set
+	policy, err := ReadPolicyFile(cfg)
+	if err != nil {
+		return o, err
+	}
 	if auth.KeysFile == "" {
-		if err := s.addOwnKeys(&o, signed.HasKeys(), auth.Unguarded(slices.Concat(o.Listen, s.opts.Hosts))); err != nil {
+		if err := s.addOwnKeys(&o, signed.HasKeys() || policy.HasKeys(), auth.Unguarded(slices.Concat(o.Listen, s.opts.Hosts))); err != nil {
 			return o, err
 		}
+	}
+	if err := policy.ConfigureAgent(&o); err != nil {
+		return o, err
 	}
 	limitKeyless(cfg, s.opts.State.Rule(), &o)
 	if o.Keys == nil && s.HasKeys() {

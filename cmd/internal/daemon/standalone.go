@@ -40,9 +40,6 @@ type standalone struct {
 // agentDaemon is an agent as a [daemon].
 type agentDaemon struct{ *agent.Agent }
 
-// Review does nothing, because only a director rolls a reload back.
-func (agentDaemon) Review() error { return nil }
-
 // ReloadFailed does nothing, because the agent has no dashboard of its own.
 func (agentDaemon) ReloadFailed(error) {}
 
@@ -90,6 +87,7 @@ func newStandalone(a *agent.Agent, hasTLS bool, k *daemonEnv, reloadNow func(con
 func describeAgent(cfg *config.Config, file string) home.Gateway {
 	auth := &cfg.Agent.Auth
 	g := home.Gateway{Command: home.Agent, Keys: absolute(auth.KeysFile), Pepper: absolute(auth.PepperFile), Keyless: auth.Mode != "keys"}
+	g.HasPolicyFile = cfg.PolicyFile != ""
 	g.Dir, _ = home.Dir() // without one, claiming it fails
 	switch {
 	case cfg.Agent.StateFile != "":

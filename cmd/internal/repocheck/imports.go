@@ -20,7 +20,7 @@ var pure = []string{
 	"director/node/answers",
 	"director/policy",
 	"director/preflight",
-	"director/rollout",
+	"director/zonerules",
 	"dnsserver/cookie",
 	"dnsserver/proxy",
 	"dnsserver/rrl",

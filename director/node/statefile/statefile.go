@@ -10,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/census"
 	"github.com/rhumb-lb/rhumb/director/credit"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -30,6 +31,8 @@ type State struct {
 	Credit []credit.Account `json:"Credit"`
 	// Resolved holds the last good addresses of endpoints that have only a host name.
 	Resolved map[string][]netip.Addr `json:"Resolved,omitempty"`
+	// Listed names the rules that this director's files have had; see zonerules.Merge.
+	Listed []changeset.Ref `json:"Listed,omitempty"`
 	// Memory lists the networks rerouted by measured RTT.
 	census.Memory
 }

@@ -59,6 +59,16 @@ func Holds(kind string) bool { return kind == TeamKind || kind == PriceKind || k
 // Clone returns a copy that can be changed.
 func (b *Book) Clone() Book { return Book{maps.Clone(b.Teams), maps.Clone(b.Prices), b.corrections} }
 
+// Over returns a copy that also has the teams and prices of base, where it has none of the same name.
+func (b *Book) Over(base *Book) Book {
+	out := Book{map[string]Team{}, map[Item]Price{}, b.corrections}
+	for _, from := range []*Book{base, b} {
+		maps.Copy(out.Teams, from.Teams)
+		maps.Copy(out.Prices, from.Prices)
+	}
+	return out
+}
+
 // Remove removes a team or a price.
 func (b *Book) Remove(kind, name string) {
 	switch kind {

@@ -29,7 +29,9 @@ type List struct {
 	Total int   `json:"total"` // including those that are not listed
 	// GrantTeams are the teams that the grants of issuers name.
 	GrantTeams []string `json:"grant_teams,omitempty"`
-	Warnings   []string `json:"warnings,omitempty"`
+	// FileTeams are the teams in the gateway's policy file.
+	FileTeams []string `json:"file_teams,omitempty"`
+	Warnings  []string `json:"warnings,omitempty"`
 }
 
 // Key holds the settings of an API key, without its hashes.

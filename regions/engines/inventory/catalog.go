@@ -41,7 +41,7 @@ type Adapter struct {
 }
 
 // Catalog builds a catalog from the discovered pods and their inspection results. bases maps
-// adapters to their configured base models, and only, unless empty, lists the only names to include. If pods list more than
+// adapters to their configured base models, and only, unless nil, lists the only names to include. If pods list more than
 // [roster.MaxNames] names, those already in last are kept in preference to new ones.
 func (inv *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, only []regions.ModelName, last *Catalog) Catalog {
 	allowed := map[regions.ModelName]bool{regions.AnyModel: true}
@@ -51,7 +51,7 @@ func (inv *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, onl
 	inv.mu.RLock()
 	states := make([]state, len(inv.entries))
 	for i, e := range inv.entries {
-		if states[i] = e.underServedName(); len(only) > 0 {
+		if states[i] = e.underServedName(); only != nil {
 			states[i].keepOnly(allowed)
 		}
 	}

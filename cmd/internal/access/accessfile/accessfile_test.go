@@ -49,7 +49,7 @@ func noteFields(v reflect.Value, path string, isSet map[string]bool) {
 
 // A field that the file lacked would be reset by every rhumb apply.
 func TestTheFileCarriesEveryField(t *testing.T) {
-	notSettings := []string{"key.Unpeppered", "key.FromFile", "key.Previous", "key.Pruned", "route.Synonym"}
+	notSettings := []string{"key.Unpeppered", "key.FromFile", "key.Previous", "key.Pruned", "route.Synonym", "model"} // a model has only its name
 	state := mustParse(t, string(readSample(t))).state
 	isSet := map[string]bool{}
 	for ref, record := range state {
@@ -68,9 +68,14 @@ func TestTheFileCarriesEveryField(t *testing.T) {
 func TestProblemsHaveALineAndARemedy(t *testing.T) {
 	hash := fmt.Sprintf("%x", sha256.Sum256([]byte("sk-secret")))
 	for text, want := range map[string]string{
-		"# nothing":                                  "f:1: has no keys, teams, prices or routes; start from",
-		"keys:\n- id: a\n  models: [a b]":            `f:3: keys[0].models: "a b" is not a valid model name`,
-		"prices:\n- {model: ｍ, input: 1, output: 1}": `f:2: prices[0].model: "\uff4d" is not a valid model name`,
+		"# nothing":          "f:1: has no keys, teams, prices, routes, only_models or zone; start from",
+		"only_models: [a b]": `f:1: only_models[0]: "a b" is not a valid model name`,
+		"zone:\n  names:\n  - {name: chat, policy: near}":       `f:3: zone.names[0].policy: there is no policy "near"`,
+		"zone:\n  names: [{name: chat}, {name: CHAT}]":          `f:2: zone.names[1].name: "chat" is already the name of zone.names[0]`,
+		"zone:\n  networks: [{cidr: 10.0.0.0/28, country: DE}]": "f:2: zone.networks[0].cidr: 10.0.0.0/28 is longer than /24",
+		"zone: {names: [{name: chat, only: []}]}":               "f:1: zone.names[0].only: is empty",
+		"keys:\n- id: a\n  models: [a b]":                       `f:3: keys[0].models: "a b" is not a valid model name`,
+		"prices:\n- {model: ｍ, input: 1, output: 1}":            `f:2: prices[0].model: "\uff4d" is not a valid model name`,
 		"keys:":                                                                     "f:1: keys: has no value",
 		"keys:\n- id: a\n  modles: [m]":                                             "f:3: keys[0].modles: no such key; did you mean models?",
 		"keys:\n- id: a\n- id: a":                                                   `f:3: keys[1]: the key "a" is already on line 2; keep one`,
@@ -118,6 +123,22 @@ func TestARunCanStopAfterAnyEdit(t *testing.T) {
 				delete(store.State, e.Ref)
 			}
 		}
+	}
+}
+
+// No order of edits offers all models, or leaves a name without its policy.
+func TestRulesAreRemovedLast(t *testing.T) {
+	const file = "only_models: [%[1]s]\nzone: {names: [{name: %[1]s, policy: %[1]s}], policies: [{name: %[1]s, kind: latency, to: [{region: eu}]}]}"
+	plan, err := mustParse(t, fmt.Sprintf(file, "b")).Plan(&access.Snapshot{State: mustParse(t, fmt.Sprintf(file, "a")).state}, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, e := range plan.Edits {
+		got = append(got, e.String())
+	}
+	if want := []string{"model b", "policy b", "name b", "name a", "policy a", "model a"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -102,8 +102,10 @@ func shorten(name, value string) string {
 func settingsOf(ref access.Ref, record any) map[string]string {
 	all := map[string]string{}
 	_, belowName, _ := strings.Cut(formatItem(ref, record), "\n")
-	values, _ := strict.Values(belowName) // formatItem writes valid YAML
-	flatten(values, "", all)
+	if belowName != "" {
+		values, _ := strict.Values(belowName) // formatItem writes valid YAML
+		flatten(values, "", all)
+	}
 	return all
 }
 

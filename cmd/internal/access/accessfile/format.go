@@ -6,30 +6,51 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/director/zonerules"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 )
 
-// Format returns the file that describes a state. Equal states give equal text.
+// Format returns the file that describes a state. Equal states give equal text. The lists that a credential may not change are
+// left out if they are empty, so that a job's file does not claim them.
 func Format(state access.State) string {
-	var b strings.Builder
-	b.WriteString("# Keys, teams, prices and routes for rhumb apply. This file holds no token.\n")
-	refs := access.SortedRefs(state)
-	for _, kind := range kinds {
-		var items []string
+	items := map[string]string{}
+	for kind, refs := range byKind(changeset.SortedRefs(state)) {
+		var b strings.Builder
 		for _, ref := range refs {
-			if ref.Kind == kind && isPresent(state[ref]) {
-				items = append(items, formatItem(ref, state[ref]))
-			}
+			b.WriteString(formatItem(ref, state[ref]))
 		}
-		if len(items) == 0 {
-			fmt.Fprintf(&b, "\n%s: []\n", sectionOf(kind))
-		} else {
-			fmt.Fprintf(&b, "\n%s:\n%s", sectionOf(kind), strings.Join(items, ""))
+		items[kind] = b.String()
+	}
+	var b, zone strings.Builder
+	b.WriteString("# The policy, for rhumb apply. This file holds no token.\n")
+	for _, kind := range kinds {
+		switch list, isOfZone := strings.CutPrefix(sections[kind], "zone."); {
+		case items[kind] == "" && (isOfZone || kind == changeset.Model):
+		case items[kind] == "":
+			fmt.Fprintf(&b, "\n%s: []\n", list)
+		case isOfZone:
+			for line := range strings.Lines(list + ":\n" + items[kind]) {
+				zone.WriteString("  " + line)
+			}
+		default:
+			fmt.Fprintf(&b, "\n%s:\n%s", list, items[kind])
 		}
 	}
+	if zone.Len() > 0 {
+		b.WriteString("\nzone:\n" + zone.String())
+	}
 	return b.String()
+}
+
+func byKind(refs []access.Ref) map[string][]access.Ref {
+	all := map[string][]access.Ref{}
+	for _, ref := range refs {
+		all[ref.Kind] = append(all[ref.Kind], ref)
+	}
+	return all
 }
 
 // isPresent reports whether a record exists as far as a file can tell, which a pruned key does not.
@@ -63,6 +84,14 @@ func formatItem(ref access.Ref, record any) string {
 		fmt.Fprintf(&b, "  input: %v\n  cached: %v\n  output: %v\n", r.Input, r.Cached, r.Output)
 	case names.Route:
 		writeRoute(&b, &r)
+	case access.Offer:
+		fmt.Fprintf(&b, "- %q\n", ref.Name)
+	case zonerules.Name:
+		writeName(&b, &r)
+	case zonerules.Policy:
+		writePolicy(&b, &r)
+	case zonerules.Network:
+		writeNetwork(&b, &r)
 	}
 	return b.String()
 }

@@ -1,5 +1,5 @@
-// Package accessfile is the file of rhumb apply and rhumb export, which lists keys, teams, prices and routes. [Parse]
-// reads it, [Format] writes it, and [File.Plan] compares it with a store. The package performs no I/O.
+// Package accessfile is the policy file of rhumb apply, rhumb export and the setting policy_file. [Parse] reads it, [Format]
+// writes it, [File.Plan] compares it with a store, and daemon.go gives it to a daemon. The package performs no I/O.
 //
 // A plan revives no revoked key, and a pruned or disabled one only if the file says so.
 // It relies on the marks of package keysfile and, in a fleet, on package changeset.
@@ -16,6 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
+	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
@@ -29,10 +30,15 @@ import (
 const MaxSize = 64 << 20
 
 // kinds lists the kinds of record. Each may depend on the earlier ones.
-var kinds = []string{budget.TeamKind, budget.PriceKind, changeset.Route, changeset.Key}
+var kinds = []string{
+	budget.TeamKind, budget.PriceKind, changeset.Model, changeset.Route, changeset.Network, changeset.RoutingPolicy, changeset.ZoneName, changeset.Key,
+}
 
-// sectionOf returns the name of the file's list for a kind.
-func sectionOf(kind string) string { return kind + "s" }
+// sections has the path of the file's list for each kind.
+var sections = map[string]string{
+	budget.TeamKind: "teams", budget.PriceKind: "prices", changeset.Model: "only_models", changeset.Route: "routes", changeset.Key: "keys",
+	changeset.Network: "zone.networks", changeset.RoutingPolicy: "zone.policies", changeset.ZoneName: "zone.names",
+}
 
 var splitUnits = []string{names.ByConversation: "conversation", names.ByRequest: "request", names.ByKey: "key"}
 
@@ -40,10 +46,12 @@ var splitUnits = []string{names.ByConversation: "conversation", names.ByRequest:
 var noToken = [keyring.HashSize]byte{1}
 
 type schema struct {
-	Teams  []team          `mapstructure:"teams"`
-	Prices []price         `mapstructure:"prices"`
-	Routes []config.Route  `mapstructure:"routes"`
-	Keys   []keysfile.Item `mapstructure:"keys"`
+	Teams  []team           `mapstructure:"teams"`
+	Prices []price          `mapstructure:"prices"`
+	Routes []config.Route   `mapstructure:"routes"`
+	Keys   []keysfile.Item  `mapstructure:"keys"`
+	Models []string         `mapstructure:"only_models"`
+	Zone   config.ZoneRules `mapstructure:"zone"`
 }
 
 type team struct {
@@ -61,9 +69,11 @@ type price struct {
 
 // File is a valid file.
 type File struct {
-	state access.State
-	doc   *strict.Document
-	paths map[access.Ref]string // such as keys[3]
+	state    access.State
+	doc      *strict.Document
+	paths    map[access.Ref]string // such as keys[3]
+	rules    []zonerules.Rule
+	warnings []strict.Problem
 }
 
 // Parse reads a file's text. The error is [strict.Problems].
@@ -74,25 +84,27 @@ func Parse(name string, data []byte) (*File, error) {
 	readSection(f, budget.PriceKind, in.Prices, place.price)
 	readSection(f, changeset.Route, in.Routes, place.route)
 	readSection(f, changeset.Key, in.Keys, place.key)
+	readSection(f, changeset.Model, in.Models, place.model)
+	f.readZone(&in.Zone)
 	if err := f.doc.Err(); err != nil {
 		return nil, err
 	}
 	if !slices.ContainsFunc(kinds, f.manages) {
-		f.doc.Fail(1, "", "has no keys, teams, prices or routes", "start from the output of rhumb export")
+		f.doc.Fail(1, "", "has no keys, teams, prices, routes, only_models or zone", "start from the output of rhumb export")
 		return nil, f.doc.Err()
 	}
 	return f, nil
 }
 
 // manages reports whether the file has a list for a kind, even an empty one.
-func (f *File) manages(kind string) bool { return f.doc.Has(sectionOf(kind)) }
+func (f *File) manages(kind string) bool { return f.doc.Has(sections[kind]) }
 
 // Line returns the line on which a record starts.
 func (f *File) Line(ref access.Ref) int { return f.doc.Line(f.paths[ref]) }
 
 func readSection[Item any](f *File, kind string, items []Item, read func(place, *Item) (name string, record any)) {
 	for i := range items {
-		at := place{f.doc, fmt.Sprintf("%s[%d]", sectionOf(kind), i)}
+		at := place{f.doc, fmt.Sprintf("%s[%d]", sections[kind], i)}
 		if f.doc.Tainted(at.path) { // already reported
 			continue
 		}
@@ -103,6 +115,20 @@ func readSection[Item any](f *File, kind string, items []Item, read func(place, 
 			continue
 		}
 		f.state[ref], f.paths[ref] = record, at.path
+	}
+}
+
+func (f *File) readZone(zone *config.ZoneRules) {
+	f.rules = zone.Read(f.doc, func(p strict.Problem) { f.warnings = append(f.warnings, p) })
+	for i, name := range zone.Names {
+		at := place{f.doc, fmt.Sprintf("%s[%d]", sections[changeset.ZoneName], i)}
+		at.refuseBlanks(reflect.ValueOf(name))
+	}
+	count := map[string]int{}
+	for _, rule := range f.rules {
+		ref := rule.Ref()
+		f.state[ref], f.paths[ref] = rule, fmt.Sprintf("%s[%d]", sections[ref.Kind], count[ref.Kind])
+		count[ref.Kind]++
 	}
 }
 
@@ -167,6 +193,13 @@ func (p place) price(in *price) (string, any) {
 	out := budget.Price{Input: usage.Money(in.Input), Cached: usage.Money(in.Cached), Output: usage.Money(in.Output)}
 	p.check("", cmp.Or(item.Validate(), out.Validate()))
 	return item.String(), out
+}
+
+func (p place) model(name *string) (string, any) {
+	if !regions.ModelName(*name).Valid() {
+		p.fail("", fmt.Sprintf("%+q is not a valid model name", *name), "use a name that the pods list")
+	}
+	return *name, access.Offer{}
 }
 
 func (p place) route(in *config.Route) (string, any) {

@@ -39,13 +39,14 @@ type planner struct {
 	store   *access.Snapshot
 	after   access.State
 	holders map[[keyring.HashSize]byte]string // the ID of each imported token
+	adopted map[access.Ref]bool               // records whose edits only release held settings
 }
 
 // Plan compares the file with a store. With prune, it removes what the file's lists lack. An error names lines of the
 // file, which must then be parsed again.
 func (f *File) Plan(store *access.Snapshot, prune bool) (*Plan, error) {
-	p := planner{file: f, store: store, after: maps.Clone(store.State), holders: map[[keyring.HashSize]byte]string{}}
-	for _, ref := range access.SortedRefs(store.State) {
+	p := planner{file: f, store: store, after: maps.Clone(store.State), holders: map[[keyring.HashSize]byte]string{}, adopted: map[access.Ref]bool{}}
+	for _, ref := range changeset.SortedRefs(store.State) {
 		if k, isKey := store.State[ref].(keyring.Key); isKey && k.Imported {
 			p.holders[k.Hash] = k.ID
 		}
@@ -54,13 +55,13 @@ func (f *File) Plan(store *access.Snapshot, prune bool) (*Plan, error) {
 			delete(p.after, ref)
 		case f.state[ref] != nil:
 		case prune && f.manages(ref.Kind):
-			p.Edits = append(p.Edits, removal(ref, store.State[ref]))
+			p.Edits = append(p.Edits, removal(ref, store.State[ref], store.Held[ref]))
 			delete(p.after, ref)
 		default:
 			p.Unlisted = append(p.Unlisted, ref)
 		}
 	}
-	for _, ref := range access.SortedRefs(f.state) {
+	for _, ref := range changeset.SortedRefs(f.state) {
 		p.set(ref)
 	}
 	p.checkTeams()
@@ -69,8 +70,14 @@ func (f *File) Plan(store *access.Snapshot, prune bool) (*Plan, error) {
 	}
 	slices.SortStableFunc(p.Edits, func(a, b access.Edit) int { return cmp.Compare(stageOf(a), stageOf(b)) })
 	for _, e := range p.Edits {
-		p.Differences = append(p.Differences, describe(e, store.State[e.Ref]))
+		if !p.adopted[e.Ref] {
+			p.Differences = append(p.Differences, describe(e, store.State[e.Ref]))
+		}
 	}
+	for _, problem := range f.warnings {
+		p.Warnings = append(p.Warnings, problem.String())
+	}
+	p.checkOffers()
 	p.Warnings = append(p.Warnings, Omissions(store)...)
 	if prune {
 		p.checkPruned()
@@ -80,14 +87,14 @@ func (f *File) Plan(store *access.Snapshot, prune bool) (*Plan, error) {
 
 // removal returns the edit that prunes a record. A key keeps its token, because the file may be older than the key. Without its
 // hash, it can only be revoked.
-func removal(ref access.Ref, record any) access.Edit {
+func removal(ref access.Ref, record any, held []string) access.Edit {
 	k, _ := record.(keyring.Key)
 	if k.Hash == [keyring.HashSize]byte{} {
 		return access.Edit{Ref: ref}
 	}
 	k.Disabled = true
 	k.Pruned = true
-	return access.Edit{Ref: ref, Record: k}
+	return access.Edit{Ref: ref, Record: k, Held: held}
 }
 
 // checkPruned notes the records that pruning has missed, because they are unknown or unreadable.
@@ -95,7 +102,12 @@ func (p *planner) checkPruned() {
 	if p.file.manages(changeset.Key) {
 		p.Unpruned = p.store.Partial
 	}
-	for _, ref := range access.SortedRefs(p.store.Unreadable) {
+	for _, ref := range p.store.InFiles {
+		if p.file.manages(ref.Kind) && p.file.state[ref] == nil {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("the %s stays, because it is in a director's configuration; delete it there", ref))
+		}
+	}
+	for _, ref := range changeset.SortedRefs(p.store.Unreadable) {
 		if p.file.manages(ref.Kind) {
 			p.Obstacles = append(p.Obstacles, Difference{Action: Remove, Ref: ref, Error: p.store.Unreadable[ref].Error()})
 		}
@@ -108,22 +120,22 @@ func Omissions(store *access.Snapshot) []string {
 	if store.Partial != nil {
 		warnings = append(warnings, "some keys may be left out: "+store.Partial.Error())
 	}
-	for _, ref := range access.SortedRefs(store.Unreadable) {
+	for _, ref := range changeset.SortedRefs(store.Unreadable) {
 		warnings = append(warnings, fmt.Sprintf("the %s is left out: %v", ref, store.Unreadable[ref]))
 	}
 	return warnings
 }
 
-// stageOf orders edits. Routes and keys are removed before others are added, and teams and prices last.
+// stageOf orders edits. Routes and keys are removed before others are added, and all else last, so that no restriction lapses meanwhile.
 func stageOf(e access.Edit) int {
 	stage := 2 * slices.Index(kinds, e.Kind)
 	switch {
 	case isPresent(e.Record):
 		return stage + 1
-	case e.Kind == budget.TeamKind, e.Kind == budget.PriceKind:
-		return 2 * len(kinds)
-	default:
+	case e.Kind == changeset.Route, e.Kind == changeset.Key:
 		return stage
+	default:
+		return 4*len(kinds) - stage // before what they depend on
 	}
 }
 
@@ -146,17 +158,66 @@ func (p *planner) set(ref access.Ref) {
 			p.Revoked = append(p.Revoked, k.ID)
 			return
 		}
+		record = k
+	}
+	record, held := p.keepHeld(ref, record)
+	if k, isKey := record.(keyring.Key); isKey {
 		p.keepSuspension(ref, &k)
 		p.keepExpiry(ref, &k)
 		record = k
 	}
-	if formatItem(ref, record) != formatItem(ref, p.store.State[ref]) {
-		p.Edits = append(p.Edits, access.Edit{Ref: ref, Record: record})
+	switch isSame := formatItem(ref, record) == formatItem(ref, p.store.State[ref]); {
+	case isSame && !slices.Equal(held, p.store.Held[ref]):
+		p.Edits, p.adopted[ref] = append(p.Edits, access.Edit{Ref: ref, Record: record, Held: held}), true
+	case !isSame:
+		p.Edits = append(p.Edits, access.Edit{Ref: ref, Record: record, Held: held})
 		p.after[ref] = record
 		p.checkModels(ref, record)
 		if k, isKey := record.(keyring.Key); isKey {
 			p.checkChangedKey(ref, &k)
 		}
+		if slices.Contains(p.store.InFiles, ref) {
+			p.warn(ref, fmt.Sprintf("the %s is also in a director's configuration, where it then has no effect", ref))
+		}
+	}
+}
+
+// keepHeld leaves the settings that a command has tightened, as far as the file would loosen them, and returns their names.
+func (p *planner) keepHeld(ref access.Ref, record any) (any, []string) {
+	record, held := access.KeepHeld(record, p.store.State[ref], p.store.Held[ref])
+	for _, setting := range held {
+		effect, command := fmt.Sprintf("keeps %s %s", setting, cmp.Or(settingsOf(ref, record)[setting], "(not set)")), "keys limit"
+		switch k, _ := record.(keyring.Key); {
+		case ref.Kind == budget.TeamKind:
+			command = "teams set"
+		case setting == "disabled":
+			effect, command = "stays disabled", "keys enable"
+		case setting == "expires" && k.Expired(p.store.Time):
+			effect, command = "stays expired since "+k.Expires.Format(time.RFC3339), "keys expire"
+		case setting == "expires":
+			command = "keys expire"
+		}
+		p.warn(ref, fmt.Sprintf("the %s %s, as a command has set it; to adopt that, write it in the file, and to lift it, run rhumb %s %s",
+			ref, effect, command, ref.Name))
+	}
+	return record, held
+}
+
+// checkOffers warns when only_models begins or ceases to hide models, which its own differences do not show.
+func (p *planner) checkOffers() {
+	restricts := func(state access.State) bool {
+		for ref := range state {
+			if ref.Kind == changeset.Model {
+				return true
+			}
+		}
+		return false
+	}
+	switch before, after := restricts(p.store.State), restricts(p.after); {
+	case after && !before:
+		p.Warnings = append(p.Warnings, "only_models hides every model that it does not list")
+	case before && !after:
+		p.Warnings = append(p.Warnings, "only_models becomes empty, so every model that the pods list is offered")
 	}
 }
 
@@ -245,7 +306,7 @@ func (p *planner) chooseToken(k *keyring.Key) bool {
 // checkTeams reports the keys that the edits would leave without their team.
 func (p *planner) checkTeams() {
 	var teams []string
-	refs := access.SortedRefs(p.after)
+	refs := changeset.SortedRefs(p.after)
 	for _, ref := range refs {
 		if ref.Kind == budget.TeamKind {
 			teams = append(teams, ref.Name)
@@ -257,7 +318,7 @@ func (p *planner) checkTeams() {
 		switch {
 		case k.Team == "", p.after[team] != nil:
 		case p.store.State[team] != nil:
-			section := place{p.file.doc, sectionOf(team.Kind)}
+			section := place{p.file.doc, sections[team.Kind]}
 			section.fail("", fmt.Sprintf("--prune would remove the %s, which the %s is in", team, ref), "list the team, or take its keys out of it")
 		case formatItem(ref, k) != formatItem(ref, p.store.State[ref]):
 			remedy := "add it to teams"

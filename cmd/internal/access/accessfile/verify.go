@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 )
 
@@ -27,7 +28,7 @@ func (f *File) Overtaken(plan *Plan, before, after access.State, prune bool) (re
 			differing[ref] = true
 		}
 	}
-	return access.SortedRefs(differing)
+	return changeset.SortedRefs(differing)
 }
 
 // matches compares two records as a file describes them. A new key must also have kept its token, which the run may have printed.

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
@@ -103,6 +104,7 @@ func (f File) withdrawal(c *Contents, m marker) (change changeset.Change, applie
 		if err := change.SetRecord(after); err != nil {
 			return change, false, err
 		}
+		change.Held = access.HeldAfter(new(c.Set.InForce(changeset.Key, m.id)), after)
 		weight = keyring.Weight(before, &after)
 	}
 	change.Replace(c.current(changeset.Key, m.id), Member, time.UnixMicro(m.count), weight)

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -17,7 +18,6 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
-	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 )
 
 const (
@@ -104,8 +104,11 @@ func merge(current []changeset.Change) { current[0] = current[0].Merged(current[
 
 // All returns the current changes of each record of any kind, and the name of the member that holds them.
 func (s *Store) All(ctx context.Context) (all [][]changeset.Change, member string, err error) {
-	for _, kind := range []string{changeset.Key, changeset.Route, changeset.Grace, budget.TeamKind, budget.PriceKind, budget.CorrectionKind, changeset.TokenKind} {
+	for _, kind := range changeset.Kinds {
 		ofKind, from, err := s.list(ctx, kind)
+		if isUnknownKind := adminclient.HasStatus(err, http.StatusBadRequest); isUnknownKind { // a member before its upgrade
+			continue
+		}
 		if err != nil {
 			return nil, "", err
 		}

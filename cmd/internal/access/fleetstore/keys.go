@@ -87,7 +87,7 @@ func (s *Store) describeFile(ctx context.Context, deployed map[string]keyring.Ke
 
 // keysInEffect returns the keys of an agent. The list has warnings only if no agent has answered.
 func (s *Store) keysInEffect(ctx context.Context) (list keylist.List) {
-	if s.Lone != nil { // all its keys are known here
+	if s.Lone != nil && !s.Lone.HasPolicyFile { // all its keys are known here
 		return list
 	}
 	if err := s.Fetch(ctx, access.KeysPath, &list); err != nil {
@@ -100,6 +100,12 @@ func (s *Store) keysInEffect(ctx context.Context) (list keylist.List) {
 		list.Warnings[i] = "keys that are only in an agent's keys file may be missed: " + cause
 	}
 	return list
+}
+
+// mayHaveKey reports whether a gateway has a key, or cannot say.
+func (s *Store) mayHaveKey(ctx context.Context, id string) bool {
+	list := s.keysInEffect(ctx)
+	return len(list.Warnings) > 0 || list.Total > len(list.Keys) || slices.ContainsFunc(list.Keys, func(k keylist.Key) bool { return k.ID == id })
 }
 
 // Mint uses no pepper, since operators need not have the agents'. The key then no longer depends on their keys file.
@@ -223,7 +229,7 @@ func (s *Store) RemoveKey(ctx context.Context, id string) (access.Receipt, error
 		isNew = current == nil
 		if isNew && s.Lone != nil {
 			deployed, err := s.deployedKeys() // a damaged file must not fail a revocation
-			if _, inFile := deployed[id]; err == nil && !inFile {
+			if _, inFile := deployed[id]; err == nil && !inFile && !s.mayHaveKey(ctx, id) {
 				return nil, s.Lone.noSuchKey(id, deployed)
 			}
 		}

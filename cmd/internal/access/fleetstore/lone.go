@@ -27,6 +27,8 @@ type Lone struct {
 	Gateway adminclient.Options
 	// Confirm puts the file into effect, and reports whether a gateway has confirmed that.
 	Confirm func() (applied bool, err error)
+	// HasPolicyFile is set if the gateway may have keys that only it can list.
+	HasPolicyFile bool
 	// Submitted holds the changes that it has accepted.
 	Submitted []changeset.Change
 

@@ -64,6 +64,9 @@ func (s *Store) Snapshot(ctx context.Context) (*access.Snapshot, error) {
 		}
 	}
 	s.addAgentsKeys(ctx, snapshot, &held)
+	if err := s.separateFiles(ctx, snapshot, &held); err != nil {
+		return nil, err
+	}
 	snapshot.Prepare = func(edits []access.Edit) (access.Commit, error) { return s.prepare(&held, snapshot.State, edits) }
 	return snapshot, nil
 }
@@ -130,6 +133,14 @@ func (s *Store) prepare(held *versions, state access.State, edits []access.Edit)
 	}
 	if err := held.checkRoom(changes); err != nil {
 		return nil, access.Invalid(err)
+	}
+	for _, c := range changes {
+		if s.Signer == nil { // a dry run, or a lone gateway's own operator
+			break
+		}
+		if err := changeset.CheckScope(s.Signer.Cert, c.Kind); err != nil {
+			return nil, access.Invalid(err)
+		}
 	}
 	_, err := changeset.Unsigned(changes...)
 	return func(ctx context.Context) (access.Receipt, error) {

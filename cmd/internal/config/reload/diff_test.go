@@ -14,6 +14,7 @@ import (
 // live lists the reloadable settings. All others need a restart.
 var live = []string{
 	"log.level", "admin.metrics_listen", "admin.token_file", "admin.read_token_file", "admin.tls.cert_file", "admin.tls.key_file", "trusted_proxies", "proxy_protocol",
+	"policy_file",
 	"gossip.key_file", "fleet.cert_file", "fleet.key_file", "fleet.revoked_file",
 	"zone.serial", "zone.ns", "zone.names", "zone.policies", "zone.ttl", "zone.static", "zone.file", "zone.dnssec.key_dir", "zone.dnssec.withdraw",
 	"director.dns.why", "director.dns.cookie_file", "director.dns.update_keys_file", "director.dns.proxies", "director.dns.rate.answers", "director.dns.rate.denials", "director.dns.rate.slip",
@@ -151,7 +152,7 @@ func TestFiles(t *testing.T) {
 	}
 	if want := []string{
 		"admin.token_file", "admin.read_token_file", "admin.tls.cert_file", "admin.tls.key_file", "gossip.key_file", "fleet.cert_file", "fleet.key_file", "fleet.revoked_file",
-		"zone.file", "zone.dnssec.key_dir", "director.dns.cookie_file", "director.dns.update_keys_file", "director.redirect.tls.cert_file", "director.redirect.tls.key_file", "director.geo.file",
+		"zone.file", "zone.dnssec.key_dir", "policy_file", "director.dns.cookie_file", "director.dns.update_keys_file", "director.redirect.tls.cert_file", "director.redirect.tls.key_file", "director.geo.file",
 		"agent.tls.cert_file", "agent.tls.key_file", "agent.auth.keys_file", "agent.auth.pepper_file",
 		"agent.upstream.credential_file", "agent.upstream.tls.ca_file", "agent.upstream.tls.cert_file", "agent.upstream.tls.key_file",
 	}; !slices.Equal(changing, want) {

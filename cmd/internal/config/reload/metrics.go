@@ -18,7 +18,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 		reloads: factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_config_reloads_total", Help: "Configuration reloads by result: taken (applied) or refused."}, []string{"result"}),
 		good: factory.NewGauge(prometheus.GaugeOpts{
-			Name: "rhumb_config_last_reload_successful", Help: "Whether the last configuration reload succeeded (1) or was rejected or rolled back (0)."}),
+			Name: "rhumb_config_last_reload_successful", Help: "Whether the last configuration reload succeeded (1) or was rejected (0)."}),
 	}
 	m.good.Set(1)
 	return m

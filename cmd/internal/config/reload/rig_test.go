@@ -69,10 +69,9 @@ type rig struct {
 	log    bytes.Buffer
 	reg    *prometheus.Registry
 
-	applied   []*config.Config
-	applyErr  error        // returned by Apply
-	reviewErr error        // returned by the next Review
-	polls     atomic.Int64 // orders the test's writes before the watcher's reads
+	applied  []*config.Config
+	applyErr error        // returned by Apply
+	polls    atomic.Int64 // orders the test's writes before the watcher's reads
 }
 
 // newRig creates the files. It must be used inside a synctest bubble.
@@ -109,16 +108,12 @@ func (r *rig) watch(between ...func()) {
 	w.Hangup, w.Registry = r.hangup, r.reg
 	w.Log = slog.New(slog.NewTextHandler(&r.log, &slog.HandlerOptions{}))
 	w.Apply = func(c *config.Config) error {
+		r.polls.Load()
 		if r.applyErr != nil {
 			return r.applyErr
 		}
 		r.applied = append(r.applied, c)
 		return nil
-	}
-	w.Review = func() (err error) {
-		r.polls.Load()
-		err, r.reviewErr = r.reviewErr, nil
-		return err
 	}
 	for _, f := range between {
 		f()
@@ -144,8 +139,7 @@ func (r *rig) edit(old, updated string) {
 	r.Write("rhumb.yaml", strings.Replace(r.text, old, updated, 1))
 }
 
-// advance waits for three polls. Each starts with Review, which synchronizes with the test's
-// earlier writes.
+// advance waits for three polls.
 func (r *rig) advance() {
 	r.polls.Add(1)
 	<-time.After(3 * pollInterval) // in virtual time
@@ -200,9 +194,3 @@ func (r *rig) last() string {
 }
 
 var errApply = errors.New("rejected by the daemon")
-
-// deferredError asks the watcher to retry later.
-type deferredError struct{ time.Duration }
-
-func (w deferredError) After() time.Duration { return w.Duration }
-func (w deferredError) Error() string        { return "another one is first" }

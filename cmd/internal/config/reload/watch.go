@@ -29,11 +29,8 @@ var ErrOnlyFiles = errors.New("the keys and routes are in effect, but the change
 // Watcher reloads the configuration of a running daemon. Create it with [New] and set the exported
 // fields before calling [Watcher.Run].
 type Watcher struct {
-	// Apply applies a configuration completely or not at all. To defer the reload, it returns an error
-	// with a method After() time.Duration.
+	// Apply applies a configuration completely or not at all.
 	Apply func(*config.Config) error
-	// Review, if set, is called on every poll. It returns an error if it rolled back the last reload.
-	Review func() error
 	// Failed, if set, is called with the reason whenever a new configuration is rejected.
 	Failed func(error)
 	// FilesAlways applies the running configuration again if a new one is rejected. A mistake in the settings then
@@ -59,7 +56,6 @@ type Watcher struct {
 	polled      digest            // combined hash of all files at the last poll
 	fixed       map[string]digest // hashes of the non-reloadable files at startup, by setting
 	live        map[string]digest // hashes of the reloadable files at the last successful reload, by setting
-	due         time.Time         // time to retry a deferred reload, or zero
 }
 
 // New returns a watcher for path, the files it references and others. running is the configuration just
@@ -93,8 +89,6 @@ func (w *Watcher) Run(ctx context.Context) error {
 		case result = <-w.requests:
 			forced = true
 		case <-tick.C:
-			w.review(m)
-			forced = !w.due.IsZero() && !time.Now().Before(w.due)
 		}
 		// Take the digest before loading, so that the next poll detects a change in between.
 		now := w.poll()
@@ -103,7 +97,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 		if (now == w.attempted || !settled) && !forced {
 			continue
 		}
-		w.attempted, w.due = now, time.Time{}
+		w.attempted = now
 		if err := w.attempt(m); result != nil {
 			result <- err
 		}
@@ -128,12 +122,6 @@ func (w *Watcher) attempt(m *metrics) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	live, err := w.reload()
-	var later interface{ After() time.Duration }
-	if errors.As(err, &later) {
-		w.due = time.Now().Add(later.After())
-		w.Log.Info("configuration reload deferred", "file", w.path, "for", later.After().Round(time.Second), "why", err)
-		return err
-	}
 	m.record(err == nil)
 	if err != nil {
 		if w.FilesAlways && w.Apply(w.running) == nil {
@@ -149,17 +137,6 @@ func (w *Watcher) attempt(m *metrics) error {
 	diagnostics.Reloaded(w.Log, nil)
 	w.Log.Info("configuration reloaded", "file", w.path, "changed", live)
 	return nil
-}
-
-// review calls Review and records a rollback.
-func (w *Watcher) review(m *metrics) {
-	if w.Review == nil {
-		return
-	}
-	if err := w.Review(); err != nil {
-		m.record(false)
-		w.Log.Error("configuration rolled back", "file", w.path, "error", err)
-	}
 }
 
 // reload loads and applies the configuration on disk, and returns the changed settings.

@@ -208,32 +208,6 @@ func TestHalfWritten(t *testing.T) {
 	})
 }
 
-// A deferred reload is retried automatically, and an applied one can be rolled back.
-func TestDeferralAndRollback(t *testing.T) {
-	virtualtime.Test(t, func(t *testing.T) {
-		r := newRig(t, agentFile)
-		r.watch()
-		r.applyErr = deferredError{30 * time.Second}
-		r.edit("linger: 25s", "linger: 5s")
-		r.advance()
-		r.advance()
-		r.wantReloads(0, 0)
-		if got := r.last(); !strings.Contains(got, "another one is first") || strings.Count(r.log.String(), "deferred") != 1 {
-			t.Errorf("logged %s", r.log.String())
-		}
-		r.applyErr = nil
-		for range 30 * time.Second / (3 * pollInterval) {
-			r.advance()
-		}
-		r.wantReloads(1, 0)
-		r.reviewErr = errApply
-		r.advance()
-		if got := r.last(); !strings.Contains(got, "rolled back") || r.metric("") != 0 {
-			t.Errorf("logged %s, and the last reload counts as %v", got, r.metric(""))
-		}
-	})
-}
-
 // SIGHUP reloads even if nothing changed.
 func TestSighup(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {

@@ -45,6 +45,8 @@ type Gateway struct {
 	Routes string `json:"routes_file,omitempty"`
 	Usage  string `json:"usage_file,omitempty"`
 	Limits string `json:"state_file,omitempty"`
+	// HasPolicyFile is set if the gateway may have keys that only it can list.
+	HasPolicyFile bool `json:"has_policy_file,omitempty"`
 	// Keyless is set for an agent whose configuration requires no keys.
 	Keyless bool `json:"keyless,omitempty"`
 }

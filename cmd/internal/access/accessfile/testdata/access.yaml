@@ -45,3 +45,19 @@ keys:
     limits: {requests_per_minute: 600, concurrent_streams: 20, tokens_per_minute: 100000, tokens_per_day: 5M, tokens_per_month: 90M, budget: 500}
     user_from: header:X-OpenWebUI-User-Email
     user_limits: {requests_per_minute: 60, concurrent_streams: 2, tokens_per_minute: 10000, tokens_per_day: 500k, tokens_per_month: 9M, budget: 50}
+
+only_models: [llama, mistral]
+
+zone:
+  names:
+    - {name: "@", policy: near}
+    - {name: chat.eu, model: llama, only: [eu-west], geographies: [eu], cnames: [llm.example.com], answers: 2}
+  policies:
+    - {name: near, kind: geo, to: [{policy: split, places: [DE, 10.2.0.0/16]}, {policy: cheap}]}
+    - {name: split, kind: weighted, to: [{region: eu-west, weight: 3}, {policy: spare, weight: 1}]}
+    - {name: spare, kind: failover, standby: 0.01, to: [{region: eu-north}, {region: us-east}]}
+    - {name: cheap, kind: geoproximity, to: [{region: us-east, bias: -10, price: 15ms}]}
+  networks:
+    - {cidr: 10.1.0.0/16, country: de}
+    - {cidr: 10.2.0.0/16, location: aws/us-east-1}
+    - {cidr: "2001:db8::/32", lat: -33.87, lon: 151.21}

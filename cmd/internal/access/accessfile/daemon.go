@@ -1,0 +1,61 @@
+package accessfile
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/director/node"
+	"github.com/rhumb-lb/rhumb/gossip/changeset"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
+	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/regions/agent"
+)
+
+// ConfigureDirector adds the zone's rules to those of a director's configuration, or puts them in their place.
+func (f *File) ConfigureDirector(o *node.Options) { o.Rules = slices.Concat(o.Rules, f.rules) }
+
+// ConfigureAgent adds the file's records to those of an agent's configuration, or puts them in their place. It skips the keys
+// without sha256, whose secrets only a signed change can hold.
+func (f *File) ConfigureAgent(o *agent.Options) error {
+	keys := map[string]*keyring.Key{}
+	o.Routes = slices.Clone(o.Routes)
+	for _, ref := range changeset.SortedRefs(f.state) {
+		switch record := f.state[ref].(type) {
+		case keyring.Key:
+			if record.Imported {
+				keys[record.ID] = &record
+			}
+		case names.Route:
+			o.Routes = names.Override(o.Routes, record)
+		case access.Offer:
+			o.OfferedModels = append(o.OfferedModels, regions.ModelName(ref.Name))
+		case budget.Team, budget.Price:
+			c, err := access.Edit{Ref: ref, Record: record}.Change()
+			if err == nil {
+				err = o.Book.Set(c.Kind, c.Name, c.ReadRecord)
+			}
+			if err != nil {
+				return fmt.Errorf("policy_file, line %d: %w", f.Line(ref), err)
+			}
+		}
+	}
+	if o.Keys == nil && f.HasKeys() {
+		return errors.New("policy_file lists keys, but the gateway requires none; set agent.auth.mode to keys")
+	}
+	o.Keys = o.Keys.With(keys)
+	return nil
+}
+
+// HasKeys reports whether the file lists a key.
+func (f *File) HasKeys() bool {
+	for ref := range f.state {
+		if ref.Kind == changeset.Key {
+			return true
+		}
+	}
+	return false
+}

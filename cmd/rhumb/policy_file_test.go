@@ -1,0 +1,45 @@
+package main
+
+import (
+	"bytes"
+	"net/http"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+)
+
+func TestDaemonsReadThePolicyFromAFile(t *testing.T) {
+	const priced = "prices: [{model: llama, input: 500000, output: 1000000}]\nteams: [{name: lab, limits: {budget: 3}}]\n"
+	onBothStores(t, func(s storeSuite) {
+		s.writeAccess(priced + "keys: [{id: a, sha256: sk-a, team: lab}, {id: b, sha256: sk-b}, {id: c, sha256: sk-c}]")
+		setting := "policy_file: " + absolute("access.yaml")
+		if s.isFleet() {
+			writeText(s.t, filepath.Join(s.first().home, home.MemberName, "agent.own.yaml"), setting)
+		} else {
+			writeText(s.t, "serve.yaml", setting)
+			s.stop(s.first())
+			s.first().daemon = s.spawn(s.first(), "serve --config serve.yaml --backend http://127.0.0.1:8000")
+		}
+		s.awaitStatus(http.StatusOK, "sk-b")
+		s.gets(http.StatusUnauthorized, "sk-other")
+		byCommand := s.expect("keys create d --team lab", exitOK)
+		s.gets(http.StatusOK, "sk-a", byCommand)
+		s.gets(http.StatusTooManyRequests, "sk-a", byCommand)
+
+		before, err := os.ReadFile("access.yaml")
+		s.must(err)
+		s.expect("teams set lab --budget 100", exitOK)
+		s.expect("keys revoke b", exitOK)
+		s.gets(http.StatusOK, "sk-a", "sk-c")
+		s.gets(http.StatusUnauthorized, "sk-b")
+		if after, err := os.ReadFile("access.yaml"); err != nil || !bytes.Equal(after, before) {
+			s.t.Errorf("the file is now %q (%v)", after, err)
+		}
+
+		s.writeAccess(priced + "keys: [{id: a, sha256: sk-a, team: lab}, {id: b, sha256: sk-b}]")
+		s.awaitStatus(http.StatusUnauthorized, "sk-c")
+		s.gets(http.StatusUnauthorized, "sk-b")
+	})
+}
