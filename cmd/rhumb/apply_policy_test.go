@@ -18,6 +18,7 @@ func TestApplyKeepsWhatACommandHasTightened(t *testing.T) {
 		s.applies(file+", {id: shop}]", "", exitOK, "added 1, changed 0",
 			"key old keeps models [other]", "run rhumb keys limit old", "team lab keeps limits.tokens_per_day 5000000", "run rhumb teams set lab")
 		s.gets(http.StatusForbidden, "sk-old")
+		s.applies(file+"]", "--dry-run -o json", exitOK, `"changes":[{"action":"keep","kind":"key","name":"old"`)
 
 		s.applies(s.expect("export", exitOK), "", exitOK, "no changes") // adopts both
 		s.applies(file+"]", "", exitOK, "changed 2")

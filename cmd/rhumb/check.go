@@ -125,7 +125,7 @@ func (v checkResult) checkStart(cfg *config.Config, rule home.KeyRule, hasBacken
 func loadAsDaemon(file string, src config.Source) (cfg *config.Config, account string, err error) {
 	account, err = home.AsReaderOf(file, func() (err error) {
 		if cfg, err = config.Load(file, src); err == nil && !src.SkipFiles {
-			_, err = daemon.ReadPolicyFile(cfg)
+			err = checkPolicyFile(cfg, src.Warn)
 		}
 		return err
 	})
@@ -133,6 +133,17 @@ func loadAsDaemon(file string, src config.Source) (cfg *config.Config, account s
 		return nil, account, fmt.Errorf("%w\nchecked as the user %s, who runs the service", err, account)
 	}
 	return cfg, account, err
+}
+
+// checkPolicyFile returns the mistakes in the file of the setting policy_file. warn may be nil.
+func checkPolicyFile(cfg *config.Config, warn func(strict.Problem)) error {
+	policy, err := daemon.ReadPolicyFile(cfg)
+	if err == nil && warn != nil {
+		for _, p := range policy.Doubts() {
+			warn(p)
+		}
+	}
+	return err
 }
 
 // checkResult is the output of rhumb check config.

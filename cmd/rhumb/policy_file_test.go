@@ -30,6 +30,9 @@ func TestDaemonsReadThePolicyFromAFile(t *testing.T) {
 
 		before, err := os.ReadFile("access.yaml")
 		s.must(err)
+		s.expect("keys list", exitOK, "c active")
+		s.expect("keys disable c", exitUsage, "revoke")
+		s.expect("teams set lab --tokens-per-day 1M", exitOK, "budget=3,")
 		s.expect("teams set lab --budget 100", exitOK)
 		s.expect("keys revoke b", exitOK)
 		s.gets(http.StatusOK, "sk-a", "sk-c")
@@ -41,5 +44,11 @@ func TestDaemonsReadThePolicyFromAFile(t *testing.T) {
 		s.writeAccess(priced + "keys: [{id: a, sha256: sk-a, team: lab}, {id: b, sha256: sk-b}]")
 		s.awaitStatus(http.StatusUnauthorized, "sk-c")
 		s.gets(http.StatusUnauthorized, "sk-b")
+
+		s.writeAccess("keys: [{id: a, sha265: sk-a}]")
+		s.gets(http.StatusOK, "sk-a")
+		s.expect("keys revoke a", exitOK)
+		s.gets(http.StatusUnauthorized, "sk-a")
+		s.gets(http.StatusOK, byCommand)
 	})
 }

@@ -1,9 +1,7 @@
 package agent
 
 import (
-	"maps"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
@@ -81,7 +79,7 @@ func (a *Agent) keyLimits(f usage.Filter) any {
 func (a *Agent) listKeys(f usage.Filter) any {
 	list := keylist.Of(a.access.Load().policy.Keys, f.Key, a.opts.Now())
 	x := a.access.Load()
-	list.GrantTeams, list.FileTeams = x.grantTeams, slices.Sorted(maps.Keys(x.configuredBook.Teams))
+	list.GrantTeams, list.FileTeams = x.grantTeams, x.configuredBook.Teams
 	if totals, err := a.records.totals(); err != nil {
 		list.Warnings = []string{"the last use of keys is missing: " + err.Error()}
 	} else {

@@ -17,7 +17,6 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -145,15 +144,14 @@ func CheckBudgets(ctx context.Context, s Store, keys ...keyring.Key) (warnings [
 	if err != nil {
 		return nil, err
 	}
-	fileTeams := sync.OnceValue(func() []string {
-		var inEffect keylist.List
-		_ = s.Fetch(ctx, KeysPath, &inEffect) // without a gateway, only the store's teams are known
-		return inEffect.FileTeams
-	})
+	inFile := sync.OnceValue(func() map[string]budget.Team { return fileTeams(ctx, s) })
 	for _, k := range keys {
 		team, exists := v.book.Teams[k.Team]
+		if !exists && k.Team != "" {
+			_, exists = inFile()[k.Team]
+		}
 		switch {
-		case k.Team == "", exists, slices.Contains(fileTeams(), k.Team):
+		case k.Team == "", exists:
 		case v.onlyKeys:
 			warnings = append(warnings, fmt.Sprintf("gateways refuse the key unless they have the team %s, which cannot be checked here", k.Team))
 		default:

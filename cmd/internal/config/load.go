@@ -160,7 +160,7 @@ func otherKind(name string, data []byte) error {
 		Keys []struct{} `mapstructure:"keys"`
 	}
 	read, doc := strict.Read(name, data, &lists), strict.New(name, reflect.TypeFor[Config]())
-	for _, kind := range [...]struct{ list, setting string }{{"pods", "agent.discovery"}, {"keys", "agent.auth.keys_file"}} {
+	for _, kind := range [...]struct{ list, setting string }{{"pods", "agent.discovery"}, {"keys", "agent.auth.keys_file or policy_file"}} {
 		if read.Has(kind.list) {
 			doc.Fail(read.Line(kind.list), "", "this is a list of "+kind.list+", not a configuration",
 				"give the configuration that names it in "+kind.setting+", which checks both")

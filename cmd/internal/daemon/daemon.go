@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/accessfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/reload"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/autotls"
@@ -54,6 +55,9 @@ type daemonEnv struct {
 	file    string                      // of the configuration
 	reload  func(context.Context) error // reads it again
 	gateway home.Gateway                // set for an agent outside any fleet
+
+	running  *config.Config              // nil until the daemon has started
+	policies map[string]*accessfile.File // the last valid policy file, by its path
 
 	token, tokenFile string // the generated admin token, and where it is stored
 	usagePath        string // the default usage file of an agent, or the totals of a director
@@ -135,12 +139,13 @@ func (r role[O]) prepare(logTo io.Writer, file string, src config.Source) (serve
 	}, nil
 }
 
-// useCredentials updates the metrics port and the expiry warnings if apply, which starts or reloads the daemon, succeeds.
+// useCredentials notes cfg as running, and updates the metrics port and the expiry warnings, if apply, which starts or reloads the daemon, succeeds.
 func (k *daemonEnv) useCredentials(cfg *config.Config, c credentials, apply func() error) error {
 	if err := k.metrics.update(cfg.Admin, c.public.config, apply); err != nil {
 		return err
 	}
 	k.expiry.Set(c.expiring(cfg))
+	k.running = cfg
 	return nil
 }
 
@@ -155,7 +160,7 @@ func (r role[O]) load(logTo io.Writer, file string, src config.Source) (*config.
 	if !slices.Contains(cfg.Roles(), r.name) {
 		return nil, nil, fmt.Errorf("%s has no section %q; use it with rhumb %s", file, r.name, cfg.Roles()[0])
 	}
-	k := &daemonEnv{level: new(slog.LevelVar), build: telemetry.ReadBuild()}
+	k := &daemonEnv{level: new(slog.LevelVar), build: telemetry.ReadBuild(), policies: map[string]*accessfile.File{}}
 	k.metrics.env = k
 	k.registry = telemetry.NewRegistry(k.build)
 	level, err := telemetry.ParseLevel(cfg.Log.Level)

@@ -28,7 +28,7 @@ func agentRole(rule home.KeyRule) role[agent.Options] {
 			}
 			o, err := agentOptions(cfg, k)
 			if err == nil {
-				err = addPolicyFile(cfg, &o)
+				err = k.addPolicyFile(cfg, &o)
 			}
 			if err == nil {
 				err = k.keepUsage(cfg, &o)
@@ -102,7 +102,7 @@ func directorRole() role[node.Options] {
 			if err != nil {
 				return o, err
 			}
-			policy, err := ReadPolicyFile(cfg)
+			policy, err := k.policyFile(cfg)
 			if err != nil {
 				return o, err
 			}

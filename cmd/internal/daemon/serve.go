@@ -218,7 +218,7 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 		return o, err
 	}
 	o.Changes = signed.Set
-	policy, err := ReadPolicyFile(cfg)
+	policy, err := k.policyFile(cfg)
 	if err != nil {
 		return o, err
 	}

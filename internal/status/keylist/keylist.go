@@ -30,8 +30,8 @@ type List struct {
 	// GrantTeams are the teams that the grants of issuers name.
 	GrantTeams []string `json:"grant_teams,omitempty"`
 	// FileTeams are the teams in the gateway's policy file.
-	FileTeams []string `json:"file_teams,omitempty"`
-	Warnings  []string `json:"warnings,omitempty"`
+	FileTeams map[string]budget.Team `json:"file_teams,omitempty"`
+	Warnings  []string               `json:"warnings,omitempty"`
 }
 
 // Key holds the settings of an API key, without its hashes.

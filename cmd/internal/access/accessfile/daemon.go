@@ -10,6 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
@@ -58,4 +59,20 @@ func (f *File) HasKeys() bool {
 		}
 	}
 	return false
+}
+
+// Doubts returns the keys that an agent may refuse, unless signed changes supply what the file lacks.
+func (f *File) Doubts() (doubts []strict.Problem) {
+	for _, ref := range changeset.SortedRefs(f.state) {
+		k, isKey := f.state[ref].(keyring.Key)
+		switch {
+		case !isKey:
+		case !k.Imported:
+			doubts = append(doubts, f.doc.At(f.Line(ref), f.paths[ref], "has no sha256, so this entry has no effect", "add the hash of its token"))
+		case k.Team != "" && f.state[access.Ref{Kind: budget.TeamKind, Name: k.Team}] == nil:
+			what := fmt.Sprintf("the file has no team %q, and the key is refused without that team", k.Team)
+			doubts = append(doubts, f.doc.At(f.Line(ref), f.paths[ref], what, "correct the name, or add the team"))
+		}
+	}
+	return doubts
 }

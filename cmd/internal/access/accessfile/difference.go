@@ -20,6 +20,7 @@ const (
 	Add    Action = "add"
 	Change Action = "change"
 	Remove Action = "remove"
+	Keep   Action = "keep" // a setting that a command has tightened stays, although the file differs
 )
 
 // Difference describes an edit to operators.
@@ -55,13 +56,13 @@ func (d Difference) String() string {
 		settings = append(settings, d.Note)
 	}
 	for _, s := range d.Settings {
-		if d.Action == Add {
+		if d.Action == Add || d.Action == Keep {
 			settings = append(settings, s.Name+" "+s.To)
 		} else {
 			settings = append(settings, fmt.Sprintf("%s %s -> %s", s.Name, cmp.Or(s.From, "(not set)"), cmp.Or(s.To, "(not set)")))
 		}
 	}
-	sign := map[Action]string{Add: "+", Change: "~", Remove: "-"}[d.Action]
+	sign := map[Action]string{Add: "+", Change: "~", Remove: "-", Keep: "="}[d.Action]
 	return strings.TrimSuffix(fmt.Sprintf("%s %s: %s", sign, d.Ref, strings.Join(settings, ", ")), ": ")
 }
 

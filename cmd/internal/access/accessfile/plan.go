@@ -186,7 +186,9 @@ func (p *planner) set(ref access.Ref) {
 func (p *planner) keepHeld(ref access.Ref, record any) (any, []string) {
 	record, held := access.KeepHeld(record, p.store.State[ref], p.store.Held[ref])
 	for _, setting := range held {
-		effect, command := fmt.Sprintf("keeps %s %s", setting, cmp.Or(settingsOf(ref, record)[setting], "(not set)")), "keys limit"
+		value := cmp.Or(settingsOf(ref, record)[setting], "(not set)")
+		p.Differences = append(p.Differences, Difference{Action: Keep, Ref: ref, Settings: []Setting{{setting, value, value}}})
+		effect, command := fmt.Sprintf("keeps %s %s", setting, value), "keys limit"
 		switch k, _ := record.(keyring.Key); {
 		case ref.Kind == budget.TeamKind:
 			command = "teams set"

@@ -68,17 +68,15 @@ func (s *Store) Keys(ctx context.Context, now time.Time) ([]keylist.Key, error) 
 	return slices.SortedFunc(maps.Values(infos), func(a, b keylist.Key) int { return cmp.Compare(a.ID, b.ID) }), nil
 }
 
-// describeFile asks the agents if this machine lacks their keys file. The result may then include other keys.
-func (s *Store) describeFile(ctx context.Context, deployed map[string]keyring.Key, now time.Time) (infos []keylist.Key) {
-	if deployed == nil {
-		inEffect := s.keysInEffect(ctx)
-		for _, warning := range inEffect.Warnings {
-			if s.Warn != nil {
-				s.Warn(warning)
-			}
+// describeFile lists the agents' keys, which include those of their policy file, and then those of this machine's keys file.
+func (s *Store) describeFile(ctx context.Context, deployed map[string]keyring.Key, now time.Time) []keylist.Key {
+	inEffect := s.keysInEffect(ctx)
+	for _, warning := range inEffect.Warnings {
+		if s.Warn != nil && deployed == nil {
+			s.Warn(warning)
 		}
-		return inEffect.Keys
 	}
+	infos := inEffect.Keys
 	for _, k := range deployed {
 		infos = append(infos, keylist.Describe(&k, now))
 	}
@@ -188,6 +186,9 @@ func (s *Store) currentKey(id string, current *changeset.Change) (keyring.Key, e
 		return keyring.Key{}, err
 	}
 	if _, inFile := deployed[id]; s.Lone != nil && current == nil && !inFile {
+		if s.Lone.HasPolicyFile {
+			return keyring.Key{}, fmt.Errorf("the key %q is unknown, or only in policy_file; edit that file, or run rhumb keys revoke", id)
+		}
 		return keyring.Key{}, s.Lone.noSuchKey(id, deployed)
 	}
 	return prevailingKey(id, current, deployed)
