@@ -517,7 +517,7 @@ rhumb requests ID      # where that request went, and how long each step took
 | \`rhumb_director_probes_total\` counts \`stranger\` | A load balancer answers \`GET /rhumb/status\` itself. Pass it to the agents |
 | A status arrives only by \`probe\` | Gossip is blocked. Open its port for TCP and UDP, or set \`gossip.links\` |
 | A name returns SERVFAIL, or a policy skips a region | A region is misspelled, or its endpoint does not resolve |
-| A reload has no effect | The whole file was rejected, or a rollout is waiting. The log has the reason |
+| A reload has no effect | The whole file was rejected. The log has the reason |
 
 ## Requests
 
@@ -552,8 +552,7 @@ While a model is full, \`rhumb status\` lists the keys and users with the most r
 suggests a cap, such as \`rhumb keys limit scraper --concurrent-streams 5\`.
 
 The cap covers all models and regions, and a limit of 0 removes it. Requests that are already queued stay unless you
-revoke or disable the key. If you use [\`rhumb apply\`](apply.md), add the limit to your file too, or the next run removes
-it.
+revoke or disable the key. [\`rhumb apply\`](apply.md#the-file) keeps the cap.
 
 | Caller | Remedy |
 |---|---|
@@ -711,12 +710,11 @@ ID.
 
 ### RhumbReloadRefused
 
-**Ticket.** A daemon rejected or rolled back its configuration and still uses the previous one. It may fail to start if
-it restarts now. The log entry \`configuration not reloaded\` or \`configuration rolled back\` has the reason.
+**Ticket.** A daemon rejected its configuration and still uses the previous one. It may fail to start if
+it restarts now. The log entry \`configuration not reloaded\` has the reason.
 
 - For an invalid setting, run \`rhumb check config FILE\`, then fix or restore the file. A reload ends the alert.
 - For a setting that needs a restart, restart the daemons one at a time.
-- For a director's change that would reroute many clients on purpose, raise \`director.moves\`.
 
 ### RhumbCertificateOrderFailing
 
