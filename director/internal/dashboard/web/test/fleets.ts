@@ -139,7 +139,8 @@ export class Standalone extends Fleet {
     await this.shell("rhumb keys create alice --team research --tokens-per-day 1k > alice.token");
     await this.shell("rhumb keys create batch --model llama --priority low --expires 90d --requests-per-minute 60 --tokens-per-day 5M");
     const idle = (_: unknown, i: number) => `  - {id: team-${1000 + i}, hash: ${"ab".repeat(32)}${i === 0 ? ', expires: "2020-01-01T00:00:00Z"' : ""}}\n`;
-    await appendFile(join(this.dir, "keys.yaml"), Array.from({ length: 3000 }, idle).join(""));
+    await this.shell("rhumb keygen pepper");
+    await writeFile(join(this.dir, "keys.yaml"), `keys:\n${Array.from({ length: 3000 }, idle).join("")}`);
     const record = (side: number, i: number) => JSON.stringify({
       time: this.turnOfMonth[side], request_id: `carol-${i}`, key: "carol", model: "llama", region: "local", pod: "pod",
       status: 200, outcome: "served", input_tokens: 10, output_tokens: 5,
