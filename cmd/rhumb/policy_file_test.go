@@ -50,5 +50,10 @@ func TestDaemonsReadThePolicyFromAFile(t *testing.T) {
 		s.expect("keys revoke a", exitOK)
 		s.gets(http.StatusUnauthorized, "sk-a")
 		s.gets(http.StatusOK, byCommand)
+		if !s.isFleet() {
+			s.stop(s.first())
+			s.expect("teams set other --tokens-per-day 1M", exitUsage, "policy_file are not known")
+			s.expect("teams set lab --tokens-per-day 2M", exitOK, "budget=100,") // the store has this one
+		}
 	})
 }

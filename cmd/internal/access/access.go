@@ -9,6 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 )
 
@@ -28,6 +29,8 @@ type Store interface {
 	// Records returns the prevailing change of each record of a kind other than keys, by name. It omits removed ones.
 	Records(ctx context.Context, kind string) (Records, error)
 	Change(ctx context.Context, kind, name string, decide Decision) (Receipt, error)
+	// FileTeams returns the teams in the gateways' policy file. It fails if a lone gateway has such a file, and cannot be asked.
+	FileTeams(ctx context.Context) (map[string]budget.Team, error)
 
 	// Snapshot reads all records, for changing many at once.
 	Snapshot(ctx context.Context) (*Snapshot, error)

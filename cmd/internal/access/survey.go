@@ -144,11 +144,15 @@ func CheckBudgets(ctx context.Context, s Store, keys ...keyring.Key) (warnings [
 	if err != nil {
 		return nil, err
 	}
-	inFile := sync.OnceValue(func() map[string]budget.Team { return fileTeams(ctx, s) })
+	inFile := sync.OnceValues(func() (map[string]budget.Team, error) { return s.FileTeams(ctx) })
 	for _, k := range keys {
 		team, exists := v.book.Teams[k.Team]
 		if !exists && k.Team != "" {
-			_, exists = inFile()[k.Team]
+			teams, err := inFile()
+			if err != nil {
+				return nil, err
+			}
+			_, exists = teams[k.Team]
 		}
 		switch {
 		case k.Team == "", exists:

@@ -47,7 +47,11 @@ func SetTeam(ctx context.Context, s Store, name string, set func(*quota.Limits))
 				return nil, err
 			}
 		} else {
-			before = fileTeams(ctx, s)[name] // the change replaces that team, and must keep its other limits
+			inFile, err := s.FileTeams(ctx)
+			if err != nil {
+				return nil, err
+			}
+			before = inFile[name] // the change replaces that team, and must keep its other limits
 		}
 		after = before
 		set(&after.Limits)
@@ -65,13 +69,6 @@ func SetTeam(ctx context.Context, s Store, name string, set func(*quota.Limits))
 		r.Warnings = append(r.Warnings, checkSpent(ctx, s, budget.Account{Name: name, IsTeam: true})...)
 	}
 	return after.Limits, r, nil
-}
-
-// fileTeams returns the teams in the policy file of a running gateway, if there is one.
-func fileTeams(ctx context.Context, s Store) map[string]budget.Team {
-	var inEffect keylist.List
-	_ = s.Fetch(ctx, KeysPath, &inEffect) // the store can be changed without a gateway
-	return inEffect.FileTeams
 }
 
 // RemoveTeam removes a team that no key or grant names.

@@ -14,6 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 )
 
@@ -98,6 +99,18 @@ func (s *Store) keysInEffect(ctx context.Context) (list keylist.List) {
 		list.Warnings[i] = "keys that are only in an agent's keys file may be missed: " + cause
 	}
 	return list
+}
+
+// FileTeams implements [access.Store].
+func (s *Store) FileTeams(ctx context.Context) (map[string]budget.Team, error) {
+	if s.Lone != nil && !s.Lone.HasPolicyFile {
+		return map[string]budget.Team{}, nil
+	}
+	var list keylist.List
+	if err := s.Fetch(ctx, access.KeysPath, &list); err != nil && s.Lone != nil {
+		return nil, fmt.Errorf("the teams in the gateway's policy_file are not known: %w; start the gateway, or edit that file", err)
+	}
+	return list.FileTeams, nil
 }
 
 // mayHaveKey reports whether a gateway has a key, or cannot say.

@@ -115,6 +115,9 @@ func (j *installation) mirrorFiles() error {
 			return err
 		}
 		for _, file := range j.outOfReach(cfg) {
+			if file == filepath.Clean(cfg.PolicyFile) { // a mirror would delay the removal of a key
+				return fmt.Errorf("the service cannot open %s (policy_file); move it to %s, let the group rhumb read it, and run this again", file, j.path(configDir))
+			}
 			if _, isKnown := before[file]; !isKnown {
 				if err := j.checkAuthor(configFile, file); err != nil {
 					return err

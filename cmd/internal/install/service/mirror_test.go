@@ -205,3 +205,14 @@ func TestAGrowingServiceKeepsItsVariables(t *testing.T) {
 	r.mustRefresh(1)
 	r.expectMirrors("a new CA")
 }
+
+func TestAPolicyFileIsNeverMirrored(t *testing.T) {
+	r := newRig(t)
+	r.serveWithCertbot()
+	r.put(archiveDir+"/policy.yaml", "keys: []")
+	r.flags.Settings["policy_file"] = r.path(archiveDir + "/policy.yaml")
+	if _, err := r.install(); err == nil || !strings.Contains(err.Error(), "(policy_file)") {
+		t.Fatalf("got %v, want an error that names policy_file", err)
+	}
+	r.expectMirrors()
+}
