@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -159,7 +160,7 @@ func New(o Options) (*Agent, error) {
 
 func (a *Agent) bind() error {
 	ctx := context.Background() // binding does not block
-	for _, address := range a.opts.Listen {
+	for _, address := range slices.Concat(a.opts.Listen, a.opts.PlainListen) {
 		l, err := a.opts.ListenStream(ctx, "tcp", address)
 		if err != nil {
 			return fmt.Errorf("bind gateway: %w", err)
@@ -189,7 +190,7 @@ func (a *Agent) closeListeners() {
 	}
 }
 
-// Addrs returns the addresses that the gateway listens on.
+// Addrs returns the addresses that the gateway listens on, with those of PlainListen last.
 func (a *Agent) Addrs() []netip.AddrPort {
 	var out []netip.AddrPort
 	for _, l := range a.listeners {

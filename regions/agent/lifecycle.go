@@ -62,10 +62,10 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	g.Go(func() error { return a.watchBilling(parts) })
 	g.Go(func() error { return a.records.outages.Run(parts) })
 	g.Go(func() error { return metricseries.SweeperOf(a.opts.Registry).Run(parts, a.opts.Now) })
-	for _, l := range a.listeners {
+	for i, l := range a.listeners {
 		g.Go(func() error {
 			a.awaitChanges(parts)
-			return a.serve(l)
+			return a.serve(l, a.tls.On() && i < len(a.opts.Listen))
 		})
 	}
 	if a.adminListener != nil {
@@ -93,9 +93,9 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 }
 
 // serve serves the gateway on a listener until the server ends.
-func (a *Agent) serve(l net.Listener) error {
+func (a *Agent) serve(l net.Listener, hasTLS bool) error {
 	var err error
-	if a.tls.On() {
+	if hasTLS {
 		secure := heads.ListenTLS(l, a.server.HTTP.TLSConfig, a.opts.Head.Time, a.log)
 		var handshakes sync.WaitGroup
 		handshakes.Go(secure.Run)

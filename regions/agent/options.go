@@ -75,6 +75,8 @@ type Options struct {
 	Standby bool
 	// Listen lists the gateway's listen addresses, each as IP:port.
 	Listen []string
+	// PlainListen lists further addresses, which never use TLS.
+	PlainListen []string
 	// Admin configures the admin API.
 	Admin admin.Options
 	// TrustedProxies are the networks whose X-Forwarded-For headers are trusted.

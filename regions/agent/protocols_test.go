@@ -1,8 +1,10 @@
 package agent
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -121,5 +123,28 @@ func TestPlainHTTPOnTLSPort(t *testing.T) {
 	s.client.Timeout = time.Minute
 	if res, text, err := s.do(http.MethodGet, s.url("/v2/health/live"), ""); err != nil || res.StatusCode != http.StatusBadRequest || !strings.Contains(text, "HTTPS") {
 		t.Errorf("%v %q %v", res, text, err)
+	}
+}
+
+func TestPlainListenServesWithoutTLSBesideTheTLSPort(t *testing.T) {
+	t.Parallel()
+	pair, _ := webPair(t)
+	m := newMembers(t)
+	o, pods := m.options("eu-west", "llama")
+	o.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
+	o.PlainListen = []string{"127.0.0.1:0"}
+	reserved := o.ListenStream
+	o.ListenStream = func(ctx context.Context, network, address string) (net.Listener, error) {
+		if address == o.PlainListen[0] {
+			return new(net.ListenConfig).Listen(ctx, network, address)
+		}
+		return reserved(ctx, network, address)
+	}
+	s := m.start(o, pods)
+	s.client.Timeout = time.Minute
+	for i, want := range []int{http.StatusBadRequest, http.StatusOK} {
+		if res, text, err := s.do(http.MethodGet, "http://"+s.Addrs()[i].String()+"/v2/health/live", ""); err != nil || res.StatusCode != want {
+			t.Errorf("listener %d: %v %q %v, want %d", i, res, text, err, want)
+		}
 	}
 }

@@ -108,7 +108,7 @@ func (a *Agent) checkReloadable(o *Options) error {
 	}
 	for name, differs := range map[string]bool{
 		"the region":                 o.Region != a.opts.Region || o.Location != a.opts.Location,
-		"gateway listeners":          !slices.Equal(o.Listen, a.opts.Listen),
+		"gateway listeners":          !slices.Equal(o.Listen, a.opts.Listen) || !slices.Equal(o.PlainListen, a.opts.PlainListen),
 		"the admin listener":         o.Admin.Listen != a.opts.Admin.Listen,
 		"standalone mode":            o.Standalone != a.opts.Standalone,
 		"request header limits":      o.Head != a.opts.Head,

@@ -32,6 +32,10 @@ func (c *checker) agent(a *Agent) {
 	c.discovery(a)
 	c.nonEmpty("agent.listen", len(a.Listen), "list the gateway's addresses, like :8080")
 	c.listeners("agent.listen", a.Listen)
+	c.listeners("agent.plain_listen", a.PlainListen)
+	if len(a.PlainListen) > 0 && a.Auth.Mode == "" {
+		c.fail("agent.plain_listen", "needs agent.auth.mode", "set that to keys, or to none to serve everyone")
+	}
 	c.tls("agent.tls", &a.TLS)
 	c.acme("agent", &a.ACME, a.TLS)
 	c.oneOf("agent.balance", a.Balance, balance.Names()...)

@@ -33,6 +33,8 @@ type Agent struct {
 	Discovery []Discovery `mapstructure:"discovery" reload:"live"`
 	// The gateway's listen addresses. Required, except with `backends` outside a fleet, where it defaults to 127.0.0.1:8400.
 	Listen []string `mapstructure:"listen"`
+	// Further listen addresses that serve plain HTTP although the others have TLS, for clients in a trusted network.
+	PlainListen []string `mapstructure:"plain_listen"`
 	// Enables HTTPS at the gateway.
 	TLS TLS `mapstructure:"tls" reload:"live"`
 	// Enables HTTPS with an automatic certificate, in place of `tls`. Needs `zone.name`; see docs/certificates.md.

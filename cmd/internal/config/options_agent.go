@@ -106,7 +106,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 		return o, fmt.Errorf("agent.probe.canary: %w", err)
 	}
 	o.Canary.Text, o.FixedSlots = a.Probe.CanaryText, !a.LearnSlots
-	o.Listen, o.TrustedProxies, o.PreferHTTP2 = a.Listen, c.TrustedProxies, c.PreferHTTP2
+	o.Listen, o.PlainListen, o.TrustedProxies, o.PreferHTTP2 = a.Listen, a.PlainListen, c.TrustedProxies, c.PreferHTTP2
 	a.Limits.apply(&o)
 	o.Connections.ProxyProtocol = c.ProxyProtocol
 	a.applyRecords(&o)
