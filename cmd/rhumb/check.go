@@ -32,6 +32,7 @@ func newCheckConfig() *cobra.Command {
 	src := config.Source{Environ: os.Environ()}
 	var prints bool
 	var backends []string
+	var policy string
 	cmd := &cobra.Command{
 		Use:   "config FILE",
 		Short: "Validate a configuration file",
@@ -61,7 +62,13 @@ keys or routes do not load.`,
 			if len(backends) > 0 {
 				src.Set = append(src.Set, "agent.backends="+strings.Join(backends, ","))
 			}
+			if policy != "" {
+				src.Set = append(src.Set, "policy_file="+absolute(policy))
+			}
 			cfg, account, err := loadAsDaemon(v.File, src)
+			if err == nil && policy != "" && src.SkipFiles {
+				err = checkPolicyFile(cfg, src.Warn)
+			}
 			if err != nil {
 				return v.reportErrors(cmd, err)
 			}
@@ -91,6 +98,7 @@ keys or routes do not load.`,
 	cmd.Flags().StringArrayVar(&backends, "backend", nil, "a `URL` that rhumb serve gets with this flag; can be repeated")
 	cmd.Flags().BoolVar(&prints, "print", false, "also print the settings that apply, with defaults and overrides")
 	cmd.Flags().BoolVar(&src.SkipFiles, "skip-files", false, "do not read the files that the configuration references")
+	cmd.Flags().StringVar(&policy, "policy", "", "check this `file` in place of policy_file, even with --skip-files")
 	cmd.Flags().Bool(requireKeysFlag, false, "the value of this flag with which the daemon runs")
 	return cmd
 }
@@ -133,17 +141,6 @@ func loadAsDaemon(file string, src config.Source) (cfg *config.Config, account s
 		return nil, account, fmt.Errorf("%w\nchecked as the user %s, who runs the service", err, account)
 	}
 	return cfg, account, err
-}
-
-// checkPolicyFile returns the mistakes in the file of the setting policy_file. warn may be nil.
-func checkPolicyFile(cfg *config.Config, warn func(strict.Problem)) error {
-	policy, err := daemon.ReadPolicyFile(cfg)
-	if err == nil && warn != nil {
-		for _, p := range policy.Doubts() {
-			warn(p)
-		}
-	}
-	return err
 }
 
 // checkResult is the output of rhumb check config.

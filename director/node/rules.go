@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -66,6 +67,12 @@ func (o *Options) mapFor(rules []zonerules.Rule) (m *geo.Map, problems []error) 
 		return m, append(problems, err)
 	}
 	return located, problems
+}
+
+// CheckNames returns the reasons for which names of o.Rules would not work in o.Zone. It needs no other option.
+func (o *Options) CheckNames() error {
+	hosts, problems := zonerules.Hosts(zonerules.Merge(o.Rules, zonerules.Stored{}, nil).Rules)
+	return errors.Join(slices.Concat(problems, o.checkHosts(hosts))...)
 }
 
 // checkHosts finds the mistakes that a policy file alone cannot show, because they depend on the zone.

@@ -78,6 +78,14 @@ func (c *Config) DirectorOptions(now time.Time) (node.Options, error) {
 	return o, nil
 }
 
+// ZoneOptions returns a director's options with only the zone and its rules, for which it reads no file.
+func (c *Config) ZoneOptions() node.Options {
+	o := node.Options{Rules: zoneRules(&c.Zone, nil)}
+	c.Zone.apply(&o)
+	o.Zone.Static = append(o.Zone.Static, c.loaded.records...)
+	return o
+}
+
 // options returns the zone's name, serial and name servers as a dnsserver.Zone.
 func (z *Zone) options() dnsserver.Zone {
 	o := dnsserver.DefaultOptions().Zone
