@@ -442,8 +442,8 @@ test-chart: build chart-tools ## check the Helm chart, the Compose file, the gen
 	$(CHART_TEST) -tofu $(CURDIR)/.tools/engines/tofu/bin/tofu -compose $(CURDIR)/.tools/engines/docker-compose/bin/docker-compose
 
 .PHONY: manifests
-manifests: helm ## render deploy/manifests from the Helm chart
-	$(CHART_TEST) -run TestManifestsAreCurrent -update
+manifests: helm ## render deploy/manifests from the Helm chart, and copy the alerts into it
+	$(CHART_TEST) -run 'TestManifestsAreCurrent|TestChartHasTheAlerts' -update
 
 QUIET ?= 10m
 STEPS ?=

@@ -46,10 +46,10 @@ func helmTemplate(t *testing.T, args ...string) (string, error) {
 // sourceLine matches the line in which helm names a document's template.
 var sourceLine = regexp.MustCompile(`(?m)^---\n# Source: rhumb/templates/(.*)\n`)
 
-// renderChart renders the chart and returns the documents of each template.
+// renderChart renders the chart without its hooks, and returns the documents of each template.
 func renderChart(t *testing.T, args ...string) map[string][]string {
 	t.Helper()
-	out, err := helmTemplate(t, args...)
+	out, err := helmTemplate(t, append([]string{"--no-hooks"}, args...)...)
 	if err != nil {
 		t.Fatalf("helm template %v: %v: %s", args, err, out)
 	}
@@ -266,7 +266,9 @@ func TestChartRestarts(t *testing.T) {
 		{`secrets.gossip.data.gossip\.key=new,secrets.region.data.us-east\.pem=new,secrets.director.data.ns1\.pem=new`, false, false},
 		{`secrets.tls.data.tls\.crt=new,secrets.keys.data.keys\.yaml=new,secrets.admin.data.token=new`, false, false},
 		{"agent.config.agent.models[0].slots=4,director.config.zone.serial=9", false, false},
-		{"agent.config.agent.balance=round-robin", true, false},
+		{"agent.config.agent.balance=round-robin,policy.teams[0].name=lab", false, false},
+		{"agent.config.agent.limits.Queue-Wait=5s,agent.config.agent.routes[0].name=chat", false, false},
+		{"agent.config.agent.probe.interval=2s", true, false},
 		{"director.config.gossip.label=other", false, true},
 		{"trustedCAs=other", true, true},
 	} {

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -37,6 +38,7 @@ func TestOneClusterStartsWithItsSecret(t *testing.T) {
 	for _, d := range daemons {
 		root := t.TempDir()
 		mountItems(t, os.DirFS(secret), d.pod.Spec.Volumes, root)
+		writePrivate(t, filepath.Join(root, "policy", "policy.yaml"), []byte(get[*corev1.ConfigMap](r.fixture)["rhumb-policy"].Data["policy.yaml"]))
 		// The director's own name resolves only in a cluster.
 		local := strings.NewReplacer("/etc/rhumb", root, "/var/lib/rhumb", root, "rhumb-ns1.inference.svc.cluster.local", "192.0.2.1")
 		file := filepath.Join(root, "daemon.yaml")
@@ -168,5 +170,34 @@ func TestChartCanLeaveTheUserToThePlatform(t *testing.T) {
 		if err != nil || fixedID.MatchString(out) || !strings.Contains(out, "runAsNonRoot: true") {
 			t.Errorf("%v: error %v in:\n%s", values, err, out)
 		}
+	}
+}
+
+// An upgrade must neither replace the load balancer of a fleet's director, nor add port 53 to an existing Service.
+func TestOnlyAGrownClusterHasASeparatePublicService(t *testing.T) {
+	f := newFleet(t)
+	isSeparate := func() bool { return renderAll(t, f.values("us-east")...)["Service/rhumb-ns1-public"].text != "" }
+	if isSeparate() {
+		t.Error("the director of a new fleet has a separate Service")
+	}
+	f.dir = t.TempDir()
+	secret, keys := filepath.Join(t.TempDir(), "secret"), filepath.Join(f.dir, "keys")
+	if out, err := exec.CommandContext(t.Context(), f.rhumb, "keygen", "cluster", "--out", secret, "--endpoint", "http://rhumb-agent:8000").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if err := os.Rename(secret, keys); err != nil {
+		t.Fatal(err)
+	}
+	f.init(t, strings.Fields("--zone inference.example.com --image registry.example.com/rhumb:1 --model llama "+
+		"--region us-east,location=aws/us-east-1,address=192.0.2.10 --director ns1,address=192.0.2.1,region=us-east")...)
+	if !isSeparate() {
+		t.Error("a grown cluster has no separate Service")
+	}
+	retired := filepath.Join(keys, "retired", "local-20270101T000000Z")
+	if err := errors.Join(os.MkdirAll(retired, 0o700), os.Rename(filepath.Join(keys, "local.pem"), filepath.Join(retired, "local.pem"))); err != nil {
+		t.Fatal(err)
+	}
+	if f.init(t); !isSeparate() {
+		t.Error("retiring the first region replaces the Service")
 	}
 }

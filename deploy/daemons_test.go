@@ -50,6 +50,7 @@ func TestDaemons(t *testing.T) {
 			{"README.md", "--from-file=token=admin.token", "--from-file=admin.token", "/etc/rhumb/admin/token: the Secret rhumb-admin has no such key"},
 			{"agent.yaml", "mountPath: /etc/rhumb/admin,", "mountPath: /etc/rhumb/adm,", "/etc/rhumb/admin/token: nothing is mounted there"},
 			{"director.yaml", "mountPath: /var/lib/rhumb}", "mountPath: /var/lib/rhumb, readOnly: true}", "can't be written"},
+			{"policy.yaml", "policy.yaml:", "access.yaml:", "the ConfigMap rhumb-policy has no such key"},
 			{"director.yaml", "director.state", "state/director.state", "its folder is not there"},
 		}},
 		{"journals", checkJournals, []mutation{
@@ -160,10 +161,11 @@ type settings struct {
 			GRPCPort              int      `json:"grpc_port"`
 			Models                []string `json:"models"`
 		}
-		Listen []string
-		TLS    map[string]string
-		Linger string
-		Limits struct {
+		Listen      []string
+		PlainListen []string `json:"plain_listen"`
+		TLS         map[string]string
+		Linger      string
+		Limits      struct {
 			Body         string
 			ReadTimeout  string `json:"read_timeout"`
 			WriteTimeout string `json:"write_timeout"`
@@ -278,6 +280,9 @@ func (d *daemon) listeners() []listener {
 		for _, a := range d.Agent.Listen {
 			out = append(out, listener{a, corev1.ProtocolTCP, len(d.Agent.TLS) > 0})
 		}
+		for _, a := range d.Agent.PlainListen {
+			out = append(out, listener{a, corev1.ProtocolTCP, false})
+		}
 	}
 	if d.Director != nil {
 		for _, a := range d.Director.DNS.Listen {
@@ -333,6 +338,10 @@ func checkFiles(w *fixture) problems {
 			case v != nil && v.Secret != nil:
 				if _, ok := w.secrets[v.Secret.SecretName][in]; !ok {
 					found.add(d, "%s: the Secret %s has no such key", file, v.Secret.SecretName)
+				}
+			case v != nil && v.ConfigMap != nil:
+				if m := get[*corev1.ConfigMap](w)[v.ConfigMap.Name]; m == nil || m.Data[in] == "" {
+					found.add(d, "%s: the ConfigMap %s has no such key", file, v.ConfigMap.Name)
 				}
 			case strings.Contains(in, "/"):
 				found.add(d, "%s: its folder is not there", file)

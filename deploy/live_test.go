@@ -130,7 +130,13 @@ func (c *cluster) mount(d *daemon) string {
 		if err := os.MkdirAll(folder, 0o700); err != nil {
 			c.t.Fatal(err)
 		}
-		if v, _, _ := d.mounted(d.c, m.MountPath+"/x"); v != nil && v.Secret != nil {
+		v, _, _ := d.mounted(d.c, m.MountPath+"/x")
+		if v != nil && v.ConfigMap != nil {
+			for key, text := range get[*corev1.ConfigMap](c.fixture)[v.ConfigMap.Name].Data {
+				c.write(filepath.Join(folder, key), text)
+			}
+		}
+		if v != nil && v.Secret != nil {
 			for key, file := range c.secrets[v.Secret.SecretName] {
 				b, err := os.ReadFile(filepath.Join(c.keys, file))
 				if err != nil {

@@ -141,6 +141,8 @@ func (w *fixture) workloads() []workload {
 				x.claims = append(x.claims, c.Name)
 			}
 			out = append(out, x)
+		case *batchv1.Job:
+			out = append(out, workload{o, nil, t.Spec.Template, nil})
 		case *batchv1.CronJob:
 			out = append(out, workload{o, nil, t.Spec.JobTemplate.Spec.Template, nil})
 		}
@@ -304,7 +306,7 @@ func TestManifestsDecode(t *testing.T) {
 		{"agent.yaml", "apps/v1", "apps/v1beta1", "unknown kind apps/v1beta1/Deployment"},
 		{"agent.yaml", "verbs: [get", "verb: [get", `unknown field "verb"`},
 		{"agent.yaml", "cpu: 500m", "cpu: 500 m", "quantities must match"},
-		{"triton.yaml", "name: triton-llama\n  namespace: inference\nspec:\n  clusterIP", "name: triton-llama\nspec:\n  clusterIP", `is in the namespace ""`},
+		{"triton.yaml", "name: triton-llama\n  namespace: inference\n", "name: triton-llama\n", `is in the namespace ""`},
 		{"service-nodeport.yaml", "triton-inference-nodeport", "triton-inference", "is not the only one"},
 		{"hpa.yaml", "# Rendered from", "\n# Rendered from", "does not say"},
 		{"hpa.yaml", "spec:", "spec: }", "document 1"},

@@ -16,22 +16,6 @@ import (
 
 var composePath = flag.String("compose", "", "`path` of docker-compose, which the test of compose.yaml needs")
 
-func TestChartRejectsMisspelledSettings(t *testing.T) {
-	f := newFleet(t)
-	for set, want := range map[string]string{
-		"agent.config.agent.limits.queue_wiat=5s": "agent.config.agent.limits.queue_wiat is not a setting",
-		"agent.config.agent.models[0].slot=4":     "agent.config.agent.models.slot is not a setting",
-		"agent.config.balance=round-robin":        "agent.config.balance is not a setting",
-		"director.config.zone.tll=5s":             "director.config.zone.tll is not a setting",
-	} {
-		if out, err := helmTemplate(t, f.values("us-east", "--set", set)...); err == nil || !strings.Contains(out, want) {
-			t.Errorf("--set %s: error %v, want one with %q: %.300s", set, err, want, out)
-		}
-	}
-	renderChart(t, f.values("us-east", "--set", "agent.config.agent.limits.Queue-Wait=5s")...)
-	renderChart(t, f.values("us-east", "--set", "agent.config.agent.newer=1,checkConfigKeys=false")...)
-}
-
 func TestChartGivesEachAgentAUsageFile(t *testing.T) {
 	r := newFleet(t).render(t, "us-east", "--set", "agent.usage.volume.persistentVolumeClaim.claimName=bills")
 	for _, p := range append(checkVolumes(r.fixture), checkConfigs(r.fixture)...) {

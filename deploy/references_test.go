@@ -28,7 +28,7 @@ func TestReferences(t *testing.T) {
 		{"services", checkServices, []mutation{
 			{"service-clusterip.yaml", "rhumb-agent}", "rhumb-agnet}", "selects no workload"},
 			{"service-clusterip.yaml", "selector: {app.kubernetes.io/name: rhumb-agent}", "", "has no selector"},
-			{"service-clusterip.yaml", "targetPort: gateway", "targetPort: gatewy", "has no TCP port gatewy"},
+			{"service-clusterip.yaml", "targetPort: 8000", "targetPort: gatewy", "has no TCP port gatewy"},
 			{"service-loadbalancer.yaml", "targetPort: gateway", "targetPort: 8080", "has no TCP port 8080"},
 			{"director.yaml", "targetPort: dns-udp, protocol: UDP", "targetPort: dns-udp", "has no TCP port dns-udp"},
 			{"director.yaml", "port: 53, targetPort: dns-udp", "port: 53, targetPort: gossip", "has no UDP port gossip"},

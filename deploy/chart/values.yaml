@@ -1,4 +1,4 @@
-# One cluster needs only image and service. For a fleet, rhumb init writes the values; see deploy/README.md.
+# One cluster needs only image and service. A fleet also needs zone, regions and directors; see deploy/README.md.
 # Resource names are fixed, so install at most one release per namespace.
 
 # The Service of the inference pods, as NAME or NAMESPACE/NAME. agent.config.agent.discovery replaces it.
@@ -6,6 +6,25 @@ service: ""
 
 # The domain that is delegated to a fleet's directors. Without one, the release serves one cluster.
 zone: ""
+
+# This cluster's entry of regions. It is the only value that must differ between the clusters of a fleet.
+region: ""
+
+# The fleet's regions, by name. Each has a location, and either the reserved address of its load balancer or a host name
+# outside the zone, which external-dns publishes. With draining, its clients move to other regions. For example:
+#   us-east: {location: aws/us-east-1, address: 192.0.2.10}
+#   eu-west: {location: {lat: 53.35, lon: -6.26}, host: eu-west.lb.example.com, geographies: [eu], draining: true}
+regions: {}
+
+# The fleet's directors, named ns1, ns2 and so on. Each runs in the cluster of its region, and has an address or a host.
+#   ns1: {region: us-east, address: 192.0.2.1}
+#   ns2: {region: eu-west, host: ns2.lb.example.com}
+# A director without a region runs in a release that sets director.enabled and director.name, or outside Kubernetes.
+directors: {}
+
+# The keys, teams, prices, routes and names, in the format of rhumb export (docs/apply.md). It holds no secret.
+# It can also be that file's text, as with --set-file policy=access.yaml.
+policy:
 
 image:
   repository: ""   # required, because Rhumb has no public image: docs/install.md
@@ -15,24 +34,30 @@ image:
 
 clusterDomain: cluster.local
 
+# Labels for all objects and pods. A change replaces the pods.
+commonLabels: {}
+
 # Leave the user and group IDs of all pods to the platform, as OpenShift requires.
 platformAssignsUser: false
 
 # PEM certificates that the daemons trust, besides the public CAs, when they connect to other regions.
 trustedCAs: ""
 
-# Replace the pods when a setting changes that the daemons cannot reload. Secrets are always reloaded.
+# With certManager.fleetIssuerRef, the fleet.pem of a CA from rhumb keygen that the daemons trust too. Its operators can
+# make changes by command, and their earlier changes stay in force.
+fleetCA: ""
+
+# Replace the pods when a setting changes that the daemons cannot reload. Secrets and policy are always reloaded.
 restartOnConfigChange: true
 
-# Refuse a key in agent.config or director.config that this chart's version of Rhumb does not have.
-checkConfigKeys: true
-
-# Without a zone, a Job creates secrets.cluster unless it exists. Set this to false if you provide it.
+# Without a zone and a fleetIssuerRef, a Job creates secrets.cluster unless it exists. Set this to false if you provide it.
 generateSecret: true
 
 # The chart creates each Secret that has data, a map from file name to text. The others must exist
 # already. Helm never deletes these Secrets, so an upgrade that omits the data does no harm.
 secrets:
+  # With certManager.fleetIssuerRef, this replaces the next six. It must be equal in all clusters.
+  shared: {name: rhumb-shared, data: {}}   # gossip.key, pepper, admin.token; each from openssl rand -base64 32
   cluster: {name: rhumb-cluster, data: {}} # the files of rhumb keygen cluster; without a zone, replaces the next five
   region: {name: rhumb-region, data: {}}   # fleet.pem, REGION.pem, REGION.key
   director: {name: "", data: {}}           # fleet.pem, NAME.pem, NAME.key; the name defaults to rhumb-NAME
@@ -90,6 +115,7 @@ agent:
   extraVolumeMounts: []
 
 # Without a zone, this pod always runs. It then has no public address, and keeps the keys and the bill.
+# An entry of directors with this cluster's region sets enabled and name.
 director:
   enabled: false
   name: ns1
@@ -99,10 +125,12 @@ director:
     director:
       # The journal contains client networks. Keep it well below the size of the volume.
       journal: {size: 512MiB}
-  # The Service needs a static address that serves both TCP and UDP.
+  # The public Service must serve both TCP and UDP.
   service:
+    # Names it rhumb-NAME-public in place of rhumb-NAME. A change replaces its load balancer.
+    # separate: false   # defaults to true with directors; rhumb init sets it for a cluster that grows into a fleet
     type: LoadBalancer   # ClusterIP with ip uses externalIPs, which Kubernetes 1.36 deprecates
-    ip: ""
+    # ip: ""   # defaults to the address in directors
     class: ""
     annotations: {}
     sourceRanges: []
@@ -118,16 +146,16 @@ director:
   extraVolumes: []
   extraVolumeMounts: []
 
-# How clients reach the agents. With loadBalancer, the agents terminate TLS, on the ClusterIP and
-# NodePort Services too. With ingress or gatewayAPI, they serve plain HTTP behind the proxy.
+# How clients reach the agents. With loadBalancer, the agents terminate TLS, on the NodePort Service too.
+# With ingress or gatewayAPI, they serve plain HTTP behind the proxy. Port 8000 of the ClusterIP Service is always plain.
 expose:
   # Names for the Ingress, the Gateway and cert-manager, besides those of the zone.
   hosts: []
   clusterIP: {enabled: true, name: triton-inference, appProtocol: ""}
   nodePort: {enabled: false, port: 30800}
   loadBalancer:
-    enabled: false
-    ip: ""
+    # enabled: false   # defaults to true with regions, unless ingress or gatewayAPI is enabled
+    # ip: ""           # defaults to the address in regions
     class: ""
     annotations: {}
     sourceRanges: []
@@ -149,19 +177,24 @@ expose:
     annotations: {}
     parentRefs: []
 
-# Has cert-manager issue the certificate of the gateways and the redirector, in place of secrets.tls.
 certManager:
+  # The issuer of the members' and the admin API's certificates, such as {kind: ClusterIssuer, name: rhumb}. It must be for
+  # Rhumb alone, have the same root CA in all clusters, and write ca.crt.
+  fleetIssuerRef: {}
+  # Also has cert-manager issue the certificate of the gateways and the redirector, in place of secrets.tls.
   enabled: false
-  # Set issuerRef to use an existing issuer, or acme.email to create one that passes DNS-01
-  # challenges through the directors. The latter needs secrets.acme and this setting in every release.
+  # That certificate comes from the fleet's issuer. Set issuerRef to use another, or acme.email to create one that passes
+  # DNS-01 challenges through the directors. The latter needs secrets.acme and this setting in every release.
   issuerRef: {}
   acme:
     email: ""
     server: https://acme-v02.api.letsencrypt.org/directory
-    nameserver: ""   # a director, as IP:53
+    # nameserver: ""   # a director, as HOST:53; defaults to one of directors
 
 networkPolicy:
   enabled: true
+  # Allows the pods' outgoing connections, and thereby denies all others. Set it where egress is denied by default.
+  egress: false
 
 monitoring:
   # The namespace of Prometheus, which the NetworkPolicies admit to the admin and metrics ports.
@@ -173,6 +206,10 @@ monitoring:
     labels: {}   # to match the podMonitorSelector of your Prometheus
     interval: 15s
     serverName: rhumb-admin   # a name in the admin API's certificate
+  # Installs the alerts of docs/monitoring.md.
+  prometheusRule:
+    enabled: false
+    labels: {}   # to match the ruleSelector of your Prometheus
 
 # Scales inference Deployments on the highest of the enabled metrics.
 autoscaling:

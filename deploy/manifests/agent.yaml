@@ -5,6 +5,7 @@ kind: PodDisruptionBudget
 metadata:
   name: rhumb-agent
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"rhumb-agent","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 spec:
   maxUnavailable: 1
   selector:
@@ -16,6 +17,7 @@ kind: ServiceAccount
 metadata:
   name: rhumb-agent
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"rhumb-agent","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 automountServiceAccountToken: false   # pods must opt in
 ---
 # Mounted as a directory so that running agents see changes and apply the reloadable settings.
@@ -25,6 +27,7 @@ kind: ConfigMap
 metadata:
   name: rhumb-agent
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"rhumb-agent","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 data:
   agent.yaml: |
     admin:
@@ -73,6 +76,7 @@ data:
       - ns2.inference.example.com:7946
     log:
       format: json
+    policy_file: /etc/rhumb/policy/policy.yaml
     trusted_proxies:
     - 10.244.0.0/16
 ---
@@ -82,6 +86,7 @@ kind: Role
 metadata:
   name: rhumb-agent
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"rhumb-agent","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
@@ -92,6 +97,7 @@ kind: RoleBinding
 metadata:
   name: rhumb-agent
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"rhumb-agent","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rhumb-agent}
 subjects:
   - {kind: ServiceAccount, name: rhumb-agent, namespace: inference}
@@ -101,7 +107,7 @@ kind: Deployment
 metadata:
   name: rhumb-agent
   namespace: inference
-  labels: {app.kubernetes.io/name: rhumb-agent}
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"rhumb-agent","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 spec:
   replicas: 2
   strategy:
@@ -111,8 +117,7 @@ spec:
     matchLabels: {app.kubernetes.io/name: rhumb-agent}
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: rhumb-agent
+      labels: {"app.kubernetes.io/name":"rhumb-agent","app.kubernetes.io/part-of":"rhumb"}
     spec:
       serviceAccountName: rhumb-agent
       automountServiceAccountToken: true   # needed for discovery of type kubernetes
@@ -186,6 +191,7 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: config, mountPath: /etc/rhumb/config, readOnly: true}
+            - {name: policy, mountPath: /etc/rhumb/policy, readOnly: true}
             - {name: fleet, mountPath: /etc/rhumb/fleet, readOnly: true}
             - {name: gossip, mountPath: /etc/rhumb/gossip, readOnly: true}
             - {name: admin, mountPath: /etc/rhumb/admin, readOnly: true}
@@ -202,6 +208,8 @@ spec:
           configMap: {name: rhumb-agent}
         - name: fleet
           secret: {secretName: rhumb-region, defaultMode: 0440}
+        - name: policy
+          configMap: {name: rhumb-policy}
         - name: gossip
           secret: {secretName: rhumb-gossip, defaultMode: 0440}
         - name: admin

@@ -8,6 +8,7 @@ kind: CronJob
 metadata:
   name: rhumb-check
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"rhumb-check","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 spec:
   schedule: "*/5 * * * *"
   concurrencyPolicy: Forbid
@@ -20,7 +21,7 @@ spec:
       activeDeadlineSeconds: 280
       template:
         metadata:
-          labels: {app.kubernetes.io/name: rhumb-check}
+          labels: {"app.kubernetes.io/name":"rhumb-check","app.kubernetes.io/part-of":"rhumb"}
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false

@@ -6,6 +6,7 @@ kind: ServiceAccount
 metadata:
   name: rhumb-director
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"ns1","app.kubernetes.io/name":"rhumb-director","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 automountServiceAccountToken: false
 ---
 # The zone section must be the same on all directors. The ports are above 1024 so that no
@@ -15,6 +16,7 @@ kind: ConfigMap
 metadata:
   name: rhumb-ns1
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"ns1","app.kubernetes.io/name":"rhumb-director","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 data:
   director.yaml: |
     admin:
@@ -49,6 +51,7 @@ data:
       - ns2.inference.example.com:7946
     log:
       format: json
+    policy_file: /etc/rhumb/policy/policy.yaml
     zone:
       name: inference.example.com
       ns:
@@ -60,13 +63,14 @@ data:
         name: ns2
       serial: 1
 ---
-# The target of the parent zone's delegation and of gossip. It needs a static IP address, the one
-# in gossip.advertise, that serves both UDP and TCP.
+# The target of the parent zone's delegation and of gossip. It must have the address or host
+# name in gossip.advertise, and serve both UDP and TCP.
 apiVersion: v1
 kind: Service
 metadata:
   name: rhumb-ns1
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"ns1","app.kubernetes.io/name":"rhumb-director","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 spec:
   type: LoadBalancer
   # Preserves source addresses, by which clients and resolvers are located.
@@ -85,6 +89,7 @@ kind: Service
 metadata:
   name: rhumb-ns1-admin
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"ns1","app.kubernetes.io/name":"rhumb-director","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 spec:
   type: ClusterIP
   selector: {app.kubernetes.io/name: rhumb-director, app.kubernetes.io/instance: ns1}
@@ -97,7 +102,7 @@ kind: StatefulSet
 metadata:
   name: ns1
   namespace: inference
-  labels: {app.kubernetes.io/name: rhumb-director, app.kubernetes.io/instance: ns1}
+  labels: {"app.kubernetes.io/instance":"ns1","app.kubernetes.io/name":"rhumb-director","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 spec:
   serviceName: rhumb-ns1
   replicas: 1   # each director has its own certificate, address and state
@@ -107,9 +112,7 @@ spec:
     matchLabels: {app.kubernetes.io/name: rhumb-director, app.kubernetes.io/instance: ns1}
   template:
     metadata:
-      labels:
-        app.kubernetes.io/instance: ns1
-        app.kubernetes.io/name: rhumb-director
+      labels: {"app.kubernetes.io/instance":"ns1","app.kubernetes.io/name":"rhumb-director","app.kubernetes.io/part-of":"rhumb"}
     spec:
       serviceAccountName: rhumb-director
       automountServiceAccountToken: false
@@ -134,6 +137,11 @@ spec:
         - name: rhumb
           image: registry.example.com/rhumb:VERSION
           args: ["director", "--config", "/etc/rhumb/config/director.yaml"]
+          env:
+            # These are for the commands that kubectl exec runs.
+            - {name: RHUMB_ADMIN, value: "https://127.0.0.1:8088"}
+            - {name: RHUMB_CA_FILE, value: /etc/rhumb/admin/tls.crt}
+            - {name: RHUMB_TOKEN_FILE, value: /etc/rhumb/admin/token}
           ports:
             - {name: dns, containerPort: 5300}
             - {name: dns-udp, containerPort: 5300, protocol: UDP}
@@ -166,6 +174,7 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: config, mountPath: /etc/rhumb/config, readOnly: true}
+            - {name: policy, mountPath: /etc/rhumb/policy, readOnly: true}
             - {name: fleet, mountPath: /etc/rhumb/fleet, readOnly: true}
             - {name: gossip, mountPath: /etc/rhumb/gossip, readOnly: true}
             - {name: admin, mountPath: /etc/rhumb/admin, readOnly: true}
@@ -176,6 +185,8 @@ spec:
           configMap: {name: rhumb-ns1}
         - name: fleet
           secret: {secretName: rhumb-ns1, defaultMode: 0440}
+        - name: policy
+          configMap: {name: rhumb-policy}
         - name: gossip
           secret: {secretName: rhumb-gossip, defaultMode: 0440}
         - name: admin

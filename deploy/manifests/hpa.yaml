@@ -9,6 +9,7 @@ kind: HorizontalPodAutoscaler
 metadata:
   name: triton-llama
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"rhumb","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 spec:
   scaleTargetRef:
     apiVersion: apps/v1

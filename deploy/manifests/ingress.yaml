@@ -7,6 +7,7 @@ kind: Ingress
 metadata:
   name: triton-ingress
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"rhumb-agent","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
   annotations:
     nginx.ingress.kubernetes.io/proxy-body-size: 100m
     nginx.ingress.kubernetes.io/proxy-buffering: "off"

@@ -7,6 +7,7 @@ kind: NetworkPolicy
 metadata:
   name: rhumb-agent
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"rhumb","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: rhumb-agent}
@@ -28,6 +29,7 @@ kind: NetworkPolicy
 metadata:
   name: rhumb-ns1
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"rhumb","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: rhumb-director, app.kubernetes.io/instance: ns1}
@@ -54,6 +56,7 @@ kind: NetworkPolicy
 metadata:
   name: triton
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"rhumb","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: triton}

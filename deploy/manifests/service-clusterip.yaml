@@ -7,10 +7,11 @@ kind: Service
 metadata:
   name: triton-inference
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"rhumb-agent","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 spec:
   type: ClusterIP
   selector: {app.kubernetes.io/name: rhumb-agent}
   ports:
     - name: http
       port: 8000
-      targetPort: gateway
+      targetPort: 8000   # by number, because the port's name changes when the agents gain TLS

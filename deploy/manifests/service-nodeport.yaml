@@ -6,6 +6,7 @@ kind: Service
 metadata:
   name: triton-inference-nodeport
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"rhumb-agent","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION"}
 spec:
   type: NodePort
   selector: {app.kubernetes.io/name: rhumb-agent}

@@ -5,6 +5,7 @@ kind: PodDisruptionBudget
 metadata:
   name: triton-llama
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"triton","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION","inference.example.com/model":"llama"}
 spec:
   maxUnavailable: 1
   selector:
@@ -17,6 +18,7 @@ kind: PersistentVolumeClaim
 metadata:
   name: triton-models
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"triton","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION","inference.example.com/model":"llama"}
   annotations:
     helm.sh/resource-policy: keep
 spec:
@@ -30,6 +32,7 @@ kind: Service
 metadata:
   name: triton-llama
   namespace: inference
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"triton","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION","inference.example.com/model":"llama"}
 spec:
   clusterIP: None
   # Agents probe each pod's models themselves, twice a second. A pod is therefore used as soon as
@@ -49,7 +52,7 @@ kind: Deployment
 metadata:
   name: triton-llama
   namespace: inference
-  labels: {app.kubernetes.io/name: triton, inference.example.com/model: llama}
+  labels: {"app.kubernetes.io/instance":"rhumb","app.kubernetes.io/name":"triton","app.kubernetes.io/part-of":"rhumb","app.kubernetes.io/version":"VERSION","inference.example.com/model":"llama"}
 spec:
   # replicas is omitted because every upgrade would reset the autoscaler's value.
   selector:
@@ -58,7 +61,7 @@ spec:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: triton, inference.example.com/model: llama}
+      labels: {"app.kubernetes.io/name":"triton","app.kubernetes.io/part-of":"rhumb","inference.example.com/model":"llama"}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

@@ -1,19 +1,32 @@
 {{/* The daemons' configuration files: the chart's addresses and paths, overlaid with the user's settings. */}}
 
+{{/* The arguments are the root context and the member's name. */}}
 {{- define "rhumb.commonConfig" -}}
+{{- $root := first . -}}
+policy_file: /etc/rhumb/policy/policy.yaml
 admin:
   listen: ":8088"
   token_file: /etc/rhumb/admin/token
   tls: {cert_file: /etc/rhumb/admin/tls.crt, key_file: /etc/rhumb/admin/tls.key}
 fleet:
+  {{- if include "rhumb.hasIssuer" $root }}
+  issuer_ca_file: /etc/rhumb/fleet/ca.crt
+  {{- else }}
   ca_file: /etc/rhumb/fleet/fleet.pem
-  cert_file: /etc/rhumb/fleet/{{ . }}.pem
-  key_file: /etc/rhumb/fleet/{{ . }}.key
+  {{- end }}
+  {{- if $root.Values.fleetCA }}
+  ca_file: /etc/rhumb/config/fleet.pem
+  {{- end }}
+  {{- if and $root.Values.zone (include "rhumb.hasPrivateTLS" $root) }}
+  gateway_ca_file: /etc/rhumb/fleet/ca.crt
+  {{- end }}
+  cert_file: /etc/rhumb/fleet/{{ last . }}.pem
+  key_file: /etc/rhumb/fleet/{{ last . }}.key
 {{- end }}
 
 {{- define "rhumb.agentDefaults" -}}
 {{- $config := .Values.agent.config -}}
-{{ include "rhumb.commonConfig" ($config.agent.region | default "local") }}
+{{ include "rhumb.commonConfig" (list . (include "rhumb.region" .)) }}
 gossip:
   key_file: /etc/rhumb/gossip/gossip.key
   {{- if not .Values.zone }}
@@ -23,7 +36,12 @@ gossip:
   seeds: ["rhumb-agent-gossip.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:7946"]
   {{- end }}
 agent:
+  {{- if include "rhumb.hasPlainPort" . }}
+  listen: [":8443"]
+  plain_listen: [":8000"]
+  {{- else }}
   listen: [":8000"]
+  {{- end }}
   {{- if not .Values.zone }}
   region: local
   location: {lat: 0, lon: 0}
@@ -41,7 +59,11 @@ agent:
   tls: {cert_file: /etc/rhumb/tls/tls.crt, key_file: /etc/rhumb/tls/tls.key}
   {{- end }}
   {{- if include "rhumb.authenticates" . }}
-  auth: {keys_file: /etc/rhumb/keys/keys.yaml, pepper_file: /etc/rhumb/keys/pepper}
+  auth:
+    pepper_file: /etc/rhumb/keys/pepper
+    {{- if not (include "rhumb.hasIssuer" .) }}
+    keys_file: /etc/rhumb/keys/keys.yaml
+    {{- end }}
   {{- end }}
 {{- end }}
 
@@ -61,7 +83,7 @@ agent:
 {{- end }}
 
 {{- define "rhumb.directorDefaults" -}}
-{{ include "rhumb.commonConfig" .Values.director.name }}
+{{ include "rhumb.commonConfig" (list . .Values.director.name) }}
 {{- $ipv6 := empty .Values.zone | ternary .Values.agent.ipv6 (hasPrefix "[" (dig "gossip" "advertise" "" .Values.director.config)) }}
 gossip:
   bind: {{ if $ipv6 }}"[::]:7946"{{ else }}0.0.0.0:7946{{ end }}
@@ -93,19 +115,15 @@ director:
 {{- mergeOverwrite (include "rhumb.directorDefaults" . | fromYaml) (deepCopy .Values.director.config) | toYaml -}}
 {{- end }}
 
-{{/*
-A daemon rejects every reload, including that of a renewed certificate, while its file differs in a setting that
-needs a restart. These checksums therefore replace the pods when anything changes except the common reloadable
-settings.
-*/}}
-{{- define "rhumb.agentChecksum" -}}
-{{- $config := include "rhumb.agentConfig" . | fromYaml -}}
-{{- $agent := omit $config.agent "endpoints" "models" "expected_models" "discovery" "auth" "linger" "extra_paths" -}}
-{{- list (omit $config "agent" "trusted_proxies") $agent .Values.trustedCAs | toJson | sha256sum -}}
+{{/* The entry of a ConfigMap with the value policy. Text is passed on as it is. A daemon refuses a file without any list. */}}
+{{- define "rhumb.policyFile" -}}
+{{- $policy := .Values.policy | default (dict "keys" list) -}}
+{{- dict "policy.yaml" (kindIs "string" $policy | ternary $policy (print (toYaml $policy) "\n")) | toYaml -}}
 {{- end }}
 
-{{- define "rhumb.directorChecksum" -}}
-{{- $config := include "rhumb.directorConfig" . | fromYaml -}}
-{{- $director := omit $config.director "geo" "hold" "moves" "rollout" -}}
-{{- list (omit $config "director" "zone" "trusted_proxies") $director $config.zone.name .Values.trustedCAs | toJson | sha256sum -}}
+{{/* The entry of a daemon's ConfigMap with the value fleetCA, if that is set. */}}
+{{- define "rhumb.fleetCAFile" -}}
+{{- with .Values.fleetCA }}
+  fleet.pem: {{ quote . }}
+{{- end }}
 {{- end }}

@@ -12,32 +12,48 @@
 {{- if and .Values.certManager.enabled .Values.certManager.acme.email }}true{{ end -}}
 {{- end }}
 
-{{- define "rhumb.directorSecret" -}}
-{{- .Values.secrets.director.name | default (print "rhumb-" .Values.director.name) -}}
+{{/* Whether the fleet's issuer signs the gateways' certificate too. */}}
+{{- define "rhumb.hasPrivateTLS" -}}
+{{- with .Values.certManager }}{{ if and .enabled .fleetIssuerRef (not .issuerRef) (not .acme.email) }}true{{ end }}{{ end -}}
 {{- end }}
 
-{{/*
-secrets.metrics with its defaults, as YAML. The default token is a hash of the admin token, so it is equal in every
-rendering, changes with that token, and does not reveal it. It must not displace a read token of the user's own.
-*/}}
-{{- define "rhumb.metricsSecret" -}}
-{{- $secrets := .Values.secrets -}}
-{{- $given := $secrets.metrics | default dict -}}
-{{- $data := $given.data | default dict -}}
-{{- if and .Values.monitoring.podMonitor.enabled (not $given.name) (not $data.token) -}}
-  {{- $admin := get ($secrets.admin.data | default dict) "token" | default (get ($secrets.cluster.data | default dict) "admin.token") -}}
-  {{- $own := or (.Values.agent.config.admin | default dict).read_token_file (.Values.director.config.admin | default dict).read_token_file -}}
-  {{- if or $own (not $admin) -}}
-    {{- fail "the PodMonitors need a read token; add --set secrets.metrics.data.token=$(openssl rand -hex 32), or set secrets.metrics.name to a Secret with the key token" -}}
-  {{- end -}}
-  {{- $data = dict "token" (print "rhumb read token " $admin | sha256sum) -}}
+{{/* Whether the agents have a port without TLS beside the one with it. */}}
+{{- define "rhumb.hasPlainPort" -}}
+{{- if and .Values.expose.loadBalancer.enabled .Values.expose.clusterIP.enabled }}true{{ end -}}
+{{- end }}
+
+{{/* The namespaces whose Services the agents follow, as a JSON array. */}}
+{{- define "rhumb.watched" -}}
+{{- $watched := list -}}
+{{- range (include "rhumb.agentConfig" . | fromYaml).agent.discovery -}}
+  {{- if eq (lower .type) "kubernetes" }}{{ $watched = append $watched (.namespace | default $.Release.Namespace) }}{{ end -}}
 {{- end -}}
-{{- dict "name" ($given.name | default "rhumb-metrics") "data" $data | toYaml -}}
+{{- uniq $watched | toJson -}}
 {{- end }}
 
-{{/* cert-manager gets a Secret of its own, so that it and Helm never write the same one. */}}
-{{- define "rhumb.tlsSecret" -}}
-{{- .Values.secrets.tls.name }}{{ if .Values.certManager.enabled }}-issued{{ end -}}
+{{/* An object's labels, as JSON. The arguments are the root context, the component's name, and optionally a map of further labels. */}}
+{{- define "rhumb.labels" -}}
+{{- $root := first . -}}
+{{- $version := $root.Values.image.tag | default $root.Chart.AppVersion | splitList "@" | first | trunc 63 | trimAll "._-" -}}
+{{- $standard := dict
+  "app.kubernetes.io/name" (index . 1)
+  "app.kubernetes.io/instance" $root.Release.Name
+  "app.kubernetes.io/part-of" "rhumb"
+  "app.kubernetes.io/version" $version
+-}}
+{{- merge dict (eq (len .) 3 | ternary (last .) dict | default dict) ($root.Values.commonLabels | default dict) $standard | toJson -}}
+{{- end }}
+
+{{/* A pod's labels, as JSON. The arguments are the root context and the pod's own labels, which win. */}}
+{{- define "rhumb.podLabels" -}}
+{{- merge dict (last .) ((first .).Values.commonLabels | default dict) (dict "app.kubernetes.io/part-of" "rhumb") | toJson -}}
+{{- end }}
+
+{{/* The annotations of an object that exists only before an install, an upgrade or a sync. The argument orders such objects. */}}
+{{- define "rhumb.hook" -}}
+helm.sh/hook: pre-install,pre-upgrade
+helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+helm.sh/hook-weight: {{ quote . }}
 {{- end }}
 
 {{/*
@@ -96,10 +112,9 @@ securityContext:
 {{- $values := get $root.Values $daemon -}}
 {{- $annotations := deepCopy $values.podAnnotations -}}
 {{- if $root.Values.restartOnConfigChange -}}
-{{- $_ := set $annotations "checksum/config" (include (printf "rhumb.%sChecksum" $daemon) $root) -}}
+{{- $_ := set $annotations "checksum/config" (include "rhumb.checksum" (list $root $daemon)) -}}
 {{- end -}}
-labels:
-  {{- merge (index . 2) $values.podLabels | toYaml | nindent 2 }}
+labels: {{ include "rhumb.podLabels" (list $root (merge (index . 2) $values.podLabels)) }}
 {{- with $annotations }}
 annotations:
   {{- toYaml . | nindent 2 }}

@@ -1,13 +1,13 @@
+{{- include "rhumb.expand" . }}
 {{- if .Values.agent.enabled }}
 {{- $agent := .Values.agent }}
 {{- $namespace := .Release.Namespace }}
 {{- $tls := .Values.expose.loadBalancer.enabled }}
 {{- $usage := $agent.usage | default dict }}
 {{- $config := include "rhumb.agentConfig" . | fromYaml }}
-{{- $watched := list }}
+{{- $watched := include "rhumb.watched" . | fromJsonArray }}
 {{- $withPools := list }}
 {{- range $config.agent.discovery }}
-{{- if eq (lower .type) "kubernetes" }}{{ $watched = append $watched (.namespace | default $namespace) | uniq }}{{ end }}
 {{- if .inference_pool }}{{ $withPools = append $withPools (.namespace | default $namespace) }}{{ end }}
 {{- end }}
 # The agents' identity in the cluster.
@@ -16,6 +16,7 @@ kind: ServiceAccount
 metadata:
   name: rhumb-agent
   namespace: {{ $namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-agent") }}
   {{- include "rhumb.annotations" $agent.serviceAccountAnnotations }}
 automountServiceAccountToken: false   # pods must opt in
 {{- range $watched }}
@@ -28,6 +29,7 @@ kind: Role
 metadata:
   name: {{ $name }}
   namespace: {{ . }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-agent") }}
 rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
@@ -47,6 +49,7 @@ kind: RoleBinding
 metadata:
   name: {{ $name }}
   namespace: {{ . }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-agent") }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
   - {kind: ServiceAccount, name: rhumb-agent, namespace: {{ $namespace }}}
@@ -59,16 +62,18 @@ kind: ConfigMap
 metadata:
   name: rhumb-agent
   namespace: {{ $namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-agent") }}
 data:
   agent.yaml: |
     {{- include "rhumb.agentConfig" . | nindent 4 }}
+  {{- include "rhumb.fleetCAFile" . }}
 ---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: rhumb-agent
   namespace: {{ $namespace }}
-  labels: {app.kubernetes.io/name: rhumb-agent}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-agent") }}
 spec:
   replicas: {{ $agent.replicas }}
   strategy:
@@ -100,34 +105,15 @@ spec:
           {{- include "rhumb.image" . | nindent 10 }}
           args: ["agent", "--config", "/etc/rhumb/config/agent.yaml"]
           env:
-            - name: POD_IP
-              valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            - name: RHUMB_GOSSIP_BIND
-              value: "{{ $agent.ipv6 | ternary "[$(POD_IP)]" "$(POD_IP)" }}:7946"
-            - name: RHUMB_AGENT_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            {{- if $usage.enabled }}
-            - name: RHUMB_AGENT_USAGE_FILE
-              value: /var/lib/rhumb/usage-$(RHUMB_AGENT_NAME).jsonl
-            {{- else if not (or ($config.agent.usage | default dict).file (contains "RHUMB_AGENT_USAGE_FILE" (toJson $agent.extraEnv))) }}
-            - {name: RHUMB_AGENT_USAGE_FILE, value: "off"}
-            {{- end }}
-            # Changes to keys and routes survive a container's restart here. A new pod fetches them.
-            - name: RHUMB_HOME
-              value: /tmp
-            - name: GOMEMLIMIT
-              value: {{ quote $agent.goMemLimit }}
-            {{- if .Values.monitoring.podMonitor.enabled }}
-            {{- /* Not in the ConfigMap, which running pods without this volume read too. */}}
-            - {name: RHUMB_ADMIN_READ_TOKEN_FILE, value: /etc/rhumb/metrics/token}
-            {{- end }}
-            {{- if .Values.trustedCAs }}
-            - name: SSL_CERT_DIR
-              value: /etc/ssl/certs:/etc/rhumb/trust
-            {{- end }}
+            {{- include "rhumb.agentEnv" . | nindent 12 }}
             {{- with $agent.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
+            {{- if include "rhumb.hasPlainPort" . }}
+            - {name: gateway, containerPort: 8443}
+            - {name: plain, containerPort: 8000}
+            {{- else }}
             - {name: gateway, containerPort: 8000}
+            {{- end }}
             - {name: admin, containerPort: 8088}
             - {name: gossip, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
@@ -155,6 +141,7 @@ spec:
           {{- include "rhumb.containerSecurity" . | nindent 10 }}
           volumeMounts:
             - {name: config, mountPath: /etc/rhumb/config, readOnly: true}
+            - {name: policy, mountPath: /etc/rhumb/policy, readOnly: true}
             - {name: fleet, mountPath: /etc/rhumb/fleet, readOnly: true}
             - {name: gossip, mountPath: /etc/rhumb/gossip, readOnly: true}
             - {name: admin, mountPath: /etc/rhumb/admin, readOnly: true}
@@ -185,12 +172,10 @@ spec:
         {{- end }}
         - name: config
           configMap: {name: rhumb-agent}
-        - name: fleet
-          {{ include "rhumb.secretVolume" (list . .Values.secrets.region.name "fleet.pem" "local.pem" "local.key") }}
+        {{- include "rhumb.memberVolume" (list . .Values.secrets.region.name (include "rhumb.region" .)) | nindent 8 }}
         {{- include "rhumb.commonVolumes" . | nindent 8 }}
         {{- if include "rhumb.authenticates" . }}
-        - name: keys
-          {{ include "rhumb.secretVolume" (list . .Values.secrets.keys.name "keys.yaml" "pepper") }}
+        {{- include "rhumb.keysVolume" . | nindent 8 }}
         {{- end }}
         {{- if $tls }}
         - name: tls
@@ -209,6 +194,7 @@ kind: Service
 metadata:
   name: rhumb-agent-gossip
   namespace: {{ $namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-agent") }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -224,6 +210,7 @@ kind: Service
 metadata:
   name: rhumb-agent
   namespace: {{ $namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-agent") }}
 spec:
   selector: {app.kubernetes.io/name: rhumb-agent}
   ports:
@@ -236,6 +223,7 @@ kind: PodDisruptionBudget
 metadata:
   name: rhumb-agent
   namespace: {{ $namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-agent") }}
 spec:
   maxUnavailable: {{ $agent.podDisruptionBudget.maxUnavailable }}
   selector:

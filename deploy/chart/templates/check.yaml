@@ -1,3 +1,4 @@
+{{- include "rhumb.expand" . }}
 {{- if .Values.check.enabled }}
 # Periodically requests one token from every model in every region, which tests DNS, TLS and
 # authentication. With --metrics, the results go to a Prometheus Pushgateway for
@@ -7,6 +8,7 @@ kind: CronJob
 metadata:
   name: rhumb-check
   namespace: {{ .Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-check") }}
 spec:
   schedule: {{ quote .Values.check.schedule }}
   concurrencyPolicy: Forbid
@@ -19,7 +21,7 @@ spec:
       activeDeadlineSeconds: 280
       template:
         metadata:
-          labels: {app.kubernetes.io/name: rhumb-check}
+          labels: {{ include "rhumb.podLabels" (list . (dict "app.kubernetes.io/name" "rhumb-check")) }}
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
@@ -39,10 +41,10 @@ spec:
                 {{- with .Values.check.pushgateway }}
                 - --metrics={{ . }}
                 {{- end }}
-              {{- if .Values.trustedCAs }}
+              {{- if or .Values.trustedCAs (include "rhumb.hasPrivateTLS" .) }}
               env:
                 - name: SSL_CERT_DIR
-                  value: /etc/ssl/certs:/etc/rhumb/trust
+                  value: /etc/ssl/certs:/etc/rhumb/trust{{ if include "rhumb.hasPrivateTLS" . }}:/etc/rhumb/admin{{ end }}
               {{- end }}
               resources:
                 requests: {cpu: 10m, memory: 32Mi}
@@ -56,10 +58,14 @@ spec:
                 {{- end }}
           volumes:
             - name: admin
+              {{- if include "rhumb.hasIssuer" . }}
+              {{- include "rhumb.issuedAdmin" (list . "ca.crt=tls.crt") | nindent 14 }}
+              {{- else }}
               secret:
                 secretName: {{ .Values.secrets.admin.name }}
                 defaultMode: 0440
                 items: [{key: token, path: token}, {key: tls.crt, path: tls.crt}]   # omits the TLS private key
+              {{- end }}
             - name: key
               secret: {secretName: {{ .Values.secrets.check.name }}, defaultMode: 0440}
             {{- if .Values.trustedCAs }}

@@ -1,3 +1,4 @@
+{{- include "rhumb.expand" . }}
 {{- if include "rhumb.hasDirector" . }}
 {{- $public := .Values.zone }}
 {{- $director := .Values.director }}
@@ -10,6 +11,7 @@ kind: ServiceAccount
 metadata:
   name: rhumb-director
   namespace: {{ $namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-director" (fromYaml $labels)) }}
   {{- include "rhumb.annotations" $director.serviceAccountAnnotations }}
 automountServiceAccountToken: false
 ---
@@ -20,9 +22,11 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}
   namespace: {{ $namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-director" (fromYaml $labels)) }}
 data:
   director.yaml: |
     {{- include "rhumb.directorConfig" . | nindent 4 }}
+  {{- include "rhumb.fleetCAFile" . }}
 ---
 # This name and the claim template yield the claim state-{{ $name }}-0. Changing either loses the volume.
 apiVersion: apps/v1
@@ -30,7 +34,7 @@ kind: StatefulSet
 metadata:
   name: {{ $director.name }}
   namespace: {{ $namespace }}
-  labels: {{ $labels }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-director" (fromYaml $labels)) }}
 spec:
   serviceName: {{ $name }}
   replicas: 1   # each director has its own certificate, address and state
@@ -56,24 +60,9 @@ spec:
         - name: rhumb
           {{- include "rhumb.image" . | nindent 10 }}
           args: ["director", "--config", "/etc/rhumb/config/director.yaml"]
-          {{- if or .Values.trustedCAs .Values.monitoring.podMonitor.enabled $director.extraEnv (not $public) }}
           env:
-            {{- if not $public }}
-            # These are for the commands that kubectl exec runs.
-            - {name: RHUMB_ADMIN, value: "https://127.0.0.1:8088"}
-            - {name: RHUMB_CA_FILE, value: /etc/rhumb/admin/tls.crt}
-            - {name: RHUMB_TOKEN_FILE, value: /etc/rhumb/admin/token}
-            - {name: RHUMB_OPERATOR, value: /etc/rhumb/fleet/operator}
-            {{- end }}
-            {{- if .Values.monitoring.podMonitor.enabled }}
-            - {name: RHUMB_ADMIN_READ_TOKEN_FILE, value: /etc/rhumb/metrics/token}
-            {{- end }}
-            {{- if .Values.trustedCAs }}
-            - name: SSL_CERT_DIR
-              value: /etc/ssl/certs:/etc/rhumb/trust
-            {{- end }}
+            {{- include "rhumb.directorEnv" . | nindent 12 }}
             {{- with $director.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
-          {{- end }}
           ports:
             - {name: dns, containerPort: 5300}
             - {name: dns-udp, containerPort: 5300, protocol: UDP}
@@ -101,6 +90,7 @@ spec:
           {{- include "rhumb.containerSecurity" . | nindent 10 }}
           volumeMounts:
             - {name: config, mountPath: /etc/rhumb/config, readOnly: true}
+            - {name: policy, mountPath: /etc/rhumb/policy, readOnly: true}
             - {name: fleet, mountPath: /etc/rhumb/fleet, readOnly: true}
             - {name: gossip, mountPath: /etc/rhumb/gossip, readOnly: true}
             - {name: admin, mountPath: /etc/rhumb/admin, readOnly: true}
@@ -123,8 +113,7 @@ spec:
       volumes:
         - name: config
           configMap: {name: {{ $name }}}
-        - name: fleet
-          {{ include "rhumb.secretVolume" (list . (include "rhumb.directorSecret" .) "fleet.pem" "ns1.pem" "ns1.key" "operator.pem" "operator.key" "keys.yaml") }}
+        {{- include "rhumb.memberVolume" (list . (include "rhumb.directorSecret" .) $director.name "operator.pem" "operator.key" "keys.yaml") | nindent 8 }}
         {{- include "rhumb.commonVolumes" . | nindent 8 }}
         {{- if $public }}
         - name: redirect
@@ -151,24 +140,22 @@ spec:
         resources:
           requests: {storage: {{ $director.storage.size }}}
 ---
-{{- /* Helm 3 merges added ports by number alone, which loses a protocol of port 53. So the public ports get a new Service if
-the installed one lacks them. */}}
-{{- $installed := lookup "v1" "Service" $namespace $name }}
-{{- $dnsPorts := 0 }}
-{{- range dig "spec" "ports" list $installed }}{{ if eq (int .port) 53 }}{{ $dnsPorts = add1 $dnsPorts }}{{ end }}{{ end }}
+{{- /* A cluster that gains a zone needs a separate Service for the public ports. Helm 3 merges added ports by number alone,
+and would lose a protocol of port 53. */}}
 {{- $services := dict $name $public }}
-{{- if and $public $installed (lt (int $dnsPorts) 2) }}{{ $services = dict $name "" (print $name "-public") $public }}{{ end }}
+{{- if and $public $director.service.separate }}{{ $services = dict $name "" (print $name "-public") $public }}{{ end }}
 {{- range $name, $public := $services }}
 {{- $service := empty $public | ternary (dict "type" "ClusterIP") $director.service }}
 {{- if $public }}
-# The target of the parent zone's delegation and of gossip. It needs a static IP address, the one
-# in gossip.advertise, that serves both UDP and TCP.
+# The target of the parent zone's delegation and of gossip. It must have the address or host
+# name in gossip.advertise, and serve both UDP and TCP.
 {{- end }}
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
   namespace: {{ $namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-director" (fromYaml $labels)) }}
   {{- include "rhumb.annotations" $service.annotations }}
 spec:
   type: {{ $service.type }}
@@ -196,6 +183,7 @@ kind: Service
 metadata:
   name: {{ $name }}-admin
   namespace: {{ $namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-director" (fromYaml $labels)) }}
 spec:
   type: ClusterIP
   selector: {{ $labels }}

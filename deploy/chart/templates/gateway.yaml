@@ -1,3 +1,4 @@
+{{- include "rhumb.expand" . }}
 {{- if and .Values.agent.enabled .Values.expose.gatewayAPI.enabled }}
 {{- $gateway := .Values.expose.gatewayAPI }}
 {{- if $gateway.className }}
@@ -6,6 +7,7 @@ kind: Gateway
 metadata:
   name: rhumb
   namespace: {{ .Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-agent") }}
   {{- include "rhumb.annotations" $gateway.annotations }}
 spec:
   gatewayClassName: {{ quote $gateway.className }}
@@ -26,6 +28,7 @@ kind: HTTPRoute
 metadata:
   name: rhumb
   namespace: {{ .Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-agent") }}
 spec:
   parentRefs: {{ $gateway.parentRefs | default (list (dict "name" "rhumb")) | toJson }}
   hostnames: {{ include "rhumb.hosts" . }}

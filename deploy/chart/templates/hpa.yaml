@@ -19,6 +19,7 @@ kind: HorizontalPodAutoscaler
 metadata:
   name: {{ .deployment }}
   namespace: {{ $.Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb") }}
 spec:
   scaleTargetRef:
     apiVersion: apps/v1

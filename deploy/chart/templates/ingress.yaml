@@ -1,3 +1,4 @@
+{{- include "rhumb.expand" . }}
 {{- if and .Values.agent.enabled .Values.expose.ingress.enabled }}
 # Terminates TLS for all traffic to this region: the zone apex, model names, the region's own names
 # and spillover from other regions. Keep the body size and timeouts equal to agent.limits.
@@ -6,6 +7,7 @@ kind: Ingress
 metadata:
   name: triton-ingress
   namespace: {{ .Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-agent") }}
   {{- include "rhumb.annotations" .Values.expose.ingress.annotations }}
 spec:
   ingressClassName: {{ .Values.expose.ingress.className }}
@@ -30,6 +32,7 @@ kind: Ingress
 metadata:
   name: triton-ingress-grpc
   namespace: {{ .Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-agent") }}
   {{- include "rhumb.annotations" (merge (dict "nginx.ingress.kubernetes.io/backend-protocol" "GRPC") .Values.expose.ingress.annotations) }}
 spec:
   ingressClassName: {{ .Values.expose.ingress.className }}

@@ -1,7 +1,19 @@
-{{- if and (not .Values.zone) .Values.generateSecret (not .Values.secrets.cluster.data) }}
+{{- if and (include "rhumb.usesClusterSecret" .) .Values.generateSecret (not .Values.secrets.cluster.data) }}
 {{- /* Keys from a template would differ in every rendering, so a Job makes them. It never replaces the Secret. */}}
-{{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
-{{- $metadata := dict "name" "rhumb-keygen" "namespace" .Release.Namespace "annotations" $hook }}
+{{- $labels := include "rhumb.labels" (list . "rhumb-keygen") | fromJson }}
+{{- $metadata := dict "name" "rhumb-keygen" "namespace" .Release.Namespace "labels" $labels "annotations" (include "rhumb.hook" 0 | fromYaml) }}
+{{- if and .Values.networkPolicy.enabled .Values.networkPolicy.egress }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {{ toJson $metadata }}
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: rhumb-keygen}
+  policyTypes: [Egress]
+  egress:
+    - {{ include "rhumb.toAPIServer" . }}
+---
+{{- end }}
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{ toJson $metadata }}
@@ -21,7 +33,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: rhumb-keygen}
 subjects:
   - {kind: ServiceAccount, name: rhumb-keygen, namespace: {{ .Release.Namespace }}}
 ---
-{{- $_ := set $hook "helm.sh/hook-weight" "1" }}
+{{- $_ := set $metadata "annotations" (include "rhumb.hook" 1 | fromYaml) }}
 apiVersion: batch/v1
 kind: Job
 metadata: {{ toJson $metadata }}
@@ -31,7 +43,7 @@ spec:
   ttlSecondsAfterFinished: 600
   template:
     metadata:
-      labels: {app.kubernetes.io/name: rhumb-keygen}
+      labels: {{ include "rhumb.podLabels" (list . (dict "app.kubernetes.io/name" "rhumb-keygen")) }}
     spec:
       restartPolicy: Never
       serviceAccountName: rhumb-keygen

@@ -1,3 +1,4 @@
+{{- include "rhumb.expand" . }}
 {{- if .Values.networkPolicy.enabled }}
 {{- $monitoring := printf "{kubernetes.io/metadata.name: %s}" .Values.monitoring.namespace }}
 {{- if .Values.agent.enabled }}
@@ -9,6 +10,7 @@ kind: NetworkPolicy
 metadata:
   name: rhumb-agent
   namespace: {{ .Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb") }}
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: rhumb-agent}
@@ -18,6 +20,12 @@ spec:
         - {port: gateway}
         - {port: gossip}
         - {port: gossip-udp, protocol: UDP}
+    {{- if include "rhumb.hasPlainPort" . }}
+    - from:
+        - namespaceSelector: {}
+      ports:
+        - {port: plain}
+    {{- end }}
     - from:
         - namespaceSelector:
             matchLabels: {{ $monitoring }}
@@ -32,6 +40,7 @@ kind: NetworkPolicy
 metadata:
   name: rhumb-{{ .Values.director.name }}
   namespace: {{ .Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb") }}
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: rhumb-director, app.kubernetes.io/instance: {{ .Values.director.name }}}
@@ -64,6 +73,7 @@ kind: NetworkPolicy
 metadata:
   name: triton
   namespace: {{ .Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb") }}
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: triton}

@@ -1,6 +1,9 @@
+{{- include "rhumb.expand" . }}
 {{- if .Values.monitoring.podMonitor.enabled }}
 {{- $monitor := .Values.monitoring.podMonitor }}
-{{- $secret := get .Values.secrets (empty .Values.zone | ternary "cluster" "admin") }}
+{{- $ca := dict "name" .Values.secrets.admin.name "key" "tls.crt" }}
+{{- if include "rhumb.hasIssuer" . }}{{ $ca = dict "name" (include "rhumb.issuedSecret" (list . $ca.name)) "key" "ca.crt" }}{{ end }}
+{{- if include "rhumb.usesClusterSecret" . }}{{ $ca = dict "name" .Values.secrets.cluster.name "key" "admin.crt" }}{{ end }}
 {{- range $daemon, $name := dict "agent" "rhumb-agent" "director" "rhumb-director" "triton" "triton" }}
 {{- if eq $daemon "director" | ternary (include "rhumb.hasDirector" $) (get $.Values $daemon).enabled }}
 ---
@@ -9,7 +12,7 @@ kind: PodMonitor
 metadata:
   name: {{ $name }}
   namespace: {{ $.Release.Namespace }}
-  labels: {{ toJson $monitor.labels }}
+  labels: {{ include "rhumb.labels" (list $ $name $monitor.labels) }}
 spec:
   jobLabel: app.kubernetes.io/name
   selector:
@@ -28,7 +31,7 @@ spec:
       tlsConfig:
         serverName: {{ quote $monitor.serverName }}
         ca:
-          secret: {name: {{ $secret.name }}, key: {{ empty $.Values.zone | ternary "admin.crt" "tls.crt" }}}
+          secret: {{ toJson $ca }}
       {{- end }}
 {{- end }}
 {{- end }}

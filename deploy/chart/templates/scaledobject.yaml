@@ -28,6 +28,7 @@ kind: ScaledObject
 metadata:
   name: {{ .deployment }}
   namespace: {{ $targetNamespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb") }}
 spec:
   scaleTargetRef: {name: {{ .deployment }}}
   minReplicaCount: {{ .minReplicas }}

@@ -1,3 +1,4 @@
+{{- include "rhumb.expand" . }}
 {{- $unused := dict "acme" (not (include "rhumb.usesACME" .)) "tls" .Values.certManager.enabled "check" (not .Values.check.enabled) "metrics" (not .Values.monitoring.podMonitor.enabled) }}
 {{- range $role, $secret := set (deepCopy .Values.secrets) "metrics" (include "rhumb.metricsSecret" . | fromYaml) }}
 {{- if and $secret.data (not (get $unused $role)) }}
@@ -7,6 +8,7 @@ kind: Secret
 metadata:
   name: {{ eq $role "director" | ternary (include "rhumb.directorSecret" $) $secret.name }}
   namespace: {{ $.Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb") }}
   annotations:
     # Otherwise an upgrade without secrets.yaml would delete the Secret.
     helm.sh/resource-policy: keep
@@ -28,6 +30,7 @@ kind: ConfigMap
 metadata:
   name: rhumb-trust
   namespace: {{ $.Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb") }}
 data:
   ca.crt: {{ quote . }}
 {{- end }}

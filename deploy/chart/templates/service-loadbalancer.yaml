@@ -1,3 +1,4 @@
+{{- include "rhumb.expand" . }}
 {{- if and .Values.agent.enabled .Values.expose.loadBalancer.enabled }}
 # Exposes the gateway through a TCP load balancer. The agents must terminate TLS (agent.tls).
 apiVersion: v1
@@ -5,6 +6,7 @@ kind: Service
 metadata:
   name: {{ .Values.expose.clusterIP.name }}-lb
   namespace: {{ .Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "rhumb-agent") }}
   {{- include "rhumb.annotations" .Values.expose.loadBalancer.annotations }}
 spec:
   type: LoadBalancer

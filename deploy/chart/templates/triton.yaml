@@ -10,6 +10,7 @@ kind: PersistentVolumeClaim
 metadata:
   name: triton-models
   namespace: {{ .Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "triton" (fromYaml $labels)) }}
   annotations:
     helm.sh/resource-policy: keep
 spec:
@@ -28,7 +29,7 @@ kind: Deployment
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels: {{ $labels }}
+  labels: {{ include "rhumb.labels" (list $ "triton" (fromYaml $labels)) }}
 spec:
   # replicas is omitted because every upgrade would reset the autoscaler's value.
   selector:
@@ -37,7 +38,7 @@ spec:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   template:
     metadata:
-      labels: {{ $labels }}
+      labels: {{ include "rhumb.podLabels" (list . (fromYaml $labels)) }}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -111,6 +112,7 @@ kind: Service
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "triton" (fromYaml $labels)) }}
 spec:
   clusterIP: None
   # Agents probe each pod's models themselves, twice a second. A pod is therefore used as soon as
@@ -130,6 +132,7 @@ kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
+  labels: {{ include "rhumb.labels" (list $ "triton" (fromYaml $labels)) }}
 spec:
   maxUnavailable: 1
   selector:

@@ -1,17 +1,25 @@
 {{- /* Rejects combinations of values that would install but not work. values.schema.json checks single values. */ -}}
+{{- include "rhumb.expand" . -}}
 {{- $expose := .Values.expose -}}
-{{- $hint := "pass the values.yaml that rhumb init wrote for this cluster" -}}
+{{- $hint := "set service, region, regions and directors, or pass the values.yaml that rhumb init wrote for this cluster" -}}
 {{- if not .Values.zone }}{{ include "rhumb.validateCluster" . }}{{ end -}}
 {{- if not (or .Values.agent.enabled .Values.director.enabled) }}{{ fail "set agent.enabled, director.enabled or both" }}{{ end -}}
 {{- /* Up to 0.8.0 this name was the default, and --reuse-values keeps it. Whoever published it would get the members' keys. */ -}}
 {{- if has (.Values.image.repository | default "") (list "" "ghcr.io/rhumb-lb/rhumb") -}}
   {{- fail "Rhumb has no public image; copy it to your registry (docs/install.md), and add --set image.repository=REGISTRY/rhumb" -}}
 {{- end -}}
-{{- if .Values.checkConfigKeys -}}
-  {{- range list "agent" "director" -}}
-    {{- $daemon := get $.Values . -}}
-    {{- if or $daemon.enabled (not $.Values.zone) }}{{ include "rhumb.checkKeys" (list ($.Files.Lines "config-keys.txt") (print . ".config") "" $daemon.config) }}{{ end -}}
+{{- if include "rhumb.hasIssuer" . -}}
+  {{- range list "cluster" "region" "director" "gossip" "admin" "keys" -}}
+    {{- if (get $.Values.secrets .).data }}{{ fail (printf "certManager.fleetIssuerRef and secrets.shared replace secrets.%s; remove its data" .) }}{{ end -}}
   {{- end -}}
+{{- else -}}
+  {{- if or .Values.fleetCA .Values.secrets.shared.data }}{{ fail "fleetCA and secrets.shared need certManager.fleetIssuerRef" }}{{ end -}}
+  {{- if dig .Values.region "geographies" nil .Values.regions -}}
+    {{- fail "geographies are part of a region's certificate; set certManager.fleetIssuerRef, or give them to rhumb keygen region" -}}
+  {{- end -}}
+{{- end -}}
+{{- if and .Values.policy (or .Values.agent.config.policy_file .Values.director.config.policy_file) -}}
+  {{- fail "policy would have no effect; remove it, or remove policy_file from agent.config and director.config" -}}
 {{- end -}}
 {{- if .Values.agent.enabled -}}
   {{- $agent := (include "rhumb.agentConfig" . | fromYaml).agent -}}
@@ -51,7 +59,7 @@
 {{- else if .Values.check.enabled -}}
   {{- fail "check.enabled needs a director in this release" -}}
 {{- end -}}
-{{- if and .Values.certManager.enabled (eq (empty .Values.certManager.issuerRef) (empty .Values.certManager.acme.email)) -}}
+{{- if and .Values.certManager.enabled (not (include "rhumb.hasPrivateTLS" .)) (eq (empty .Values.certManager.issuerRef) (empty .Values.certManager.acme.email)) -}}
   {{- fail "set exactly one of certManager.issuerRef and certManager.acme.email" -}}
 {{- end -}}
 {{- if and .Values.secrets.redirect.data (not .Values.secrets.redirect.name) }}{{ fail "secrets.redirect.data needs secrets.redirect.name" }}{{ end -}}

@@ -163,7 +163,8 @@ class ClusterChart(Chart):
         self.trusted = keys / "admin.crt"
         build_network(fleet, {**self.gateways, "ns1": director})
         release = Release()
-        (keygen,) = release.pod_spec("Job")["containers"]
+        (job,) = (job for job in release.all("Job") if job["metadata"]["name"] == "rhumb-keygen")
+        (keygen,) = job["spec"]["template"]["spec"]["containers"]
         run(fleet.rhumb, *(a for a in keygen["args"] if not a.startswith(("--out", "--secret"))), f"--out={keys}")
         release.secrets["rhumb-cluster"] = {file.name: file.read_text() for file in keys.iterdir() if file.is_file()}
         self.add_director(release, "ns1", director)
