@@ -95,14 +95,14 @@ func TestManifestsAreCurrent(t *testing.T) {
 // fleet is a directory written by rhumb init.
 type fleet struct{ rhumb, dir string }
 
-// newFleet runs the rhumb init command of the README, and adds a director that is in no region.
+// newFleet runs the rhumb init command of init.md, and adds a director that is in no region.
 func newFleet(t *testing.T) fleet {
 	t.Helper()
 	if *helmPath == "" {
 		t.Skip("needs helm; run make test-chart")
 	}
 	f := fleet{regionstest.Binary(t), t.TempDir()}
-	_, guide, _ := strings.Cut(read(t, "README.md"), "## Three regions")
+	_, guide, _ := strings.Cut(read(t, "init.md"), "## Three regions")
 	command := regexp.MustCompile(`(?m)^rhumb init((?:.*\\\n)*.*)`).FindStringSubmatch(guide)[1]
 	f.init(t, append(strings.Fields(strings.ReplaceAll(command, `\`, "")), "--director", "ns3,address=2001:db8::1")...)
 	return f

@@ -66,7 +66,7 @@ func (p location) String() string { return string(p) }
 type fixture struct {
 	files   map[string]string
 	objects []object
-	readme  string                       // both READMEs, with continued lines joined, and the adapter's rules
+	readme  string                       // the guides, with continued lines joined, and the adapter's rules
 	secrets map[string]map[string]string // keys of each Secret that the README makes, and their files
 	rhumb   string                       // the built binary
 	series  string                       // metrics of a running agent and a running pod, as text
@@ -208,7 +208,7 @@ func load(t *testing.T) *fixture {
 	for _, name := range names {
 		w.files[filepath.Base(name)] = read(t, name)
 	}
-	w.readme = strings.ReplaceAll(read(t, "README.md")+read(t, "manifests/README.md"), "\\\n", "") + read(t, "prometheus-adapter.yaml")
+	w.readme = strings.ReplaceAll(read(t, "README.md")+read(t, "init.md")+read(t, "manifests/README.md"), "\\\n", "") + read(t, "prometheus-adapter.yaml")
 	w.secrets = secretsOf(w.readme)
 	if len(w.secrets) < 5 {
 		t.Fatalf("the README makes only the Secrets %v", w.secrets)

@@ -44,7 +44,7 @@ rhumb init without flags to update the other files.
 
 Keys are never overwritten. If a file that you edited needs an update, the new
 version is written to FILE.new and the command exits with 1 until you have
-merged and deleted it. See deploy/README.md for the fields and files.`,
+merged and deleted it. See deploy/init.md for the fields and files.`,
 		Example: `  rhumb init --zone inference.example.com --invite \
     --region us-east,location=aws/us-east-1,address=192.0.2.10 \
     --region eu-west,lat=53.35,lon=-6.26,address=198.51.100.10 \

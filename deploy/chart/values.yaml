@@ -178,7 +178,7 @@ expose:
     parentRefs: []
 
 certManager:
-  # The issuer of the members' and the admin API's certificates, such as {kind: ClusterIssuer, name: rhumb}. It must be for
+  # The issuer of the members' and the admin API's certificates, such as {kind: Issuer, name: rhumb-fleet}. It must be for
   # Rhumb alone, have the same root CA in all clusters, and write ca.crt.
   fleetIssuerRef: {}
   # Also has cert-manager issue the certificate of the gateways and the redirector, in place of secrets.tls.

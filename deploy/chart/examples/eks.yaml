@@ -1,6 +1,6 @@
 # Amazon EKS with the AWS Load Balancer Controller 2.13 or later. Replace the subnets, the Elastic IP
 # allocations and the availability zone. Each Service needs one allocation per subnet, and their
-# addresses are those that you gave to rhumb init.
+# addresses are those of your regions and directors. For one that has a host, remove the allocations.
 expose:
   loadBalancer:
     ip: ""

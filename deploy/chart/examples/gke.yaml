@@ -1,12 +1,12 @@
-# Google Kubernetes Engine, with the HttpLoadBalancing add-on. Reserve the addresses that you give to
-# rhumb init as regional external IPv4 addresses in the cluster's region.
+# Google Kubernetes Engine, with the HttpLoadBalancing add-on. Reserve the addresses of your regions and
+# directors as regional external IPv4 addresses in the cluster's region.
 #
 # These are passthrough load balancers, which keep the client's address and do not close idle
 # connections. The class cannot be changed once the Service exists.
 #
 # GKE's controller sets 30 s of connection draining, while a stopping agent has 660 s. A longer stream
 # can therefore be cut when its node leaves the load balancer. Drain the region before you replace
-# nodes: rhumb drain REGION --reason upgrade --wait 10m.
+# nodes.
 expose:
   loadBalancer:
     class: networking.gke.io/l4-regional-external

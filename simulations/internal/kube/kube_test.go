@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 )
 
-// These describe the fleet in the quick start of deploy/README.md.
+// These describe the fleet in the quick start of deploy/init.md.
 const (
 	zone  = "inference.example.com"
 	model = "llama"
@@ -69,10 +69,10 @@ func TestKubernetes(t *testing.T) {
 	t.Run("lost-region", func(t *testing.T) { testLostRegion(t, monitor, clusters[2]) })
 }
 
-// documented returns the shell blocks under a heading of deploy/README.md.
+// documented returns the shell blocks under a heading of deploy/README.md or deploy/init.md.
 func documented(t *testing.T, heading string) []string {
 	t.Helper()
-	return blocksOf(t, "deploy/README.md", heading, "sh")
+	return blocksOf(t, strings.TrimSpace(sh(t, `grep -lxF "## $1" deploy/README.md deploy/init.md`, heading)), heading, "sh")
 }
 
 // blocksOf returns the blocks of one language under a heading of a page.

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestOldestHelm grows one cluster into a fleet with the oldest Helm that the guide names. It needs a sandbox of its own.
+// TestOldestHelm grows one cluster into a fleet with the oldest Helm that the guide names. No kubelet runs the hooks.
+// It needs a sandbox of its own.
 func TestOldestHelm(t *testing.T) {
 	if *tools == "" {
 		t.Skip("run make test-kube")
@@ -20,13 +21,13 @@ func TestOldestHelm(t *testing.T) {
 		kubectl create namespace inference
 		rhumb keygen cluster --endpoint http://rhumb-agent.inference.svc.cluster.local:8000 --out secret
 		kubectl -n inference create secret generic rhumb-cluster --from-file secret
-		helm install rhumb $2 -n inference --set image.repository=registry.example.com/rhumb,service=triton,generateSecret=false
+		helm install rhumb $2 -n inference --no-hooks --set image.repository=registry.example.com/rhumb,service=triton,generateSecret=false
 		(umask 077; mkdir -p fleet/keys; cp secret/{fleet.pem,fleet.key,operator.pem,operator.key,local.pem,gossip.key,pepper} fleet/keys)
 		rhumb init --zone inference.example.com --deploy helm --model echo,service=triton \
 			--region us-east,location=aws/us-east-1,address=192.0.2.10 --director ns1,address=192.0.2.1,region=us-east`,
 		startAPIServers(t, regions[:1])[0].name, chart)
 	for range 2 {
-		got := sh(t, `helm upgrade rhumb $1 -n inference --reset-then-reuse-values -f fleet/us-east/values.yaml -f fleet/us-east/secrets.yaml \
+		got := sh(t, `helm upgrade rhumb $1 -n inference --no-hooks --reset-then-reuse-values -f fleet/us-east/values.yaml -f fleet/us-east/secrets.yaml \
 				--set expose.loadBalancer.enabled=false,secrets.tls.data=null >/dev/null
 			kubectl -n inference get services -o jsonpath='{range .items[*].spec.ports[?(@.port==53)]}{.protocol}:{.targetPort} {end}'`, chart)
 		if want := "TCP:dns UDP:dns-udp "; got != want {

@@ -105,13 +105,16 @@ func (o *oneCluster) testLimits(t *testing.T) {
 	limited.expectRefusal(t, "429")
 }
 
-// testApply adds a key by its hash to the exported file, and pipes that in as docs/apply.md does.
+// testApply adds a key by its hash to the exported file, and passes that to the chart as docs/apply.md does.
 func (o *oneCluster) testApply(t *testing.T) {
 	const addKey = `echo "- {id: moved, sha256: $(printf sk-moved | sha256sum | cut -c-64)}" >> access.yaml` + "\n"
-	apply := blocksOf(t, "docs/apply.md", "In Kubernetes", "sh")[0]
-	expectText(t, run(t, rhumbInPod+"export > access.yaml\n", addKey, apply), "added 1, changed 0 and removed 0")
-	check(t, echoClient{o.address, "sk-moved"}.onNewConnection())
-	expectText(t, run(t, apply), "no changes")
+	const listPods = `kubectl -n inference get pods -l 'app.kubernetes.io/name in (rhumb-agent, rhumb-director)' -o jsonpath='{..uid}'`
+	pods := sh(t, listPods)
+	run(t, rhumbInPod+"export > access.yaml\n", addKey, blocksOf(t, "docs/apply.md", "In Kubernetes", "sh")[0])
+	await(t, time.Minute, echoClient{o.address, "sk-moved"}.onNewConnection)
+	if sh(t, listPods) != pods {
+		t.Error("pods were replaced")
+	}
 }
 
 // awaitOldAgents waits until only the two current agents are left.

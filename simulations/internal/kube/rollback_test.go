@@ -40,9 +40,9 @@ func testMistypedTag(t *testing.T, monitor prometheus) {
 	if out, err := runScript(ctx, "set +e\n"+strings.NewReplacer("NEW_VERSION", "typo", "15m", "30s").Replace(blocks[0])); err == nil {
 		t.Errorf("the upgrade reported success: %s", out)
 	}
-	images := sh(t, `for region; do kubectl --context $region -n inference get pods -o jsonpath='{..image}'; done`, regions[1:]...)
-	if strings.Contains(images, "typo") || answers(directors[0]) {
-		t.Errorf("the upgrade did not affect exactly the first cluster; the others have %s", images)
+	images := sh(t, `for region; do kubectl --context $region -n inference get deployments,statefulsets -o jsonpath='{..image}'; done`, regions...)
+	if strings.Contains(images, "typo") || !answers(directors[0]) {
+		t.Errorf("the upgrade went past the Job that verifies it; the daemons have %s", images)
 	}
 	run(t, strings.Replace(blocks[1], "15m", "3m", 1), "rhumb check fleet --wait 2m\n")
 	awaitDaemons(t, monitor)
