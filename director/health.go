@@ -92,6 +92,8 @@ const (
 	returnProbes = 2
 )
 
+const lastingDrainReason = "drained by the setting agent.draining"
+
 // Judge evaluates the health of each region in the snapshot, in ID order, from two independent signals: the age of
 // its status and this director's probes.
 //
@@ -114,7 +116,7 @@ const (
 //
 // If all regions are unreachable, those that were lost last keep their confidence and stay in use.
 //
-// An operator's drain overrides both signals.
+// An operator's drain overrides both signals, as does a drain in the region's settings.
 func Judge(in Inputs, now time.Time) []Verdict {
 	probes := make(map[regions.ID]Probe, len(in.Probes))
 	for _, p := range in.Probes {
@@ -135,6 +137,9 @@ func Judge(in Inputs, now time.Time) []Verdict {
 		v.applyHoldDown(in.Control.verdict(v.Region), now, in.Hold, has > 0)
 		if o := overrides.Drained(v.Region); o != nil {
 			v.State, v.Reason = Draining, "drained "+o.By()
+		}
+		if merged[i].LastingDrain {
+			v.State, v.Reason = Draining, lastingDrainReason
 		}
 	}
 	keepLastView(out, merged)

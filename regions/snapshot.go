@@ -57,6 +57,23 @@ type Region struct {
 	// Geographies are the labels that all live agents report, since any of them may get a request.
 	Geographies []string `json:",omitempty"`
 	Restricted  bool     `json:",omitempty"` // a live agent has set Status.Restricted
+	// LastingDrain is set with Draining if a live agent has set Status.LastingDrain.
+	LastingDrain bool `json:",omitempty"`
+}
+
+// RemovedAfter is how long a region with a lasting drain is silent before it counts as removed.
+const RemovedAfter = 24 * time.Hour
+
+// WithoutRemoved returns s without the regions that count as removed at now. Such a region returns with its next status.
+func (s Snapshot) WithoutRemoved(now time.Time) Snapshot {
+	isRemoved := func(r Region) bool { return r.LastingDrain && now.Sub(r.Heard) > RemovedAfter }
+	if !slices.ContainsFunc(s.merged, isRemoved) {
+		return s
+	}
+	return Snapshot{
+		Reports: slices.DeleteFunc(slices.Clone(s.Reports), func(r Report) bool { return isRemoved(*s.Region(r.Status.Region)) }),
+		merged:  slices.DeleteFunc(slices.Clone(s.merged), isRemoved),
+	}
 }
 
 // Model returns the merged status of a model, or nil if no agent reports it.
@@ -117,7 +134,7 @@ func mergeRegion(reports []Report) Region {
 		Endpoints: newest.Status.Endpoints, Heard: newest.Heard, Geographies: slices.Clone(newest.Status.Geographies),
 	}
 	out.Said = slices.MaxFunc(reports, func(a, b Report) int { return a.Said.Compare(b.Said) }).Said
-	takes, drains := false, false
+	takes, drains, lasts := false, false, false
 	models := map[ModelName]ModelStatus{}
 	for _, r := range reports {
 		if newest.Heard.Sub(r.Heard) > agentTimeout {
@@ -125,6 +142,7 @@ func mergeRegion(reports []Report) Region {
 		}
 		takes = takes || !r.Status.Draining && !r.Status.Stopping
 		drains = drains || r.Status.Draining
+		lasts = lasts || r.Status.LastingDrain
 		out.Restricted = out.Restricted || r.Status.Restricted
 		out.Geographies = slices.DeleteFunc(out.Geographies, func(label string) bool { return !slices.Contains(r.Status.Geographies, label) })
 		for _, m := range r.Status.Models {
@@ -143,6 +161,7 @@ func mergeRegion(reports []Report) Region {
 	}
 	out.Forwarded = slices.DeleteFunc(out.Forwarded, func(m ModelStatus) bool { return models[m.Name].Name != "" })
 	out.Draining, out.Stopping = !takes && drains, !takes && !drains
+	out.LastingDrain = out.Draining && lasts
 	out.Models = slices.SortedFunc(maps.Values(models), func(a, b ModelStatus) int { return cmp.Compare(a.Name, b.Name) })
 	return out
 }

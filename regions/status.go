@@ -54,6 +54,8 @@ type Status struct {
 	Endpoints []Endpoint    `json:"Endpoints"`
 	Models    []ModelStatus `json:"Models"`   // sorted by Name
 	Draining  bool          `json:"Draining"` // an operator has drained the region
+	// LastingDrain is set with Draining if the agent's settings ask for the drain. Such a region may disappear.
+	LastingDrain bool `json:"LastingDrain,omitempty"`
 	// Stopping is set while the agent shuts down. As in a drain it gets no new
 	// clients, but its heartbeats are expected to end.
 	Stopping bool `json:"Stopping"`

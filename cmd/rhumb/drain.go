@@ -110,8 +110,15 @@ func (w *drainWait) takeLimit(args []string) []string {
 }
 
 func newUndrain() *cobra.Command {
-	cmd, _ := newOverrideCommand("undrain REGION", "End a region's drain", "", cobra.ExactArgs(1),
+	cmd, op := newOverrideCommand("undrain REGION", "End a region's drain", "", cobra.ExactArgs(1),
 		ofRegion(override.Override{Do: override.Drain, Lifts: true}))
+	submit := cmd.RunE
+	cmd.RunE = withClient(op.daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
+		if r, _, _ := fetchRegion(cmd.Context(), c, args[0]); r != nil && r.LastingDrain { // submit reports the errors
+			return badInput{fmt.Errorf("rhumb undrain: %s is drained by the setting agent.draining; remove that setting first", r.ID)}
+		}
+		return submit(cmd, args)
+	})
 	return cmd
 }
 

@@ -25,6 +25,8 @@ type Region struct {
 	Forwarded []Model `json:"forwarded,omitempty"`
 	// Geographies are the region's labels for data residency.
 	Geographies []string `json:"geographies,omitempty"`
+	// LastingDrain is set if the setting agent.draining drains the region.
+	LastingDrain bool `json:"lasting_drain,omitempty"`
 	// Stale is set if the status is too old to be current. Models then holds the last known figures, without rates.
 	Stale bool `json:"stale,omitempty"`
 }

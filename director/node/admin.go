@@ -110,7 +110,7 @@ func (n *Node) adminRegions(entries func(*routingState, *regions.Region) []regio
 		a := adminapi.Region{
 			ID: string(r.ID), Lat: degrees(r.Location.Lat), Lon: degrees(r.Location.Lon),
 			StatusAge: ms(regions.MicrosOf(max(0, now.Sub(r.Heard)))), Heard: statusSource(&r, members, now),
-			Models: w.describeModels(r.ID, entries(w, &r)),
+			Models: w.describeModels(r.ID, entries(w, &r)), LastingDrain: r.LastingDrain,
 		}
 		if p := w.table.Place(r.ID); p != nil {
 			a.Doubt = rttWarning(w.latency, r.ID)

@@ -64,6 +64,7 @@ type Node struct {
 
 	answerer  *answerer
 	prices    *totals.Repricer
+	book      *fleetPrices
 	acme      *acme.Book       // ACME challenge records
 	presented challenges.Table // the members' own ACME challenge records
 	dns       *dnsserver.Server

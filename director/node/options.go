@@ -37,6 +37,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
+	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
 	"github.com/rhumb-lb/rhumb/internal/net/resolver"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
@@ -49,6 +50,8 @@ type Options struct {
 	// name get one automatically.
 	Zone  dnsserver.Zone
 	Rules []zonerules.Rule
+	// Book holds the prices in the director's files. The operators' changes win over them.
+	Book budget.Book
 	// TTL is the maximum TTL of answers.
 	TTL time.Duration
 	// Hold is the hold-down time: how long a region takes only overflow traffic after it recovers from its first

@@ -11,13 +11,21 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 )
 
-// fleetPrices follows the prices and corrections among the fleet's changes.
+// fleetPrices follows the prices and corrections among the fleet's changes, over those of [Options.Book].
 type fleetPrices struct {
 	gossip *gossip.Node
 
-	mu      sync.Mutex
-	applied *changeset.Set
-	book    *budget.Book // replaced rather than changed
+	mu         sync.Mutex
+	configured budget.Book
+	applied    *changeset.Set
+	book       budget.Book  // of applied
+	merged     *budget.Book // replaced rather than changed; nil if it is out of date
+}
+
+func (p *fleetPrices) configure(book budget.Book) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.configured, p.merged = book, nil
 }
 
 // current implements [totals.Repricer.Book].
@@ -28,10 +36,10 @@ func (p *fleetPrices) current() *budget.Book {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	set, _ := p.gossip.ChangeSet()
-	if set == p.applied {
-		return p.book
+	if set == p.applied && p.merged != nil {
+		return p.merged
 	}
-	p.book = new(p.book.Clone())
+	p.book = p.book.Clone()
 	for changes := range set.Since(p.applied) {
 		switch c := &changes[0].Change; {
 		case !budget.Holds(c.Kind):
@@ -41,18 +49,18 @@ func (p *fleetPrices) current() *budget.Book {
 			_ = p.book.Set(c.Kind, c.Name, c.ReadRecord) // the agents report unusable changes
 		}
 	}
-	p.applied = set
-	return p.book
+	p.applied, p.merged = set, new(p.book.Over(&p.configured))
+	return p.merged
 }
 
 // countsLag allows for a lost report of an agent's counts, and for their handover to a new director.
 const countsLag = 5 * time.Second
 
 func (n *Node) newPriceKeeper() *totals.Repricer {
-	prices := &fleetPrices{gossip: n.gossip, applied: new(changeset.Set), book: new(budget.Book)}
+	n.book = &fleetPrices{gossip: n.gossip, configured: n.opts.Book, applied: new(changeset.Set)}
 	return &totals.Repricer{
 		Totals: func() (*totals.Store, error) { return n.totals, nil },
-		Book:   prices.current, Now: n.opts.Now,
+		Book:   n.book.current, Now: n.opts.Now,
 		Days: n.counts.Ledger, Months: n.counts.Months, CountsLag: countsLag,
 	}
 }

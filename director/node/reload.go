@@ -12,7 +12,7 @@ import (
 )
 
 // Reload applies new options without interrupting service. It can change the zone's records, serial,
-// name servers and rules; Cookies, Rate, Proxies, UpdateKeys, TTL, Hold, Geo, TrustedProxies, ProxyProtocol, Origins and
+// name servers and rules; Book, Cookies, Rate, Proxies, UpdateKeys, TTL, Hold, Geo, TrustedProxies, ProxyProtocol, Origins and
 // Why; redirect URLs; certificates, gossip keys and the admin token. Static records change before it
 // returns, and routed answers change with the replan that follows at once.
 //
@@ -60,6 +60,7 @@ func (n *Node) applyOptions(o *Options) error {
 	n.http.tls.Set(o.RedirectTLS)
 	n.http.guard.SetLimits(o.redirectLimits(fileLimit()))
 	n.admin.Set(o.Admin)
+	n.book.configure(o.Book)
 	return nil
 }
 

@@ -44,7 +44,7 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 	m := &Status{
 		Region: string(s.Region), Protocol: s.Protocol,
 		Lat: s.Location.Lat, Lon: s.Location.Lon,
-		Draining: s.Draining, Stopping: s.Stopping, ConfigHash: s.ConfigHash,
+		Draining: s.Draining, LastingDrain: s.LastingDrain, Stopping: s.Stopping, ConfigHash: s.ConfigHash,
 		TicketKey: s.TicketKey, ExtraPaths: s.ExtraPaths, Geographies: s.Geographies, Restricted: s.Restricted,
 	}
 	if s.Roster != (regions.RosterID{}) {
@@ -85,7 +85,7 @@ func DecodeStatus(body *Body) (*regions.Status, error) {
 		Agent: regions.AgentID(body.GetOrigin()), Epoch: body.GetEpoch(), Version: body.GetVersion(),
 		Region: regions.ID(m.GetRegion()), Protocol: m.GetProtocol(),
 		Location: regions.Location{Lat: m.GetLat(), Lon: m.GetLon()},
-		Draining: m.GetDraining(), Stopping: m.GetStopping(), ConfigHash: m.GetConfigHash(),
+		Draining: m.GetDraining(), LastingDrain: m.GetLastingDrain(), Stopping: m.GetStopping(), ConfigHash: m.GetConfigHash(),
 		TicketKey: m.GetTicketKey(), ExtraPaths: m.GetExtraPaths(), Geographies: m.GetGeographies(), Restricted: m.GetRestricted(),
 	}
 	copy(s.Roster[:], m.GetRoster())

@@ -379,8 +379,9 @@ type Status struct {
 	Restricted    bool                   `protobuf:"varint,13,opt,name=restricted,proto3" json:"restricted,omitempty"`  // the agent needs SpillRow.further
 	Spills        []*Spill               `protobuf:"bytes,15,rep,name=spills,proto3" json:"spills,omitempty"`
 	Access        *Access                `protobuf:"bytes,20,opt,name=access,proto3" json:"access,omitempty"`
-	Roster        []byte                 `protobuf:"bytes,21,opt,name=roster,proto3" json:"roster,omitempty"`       // 16 bytes: the ID of the list of names that have no entry in models
-	Forwarded     []*Model               `protobuf:"bytes,23,rep,name=forwarded,proto3" json:"forwarded,omitempty"` // request counts for models that only other regions have
+	Roster        []byte                 `protobuf:"bytes,21,opt,name=roster,proto3" json:"roster,omitempty"`                                  // 16 bytes: the ID of the list of names that have no entry in models
+	Forwarded     []*Model               `protobuf:"bytes,23,rep,name=forwarded,proto3" json:"forwarded,omitempty"`                            // request counts for models that only other regions have
+	LastingDrain  bool                   `protobuf:"varint,24,opt,name=lasting_drain,json=lastingDrain,proto3" json:"lasting_drain,omitempty"` // the drain is a setting, and outlasts the agent
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -532,6 +533,13 @@ func (x *Status) GetForwarded() []*Model {
 		return x.Forwarded
 	}
 	return nil
+}
+
+func (x *Status) GetLastingDrain() bool {
+	if x != nil {
+		return x.LastingDrain
+	}
+	return false
 }
 
 // Access describes the API keys and model routes that an agent uses. See regions.Access.
@@ -2428,7 +2436,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\x12\x18\n" +
 	"\apayload\x18\x05 \x01(\fR\apayload\x12\x10\n" +
-	"\x03key\x18\x06 \x01(\tR\x03key\"\xd9\x04\n" +
+	"\x03key\x18\x06 \x01(\tR\x03key\"\xfe\x04\n" +
 	"\x06Status\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\rR\bprotocol\x12\x10\n" +
@@ -2452,7 +2460,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x06spills\x18\x0f \x03(\v2\x16.rhumb.gossip.v1.SpillR\x06spills\x12/\n" +
 	"\x06access\x18\x14 \x01(\v2\x17.rhumb.gossip.v1.AccessR\x06access\x12\x16\n" +
 	"\x06roster\x18\x15 \x01(\fR\x06roster\x124\n" +
-	"\tforwarded\x18\x17 \x03(\v2\x16.rhumb.gossip.v1.ModelR\tforwardedJ\x04\b\x16\x10\x17\"\xb6\x01\n" +
+	"\tforwarded\x18\x17 \x03(\v2\x16.rhumb.gossip.v1.ModelR\tforwarded\x12#\n" +
+	"\rlasting_drain\x18\x18 \x01(\bR\flastingDrainJ\x04\b\x16\x10\x17\"\xb6\x01\n" +
 	"\x06Access\x12\x18\n" +
 	"\achanges\x18\x01 \x01(\x06R\achanges\x12\x12\n" +
 	"\x04keys\x18\x02 \x01(\x06R\x04keys\x12\x16\n" +

@@ -150,6 +150,9 @@ func (a *Agent) adminMux() *admin.Mux {
 		if *in.Draining && in.Reason == "" {
 			return nil, admin.Invalid("a drain needs a reason: set the \"reason\" field")
 		}
+		if !*in.Draining && a.drainedBy().isLasting {
+			return nil, admin.Invalid("the region is drained by the setting agent.draining; remove that setting")
+		}
 		a.Drain(*in.Draining, in.Reason)
 		return a.drainedBy(), nil
 	})

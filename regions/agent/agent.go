@@ -93,6 +93,7 @@ type Agent struct {
 	fleetAccess *fleetAccess // guarded by accessMu
 
 	drain         atomic.Pointer[drain]
+	drainSetting  atomic.Pointer[drain] // drain set by Options.Draining; nil if none
 	drainOverride atomic.Pointer[drain] // drain set by a fleet-wide override; nil if none
 	shutdown      atomic.Pointer[shutdownTimeouts]
 	stopped       atomic.Int64  // start of shutdown in Unix ns; 0 while running
@@ -138,6 +139,7 @@ func New(o Options) (*Agent, error) {
 		newSources: make(chan []discovery.Source, 1), sourcesKey: o.SourcesKey, removed: map[regions.ModelName]bool{},
 	}
 	a.drain.Store(&drain{})
+	a.applyDrainSetting(o.Draining)
 	a.health.Store(&regionHealth{})
 	a.configuredEndpoints.Store(&o.Endpoints)
 	a.publishedEndpoints.Store(&o.Endpoints)

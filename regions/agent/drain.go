@@ -13,6 +13,8 @@ type drain struct {
 	Since    time.Time `json:"since,omitzero"`
 	// EmptyBy is when the region's pods should have no streams left, or zero if they may finish.
 	EmptyBy time.Time `json:"empty_by,omitzero"`
+
+	isLasting bool // it comes from Options.Draining
 }
 
 // emptyBy returns the deadline of an operator's drain, or the zero time.
@@ -26,13 +28,31 @@ func (a *Agent) emptyBy() time.Time {
 // drains reports whether the region is drained or the agent is shutting down.
 func (a *Agent) drains() bool { return a.drainedBy().Draining || a.stopped.Load() != 0 }
 
-// drainedBy returns the effective drain state. A local drain takes precedence
-// over a fleet-wide override.
+// drainedBy returns the effective drain state. The setting takes precedence over a drain through the admin API,
+// and that over a fleet-wide override.
 func (a *Agent) drainedBy() *drain {
+	if set := a.drainSetting.Load(); set != nil {
+		return set
+	}
 	if here := a.drain.Load(); here.Draining || a.drainOverride.Load() == nil {
 		return here
 	}
 	return a.drainOverride.Load()
+}
+
+// applyDrainSetting applies [Options.Draining].
+func (a *Agent) applyDrainSetting(draining bool) {
+	if draining == (a.drainSetting.Load() != nil) {
+		return
+	}
+	var set *drain
+	if draining {
+		set = &drain{Draining: true, Reason: "the setting agent.draining", Since: a.opts.Now(), isLasting: true}
+	}
+	was := a.drainedBy().Draining
+	a.drainSetting.Store(set)
+	a.log.Info("drain state changed", "from", was, "to", a.drainedBy().Draining, "reason", "the setting agent.draining")
+	a.requestPublish()
 }
 
 // applyDrainOverride mirrors an operator's drain override in the agent's own state. Directors see
@@ -44,7 +64,7 @@ func (a *Agent) applyDrainOverride(now time.Time) {
 	switch {
 	case o == nil && was != nil:
 		a.drainOverride.Store(nil)
-		a.log.Info("drain state changed", "from", true, "to", a.drain.Load().Draining, "reason", "the drain override expired or was removed")
+		a.log.Info("drain state changed", "from", true, "to", a.drainedBy().Draining, "reason", "the drain override expired or was removed")
 	case o != nil && (was == nil || !was.Since.Equal(o.At.Time())):
 		a.drainOverride.Store(&drain{Draining: true, Reason: o.By(), Since: o.At.Time(), EmptyBy: o.Deadline()})
 		a.log.Info("drain state changed", "from", was != nil, "to", true, "reason", o.By())

@@ -142,6 +142,8 @@ type Options struct {
 	Tracing Tracing
 	// Gossip connects the agent to the fleet. Gossip.Name is the agent's name.
 	Gossip gossip.Options
+	// Draining drains the region for as long as it is set.
+	Draining bool
 	// Linger is how long the agent keeps accepting requests after announcing its
 	// shutdown, so that cached DNS answers can expire.
 	Linger time.Duration

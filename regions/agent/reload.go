@@ -20,7 +20,7 @@ func (o *Options) connections() guard.Limits {
 // Reload applies new options without interrupting requests, which finish under
 // the settings they started with. It can change endpoints, models, balancing, upstream settings, providers,
 // extra paths, trusted proxies, API keys, issuers, origins, routes, limits (except Limits.Dial and Head),
-// certificates, gossip keys, the admin token, Linger and Grace. If o is invalid
+// certificates, gossip keys, the admin token, Draining, Linger and Grace. If o is invalid
 // or differs in any other setting, Reload returns an error and changes nothing.
 //
 // Options that hold functions or stateful values are neither compared nor replaced: Sources (unless
@@ -51,6 +51,7 @@ func (a *Agent) Reload(o Options) error {
 	a.proxy.SetLimits(o.Limits)
 	a.tls.Set(o.serverTLS())
 	a.admin.Set(o.Admin)
+	a.applyDrainSetting(o.Draining)
 	a.shutdown.Store(&shutdownTimeouts{o.Linger, o.Grace})
 	return nil
 }

@@ -52,10 +52,10 @@ func (a *Agent) status(models []regions.ModelStatus) (regions.Status, *adapterSt
 	}
 	access, adapters := a.access.Load(), a.describeAdapters(current.adapterGroups, models)
 	models = withAliases(a.namesUnder(access), current.listing, models, adapters, a.isDownEverywhere)
-	geographies := a.geographies(a.opts.Region)
+	geographies, drain := a.geographies(a.opts.Region), a.drainedBy()
 	return regions.Status{
 		Region: a.opts.Region, Location: a.opts.Location, Endpoints: a.currentEndpoints(), Models: models,
-		Draining: a.drainedBy().Draining, Stopping: a.stopped.Load() != 0,
+		Draining: drain.Draining, LastingDrain: drain.isLasting, Stopping: a.stopped.Load() != 0,
 		TicketKey: a.ticketKey(), ExtraPaths: *a.extraPaths.Load(), ConfigHash: access.digest, Spills: a.largestSpills(),
 		Geographies: geographies, Restricted: len(geographies) > 0 || a.restricted.Load(),
 		Access: a.accessReport(access), Forwarded: a.forwardedModels(models),

@@ -54,6 +54,9 @@ type Agent struct {
 	LearnSlots bool `mapstructure:"learn_slots" default:"true"`
 	// Health checks of pods.
 	Probe Probe `mapstructure:"probe"`
+	// Drains the region for as long as all its agents have this setting. If the region then disappears, it raises no alarm, and is
+	// forgotten after a day.
+	Draining bool `mapstructure:"draining" reload:"live"`
 	// How long a stopping agent keeps accepting requests while clients are rerouted. Outside a fleet, the default is 0s.
 	Linger time.Duration `mapstructure:"linger" default:"25s" reload:"live"`
 	// Request and connection limits.

@@ -111,6 +111,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	o.Connections.ProxyProtocol = c.ProxyProtocol
 	a.applyRecords(&o)
 	o.Admit.Waits = waits
+	o.Draining = a.Draining
 	o.Linger, o.Countries = a.Linger, geo.CountryOf
 	return o, nil
 }

@@ -118,7 +118,6 @@ func (r role[O]) prepare(logTo io.Writer, file string, src config.Source) (serve
 		return nil, err
 	}
 	r.mountPending(d.Admin(), w, k.log, file, cmp.Or(k.gateway.Command, r.name))
-	w.FilesAlways = k.gateway.Command != ""
 	k.registry.MustRegister(&k.expiry)
 	return func(ctx context.Context) error {
 		defer signal.Stop(hangup)

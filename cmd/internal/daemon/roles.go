@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/accessfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/handover"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
@@ -28,7 +29,7 @@ func agentRole(rule home.KeyRule) role[agent.Options] {
 			}
 			o, err := agentOptions(cfg, k)
 			if err == nil {
-				err = k.addPolicyFile(cfg, &o)
+				err = k.usePolicyFile(cfg, func(f *accessfile.File) error { return f.ConfigureAgent(&o) })
 			}
 			if err == nil {
 				err = k.keepUsage(cfg, &o)
@@ -99,14 +100,12 @@ func directorRole() role[node.Options] {
 			if err == nil {
 				err = k.keepTotals(cfg, &o)
 			}
+			if err == nil {
+				err = k.usePolicyFile(cfg, func(f *accessfile.File) error { return f.ConfigureDirector(&o) })
+			}
 			if err != nil {
 				return o, err
 			}
-			policy, err := k.policyFile(cfg)
-			if err != nil {
-				return o, err
-			}
-			policy.ConfigureDirector(&o)
 			o.Logger, o.Registry = k.log, k.registry
 			k.protectAdmin(cfg, &o.Admin, home.TokenNameAt(cfg.Admin.Listen))
 			return o, k.secureRedirector(cfg, &o)

@@ -21,6 +21,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/cmd/internal/access/accessfile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/handover"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/localonly"
@@ -218,16 +219,15 @@ func (s *Server) options(ctx context.Context, cfg *config.Config, k *daemonEnv) 
 		return o, err
 	}
 	o.Changes = signed.Set
-	policy, err := k.policyFile(cfg)
-	if err != nil {
-		return o, err
-	}
-	if auth.KeysFile == "" {
-		if err := s.addOwnKeys(&o, signed.HasKeys() || policy.HasKeys(), auth.Unguarded(slices.Concat(o.Listen, s.opts.Hosts))); err != nil {
-			return o, err
+	err = k.usePolicyFile(cfg, func(policy *accessfile.File) error {
+		if auth.KeysFile == "" {
+			if err := s.addOwnKeys(&o, signed.HasKeys() || policy.HasKeys(), auth.Unguarded(slices.Concat(o.Listen, s.opts.Hosts))); err != nil {
+				return err
+			}
 		}
-	}
-	if err := policy.ConfigureAgent(&o); err != nil {
+		return policy.ConfigureAgent(&o)
+	})
+	if err != nil {
 		return o, err
 	}
 	limitKeyless(cfg, s.opts.State.Rule(), &o)

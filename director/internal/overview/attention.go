@@ -113,6 +113,8 @@ func (f *findings) addRegion(o *adminapi.Overview, t *director.Table, cells []re
 		switch drain := t.Orders.Drained(p.ID); {
 		case state == director.Lost:
 			kind, of.since = regionLost, o.Time.Add(-time.Duration(r.StatusAge*float64(time.Millisecond)))
+		case r.LastingDrain && r.Stale:
+			kind, advice = regionDraining, "It sends no status, and is forgotten after a day of silence."
 		case drain != nil:
 			kind, of.since = regionDraining, drain.At.Time()
 			if r.Stale {

@@ -16,12 +16,45 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
-// ConfigureDirector adds the zone's rules to those of a director's configuration, or puts them in their place.
-func (f *File) ConfigureDirector(o *node.Options) { o.Rules = slices.Concat(o.Rules, f.rules) }
+// ConfigureDirector adds the zone's rules to those of a director's configuration, or puts them in their place. It also gives
+// the director the prices, which its reports need.
+func (f *File) ConfigureDirector(o *node.Options) error {
+	book, err := f.book()
+	if err != nil {
+		return err
+	}
+	o.Rules, o.Book = slices.Concat(o.Rules, f.rules), book
+	return nil
+}
+
+// book returns the file's teams and prices.
+func (f *File) book() (book budget.Book, err error) {
+	for _, ref := range changeset.SortedRefs(f.state) {
+		if !budget.Holds(ref.Kind) {
+			continue
+		}
+		c, err := access.Edit{Ref: ref, Record: f.state[ref]}.Change()
+		if err == nil {
+			err = book.Set(c.Kind, c.Name, c.ReadRecord)
+		}
+		if err != nil {
+			return book, fmt.Errorf("policy_file, line %d: %w", f.Line(ref), err)
+		}
+	}
+	return book, nil
+}
 
 // ConfigureAgent adds the file's records to those of an agent's configuration, or puts them in their place. It skips the keys
-// without sha256, whose secrets only a signed change can hold.
+// without sha256, whose secrets only a signed change can hold. It changes nothing if it fails.
 func (f *File) ConfigureAgent(o *agent.Options) error {
+	if o.Keys == nil && f.HasKeys() {
+		return errors.New("policy_file lists keys, but the gateway requires none; set agent.auth.mode to keys")
+	}
+	book, err := f.book()
+	if err != nil {
+		return err
+	}
+	o.Book = book
 	keys := map[string]*keyring.Key{}
 	o.Routes = slices.Clone(o.Routes)
 	for _, ref := range changeset.SortedRefs(f.state) {
@@ -34,18 +67,7 @@ func (f *File) ConfigureAgent(o *agent.Options) error {
 			o.Routes = names.Override(o.Routes, record)
 		case access.Offer:
 			o.OfferedModels = append(o.OfferedModels, regions.ModelName(ref.Name))
-		case budget.Team, budget.Price:
-			c, err := access.Edit{Ref: ref, Record: record}.Change()
-			if err == nil {
-				err = o.Book.Set(c.Kind, c.Name, c.ReadRecord)
-			}
-			if err != nil {
-				return fmt.Errorf("policy_file, line %d: %w", f.Line(ref), err)
-			}
 		}
-	}
-	if o.Keys == nil && f.HasKeys() {
-		return errors.New("policy_file lists keys, but the gateway requires none; set agent.auth.mode to keys")
 	}
 	o.Keys = o.Keys.With(keys)
 	return nil

@@ -23,8 +23,8 @@ import (
 // systems send no events.
 const pollInterval = time.Second
 
-// ErrOnlyFiles is wrapped by the error of a reload that has applied only the files; see [Watcher.FilesAlways].
-var ErrOnlyFiles = errors.New("the keys and routes are in effect, but the changed settings are not")
+// ErrOnlyFiles is wrapped by the error of a reload that has applied only the files that the running configuration names.
+var ErrOnlyFiles = errors.New("the keys and certificates are in effect, but the changed settings are not")
 
 // Watcher reloads the configuration of a running daemon. Create it with [New] and set the exported
 // fields before calling [Watcher.Run].
@@ -33,9 +33,6 @@ type Watcher struct {
 	Apply func(*config.Config) error
 	// Failed, if set, is called with the reason whenever a new configuration is rejected.
 	Failed func(error)
-	// FilesAlways applies the running configuration again if a new one is rejected. A mistake in the settings then
-	// cannot hold up a change of the other files, such as a revocation.
-	FilesAlways bool
 	// Hangup, if set, delivers SIGHUP.
 	Hangup <-chan os.Signal
 	Log    *slog.Logger
@@ -117,14 +114,15 @@ func (w *Watcher) ReloadNow(ctx context.Context) error {
 	}
 }
 
-// attempt reloads, and reports the result.
+// attempt reloads, and reports the result. If the new configuration is rejected, it applies the running one again, so that
+// a mistake in the settings cannot hold up a change of the other files, such as a revocation.
 func (w *Watcher) attempt(m *metrics) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	live, err := w.reload()
 	m.record(err == nil)
 	if err != nil {
-		if w.FilesAlways && w.Apply(w.running) == nil {
+		if w.Apply(w.running) == nil {
 			err = fmt.Errorf("%w: %w", ErrOnlyFiles, err)
 		}
 		w.Log.Error("configuration not reloaded; keeping the previous one", "file", w.path, "error", err)
