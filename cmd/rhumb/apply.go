@@ -195,15 +195,13 @@ func (a *applier) check(ctx context.Context, s store, edits []access.Edit) (warn
 	return preview.Check(ctx)
 }
 
-// prepare tries the edits before it makes tokens, since that may create a pepper.
-func (a *applier) prepare(s store, now *access.Snapshot, plan *accessfile.Plan) (access.Commit, []accessfile.Token, error) {
-	commit, err := now.Prepare(plan.Edits)
-	if err != nil || a.dryRun {
-		return nil, nil, err
+// prepare makes the new keys' tokens, and checks that the store can take the edits.
+func (a *applier) prepare(s store, now *access.Snapshot, plan *accessfile.Plan) (commit access.Commit, tokens []accessfile.Token, err error) {
+	if !a.dryRun {
+		if tokens, err = plan.Mint(s.Mint); err != nil {
+			return nil, nil, err
+		}
 	}
-	tokens, err := plan.Mint(s.Mint)
-	if len(tokens) > 0 {
-		commit, err = now.Prepare(plan.Edits)
-	}
+	commit, err = now.Prepare(plan.Edits)
 	return commit, tokens, err
 }

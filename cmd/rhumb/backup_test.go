@@ -68,7 +68,7 @@ func TestOnlyAFleetOfJoinedMachinesAdoptsKeysUnasked(t *testing.T) {
 		dir := t.TempDir()
 		mustRun(t, "", strings.Fields("init --dir "+dir+" "+flags+describe)...)
 		_, keys, _ := rhumb(t, "keys", "list", "--keys", filepath.Join(dir, "keys", home.KeysName))
-		if home.SameContent("home/identity/fleet.pem", filepath.Join(dir, "keys", "fleet.pem")) != adopts || strings.Contains(keys, "fleet-default") != adopts {
+		if home.SameContent("home/identity/fleet.pem", filepath.Join(dir, "keys", "fleet.pem")) != adopts || strings.Contains(keys, "default") == adopts {
 			t.Errorf("%s: the fleet has\n%s", flags, keys)
 		}
 		expectFailure(t, exitUsage, "already has a fleet", "init --from-serve --dir "+dir)

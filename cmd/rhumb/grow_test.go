@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -69,7 +68,7 @@ func TestChangesAfterInitHoldInTheFleet(t *testing.T) {
 			s.t.Helper()
 			s.gets(http.StatusOK, valid...)
 			s.gets(http.StatusUnauthorized, tokens["revoked"], tokens["rotated"], tokens["suspended"], tokens["reused"], tokens["by-hand"])
-			s.applies(exported, "--dry-run", exitOK, "no changes", "kept without --prune: key default no changes")
+			s.applies(exported, "--dry-run --prune", exitOK, "no changes")
 		}
 		holds()
 		s.backUp()
@@ -107,13 +106,14 @@ func TestRevocationAfterInitNeedsNoFleetDirectory(t *testing.T) {
 		if !home.SameContent(own, scaffold.Dir(home.DefaultFleetDir).Keys().FleetCert()) {
 			s.t.Error("the fleet has another CA than the gateway")
 		}
-		first, err := os.ReadFile(filepath.Join(home.DefaultFleetDir, scaffold.TokenFile))
-		s.must(err)
+		if !home.IsAbsent(filepath.Join(home.DefaultFleetDir, scaffold.TokenFile)) {
+			s.t.Error("growing has created an API key")
+		}
 		s.must(os.Rename(home.DefaultFleetDir, "unreadable"))
 		s.expect("keys revoke alice", exitOK)
 		switchOver()
 		s.gets(http.StatusUnauthorized, token)
-		s.gets(http.StatusOK, kept, strings.TrimSpace(string(first)))
+		s.gets(http.StatusOK, kept)
 	})
 }
 
@@ -170,7 +170,7 @@ func TestChangesAfterInitReachTheFilesToDeploy(t *testing.T) {
 			s.t.Errorf("the operator's copy has %v, %v", copied, err)
 		}
 		keys, err := keysfile.Load(filepath.Join(home.DefaultFleetDir, "machines", s.first().region, home.KeysName))
-		if ids := mapSlice(keys, func(k keyring.Key) string { return k.ID }); err != nil || !slices.Equal(ids, []string{"kept", "default"}) {
+		if ids := mapSlice(keys, func(k keyring.Key) string { return k.ID }); err != nil || !slices.Equal(ids, []string{"kept"}) {
 			s.t.Errorf("got %v, %v", ids, err)
 		}
 	})

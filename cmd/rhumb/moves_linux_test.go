@@ -218,7 +218,6 @@ func (m *mover) growFleet() {
 		service.install()
 	}
 	m.launch()
-	m.mustRun(m.first(), "keys revoke default") // rhumb init makes this key, and the tutorial revokes it
 }
 
 // joinAll runs a command that invites machines, and joins each. The first one must know its backend.

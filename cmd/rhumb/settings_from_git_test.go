@@ -49,7 +49,7 @@ func TestDrainBySettingLastsUntilItIsRemoved(t *testing.T) {
 		s.expect("undrain eu", exitUsage, "remove that setting")
 
 		s.configure(us, "agent", drained)
-		s.statusShows([]string{"Only drained regions serve llama"}, "critical")
+		s.statusShows([]string{"Only drained regions serve"}, "critical")
 		s.gets(http.StatusOK, token)
 		s.configure(us, "agent", "")
 
@@ -140,5 +140,13 @@ func TestBillKnowsThePricesOfThePolicyFile(t *testing.T) {
 		}
 		s.gets(http.StatusOK, "sk-a")
 		s.expect("usage", exitOK, "llama", "no price")
+	})
+}
+
+func TestCommandKeepsTheLimitsOfAFileTeamThatNoAgentLists(t *testing.T) {
+	onTwoRegions(t, func(s storeSuite, us, _ *testMachine) {
+		s.writeAccess("teams: [{name: lab, limits: {tokens_per_month: 9}}]")
+		s.configure(us, "director", "policy_file: "+absolute("access.yaml"))
+		s.expect("teams set lab --tokens-per-day 5", exitOK, "tokens_per_day=5,tokens_per_month=9")
 	})
 }

@@ -89,7 +89,7 @@ func (n *Node) accessReads() map[string]admin.Handler {
 		"/api/v1/regions":        func(*http.Request) (any, error) { return n.adminRegions(allEntries), nil },
 		"/api/v1/names":          func(*http.Request) (any, error) { return n.loop.state.Load().directory.Summaries(), nil },
 		"/api/v1/limits":         askAgents(n, n.usage.Limits),
-		"/api/v1/keys":           askAgents(n, n.usage.Keys),
+		"/api/v1/keys":           askAgents(n, n.listKeys),
 		"/api/v1/backends":       askAgents(n, n.usage.Backends),
 	}
 }

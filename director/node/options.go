@@ -50,7 +50,7 @@ type Options struct {
 	// name get one automatically.
 	Zone  dnsserver.Zone
 	Rules []zonerules.Rule
-	// Book holds the prices in the director's files. The operators' changes win over them.
+	// Book holds the teams and prices in the director's files. The operators' changes win over them.
 	Book budget.Book
 	// TTL is the maximum TTL of answers.
 	TTL time.Duration

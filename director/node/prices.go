@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"net/http"
 	"sync"
 	"time"
@@ -9,6 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
+	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 )
 
 // fleetPrices follows the prices and corrections among the fleet's changes, over those of [Options.Book].
@@ -26,6 +29,17 @@ func (p *fleetPrices) configure(book budget.Book) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.configured, p.merged = book, nil
+}
+
+// listKeys returns the agents' keys. If no agent names the teams of its policy file, it names those of the director's.
+func (n *Node) listKeys(ctx context.Context, f usage.Filter) keylist.List {
+	list := n.usage.Keys(ctx, f)
+	if list.FileTeams == nil {
+		n.book.mu.Lock()
+		defer n.book.mu.Unlock()
+		list.FileTeams = n.book.configured.Teams
+	}
+	return list
 }
 
 // current implements [totals.Repricer.Book].

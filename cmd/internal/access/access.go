@@ -29,7 +29,7 @@ type Store interface {
 	// Records returns the prevailing change of each record of a kind other than keys, by name. It omits removed ones.
 	Records(ctx context.Context, kind string) (Records, error)
 	Change(ctx context.Context, kind, name string, decide Decision) (Receipt, error)
-	// FileTeams returns the teams in the gateways' policy file. It fails if a lone gateway has such a file, and cannot be asked.
+	// FileTeams returns the teams in the gateways' policy file. It fails if they may have such a file, and no member can be asked.
 	FileTeams(ctx context.Context) (map[string]budget.Team, error)
 
 	// Snapshot reads all records, for changing many at once.
@@ -90,10 +90,8 @@ func remove(*changeset.Change) (any, error) { return nil, nil } //nolint:nilnil 
 // Next returns the change that follows current, without its author and version.
 func (decide Decision) Next(kind, name string, current *changeset.Change) (changeset.Change, error) {
 	record, err := decide(current)
-	next := changeset.Change{Kind: kind, Name: name, Remove: record == nil}
-	if err == nil && record != nil {
-		err = next.SetRecord(record)
-		next.Held = HeldAfter(current, record)
+	if err != nil {
+		return changeset.Change{}, Invalid(err)
 	}
-	return next, Invalid(err)
+	return Edit{Ref: Ref{Kind: kind, Name: name}, Record: record, Held: HeldAfter(current, record)}.Change()
 }

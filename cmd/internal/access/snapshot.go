@@ -36,9 +36,12 @@ type Edit struct {
 
 // Change returns the edit without an author and version.
 func (e Edit) Change() (changeset.Change, error) {
-	c, err := Decision(func(*changeset.Change) (any, error) { return e.Record, nil }).Next(e.Kind, e.Name, nil)
-	c.Held = e.Held
-	return c, err
+	c := changeset.Change{Kind: e.Kind, Name: e.Name, Remove: e.Record == nil, Held: e.Held}
+	if c.Remove {
+		return c, nil
+	}
+	err := c.SetRecord(e.Record)
+	return c, Invalid(err)
 }
 
 // Snapshot is all that a store held at one time.

@@ -167,8 +167,8 @@ def main() -> None:
         expect_requests(fleet, operator, 4)
         expect_daily_count(fleet, operator)
         carol = create_key(operator, "carol")
-        run(operator, "rhumb keys revoke carol && rhumb keys revoke default")
-        keys.revoked += [carol, (operator.home / "fleet/keys/api.token").read_text().strip()]
+        run(operator, "rhumb keys revoke carol")
+        keys.revoked.append(carol)
         run(operator, "rhumb backup saved.zip")
 
         for terminal in terminals.values():

@@ -17,7 +17,7 @@ import (
 )
 
 // ConfigureDirector adds the zone's rules to those of a director's configuration, or puts them in their place. It also gives
-// the director the prices, which its reports need.
+// the director the teams and prices, which its reports need.
 func (f *File) ConfigureDirector(o *node.Options) error {
 	book, err := f.book()
 	if err != nil {

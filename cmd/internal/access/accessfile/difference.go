@@ -2,13 +2,16 @@ package accessfile
 
 import (
 	"cmp"
+	"encoding/hex"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
+	"github.com/rhumb-lb/rhumb/cmd/internal/config/keysfile"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
+	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 )
 
@@ -102,6 +105,15 @@ func shorten(name, value string) string {
 // settingsOf returns what the file says about a record, by dotted names.
 func settingsOf(ref access.Ref, record any) map[string]string {
 	all := map[string]string{}
+	if k, isKey := record.(keyring.Key); isKey && isPresent(k) { // there are too many keys to parse the text of each
+		for _, s := range keysfile.ListSettings(k) {
+			all[s.Name] = s.Text
+		}
+		if k.Imported {
+			all["sha256"] = hex.EncodeToString(k.Hash[:])
+		}
+		return all
+	}
 	_, belowName, _ := strings.Cut(formatItem(ref, record), "\n")
 	if belowName != "" {
 		values, _ := strict.Values(belowName) // formatItem writes valid YAML

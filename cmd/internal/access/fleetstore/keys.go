@@ -107,7 +107,7 @@ func (s *Store) FileTeams(ctx context.Context) (map[string]budget.Team, error) {
 		return map[string]budget.Team{}, nil
 	}
 	var list keylist.List
-	if err := s.Fetch(ctx, access.KeysPath, &list); err != nil && s.Lone != nil {
+	if err := s.Fetch(ctx, access.KeysPath, &list); err != nil {
 		return nil, fmt.Errorf("the teams in the gateway's policy_file are not known: %w; start the gateway, or edit that file", err)
 	}
 	return list.FileTeams, nil

@@ -9,11 +9,13 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
+	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
@@ -37,7 +39,8 @@ type Lone struct {
 }
 
 func (l *Lone) fetch(ctx context.Context, path string, out any) error {
-	if l.Gateway.Address == "" {
+	// The gateway has no director, and its store must be usable while it is stalled.
+	if l.Gateway.Address == "" || strings.HasPrefix(path, adminapi.ZonePath) {
 		return access.ErrNoGateway
 	}
 	c, err := adminclient.New(l.Gateway)

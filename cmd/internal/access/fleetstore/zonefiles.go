@@ -67,9 +67,6 @@ func compact(record []byte) []byte {
 
 // separateFiles takes the rules that the director has from its own files out of a snapshot's state.
 func (s *Store) separateFiles(ctx context.Context, snapshot *access.Snapshot, held *versions) error {
-	if s.Lone != nil { // it has no director, and its store must be readable while it is stalled
-		return nil
-	}
 	files, err := access.ZoneFiles(ctx, s)
 	for _, rule := range files.Rules {
 		ref := access.Ref{Kind: rule.Kind, Name: rule.Name}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,7 +14,6 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Entry formats k as an item of the "keys" list. Strings are quoted because YAML would read an
@@ -39,51 +37,6 @@ func hashSetting(hash [keyring.HashSize]byte, imported bool) string {
 		name = "sha256"
 	}
 	return fmt.Sprintf("%s: %q", name, hex.EncodeToString(hash[:]))
-}
-
-// Settings returns the lines of [Entry] that an operator chooses.
-func Settings(k keyring.Key) string {
-	var b strings.Builder
-	if k.Disabled {
-		b.WriteString("  disabled: true\n")
-	}
-	if k.Team != "" {
-		fmt.Fprintf(&b, "  team: %q\n", k.Team)
-	}
-	list(&b, "models", k.Models)
-	list(&b, "regions", k.Regions)
-	list(&b, "geographies", k.Geographies)
-	list(&b, "providers", k.Providers)
-	if k.Rate > 0 {
-		fmt.Fprintf(&b, "  rate: %s\n", strconv.FormatFloat(k.Rate, 'f', -1, 64))
-	}
-	if k.Burst > 0 {
-		fmt.Fprintf(&b, "  burst: %d\n", k.Burst)
-	}
-	if !k.Expires.IsZero() {
-		fmt.Fprintf(&b, "  expires: %q\n", k.Expires.UTC().Format(time.RFC3339))
-	}
-	if k.Class != regions.ClassNormal {
-		fmt.Fprintf(&b, "  priority: %s\n", k.Class)
-	}
-	writeLimits(&b, "limits", k.Limits)
-	if k.UserFrom != "" {
-		fmt.Fprintf(&b, "  user_from: %q\n", k.UserFrom)
-	}
-	writeLimits(&b, "user_limits", k.UserLimits)
-	return b.String()
-}
-
-// list writes names, if there are any.
-func list[T ~string](b *strings.Builder, key string, names []T) {
-	if len(names) == 0 {
-		return
-	}
-	quoted := make([]string, len(names))
-	for i, n := range names {
-		quoted[i] = strconv.Quote(string(n))
-	}
-	fmt.Fprintf(b, "  %s: [%s]\n", key, strings.Join(quoted, ", "))
 }
 
 // Append atomically adds a key to a keys file, creating the file if needed. Concurrent calls are

@@ -1,9 +1,6 @@
 package keysfile
 
 import (
-	"fmt"
-	"strings"
-
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
@@ -47,26 +44,5 @@ func (l Limits) Quota() quota.Limits {
 	return quota.Limits{
 		RequestsPerMinute: l.RequestsPerMinute, ConcurrentStreams: l.ConcurrentStreams, TokensPerMinute: l.TokensPerMinute,
 		TokensPerDay: l.TokensPerDay, TokensPerMonth: l.TokensPerMonth, Budget: usage.Money(l.Budget),
-	}
-}
-
-// writeLimits writes the limits that are set, if there are any.
-func writeLimits(b *strings.Builder, setting string, l quota.Limits) {
-	if l == (quota.Limits{}) {
-		return
-	}
-	fmt.Fprintf(b, "  %s:\n", setting)
-	write := func(name string, value int64) {
-		if value != 0 {
-			fmt.Fprintf(b, "    %s: %d\n", name, value)
-		}
-	}
-	write("requests_per_minute", l.RequestsPerMinute)
-	write("concurrent_streams", l.ConcurrentStreams)
-	write("tokens_per_minute", l.TokensPerMinute)
-	write("tokens_per_day", l.TokensPerDay)
-	write("tokens_per_month", l.TokensPerMonth)
-	if l.Budget != 0 {
-		fmt.Fprintf(b, "    budget: %v\n", l.Budget)
 	}
 }

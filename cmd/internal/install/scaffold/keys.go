@@ -42,7 +42,6 @@ type keyStore struct {
 	// lifetime is that of new certificates. Zero means until their CA expires.
 	lifetime time.Duration
 	initial  map[string][]byte // see Change.Keys
-	recovers bool              // initial has the keys of an earlier fleet, which needs no first API key
 
 	written  []string
 	warnings []string
@@ -233,36 +232,34 @@ func (k *keyStore) lifetimeUnder(authority *fleet.Authority) time.Duration {
 	return max(0, min(k.lifetime, authority.NotAfter().Sub(k.now)))
 }
 
-// ensureAPIKey creates the keys file with one unrestricted key, or adds that key to the file with which a fleet starts.
+// ensureAPIKey creates the keys file. It has one unrestricted key, unless the fleet continues a policy that has keys.
 func (k *keyStore) ensureAPIKey() error {
-	isGrowing := k.initial["keys.yaml"] != nil && !k.recovers
-	if k.has("keys.yaml") && !isGrowing {
+	switch {
+	case k.has(apiKeysFile):
 		return nil
-	}
-	id := "default"
-	if taken, _ := keysfile.Load(k.path("keys.yaml")); slices.ContainsFunc(taken, func(key keyring.Key) bool { return key.ID == id }) || k.startsWithKey(id) {
-		id = "fleet-default"
+	case k.startsWithKeys():
+		return k.create(apiKeysFile, []byte("keys: []\n"))
 	}
 	pepper, err := config.ReadPepper(k.path("pepper"))
 	if err != nil {
 		return err
 	}
-	token, key, err := keyring.Make(pepper, keyring.Key{ID: id, Class: regions.ClassNormal})
+	token, key, err := keyring.Make(pepper, keyring.Key{ID: "default", Class: regions.ClassNormal})
 	if err != nil {
 		return err
 	}
 	if err := k.create(apiToken, []byte(token+"\n")); err != nil {
-		return fmt.Errorf("%s is missing, and a first API key cannot be created: %w", k.path("keys.yaml"), err)
+		return fmt.Errorf("%s is missing, and a first API key cannot be created: %w", k.path(apiKeysFile), err)
 	}
-	k.record("keys.yaml")
-	return keysfile.Append(k.path("keys.yaml"), key)
+	k.record(apiKeysFile)
+	return keysfile.Append(k.path(apiKeysFile), key)
 }
 
-// startsWithKey reports whether the changes with which a fleet starts concern a key, and so would prevail over the keys file.
-func (k *keyStore) startsWithKey(id string) bool {
+// startsWithKeys reports whether the changes with which a fleet starts concern any key.
+func (k *keyStore) startsWithKeys() bool {
 	for line := range bytes.Lines(k.initial[ChangesFile]) {
 		var c changeset.Change
-		if json.Unmarshal(line, &c) == nil && c.Kind == changeset.Key && c.Name == id {
+		if json.Unmarshal(line, &c) == nil && c.Kind == changeset.Key {
 			return true
 		}
 	}

@@ -135,7 +135,7 @@ func Run(dir string, change Change, now time.Time) (*Result, error) {
 	if err := s.apply(change); err != nil {
 		return nil, err
 	}
-	keys := &keyStore{dir: filepath.Join(dir, KeysDir), now: now, lifetime: s.certLifetime(), initial: change.Keys, recovers: change.recovered != nil}
+	keys := &keyStore{dir: filepath.Join(dir, KeysDir), now: now, lifetime: s.certLifetime(), initial: change.Keys}
 	if _, err := s.checkConfigs(keys.dir, config.Source{SkipFiles: true}); err != nil {
 		return nil, err
 	}
