@@ -44,6 +44,8 @@ fleet:
   ca_file: /etc/rhumb/fleet.pem
   cert_file: /etc/rhumb/eu-west.pem
   key_file: /etc/rhumb/eu-west.key
+  # issuer_ca_file: ca.crt    (for example) the CA of an issuer such as cert-manager
+  # issuer_operators: true    (for example) that issuer may certify operators too
   revoked_file: ""       # certificate revocation list (rhumb keygen revoke)
   # gateway_ca_file: tls-ca.crt    (for example) a private CA of the gateways' certificates
 

@@ -107,11 +107,11 @@ func (n *Node) searchChanges(allReached bool) {
 	}
 	s.missing = now
 	signs := fleetSigns{
-		role: n.opts.role(), changes: n.changesReported(), created: n.opts.Roots.LastToExpire().NotBefore, started: s.started,
+		role: n.opts.role(), changes: n.changesReported(), created: n.opts.Roots.Created(), started: s.started,
 		allReached: allReached, upgraded: n.opts.Memory.Complete,
 	}
 	signs.expired = now.After(n.cert().NotAfter)
-	if rotatesCA := len(n.opts.Roots.IDs()) > 1; rotatesCA || signs.changes || signs.expired {
+	if n.opts.Roots.ReplacesCA() || signs.changes || signs.expired {
 		s.stage = fleetstage.Established
 	}
 	signs.stage = s.stage

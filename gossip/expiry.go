@@ -17,6 +17,7 @@ type MemberCert struct {
 	// The remaining fields are zero until the member has reported to this node.
 	KeyID           fleet.KeyID
 	Issued, Expires time.Time
+	FromIssuer      bool
 }
 
 // Certificates returns the certificate of each live member, sorted by member name. It also lists members
@@ -31,11 +32,11 @@ func (n *Node) Certificates() []MemberCert {
 		// to every director. The certificate of a link stays the same until the link is reopened.
 		if m.Name == n.opts.Name {
 			own := n.cert()
-			c.KeyID, c.Issued, c.Expires = own.KeyID, own.NotBefore, own.NotAfter
+			c.KeyID, c.Issued, c.Expires, c.FromIssuer = own.KeyID, own.NotBefore, own.NotAfter, own.FromIssuer
 		} else if r := n.store.get(recordKey{role: m.Role.certRole(), kind: wire.Kind_KEYS, origin: m.Name}); r != nil {
 			c.KeyID, c.Expires = r.keyID, r.notAfter
 			if cert := n.store.cert(r.keyID); cert != nil {
-				c.Issued = cert.NotBefore
+				c.Issued, c.FromIssuer = cert.NotBefore, cert.FromIssuer
 			}
 		}
 		replaced := m.Role == RoleAgent && slices.ContainsFunc(members, func(o Member) bool { return o.Region == m.Region && o.State == MemberAlive })
@@ -58,7 +59,7 @@ func (n *Node) appendLongExpired(all []MemberCert) []MemberCert {
 		}
 		all = slices.DeleteFunc(all, func(c MemberCert) bool { return c.Member == member && c.Expires.IsZero() })
 		if !slices.ContainsFunc(all, func(c MemberCert) bool { return c.Member == member }) {
-			all = append(all, MemberCert{Member: member, Role: roleOf(cert), KeyID: cert.KeyID, Issued: cert.NotBefore, Expires: cert.NotAfter})
+			all = append(all, MemberCert{Member: member, Role: roleOf(cert), KeyID: cert.KeyID, Issued: cert.NotBefore, Expires: cert.NotAfter, FromIssuer: cert.FromIssuer})
 		}
 	}
 	add(n.opts.Name, n.cert())

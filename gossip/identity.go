@@ -28,10 +28,13 @@ func (n *Node) Identity() *fleet.Identity { return n.identity.Load() }
 func (n *Node) cert() *fleet.Cert { return n.identity.Load().Cert }
 
 // Reload applies the options that can change at run time: a renewed certificate, the gossip keys,
-// seeds, links and newer revocation lists. The options compared by [Options.Fixed] must be unchanged. On error,
-// revocation lists and gossip keys may already have been applied. That is acceptable because a peer
+// seeds, links, further CAs of the issuer and newer revocation lists. The options compared by [Options.Fixed] must be unchanged. On error,
+// CAs, revocation lists and gossip keys may already have been applied. That is acceptable because a restart or a peer
 // could have delivered the same changes.
 func (n *Node) Reload(o *Options) error {
+	if dropped := n.opts.Roots.TrustIssuersOf(o.Roots); len(dropped) > 0 {
+		n.log.Warn("CAs that were removed from fleet.issuer_ca_file stay trusted until a restart", "cas", dropped)
+	}
 	if err := n.checkRenewal(o.Identity); err != nil {
 		return fmt.Errorf("gossip member %q: %w", n.opts.Name, err)
 	}

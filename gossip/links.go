@@ -47,7 +47,7 @@ func (n *Node) VerifyJob(connection *tls.ConnectionState) (*fleet.Cert, error) {
 	if connection == nil || len(connection.PeerCertificates) == 0 {
 		return nil, fmt.Errorf("%w: no certificate", fleet.ErrRefused)
 	}
-	cert, err := n.opts.Roots.WithJobs().Verify(connection.PeerCertificates[0].Raw, n.now())
+	cert, err := n.opts.Roots.WithJobs().Verify(fleet.PeerDER(connection), n.now())
 	if err == nil && !cert.Role.IsJob() {
 		return nil, fmt.Errorf("%w: %s %q is not a job", fleet.ErrRefused, cert.Role, cert.Name)
 	}

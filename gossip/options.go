@@ -224,6 +224,7 @@ func (o *Options) Fixed(other *Options) []string {
 		{"the member name", o.Name != other.Name},
 		{"the certificate's role or name", !sameHolder(o.Identity, other.Identity)},
 		{"the fleet CA certificate", !o.Roots.Equal(other.Roots)},
+		{"fleet.issuer_operators", o.Roots.IssuerMakesOperators() != other.Roots.IssuerMakesOperators()},
 		{"the gossip addresses", o.Bind != other.Bind || o.Advertise != other.Advertise},
 		{"gossip encryption", len(o.Keys) == 0 != (len(other.Keys) == 0) || o.AllowPlaintext != other.AllowPlaintext},
 		{"gossip.allow", !slices.Equal(o.Allowed, other.Allowed)},

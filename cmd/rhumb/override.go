@@ -141,7 +141,8 @@ func (op *issuer) identity() (*fleet.Identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w (set the CA certificate with --fleet)", err)
 	}
-	id, err := fleet.LoadIdentity(name+".pem", name+".key", roots, time.Now())
+	// The members decide whether an issuer may certify an operator.
+	id, err := fleet.LoadIdentity(name+".pem", name+".key", roots.WithIssuerOperators(true), time.Now())
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w; create the certificate and key with rhumb keygen operator", err)
 	}

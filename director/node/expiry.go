@@ -111,7 +111,7 @@ func (n *Node) healthReason(v *director.Verdict) string {
 func (n *Node) certificateWarnings() (out []string) {
 	now := n.opts.Now()
 	remedy := func(c gossip.MemberCert) string {
-		return renewal.Beside(n.opts.Gossip.StageFile).Member(c.Member, c.Expires, n.opts.Gossip.Roots.LastToExpire().NotAfter)
+		return renewal.Of(c.FromIssuer, n.opts.Gossip.StageFile).Member(c.Member, c.Expires, n.opts.Gossip.Roots.LastToExpire())
 	}
 	for _, c := range n.gossip.Certificates() {
 		when := c.Expires.UTC().Format(time.RFC3339)

@@ -118,7 +118,6 @@ func (a *Authority) check(r Request, now time.Time) error {
 	if err := checkSubject(r.Role, r.Name); err != nil {
 		return err
 	}
-	empty := len(r.Grant.Endpoints) == 0 && len(r.Grant.Prefixes) == 0 && r.Grant.MaxSlots == 0 && len(r.Grant.Geographies) == 0
 	switch {
 	case a.key == nil:
 		return errors.New("the fleet's private key is not loaded")
@@ -126,12 +125,20 @@ func (a *Authority) check(r Request, now time.Time) error {
 		return fmt.Errorf("lifetime %v must not be negative", r.Lifetime)
 	case now.Add(r.Lifetime).After(a.cert.NotAfter):
 		return fmt.Errorf("the fleet CA certificate expires at %s, before the requested lifetime of %v ends; choose a shorter lifetime", a.cert.NotAfter.Format(time.RFC3339), r.Lifetime)
-	case r.Role == RoleRegion && len(r.Grant.Endpoints) == 0:
-		return errors.New("a region certificate must allow at least one endpoint")
-	case r.Role != RoleRegion && !empty:
-		return fmt.Errorf("endpoints, address blocks, geographies and slots apply only to regions, not to role %s", r.Role)
 	}
-	for _, e := range r.Grant.Endpoints {
+	return r.Grant.checkFor(r.Role)
+}
+
+// checkFor returns an error unless a holder with the given role can use the grant.
+func (g *Grant) checkFor(role Role) error {
+	empty := len(g.Endpoints) == 0 && len(g.Prefixes) == 0 && g.MaxSlots == 0 && len(g.Geographies) == 0
+	switch {
+	case role == RoleRegion && len(g.Endpoints) == 0:
+		return errors.New("a region certificate must allow at least one endpoint")
+	case role != RoleRegion && !empty:
+		return fmt.Errorf("endpoints, address blocks, geographies and slots apply only to regions, not to role %s", role)
+	}
+	for _, e := range g.Endpoints {
 		if !hostPattern.MatchString(e.Host) {
 			return fmt.Errorf("endpoint %s: the host must be one name or IP address, without wildcards or other special characters; list each endpoint that the region publishes", e.URL())
 		}

@@ -8,3 +8,6 @@ func EncodeGrant(g *Grant) ([]byte, error) {
 	ext, err := g.extension()
 	return ext.Value, err
 }
+
+// ParseURINames is for the tests of URI names.
+var ParseURINames = parseURINames

@@ -17,6 +17,8 @@ const (
 	pemKey  = "PRIVATE KEY" // PKCS #8, RFC 5958
 )
 
+var errNotAPair = errors.New("the private key does not match the certificate; check that the two files are a pair")
+
 // MarshalPEM encodes the CA certificate and private key. The certificate is the public trust
 // root for all members.
 func (a *Authority) MarshalPEM() (cert, key []byte, err error) {
@@ -39,9 +41,34 @@ func ParseAuthority(certPEM, keyPEM []byte) (*Authority, error) {
 	return &Authority{cert: x, key: key}, nil
 }
 
-// ParseRoots parses one or more PEM fleet CA certificates.
+// ParseRoots parses one or more PEM fleet CA certificates. A CA whose key is not ed25519 counts as an issuer's.
 func ParseRoots(certsPEM []byte) (*Roots, error) {
-	var all []*Authority
+	cas, err := parseCAs(certsPEM)
+	if err != nil {
+		return nil, err
+	}
+	var authorities []*Authority
+	var issuers []*x509.Certificate
+	for _, x := range cas {
+		if x.PublicKeyAlgorithm == x509.Ed25519 {
+			authorities = append(authorities, &Authority{cert: x})
+		} else {
+			issuers = append(issuers, x)
+		}
+	}
+	r := NewRoots(authorities...)
+	r.addIssuers(issuers)
+	return r, nil
+}
+
+// TrustIssuer adds the PEM certificates of an issuer's CAs to r.
+func (r *Roots) TrustIssuer(certsPEM []byte) error {
+	cas, err := parseCAs(certsPEM)
+	r.addIssuers(cas)
+	return err
+}
+
+func parseCAs(certsPEM []byte) (all []*x509.Certificate, err error) {
 	for block, rest := pem.Decode(certsPEM); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != pemCert {
 			return nil, fmt.Errorf("read fleet certificates: unexpected PEM block of type %q; provide only the fleet CA certificate, never its key", block.Type)
@@ -50,38 +77,80 @@ func ParseRoots(certsPEM []byte) (*Roots, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read fleet certificates: %w", err)
 		}
-		if err := checkAuthority(x); err != nil {
-			return nil, fmt.Errorf("read fleet certificates: %w", err)
+		if !x.IsCA {
+			return nil, fmt.Errorf("read fleet certificates: %q is not a fleet CA certificate", x.Subject.CommonName)
 		}
-		all = append(all, &Authority{cert: x})
+		all = append(all, x)
 	}
 	if len(all) == 0 {
 		return nil, errors.New("read fleet certificates: no PEM block found")
 	}
-	return NewRoots(all...), nil
+	return all, nil
 }
 
 // MarshalPEM encodes the identity's certificate and private key.
 func (i *Identity) MarshalPEM() (cert, key []byte, err error) {
+	if i.Cert.FromIssuer {
+		return nil, nil, errors.New("an issuer's certificate cannot be saved; copy its files")
+	}
 	return marshalPair(i.Cert.DER, i.key)
 }
 
 // ParseIdentity parses a PEM certificate and private key and verifies the certificate against
-// roots at the given time.
+// roots at the given time. An issuer's certificate may be followed by its intermediate CAs.
 func ParseIdentity(certPEM, keyPEM []byte, roots *Roots, now time.Time) (*Identity, error) {
-	x, err := parseCert(certPEM)
+	cert, chain, err := roots.verifyFile(certPEM, now)
+	id := &Identity{Cert: cert}
+	switch {
+	case err != nil:
+	case cert.FromIssuer:
+		id, err = issuedIdentity(cert, chain, keyPEM)
+	default:
+		id.key, err = parseKey(keyPEM, chain[0])
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read identity: %w", err)
 	}
-	cert, err := roots.Verify(x.Raw, now)
-	if err != nil {
-		return nil, fmt.Errorf("read identity: %w", err)
+	return id, nil
+}
+
+// VerifyFile is like [Roots.Verify] for the PEM file of a certificate's holder. The result describes the holder, and need
+// not verify its signatures.
+func (r *Roots) VerifyFile(certPEM []byte, now time.Time) (*Cert, error) {
+	cert, _, err := r.verifyFile(certPEM, now)
+	return cert, err
+}
+
+func (r *Roots) verifyFile(certPEM []byte, now time.Time) (cert *Cert, chain []*x509.Certificate, err error) {
+	if chain, err = parseChain(certPEM); err != nil {
+		return nil, nil, err
 	}
-	key, err := parseKey(keyPEM, x)
-	if err != nil {
-		return nil, fmt.Errorf("read identity: %w", err)
+	if !IsFromIssuer(chain[0]) {
+		cert, err = r.Verify(chain[0].Raw, now)
+		return cert, chain, err
 	}
-	return &Identity{Cert: cert, key: key}, nil
+	if cert, err = r.verifyIssuerChain(chain, now); err == nil {
+		err = r.checkRevoked(cert)
+	}
+	return cert, chain, err
+}
+
+// parseChain returns the certificates of a PEM file, which must have at least one.
+func parseChain(text []byte) (chain []*x509.Certificate, err error) {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type != pemCert {
+			continue
+		}
+		x, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return nil, err
+		}
+		chain = append(chain, x)
+	}
+	if len(chain) == 0 {
+		return nil, errors.New("no PEM block of type CERTIFICATE")
+	}
+	return chain, nil
 }
 
 // LoadRoots reads the trusted fleet CA certificates from a PEM file.
@@ -204,7 +273,7 @@ func parseKey(b []byte, cert *x509.Certificate) (ed25519.PrivateKey, error) {
 		return nil, errors.New("the private key is not ed25519")
 	}
 	if pub, ok := cert.PublicKey.(ed25519.PublicKey); !ok || !pub.Equal(key.Public()) {
-		return nil, errors.New("the private key does not match the certificate; check that the two files are a pair")
+		return nil, errNotAPair
 	}
 	return key, nil
 }

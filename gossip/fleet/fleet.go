@@ -7,11 +7,11 @@
 // TLS and overrides and can be inspected with openssl. Permissions are stored in a custom
 // extension; see [Grant].
 //
-// revoke.go lists the certificates that are revoked.
+// An issuer such as cert-manager can certify members too. issuer.go gives such a member an ed25519 key, and urinames.go
+// reads its permissions. roots.go decides whom a CA may certify, and revoke.go lists the certificates that are revoked.
 package fleet
 
 import (
-	"cmp"
 	"crypto/ed25519"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -23,7 +23,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions"
@@ -55,14 +54,14 @@ var ErrRefused = errors.New("refused")
 var ErrExpired = errors.New("expired")
 
 // KeyID identifies a public key by the first 8 bytes of the SHA-256 of its
-// SubjectPublicKeyInfo. It is used only for lookup, never as proof, so 8 bytes suffice.
+// SubjectPublicKeyInfo, or of all that an issuer has signed. It is used only for lookup, never as proof, so 8 bytes suffice.
 type KeyID [8]byte
 
 // String returns the key ID in hexadecimal.
 func (k KeyID) String() string { return hex.EncodeToString(k[:]) }
 
-func keyIDOf(spki []byte) KeyID {
-	sum := sha256.Sum256(spki)
+func keyIDOf(der []byte) KeyID {
+	sum := sha256.Sum256(der)
 	return KeyID(sum[:8])
 }
 
@@ -90,8 +89,10 @@ type Cert struct {
 	// NotBefore and NotAfter are the first and last times at which the
 	// certificate is valid.
 	NotBefore, NotAfter time.Time
-	// DER is the encoded certificate.
+	// DER is the encoded certificate. With FromIssuer it is a chain, whose certificates follow each other.
 	DER []byte
+	// FromIssuer is set if an issuer such as cert-manager made the certificate.
+	FromIssuer bool
 
 	serial string
 	key    ed25519.PublicKey
@@ -112,11 +113,13 @@ func (c *Cert) Verify(domain Domain, message, sig []byte, now time.Time) error {
 // Valid returns an error wrapping ErrRefused if now is outside the validity period.
 func (c *Cert) Valid(now time.Time) error {
 	switch {
+	case now.After(c.NotAfter) && c.FromIssuer:
+		return fmt.Errorf("%w: the certificate of %s %q %w at %s; check why its issuer has not renewed it", ErrRefused, c.Role, c.Name, ErrExpired, c.NotAfter.Format(time.RFC3339))
 	case now.After(c.NotAfter) && c.Role.IsJob():
 		return fmt.Errorf("%w: the credential %q %w at %s; make another with rhumb keygen credential", ErrRefused, c.Name, ErrExpired, c.NotAfter.Format(time.RFC3339))
 	case now.After(c.NotAfter):
 		return fmt.Errorf("%w: the certificate of %s %q %w at %s; renew it with rhumb invite and rhumb join if its machine joined, or else with rhumb renew", ErrRefused, c.Role, c.Name, ErrExpired, c.NotAfter.Format(time.RFC3339))
-	case now.Before(c.NotBefore):
+	case now.Before(c.NotBefore) && (!c.FromIssuer || now.Before(c.NotBefore.Add(-IssuerSkew))):
 		return fmt.Errorf("%w: the certificate of %s %q is not valid before %s; check this machine's clock", ErrRefused, c.Role, c.Name, c.NotBefore.Format(time.RFC3339))
 	}
 	return nil
@@ -133,7 +136,8 @@ func (c *Cert) Owns(member string) bool {
 type Identity struct {
 	Cert *Cert
 
-	key ed25519.PrivateKey
+	key   ed25519.PrivateKey
+	chain [][]byte // the certificates in Cert.DER, if there are several
 }
 
 // Sign signs a message in the given domain.
@@ -151,97 +155,21 @@ func (i *Identity) DeriveSecret(domain Domain) []byte {
 
 // TLS returns the identity as a TLS client or server certificate.
 func (i *Identity) TLS() tls.Certificate {
+	if i.chain != nil {
+		return tls.Certificate{Certificate: i.chain, PrivateKey: i.key}
+	}
 	return tls.Certificate{Certificate: [][]byte{i.Cert.DER}, PrivateKey: i.key}
 }
 
-// Roots holds the trusted fleet CA certificates and their revocation lists. There is normally
-// one CA, and two during CA rotation.
-type Roots struct {
-	pool  *x509.CertPool
-	certs []*x509.Certificate
-	ids   []string
-
-	revoked atomic.Pointer[revocations]
-	// withoutJobs is set in a result of WithJobs, and holds its revocation lists.
-	withoutJobs *Roots
+// PeerDER returns what the peer of a TLS connection has presented, in the form of [Cert.DER].
+func PeerDER(s *tls.ConnectionState) (der []byte) {
+	for _, x := range s.PeerCertificates {
+		der = append(der, x.Raw...)
+	}
+	return der
 }
 
-// WithJobs returns a view of r that also accepts the certificates of jobs. It shares r's revocation lists.
-func (r *Roots) WithJobs() *Roots {
-	return &Roots{pool: r.pool, certs: r.certs, ids: r.ids, withoutJobs: cmp.Or(r.withoutJobs, r)}
-}
-
-func (r *Roots) lists() *atomic.Pointer[revocations] { return &cmp.Or(r.withoutJobs, r).revoked }
-
-// NewRoots returns Roots that trust the given CAs.
-func NewRoots(authorities ...*Authority) *Roots {
-	r := &Roots{pool: x509.NewCertPool()}
-	for _, a := range authorities {
-		r.pool.AddCert(a.cert)
-		r.certs = append(r.certs, a.cert)
-		sum := sha256.Sum256(a.cert.Raw)
-		r.ids = append(r.ids, hex.EncodeToString(sum[:8]))
-	}
-	return r
-}
-
-// IDs returns a hexadecimal SHA-256 prefix of each CA certificate.
-func (r *Roots) IDs() []string {
-	if r == nil {
-		return nil
-	}
-	return slices.Clone(r.ids)
-}
-
-// ClientCAs returns the CA pool to advertise to TLS clients. Their certificates must still be
-// checked with [Roots.Verify].
-func (r *Roots) ClientCAs() *x509.CertPool { return r.pool.Clone() }
-
-// Equal reports whether both trust the same fleet certificates.
-func (r *Roots) Equal(other *Roots) bool {
-	if r == nil || other == nil {
-		return r == other
-	}
-	return r.pool.Equal(other.pool)
-}
-
-// Verify parses der and checks that it was issued by a trusted CA, is valid at now and is not
-// revoked. The error wraps ErrRefused.
-func (r *Roots) Verify(der []byte, now time.Time) (*Cert, error) {
-	c, err := r.VerifyIssued(der, now)
-	if err == nil && r.Revoked(c) {
-		return nil, fmt.Errorf("%w: the certificate of %s %q was revoked", ErrRefused, c.Role, c.Name)
-	}
-	return c, err
-}
-
-// VerifyIssued is like [Roots.Verify], but accepts a revoked certificate. Use it only for a signature that is known
-// to precede the revocation.
-func (r *Roots) VerifyIssued(der []byte, now time.Time) (*Cert, error) {
-	x, err := x509.ParseCertificate(der)
-	if err != nil {
-		return nil, fmt.Errorf("%w: not a certificate: %w", ErrRefused, err)
-	}
-	c, err := certFromX509(x)
-	if err != nil {
-		return nil, err
-	}
-	if c.Role.IsJob() && r.withoutJobs == nil {
-		return nil, fmt.Errorf("%w: the credential %q is only for keys, teams, prices and routes", ErrRefused, c.Name)
-	}
-	// Check the validity period first, for a clearer error than x509 gives.
-	if err := c.Valid(now); err != nil {
-		return nil, err
-	}
-	if _, err := x.Verify(x509.VerifyOptions{
-		Roots: r.pool, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
-	}); err != nil {
-		return nil, fmt.Errorf("%w: the certificate of %s %q was not issued by this fleet: %w", ErrRefused, c.Role, c.Name, err)
-	}
-	return c, nil
-}
-
-// certFromX509 extracts the role, name and grant from a certificate without verifying it.
+// certFromX509 extracts the role, name and grant from an [Authority]'s certificate without verifying it.
 func certFromX509(x *x509.Certificate) (*Cert, error) {
 	key, ok := x.PublicKey.(ed25519.PublicKey)
 	switch {

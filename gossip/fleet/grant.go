@@ -30,7 +30,7 @@ import (
 // under object identifier 2.25.1395862869. Identifiers that start with 2.25 need no registration (ITU-T
 // X.667). The last number was chosen at random, and fits in 32 bits so that every ASN.1 parser accepts
 // it. The extension is not marked critical, because TLS libraries reject unknown critical extensions.
-// This package nevertheless rejects a certificate that lacks it.
+// An issuer's certificate has the grant in URI names instead; see urinames.go.
 type Grant struct {
 	// Endpoints lists the permitted endpoints and their permitted addresses. If an endpoint has none and there
 	// are no Prefixes, the region may publish only its host name, which directors resolve.
@@ -146,12 +146,14 @@ func (g *Grant) extension() (pkix.Extension, error) {
 // readGrant decodes the required grant extension (x509 rejects duplicates). Trailing fields
 // from newer versions are ignored.
 func readGrant(x *x509.Certificate) (Grant, error) {
-	i := slices.IndexFunc(x.Extensions, func(e pkix.Extension) bool { return e.Id.Equal(grantOID) })
+	i := slices.IndexFunc(x.Extensions, isGrant)
 	if i < 0 {
 		return Grant{}, fmt.Errorf("missing grant extension %v, which lists the endpoints that the region may use", grantOID)
 	}
 	return decodeGrant(x.Extensions[i].Value)
 }
+
+func isGrant(e pkix.Extension) bool { return e.Id.Equal(grantOID) }
 
 func decodeGrant(der []byte) (Grant, error) {
 	var in grantDER

@@ -25,7 +25,7 @@ func Mutual(self func() *Identity, roots *Roots, now func() time.Time, allow fun
 			if len(s.PeerCertificates) == 0 {
 				return fmt.Errorf("%w: no certificate", ErrRefused)
 			}
-			cert, err := roots.Verify(s.PeerCertificates[0].Raw, now())
+			cert, err := roots.Verify(PeerDER(&s), now())
 			if err != nil {
 				return err
 			}

@@ -39,7 +39,10 @@ func RenewalDue(notBefore, notAfter, now time.Time) bool {
 }
 
 // LastToExpire returns the trusted CA certificate that expires last. While a CA is being replaced, that
-// is the new one. The caller must not modify it.
+// is the new one. It returns nil if only an issuer is trusted. The caller must not modify it.
 func (r *Roots) LastToExpire() *x509.Certificate {
+	if len(r.certs) == 0 {
+		return nil
+	}
 	return slices.MaxFunc(r.certs, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
 }

@@ -135,7 +135,7 @@ func (r *Roots) ParseRevoked(text []byte) (*Revoked, error) {
 // change affects every user of r.
 func (r *Roots) Revoke(l *Revoked) bool {
 	for {
-		old := r.lists().Load()
+		old := r.revoked.Load()
 		next := make(revocations, len(r.certs))
 		if old != nil {
 			copy(next, *old)
@@ -144,7 +144,7 @@ func (r *Roots) Revoke(l *Revoked) bool {
 			return false
 		}
 		next[l.issuer] = l
-		if r.lists().CompareAndSwap(old, &next) {
+		if r.revoked.CompareAndSwap(old, &next) {
 			return true
 		}
 	}
@@ -183,7 +183,7 @@ func (r *Roots) Retired(nameServer string) bool {
 
 // RevokedLists returns the current revocation lists, at most one per CA.
 func (r *Roots) RevokedLists() []*Revoked {
-	lists := r.lists().Load()
+	lists := r.revoked.Load()
 	if lists == nil {
 		return nil
 	}

@@ -13,9 +13,9 @@ import (
 // ErrNoToken is wrapped by the errors of [ParseToken].
 var ErrNoToken = errors.New("not a token signed by a fleet member")
 
-// maxToken is the maximum token size in bytes. It holds a 700-byte certificate and a short
-// message in base64, and fits in a header or URL.
-const maxToken = 4 << 10
+// maxToken is the maximum token size in bytes. It holds the longest chain and a short
+// message in base64. A usual one has 1 to 4 KB, and fits in a header or URL.
+const maxToken = 12 << 10
 
 // maxTokenCerts is the size of a [TokenVerifier]'s certificate cache.
 const maxTokenCerts = 256

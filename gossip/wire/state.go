@@ -7,7 +7,7 @@ const (
 	// MaxState is the maximum push/pull state size in bytes: 1,000 records of 1 KB. It is sent
 	// over a stream on join and about every 20 s.
 	MaxState = 1 << 20
-	// MaxCert is the maximum certificate size in bytes. A typical region certificate takes 600.
+	// MaxCert is the maximum certificate size in bytes. A typical region certificate takes 600, or 1,500 from an issuer.
 	MaxCert = 8 << 10
 
 	// MaxViewed is the maximum number of members in a view, equal to the fleet size limit.

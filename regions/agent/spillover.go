@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -69,12 +70,17 @@ func (o *Options) serverTLS() *tls.Config {
 // belong to the region that signed the token.
 func (a *Agent) spillVerifier(vouchers *voucher.Checker) func(*http.Request, time.Time) (regions.Guest, error) {
 	roots := a.opts.Gossip.Roots
+	certs := fleet.NewTokenVerifier(roots)
 	return func(r *http.Request, now time.Time) (regions.Guest, error) {
 		v, err := vouchers.Check(strings.Join(r.Header[proxy.SpillHeader], ","), now)
 		if err != nil || r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
 			return v.Guest(), err
 		}
-		peer, err := roots.Verify(r.TLS.PeerCertificates[0].Raw, now)
+		presented := fleet.PeerDER(r.TLS)
+		peer, err := certs.Cert(presented, now)
+		if errors.Is(err, fleet.ErrExpired) { // a busy connection outlasts a renewal, and the token is current
+			peer, err = certs.Cert(presented, fleet.LastValid(presented, roots, now))
+		}
 		if err != nil {
 			return regions.Guest{}, err
 		}

@@ -37,6 +37,7 @@ type checker struct {
 	unreadable   map[string]bool      // settings whose file cannot be read
 	certified    string               // the daemon that fleet.cert_file is for: "agent" or "director"
 	directorName string               // from fleet.cert_file
+	fromIssuer   bool                 // the member's certificate is from an issuer such as cert-manager
 	knownModels  []string             // see Source.Models
 	static       []sourcedRecord      // the zone's valid static records
 }
@@ -133,7 +134,12 @@ func (c *checker) common() {
 // membership checks the sections that a member of a fleet needs.
 func (c *checker) membership() {
 	c.gossip(&c.cfg.Gossip)
-	c.file("fleet.ca_file", &c.cfg.Fleet.CAFile, "rhumb keygen fleet")
+	maker := "rhumb keygen fleet"
+	if c.cfg.Fleet.IssuerCAFile != "" {
+		maker = optional
+	}
+	c.file("fleet.ca_file", &c.cfg.Fleet.CAFile, maker)
+	c.file("fleet.issuer_ca_file", &c.cfg.Fleet.IssuerCAFile, optional)
 	c.file("fleet.cert_file", &c.cfg.Fleet.CertFile, c.issuingCommand())
 	c.file("fleet.key_file", &c.cfg.Fleet.KeyFile, c.issuingCommand())
 	c.file("fleet.revoked_file", &c.cfg.Fleet.RevokedFile, optional)

@@ -71,25 +71,31 @@ func checkContent[T any](c *checker, path, file string, read func(file string) (
 // identity checks the daemon's fleet certificate and key.
 func (c *checker) identity() {
 	f := c.cfg.Fleet
-	roots := c.roots(f.CAFile)
+	roots := c.roots()
 	text, x := c.certificate("fleet.cert_file", f.CertFile)
 	c.revoked(roots)
 	if roots == nil || x == nil {
 		return
 	}
-	if len(x.URIs) == 1 && x.URIs[0].Host == string(fleet.RoleDirector) {
-		c.directorName = strings.TrimPrefix(x.URIs[0].Path, "/")
+	for _, u := range x.URIs {
+		if u.Host == string(fleet.RoleDirector) {
+			c.directorName = strings.TrimPrefix(u.Path, "/")
+		}
+	}
+	validity := &x509.Certificate{NotBefore: x.NotBefore, NotAfter: x.NotAfter}
+	if c.fromIssuer = fleet.IsFromIssuer(x) && len(x.URIs) > 0; c.fromIssuer {
+		validity.NotBefore = x.NotBefore.Add(-fleet.IssuerSkew)
 	}
 	remake := "issue a new one: " + c.issuingCommand()
-	renew := "issue a new one: " + c.installation().Member(c.memberName(), x.NotAfter, roots.LastToExpire().NotAfter)
-	if !c.valid("fleet.cert_file", f.CertFile, x, renew, c.fail) {
+	renew := "issue a new one: " + c.installation().Member(c.memberName(), x.NotAfter, roots.LastToExpire())
+	if !c.valid("fleet.cert_file", f.CertFile, validity, renew, c.fail) {
 		return
 	}
-	validAt := fleet.LastValid(x.Raw, roots, c.now)
-	cert, err := roots.Verify(x.Raw, validAt)
+	validAt := fleet.LastValid(text, roots, c.now)
+	cert, err := roots.VerifyFile(text, validAt)
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		c.fail("fleet.cert_file", fmt.Sprintf("the certificate in %s was not signed by the CA in %s", f.CertFile, f.CAFile), "use a certificate from this fleet, or "+remake)
+		c.fail("fleet.cert_file", fmt.Sprintf("the certificate in %s was not signed by the CA in %s", f.CertFile, f.AnyCAFile()), "use a certificate from this fleet, or "+remake)
 		return
 	case err != nil:
 		c.fail("fleet.cert_file", fmt.Sprintf("cannot use %s: %s", f.CertFile, reason(err)), remake)
@@ -132,7 +138,9 @@ func (c *checker) revoked(roots *fleet.Roots) {
 	roots.Revoke(list)
 }
 
-func (c *checker) installation() renewal.Installation { return renewal.Beside(c.cfg.Fleet.CAFile) }
+func (c *checker) installation() renewal.Installation {
+	return renewal.Of(c.fromIssuer, c.cfg.Fleet.CAFile)
+}
 
 // memberName returns the name of this daemon's region or director, for use in a command.
 func (c *checker) memberName() string {
@@ -144,6 +152,9 @@ func (c *checker) memberName() string {
 
 // issuingCommand returns the command line that issues this daemon's certificate.
 func (c *checker) issuingCommand() string {
+	if c.fromIssuer || c.cfg.Fleet.IssuerCAFile != "" {
+		return "a Certificate as in docs/certificates.md#certificates-from-cert-manager"
+	}
 	if c.installation() == renewal.Joined {
 		return "rhumb invite " + c.memberName() + ", and the printed rhumb join on this machine"
 	}
@@ -177,9 +188,31 @@ func (c *checker) matchesRole(cert *fleet.Cert) bool {
 	return cert.Name == region || regions.ID(region).Validate() != nil // an invalid name was already reported
 }
 
-// roots reads the fleet's CA certificates. The file normally holds one certificate, and two during a CA
+// roots reads the CA certificates of the fleet and of its issuer. It returns nil after a problem.
+func (c *checker) roots() *fleet.Roots {
+	const path = "fleet.issuer_ca_file"
+	f := c.cfg.Fleet
+	roots := c.ownRoots(f.CAFile)
+	if f.IssuerCAFile == "" {
+		return roots
+	}
+	if f.CAFile == "" {
+		roots = fleet.NewRoots()
+	}
+	text := c.readPEM(path, f.IssuerCAFile)
+	if roots == nil || text == nil {
+		return nil
+	}
+	if err := roots.TrustIssuer(text); err != nil {
+		c.fail(path, fmt.Sprintf("cannot use %s: %s", f.IssuerCAFile, reason(err)), "use the issuer's CA certificate, such as the ca.crt that cert-manager writes")
+		return nil
+	}
+	return roots
+}
+
+// ownRoots reads the fleet's CA certificates. The file normally holds one certificate, and two during a CA
 // rotation. The one that expires last counts.
-func (c *checker) roots(file string) *fleet.Roots {
+func (c *checker) ownRoots(file string) *fleet.Roots {
 	const path = "fleet.ca_file"
 	text, first := c.certificate(path, file)
 	if first == nil {
@@ -190,7 +223,7 @@ func (c *checker) roots(file string) *fleet.Roots {
 		c.fail(path, fmt.Sprintf("cannot use %s: %s", file, reason(err)), "use the fleet.pem created by rhumb keygen fleet")
 		return nil
 	}
-	if !c.valid(path, file, roots.LastToExpire(), c.installation().CA(), c.fail) {
+	if ca := roots.LastToExpire(); ca != nil && !c.valid(path, file, ca, c.installation().CA(), c.fail) {
 		return nil
 	}
 	return roots

@@ -140,8 +140,12 @@ type Gossip struct {
 
 // Fleet configures the daemon's identity.
 type Fleet struct {
-	// Required in a fleet. The fleet's CA certificate.
+	// Required in a fleet, unless `issuer_ca_file` is set. The fleet's CA certificate.
 	CAFile string `mapstructure:"ca_file"`
+	// The CA certificates of an issuer such as cert-manager, which may certify regions and directors.
+	IssuerCAFile string `mapstructure:"issuer_ca_file" reload:"live"`
+	// Whether that issuer may also certify operators. Whoever can use it can then change the fleet's keys and routes.
+	IssuerOperators bool `mapstructure:"issuer_operators"`
 	// Required in a fleet. This member's certificate.
 	CertFile string `mapstructure:"cert_file" reload:"live"`
 	// Required in a fleet. This member's private key.

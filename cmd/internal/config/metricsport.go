@@ -7,7 +7,7 @@ func (c *checker) metricsPort(a *Admin) {
 		return
 	}
 	c.listener(path, a.MetricsListen)
-	if c.cfg.Fleet.CAFile == "" { // rhumb restart could not hand the port over
+	if c.cfg.Fleet.AnyCAFile() == "" { // rhumb restart could not hand the port over
 		c.fail(path, "is only for the members of a fleet", "scrape admin.listen")
 	}
 	if a.ReadTokenFile == "" {

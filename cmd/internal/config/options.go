@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"hash/crc32"
@@ -20,11 +21,33 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
 )
 
+// AnyCAFile returns the file of the fleet's CA or else of its issuer, or "" outside a fleet.
+func (f *Fleet) AnyCAFile() string { return cmp.Or(f.CAFile, f.IssuerCAFile) }
+
+// roots loads the CAs of the fleet and of its issuer.
+func (f *Fleet) roots() (roots *fleet.Roots, err error) {
+	if f.CAFile == "" && f.IssuerCAFile != "" {
+		roots = fleet.NewRoots()
+	} else if roots, err = fleet.LoadRoots(f.CAFile); err != nil {
+		return nil, fmt.Errorf("fleet.ca_file: %w", err)
+	}
+	if f.IssuerCAFile != "" {
+		text, err := userfile.ReadPEM(f.IssuerCAFile)
+		if err == nil {
+			err = roots.TrustIssuer(text)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("fleet.issuer_ca_file: %w", err)
+		}
+	}
+	return roots.WithIssuerOperators(f.IssuerOperators), nil
+}
+
 // identity loads the daemon's certificate and key and the fleet's CA, which may have expired.
 func (c *Config) identity(now time.Time) (*fleet.Identity, *fleet.Roots, error) {
-	roots, err := fleet.LoadRoots(c.Fleet.CAFile)
+	roots, err := c.Fleet.roots()
 	if err != nil {
-		return nil, nil, fmt.Errorf("fleet.ca_file: %w", err)
+		return nil, nil, err
 	}
 	cert, _ := userfile.ReadPEM(c.Fleet.CertFile) // LoadIdentity reports the error
 	id, err := fleet.LoadIdentity(c.Fleet.CertFile, c.Fleet.KeyFile, roots, fleet.LastValid(cert, roots, now))
@@ -49,8 +72,8 @@ func (c *Config) gossipOptions(id *fleet.Identity, roots *fleet.Roots) (gossip.O
 	o.KeysReadOnly = keysfile.ReadOnly(c.Gossip.KeyFile)
 	o.EpochFromClock = true
 	o.Allowed = c.Gossip.Allow
-	o.RequireChanges = c.Gossip.RequireChanges
-	o.StageFile = fleetstage.Beside(c.Fleet.CAFile)
+	o.RequireChanges = c.Gossip.RequireChanges && roots.HasOperators() // otherwise nobody can have signed any
+	o.StageFile = fleetstage.Beside(c.Fleet.AnyCAFile())
 	if file := c.Fleet.RevokedFile; file != "" {
 		list, err := userfile.ReadPEM(file)
 		if err == nil {
@@ -89,7 +112,7 @@ func (c *Config) ChangesFile(dir, stateFile, member string) string {
 	if dir == "" {
 		return ""
 	}
-	ca, _ := filepath.Abs(c.Fleet.CAFile) // the file has just been read
+	ca, _ := filepath.Abs(c.Fleet.AnyCAFile()) // the file has just been read
 	return filepath.Join(dir, "changes", fmt.Sprintf("%s-%08x", strings.ReplaceAll(member, "/", "_"), crc32.ChecksumIEEE([]byte(ca))))
 }
 

@@ -48,9 +48,10 @@ func (c credentials) expiring(cfg *config.Config) (all []expiry.Certificate) {
 	if id := c.gossip.Identity; id != nil { // a standalone agent has none
 		own := &x509.Certificate{NotBefore: id.Cert.NotBefore, NotAfter: id.Cert.NotAfter}
 		ca := c.gossip.Roots.LastToExpire()
-		all = []expiry.Certificate{
-			{Name: "member", Setting: "fleet.cert_file", Remedy: installation.Member(c.gossip.Name, own.NotAfter, ca.NotAfter), Certificate: own},
-			{Name: "ca", Setting: "fleet.ca_file", Remedy: installation.CA(), Certificate: ca},
+		remedy := renewal.Of(id.Cert.FromIssuer, cfg.Fleet.CAFile).Member(c.gossip.Name, own.NotAfter, ca)
+		all = append(all, expiry.Certificate{Name: "member", Setting: "fleet.cert_file", Remedy: remedy, Certificate: own})
+		if ca != nil {
+			all = append(all, expiry.Certificate{Name: "ca", Setting: "fleet.ca_file", Remedy: installation.CA(), Certificate: ca})
 		}
 	}
 	for _, l := range []listenerTLS{c.admin, c.public} {

@@ -36,7 +36,7 @@ func defaultUsageFile(cfg *config.Config, file string) (string, error) {
 		return a.StateFile + "." + home.UsageName, nil
 	}
 	dir, err := home.Dir()
-	owner := crc32.ChecksumIEEE([]byte(absolute(cmp.Or(cfg.Fleet.CAFile, file))))
+	owner := crc32.ChecksumIEEE([]byte(absolute(cmp.Or(cfg.Fleet.AnyCAFile(), file))))
 	name := strings.ReplaceAll(fmt.Sprintf("agent-%08x-%s_%s.jsonl", owner, a.Region, a.Name), "/", "_")
 	return filepath.Join(dir, name), err
 }

@@ -2,6 +2,7 @@
 package renewal
 
 import (
+	"crypto/x509"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,6 +22,7 @@ type Installation uint8
 const (
 	Delivered Installation = iota // by Helm or by copying
 	Joined                        // by rhumb join
+	Issued                        // by an issuer such as cert-manager
 )
 
 // Beside returns the installation of a member, given any file in the directory of its certificates.
@@ -31,13 +33,24 @@ func Beside(file string) Installation {
 	return Delivered
 }
 
+// Of is like [Beside] for a member whose certificate may be from an issuer.
+func Of(fromIssuer bool, file string) Installation {
+	if fromIssuer {
+		return Issued
+	}
+	return Beside(file)
+}
+
 // minGain is the least time by which a CA must outlast a certificate for a renewal to end the warnings.
 const minGain = 30 * 24 * time.Hour
 
 // Member returns the remedy for the expiry of a member's certificate. member may be an agent's name, such as eu/agent-1.
-func (i Installation) Member(member string, expires, caExpires time.Time) string {
+// ca is the fleet's own CA, or nil.
+func (i Installation) Member(member string, expires time.Time, ca *x509.Certificate) string {
 	switch {
-	case caExpires.Sub(expires) < minGain:
+	case i == Issued, ca == nil:
+		return "check why its issuer has not renewed it, with `kubectl describe certificate` for cert-manager"
+	case ca.NotAfter.Sub(expires) < minGain:
 		return i.CA()
 	case i == Joined:
 		return invite(member)

@@ -1,6 +1,7 @@
 package renewal
 
 import (
+	"crypto/x509"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,10 +18,11 @@ func TestRemedySuitsTheInstallation(t *testing.T) {
 	joined := Beside(filepath.Join(dir, "eu.pem"))
 	end := time.Date(2028, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, c := range []struct{ got, want string }{
-		{joined.Member("eu/agent-1", end, end.AddDate(9, 0, 0)), "`rhumb invite eu` where"},
-		{delivered.Member("eu/agent-1", end, end.AddDate(9, 0, 0)), "rhumb renew"},
-		{joined.Member("ns1", end, end), "rhumb init --recover"},
-		{delivered.Member("ns1", end, end.AddDate(0, 0, 1)), "rhumb keygen fleet"},
+		{joined.Member("eu/agent-1", end, &x509.Certificate{NotAfter: end.AddDate(9, 0, 0)}), "`rhumb invite eu` where"},
+		{delivered.Member("eu/agent-1", end, &x509.Certificate{NotAfter: end.AddDate(9, 0, 0)}), "rhumb renew"},
+		{joined.Member("ns1", end, &x509.Certificate{NotAfter: end}), "rhumb init --recover"},
+		{delivered.Member("ns1", end, &x509.Certificate{NotAfter: end.AddDate(0, 0, 1)}), "rhumb keygen fleet"},
+		{Of(true, filepath.Join(dir, "eu.pem")).Member("ns1", end, nil), "its issuer"},
 		{joined.Listener("ns1", PrivateSubject), "rhumb invite ns1"},
 		{delivered.Listener("ns1", PrivateSubject), "`rhumb init` where"},
 		{joined.Listener("ns1", "example.com"), "replace the certificate"},
