@@ -27,6 +27,7 @@ func changed(before, after documents) (ids []string) {
 func TestACommitChangesOnlyWhatItMust(t *testing.T) {
 	before := renderAll(t, inFleet("us-east")...)
 	for set, want := range map[string]string{
+		"regions.us-east.draining=true":                                   "ConfigMap/rhumb-agent",
 		"regions.eu-west.draining=true":                                   "",
 		"regions.south.location=aws/sa-east-1,regions.south.host=sa.test": "",
 		"regions.ap-northeast=null":                                       "",
