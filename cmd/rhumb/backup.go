@@ -55,7 +55,7 @@ func backUpFleet(c *changer, args []string) error {
 	if c.as == "" || !dir.HasFleet() {
 		return badInput{errors.New("a backup needs the directory of rhumb init; run this on that machine, or pass --as DIRECTORY/keys/operator")}
 	}
-	uncopied := c.copyZoneFiles(c.cmd.Context())
+	uncopied := c.copyFileRules(c.cmd.Context())
 	all, _, err := c.All(c.cmd.Context())
 	if err != nil {
 		err = fmt.Errorf("fetch the fleet's keys and routes: %w", err)

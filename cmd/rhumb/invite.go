@@ -83,7 +83,7 @@ func (f *inviteFlags) check() error {
 
 func (f *inviteFlags) run(cmd *cobra.Command, dir string, names []string) error {
 	if len(scaffold.Joined(filepath.Join(dir, scaffold.KeysDir))) > 0 && !f.recovers {
-		copyZoneFilesOf(cmd, scaffold.Dir(dir))
+		copyFileRulesOf(cmd, scaffold.Dir(dir))
 	}
 	changes, err := backup.ReadCopy(scaffold.Dir(dir))
 	if err != nil {
@@ -112,6 +112,9 @@ func (f *inviteFlags) invite(cmd *cobra.Command, dir string, names []string, cha
 		return show(cmd, invitations{Joined: all})
 	}
 	inviter.Aliases = aliasLabels(changes)
+	if inviter.Rules, err = rulesOfRegions(inviter.Spec.Regions, changes); err != nil {
+		return badInput{err}
+	}
 	inviter.SignChanges = func() (*changeset.Batch, error) { return signSeed(dir, changes) }
 	noPeerHasChanges := allLost || len(all) == 1 || len(scaffold.Joined(filepath.Join(dir, scaffold.KeysDir))) == 0
 	if noPeerHasChanges && len(changes) > 0 {

@@ -128,6 +128,9 @@ func runJoin(cmd *cobra.Command, text string, backends []string, recovers bool) 
 			if err := out.keepSettings(grown, pods); err != nil {
 				return err
 			}
+			if err := out.restoreRules(result.Rules); err != nil {
+				return err
+			}
 		}
 		cfg, err = out.inspect(machine, before, result.Seed)
 		return err

@@ -9,10 +9,12 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
+	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 )
 
-// This file gives a machine's first join the settings that rhumb serve or rhumb restore has left there.
+// This file gives a machine's first join the settings that rhumb serve or rhumb restore has left there, or else the rules
+// of the machine that it replaces.
 
 // readEarlierSettings returns the settings of this machine's rhumb serve, or nil. It fails if earlier settings would not load, so
 // that the invitation stays valid.
@@ -50,4 +52,17 @@ func (j *joined) keepSettings(g *home.Grown, pods []string) error {
 		}
 	}
 	return os.Remove(filepath.Join(state, home.LaunchName)) // from now on, the member's files count
+}
+
+// restoreRules gives a machine without own settings those that have come with its invitation, if any.
+func (j *joined) restoreRules(text string) error {
+	own := filepath.Join(j.Dir, home.AgentOwnName)
+	if text == "" || !home.IsAbsent(own) {
+		return nil
+	}
+	if err := atomicfile.Write(own, []byte(text)); err != nil {
+		return fmt.Errorf("this machine has joined, but lacks its region's rules: %w; put these lines into %s:\n%s", err, own, text)
+	}
+	j.Warnings = append(j.Warnings, own+" has the routes and only_models of the region's earlier machine; add any of its other settings")
+	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
 )
 
-// A name that is bound in the directors' own files stays so when one machine is rebuilt, and when all are restored.
+// The rules in the own files of directors and agents hold when one machine is rebuilt, and when all are restored.
 func TestRulesInFilesSurviveRebuildAndRestore(t *testing.T) {
 	slowtest.SkipShort(t, "it rebuilds a fleet twice")
 	prepareLifecycles(t)
@@ -30,11 +30,17 @@ func TestRulesInFilesSurviveRebuildAndRestore(t *testing.T) {
 				}
 				return isBound
 			})
+			m.eventually("eu has its own route, and hides a model", func() bool {
+				return strings.HasPrefix(m.complete(eu, m.secrets["k0"], "of-eu", "Hello"), "200 coder") &&
+					!strings.Contains(strings.Join(strings.Fields(m.run(m.first(), "status pods --region eu").stdout), " "), "llama")
+			})
 		}
 		for _, machine := range m.members {
 			writeText(t, filepath.Join(machine.home, home.MemberName, "director.own.yaml"), "zone: {names: [{name: coder, model: coder, only: [eu]}]}")
 		}
+		writeText(t, filepath.Join(eu.home, home.MemberName, home.AgentOwnName), "agent: {only_models: [coder], routes: [{name: of-eu, model: coder}]}")
 		expectBound()
+		m.mustRun(m.first(), "backup earlier.zip")
 		for _, move := range []func(){func() { m.rebuildMachine(eu) }, m.backUpAndRestore} {
 			move()
 			m.launch()

@@ -32,7 +32,7 @@ const maxName = 255
 
 // Change is one version of a record.
 type Change struct {
-	// Kind is key, grace, token, team, price, correction, route, model, name, policy or network.
+	// Kind is key, grace, token, team, price, correction, route, model, name, policy, network or region.
 	Kind string `json:"kind"`
 	// Name is the key's ID, the network's prefix, or the name of the record.
 	Name string `json:"name"`
@@ -42,7 +42,7 @@ type Change struct {
 	Record json.RawMessage `json:"record,omitempty"`
 	// Held names the settings that a command has tightened, and that rhumb apply therefore does not loosen.
 	Held []string `json:"held,omitempty"`
-	// Copy marks the copy of a rule in a director's files. It applies only at a director whose files have never had the rule.
+	// Copy marks the copy of a rule in a member's files. It applies only at a member whose files have never had the rule.
 	Copy bool `json:"copy,omitempty"`
 	// By is the operator who signed the change.
 	By string    `json:"by"`

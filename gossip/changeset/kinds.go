@@ -12,10 +12,12 @@ const (
 	ZoneName      = "name"
 	RoutingPolicy = "policy"
 	Network       = "network"
+
+	RegionRules = "region" // a copy of the rules in an agent's configuration, for the invitation of a rebuilt machine
 )
 
 // ZoneKinds lists the kinds that directors apply.
 var ZoneKinds = []string{RoutingPolicy, ZoneName, Network}
 
 // Kinds lists all kinds of record.
-var Kinds = append([]string{Key, Route, Grace, budget.TeamKind, budget.PriceKind, budget.CorrectionKind, TokenKind, Model}, ZoneKinds...)
+var Kinds = append([]string{Key, Route, Grace, budget.TeamKind, budget.PriceKind, budget.CorrectionKind, TokenKind, Model, RegionRules}, ZoneKinds...)

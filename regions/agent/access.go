@@ -29,6 +29,7 @@ type access struct {
 	configuredRoutes []names.Route
 	configuredBook   budget.Book
 	configuredOffers []regions.ModelName
+	ownRules         names.Rules
 	filesDigest      uint64 // of those two
 	digest           uint64 // of the configured API keys and issuers; never 0
 	issuersDigest    uint64
@@ -67,7 +68,7 @@ func (a *Agent) newAccess(o *Options) *access {
 			Tokens: a.tokens, Origins: o.Origins, HasIssuers: len(o.Issuers) > 0,
 			ShareResponses: o.ShareResponses, ShareCaches: o.ShareCaches, ShareSequences: o.ShareSequences,
 		},
-		configuredKeys: o.Keys, configuredRoutes: o.Routes,
+		configuredKeys: o.Keys, configuredRoutes: o.Routes, ownRules: o.OwnRules,
 		configuredBook: o.Book, configuredOffers: o.OfferedModels, filesDigest: o.filesDigest(),
 		subjectClaims: o.subjectClaims(),
 		digest:        o.accessDigest(), issuersDigest: (&Options{Issuers: o.Issuers}).accessDigest(), audiencesDigest: o.audiencesDigest(),

@@ -57,6 +57,8 @@ type Options struct {
 	Models []Model
 	// OnlyModels, unless empty, lists the only models and adapters to serve.
 	OnlyModels []regions.ModelName
+	// OwnRules repeats OnlyModels and the Routes that are not of a policy file, for operators to copy.
+	OwnRules names.Rules
 	// OfferedModels, with those of operators' changes, is the policy's list of that kind. A model must pass both lists.
 	OfferedModels []regions.ModelName
 	// Sources find the pods. Two sources must not find the same pod.

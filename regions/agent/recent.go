@@ -6,6 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
@@ -80,6 +81,7 @@ func (a *Agent) listKeys(f usage.Filter) any {
 	list := keylist.Of(a.access.Load().policy.Keys, f.Key, a.opts.Now())
 	x := a.access.Load()
 	list.GrantTeams, list.FileTeams = x.grantTeams, x.configuredBook.Teams
+	list.RegionRules = map[regions.ID]names.Rules{a.opts.Region: x.ownRules}
 	if totals, err := a.records.totals(); err != nil {
 		list.Warnings = []string{"the last use of keys is missing: " + err.Error()}
 	} else {

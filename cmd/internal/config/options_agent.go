@@ -17,6 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
@@ -101,6 +102,7 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	o.CacheOverflow = a.CacheOverflow
 	o.SpillOnlyWhenFull = a.Spillover == "full"
 	c.applyAccess(&o)
+	o.OwnRules = names.Rules{Routes: o.Routes, OnlyModels: o.OnlyModels}
 	o.Probe = agent.Probe{Interval: a.Probe.Interval, Timeout: a.Probe.Timeout, LetSleep: a.Probe.LetSleep}
 	if o.Canary.Every, err = a.Probe.canaryInterval(); err != nil {
 		return o, fmt.Errorf("agent.probe.canary: %w", err)

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
+	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Keys returns the API keys, with their last use in any region.
@@ -40,6 +42,12 @@ func (c *Collector) readKeys(ctx context.Context, f usage.Filter) keylist.List {
 	raw := c.getFromAll(ctx, []Agent{agent}, path+"?key="+url.QueryEscape(f.Key))[0]
 	if err := cmp.Or(raw.err, json.Unmarshal(raw.body, &list)); err != nil {
 		list.Warnings = []string{fmt.Sprintf("cannot read the keys of agent %s: %v; use `rhumb keys list`", agent.Name, err)}
+	}
+	list.RegionRules = map[regions.ID]names.Rules{}
+	for _, c := range counts {
+		if rules, has := c.body.RegionRules[c.from.Region]; has { // an agent speaks only for its own region
+			list.RegionRules[c.from.Region] = rules
+		}
 	}
 	return list
 }

@@ -17,6 +17,12 @@ import (
 // This file decides which model serves a request that names an alias, a weighted split or a
 // model with a fallback.
 
+// Rules are the settings agent.routes and agent.only_models of one region.
+type Rules struct {
+	Routes     []Route             `json:"routes,omitempty"`
+	OnlyModels []regions.ModelName `json:"only_models,omitempty"`
+}
+
 // Route maps the name that clients send to the models that serve it. Those models are the engines' own:
 // a route never leads to another route.
 type Route struct {

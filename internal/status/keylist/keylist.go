@@ -12,6 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/regions"
 )
 
@@ -31,7 +32,9 @@ type List struct {
 	GrantTeams []string `json:"grant_teams,omitempty"`
 	// FileTeams are the teams in the gateway's policy file.
 	FileTeams map[string]budget.Team `json:"file_teams,omitempty"`
-	Warnings  []string               `json:"warnings,omitempty"`
+	// RegionRules has the rules of each region that has responded.
+	RegionRules map[regions.ID]names.Rules `json:"region_rules,omitempty"`
+	Warnings    []string                   `json:"warnings,omitempty"`
 }
 
 // Key holds the settings of an API key, without its hashes.

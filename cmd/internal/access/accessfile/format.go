@@ -32,17 +32,41 @@ func Format(state access.State) string {
 		case items[kind] == "":
 			fmt.Fprintf(&b, "\n%s: []\n", list)
 		case isOfZone:
-			for line := range strings.Lines(list + ":\n" + items[kind]) {
-				zone.WriteString("  " + line)
-			}
+			zone.WriteString(list + ":\n" + items[kind])
 		default:
 			fmt.Fprintf(&b, "\n%s:\n%s", list, items[kind])
 		}
 	}
 	if zone.Len() > 0 {
-		b.WriteString("\nzone:\n" + zone.String())
+		b.WriteString("\n" + section("zone", zone.String()))
 	}
 	return b.String()
+}
+
+// FormatRules returns a region's rules as an agent's configuration.
+func FormatRules(rules names.Rules) string {
+	var b strings.Builder
+	if len(rules.OnlyModels) > 0 {
+		b.WriteString("only_models:\n")
+	}
+	for _, model := range rules.OnlyModels {
+		fmt.Fprintf(&b, "- %q\n", model)
+	}
+	if len(rules.Routes) > 0 {
+		b.WriteString("routes:\n")
+	}
+	for i := range rules.Routes {
+		writeRoute(&b, &rules.Routes[i])
+	}
+	return section("agent", b.String())
+}
+
+// section returns settings under a name, or "" if there are none.
+func section(name, settings string) string {
+	if settings == "" {
+		return ""
+	}
+	return name + ":\n  " + strings.ReplaceAll(strings.TrimSuffix(settings, "\n"), "\n", "\n  ") + "\n"
 }
 
 func byKind(refs []access.Ref) map[string][]access.Ref {

@@ -56,6 +56,7 @@ type welcome struct {
 	AdminToken string           `json:"admin_token,omitempty"`
 	Seed       *changeset.Batch `json:"seed,omitempty"`
 	Stage      fleetstage.Stage `json:"stage,omitempty"`
+	Rules      string           `json:"rules,omitempty"`
 }
 
 // Inviter admits machines to the fleet in a directory of rhumb init.
@@ -63,6 +64,8 @@ type Inviter struct {
 	Spec Spec
 	// Aliases are the DNS labels of the fleet's routes, for which gateways need a certificate.
 	Aliases []string
+	// Rules holds, by region, the text of the own settings with which a rebuilt machine starts.
+	Rules map[string]string
 	// Seed, if set, holds the changes to keys and routes with which a machine without any starts.
 	Seed *changeset.Batch
 	// SignChanges returns the seed for a machine that is being recovered.
@@ -166,6 +169,7 @@ func (i *Inviter) Admit(name string, request []byte, now time.Time) ([]byte, err
 	}
 	var issued []*fleet.Cert
 	if m.Region != nil {
+		w.Rules = i.Rules[m.Region.Name]
 		r, err := i.Spec.regionRequest(m.Region)
 		if err != nil {
 			return nil, err

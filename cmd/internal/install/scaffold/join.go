@@ -187,7 +187,7 @@ func (j Join) install(response []byte, keys machineKeys, previous joinState) (Ma
 	}
 	store := &keyStore{dir: j.Dir}
 	r := &renderer{files: map[string][]byte{}}
-	result := &Result{Spec: w.Fleet, Seed: w.Seed}
+	result := &Result{Spec: w.Fleet, Seed: w.Seed, Rules: w.Rules}
 	secrets := w.secrets(m, keys)
 	if own, err := store.loadPair("tls"); err == nil && w.TLSCert != "" && own.cert.Subject.CommonName != renewal.PrivateSubject {
 		delete(secrets, "tls.crt")

@@ -117,6 +117,8 @@ type Result struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Seed holds the changes to keys and routes that came with an invitation, if any.
 	Seed *changeset.Batch `json:"-"`
+	// Rules is the entry of [Inviter.Rules] that came with it.
+	Rules string `json:"-"`
 }
 
 func newSpec() Spec { return Spec{Namespace: "inference", Usage: true} }
