@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -127,8 +128,12 @@ func (c *fleetCheck) run(ctx context.Context) fleetResults {
 				results = append(results, smoketest.Result{Region: r.Name, Model: m.Name})
 			}
 		}
-		resolver := netip.AddrPortFrom(d.Addresses[0], c.dnsPort)
+		resolver, err := c.nameServer(ctx, d)
 		for i, r := range results {
+			if err != nil {
+				results[i].Failed = err.Error()
+				continue
+			}
 			g.Go(func() error {
 				o := c.options
 				o.Resolver, o.Roots = resolver, o.Roots.Clone() // net/http modifies the TLS configuration
@@ -143,6 +148,15 @@ func (c *fleetCheck) run(ctx context.Context) fleetResults {
 	}
 	_ = g.Wait() // failures are in the results
 	return all
+}
+
+// nameServer returns a director's DNS address, and looks it up if the director has a host name.
+func (c *fleetCheck) nameServer(ctx context.Context, d scaffold.Director) (netip.AddrPort, error) {
+	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", d.Where())
+	if err != nil {
+		return netip.AddrPort{}, err
+	}
+	return netip.AddrPortFrom(addrs[0].Unmap(), c.dnsPort), nil
 }
 
 // directorResults holds the results of the requests that used one director as the name server.

@@ -36,7 +36,7 @@ func newInit() *cobra.Command {
   join    by invitation; each machine makes its own keys
   copy    a directory to copy to each machine
 
-A director with region= and no address of its own shares that region's machine.
+A director with region= and no address or host shares that region's machine.
 
 The flags are saved in init.json, so a later run needs only what changes. An
 entry replaces the one of the same name. After changing a file in keys/, run
@@ -60,7 +60,7 @@ merged and deleted it. See deploy/init.md for the fields and files.`,
 	flags.StringVar(&change.Deploy, "deploy", "", "`kind` of deployment: helm, join or copy (default: the files for both helm and copy)")
 	flags.StringArrayVar(&change.Models, "model", nil, "a model, `NAME[,KEY=VALUE...]` with the keys service, namespace, port, profile and host; optional on machines; can be repeated")
 	flags.StringArrayVar(&change.Regions, "region", nil, "a region, `NAME,KEY=VALUE...` with the keys location or lat and lon, address or host, model and geography; can be repeated")
-	flags.StringArrayVar(&change.Directors, "director", nil, "a director, `NAME,KEY=VALUE...` with the keys address and region; can be repeated")
+	flags.StringArrayVar(&change.Directors, "director", nil, "a director, `NAME,KEY=VALUE...` with the keys address or host, and region; can be repeated")
 	flags.StringArrayVar(&change.Remove, "remove", nil, "remove the region, director or model with this `name`; can be repeated")
 	flags.StringVar(&change.ACME, "acme", "", "get TLS certificates from the ACME directory at this `URL` and accept its terms, or off (default: a private CA)")
 	flags.StringVar(&change.ACMEEmail, "acme-email", "", "contact `address` for the ACME accounts")

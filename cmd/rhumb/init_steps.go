@@ -97,7 +97,7 @@ func (r initResult) copySteps(b *strings.Builder) {
 	for _, m := range r.Spec.Machines() {
 		fmt.Fprintf(b, "  %s to %s: systemctl enable --now rhumb-%s\n", r.path(scaffold.MachineDir(m)), m.Host(), strings.Join(m.Daemons(), " rhumb-"))
 	}
-	r.testSteps(b, "ssh -fNL 8088:127.0.0.1:8088 "+r.Spec.Directors[0].Addresses[0].String()+"    # unless the director runs here")
+	r.testSteps(b, "ssh -fNL 8088:127.0.0.1:8088 "+r.Spec.Directors[0].Where()+"    # unless the director runs here")
 }
 
 func (r initResult) helmSteps(b *strings.Builder) {

@@ -109,7 +109,7 @@ func (f *credentialFlags) hints() (hints credential.Hints) {
 	hints.Zone = spec.Zone
 	for _, contact := range spec.Contacts() {
 		if contact.Role == fleet.RoleDirector && len(f.directors) == 0 {
-			hints.Directors = append(hints.Directors, contact.Gossip.String())
+			hints.Directors = append(hints.Directors, contact.Gossip)
 		}
 	}
 	return hints

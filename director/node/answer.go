@@ -68,6 +68,8 @@ func (a *answerer) Lookup(name string, client dnsserver.Client) (*dnsserver.Answ
 		return nil, 0, dnsserver.NotFound
 	case t.emptyNonTerminal:
 		return nil, 0, dnsserver.Empty
+	case t.route && w.settings.awaitsRoute: // resolvers would cache an empty answer
+		return nil, 0, dnsserver.Unsure
 	case t.fixed != nil:
 		return t.fixed, 0, dnsserver.Found
 	}

@@ -129,7 +129,7 @@ func (n *Node) serveZone(o *Options) error {
 	if own.Rest != n.address.Rest {
 		n.warnOfMoves(served)
 	}
-	set := served.settings()
+	set := served.withHosts(n.hosts).settings()
 	set.awaitsPolicy = n.awaitsPolicy
 	n.loop.pending.Store(set)
 	n.setRules(rules)

@@ -82,6 +82,7 @@ type Node struct {
 	served      dnsserver.Zone // that of current, with the name servers that the fleet has now
 	address     gossip.Address // that of current, with the stored rules
 	addressSent time.Time
+	hosts       hostAddrs
 	differing   map[string]time.Time // see differingSince
 
 	applied      *changeset.Set
@@ -113,7 +114,7 @@ func New(o Options) (*Node, error) {
 		opts: o, log: o.Logger.With("component", "director", "director", o.Gossip.Name), created: o.Now(),
 		wake: make(chan struct{}, 1), planned: make(chan struct{}, 1), changed: make(chan struct{}, 1), killed: make(chan struct{}),
 	}
-	n.current, n.served = o, o.Zone
+	n.current, n.served, n.hosts = o, o.Zone, hostAddrs{}
 	n.applied, n.stored = new(changeset.Set), zonerules.Stored{}
 	n.directorWarnings.Store(new([]string))
 	err := n.assemble()
@@ -272,6 +273,7 @@ func (n *Node) Run(ctx context.Context) error {
 		g.Go(func() error { return n.shadow.Run(parts) })
 	}
 	g.Go(func() error { return n.followNameServers(parts) })
+	g.Go(func() error { return n.followHosts(parts) })
 	g.Go(func() error { return n.followRules(parts) })
 	g.Go(func() error { return n.saveLoop(parts) })
 	g.Go(func() error { return n.counts.Run(parts) })

@@ -84,6 +84,8 @@ type Options struct {
 	// RouteAddrs are the addresses of all directors' redirectors, for the name
 	// route.<zone>. Those of dead directors are left out of answers.
 	RouteAddrs []netip.Addr
+	// RouteHosts names the name servers outside the zone whose addresses are looked up and added to RouteAddrs.
+	RouteHosts []string
 	// Location, Scheme and Port determine the form of redirect URLs.
 	Location redirect.Location
 	Scheme   string

@@ -38,12 +38,14 @@ type settings struct {
 	static  map[string]string // see overridingRecords
 	// awaitsPolicy is set while the director may lack signed rules, so that it must not route anyone.
 	awaitsPolicy bool
+	// awaitsRoute is set until a first host name of a redirector has been resolved.
+	awaitsRoute bool
 }
 
 func (o *Options) settings() *settings {
 	return &settings{
 		name: o.Gossip.Name, geo: o.Geo, correct: o.Correct, ttl: o.TTL, hold: o.Hold, route: o.RouteAddrs, why: o.Why, hosts: o.hosts,
-		static: overridingRecords(&o.Zone), servers: o.Zone.NS,
+		static: overridingRecords(&o.Zone), servers: o.Zone.NS, awaitsRoute: len(o.RouteAddrs) == 0 && len(o.RouteHosts) > 0,
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -63,10 +62,6 @@ func (c *checker) director(d *Director) {
 	between(c, "director.moves", d.Moves, 0, 1)
 	between(c, "director.rollout", d.Rollout, 0, time.Hour)
 	c.geoSettings(&d.Geo)
-	hasAddresses := func(ns NameServer) bool { return len(ns.Addresses) > 0 }
-	if r := d.Redirect; len(r.Listen) > 0 && len(r.Addresses) == 0 && !slices.ContainsFunc(c.cfg.Zone.NS, hasAddresses) {
-		c.warn("director.redirect.addresses", "is missing and zone.ns has no addresses, so the redirector's name in the zone does not resolve", "list the addresses of all redirectors")
-	}
 }
 
 // Bounds of director.shadow.every, the duration of one comparison with the existing DNS service. A

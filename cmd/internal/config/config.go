@@ -62,6 +62,7 @@ type loadedFiles struct {
 	usageOff   bool        // agent.usage.file is off
 	stateOff   bool        // director.state_file is off
 	advertised *netip.Addr // the address of a name in gossip.advertise, once resolved; shared with reloads
+	lookUp     LookUp      // for that name
 }
 
 // Log configures logging, which always goes to standard error.
@@ -119,7 +120,7 @@ type Admin struct {
 type Gossip struct {
 	// Listen address for UDP and TCP.
 	Bind string `mapstructure:"bind" default:"0.0.0.0:7946"`
-	// Host and port that other members connect to. A name is resolved at startup. Required if `bind` is a wildcard.
+	// Host and port that other members connect to. A name is resolved at startup, and `rhumb director` [follows it](../dns.md#directors-with-host-names). Required if `bind` is a wildcard.
 	Advertise string `mapstructure:"advertise"`
 	// Members to join, as host:port.
 	Seeds []string `mapstructure:"seeds" reload:"live"`

@@ -40,7 +40,7 @@ type DNSSEC struct {
 type NameServer struct {
 	// A label in the zone (ns1, ns2 and so on), or the full name of a host outside it.
 	Name string `mapstructure:"name" case:"lower"`
-	// The director's public addresses. Optional for a name outside the zone.
+	// The director's public addresses. Without them, a name outside the zone is looked up.
 	Addresses []netip.Addr `mapstructure:"addresses"`
 }
 

@@ -45,6 +45,8 @@ type Source struct {
 	Warn func(strict.Problem)
 	// Now is the clock for certificate validity. It defaults to time.Now.
 	Now func() time.Time
+	// LookUp resolves a name in gossip.advertise. It defaults to the system's resolver.
+	LookUp LookUp
 	// Previous, if set, is the configuration being replaced. Unchanged GeoIP databases are then not
 	// parsed again.
 	Previous *Config
@@ -132,6 +134,7 @@ func parse(doc *strict.Document, name string, data []byte, src Source) (*Config,
 	}
 	foldCase(reflect.ValueOf(cfg), "")
 	cfg.loaded.geoCache, cfg.loaded.advertised = new(geoCache), new(netip.Addr)
+	cfg.loaded.lookUp = src.LookUp
 	if src.Previous != nil {
 		cfg.loaded.geoCache = cmp.Or(src.Previous.loaded.geoCache, cfg.loaded.geoCache)
 		cfg.loaded.advertised = cmp.Or(src.Previous.loaded.advertised, cfg.loaded.advertised)

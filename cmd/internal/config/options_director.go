@@ -73,6 +73,9 @@ func (c *Config) DirectorOptions(now time.Time) (node.Options, error) {
 	if len(d.Redirect.Addresses) == 0 && len(d.Redirect.Listen) > 0 {
 		for _, ns := range c.Zone.NS { // by default, redirectors share the name servers' addresses
 			o.RouteAddrs = append(o.RouteAddrs, ns.Addresses...)
+			if len(ns.Addresses) == 0 {
+				o.RouteHosts = append(o.RouteHosts, ns.host())
+			}
 		}
 	}
 	return o, nil

@@ -17,7 +17,7 @@ import (
 func Agent(rule home.KeyRule) PrepareFunc { return agentRole(rule).prepare }
 
 // Director returns the function that prepares a director.
-func Director() PrepareFunc { return directorRole().prepare }
+func Director() PrepareFunc { return nameFollower{directorRole(), advertisedPoll}.prepare }
 
 func agentRole(rule home.KeyRule) role[agent.Options] {
 	process := handover.NewFirst()

@@ -62,11 +62,11 @@ func (s *Store) probe(ctx context.Context, members []scaffold.Contact, roots *fl
 	for _, m := range members {
 		o := &other{Contact: m, store: *s}
 		others = append(others, o)
-		if !m.Gossip.IsValid() {
+		if m.Gossip == "" {
 			o.err = errors.New("its address is not known")
 			continue
 		}
-		o.store.Client = adminclient.Over(operatorport.Transport(s.Signer, roots, m.Role, m.Name), m.Gossip.String())
+		o.store.Client = adminclient.Over(operatorport.Transport(s.Signer, roots, m.Role, m.Name), m.Gossip)
 		probes.Go(func() { o.err = o.store.Fetch(ctx, path, new(operator.Changes)) })
 	}
 	probes.Wait()

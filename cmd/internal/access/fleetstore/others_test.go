@@ -3,7 +3,6 @@ package fleetstore
 import (
 	"context"
 	"net"
-	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -28,7 +27,7 @@ func TestStalledMembersCostOneTimeoutAndAreNamed(t *testing.T) {
 				return nil, net.ErrClosed
 			}
 		}
-		at := netip.MustParseAddrPort("192.0.2.1:7946")
+		const at = "192.0.2.1:7946"
 		members := []scaffold.Contact{
 			{Role: fleet.RoleDirector, Name: "ns1", Gossip: at}, {Role: fleet.RoleRegion, Name: "eu", Gossip: at}, {Role: fleet.RoleRegion, Name: "us"},
 		}

@@ -69,14 +69,16 @@ func (s *Spec) apply(c Change) error {
 		return err
 	}
 	for i := range s.Directors {
-		if d := &s.Directors[i]; len(d.Addresses) == 0 {
+		if d := &s.Directors[i]; len(d.Addresses) == 0 && d.Host == "" {
 			d.Addresses = s.regionAddresses(d)
 		}
 	}
 	if s.Deploy == "" && len(before) == 0 && s.hasSharedMachine() { // a new fleet that Helm cannot deploy
 		s.Deploy = DeployCopy
 	}
-	if !slices.EqualFunc(before, s.Directors, func(a, b Director) bool { return a.Name == b.Name && slices.Equal(a.Addresses, b.Addresses) }) {
+	if !slices.EqualFunc(before, s.Directors, func(a, b Director) bool {
+		return a.Name == b.Name && a.Host == b.Host && slices.Equal(a.Addresses, b.Addresses)
+	}) {
 		s.Serial++
 	}
 	if s.Prometheus && s.Deploy == DeployHelm {
@@ -150,7 +152,8 @@ func parseRegion(text string) (r Region, err error) {
 }
 
 func parseDirector(text string) (d Director, err error) {
-	d.Name, err = parseFields(text, map[string]any{"address": &d.Addresses, "region": &d.Region})
+	d.Name, err = parseFields(text, map[string]any{"address": &d.Addresses, "host": &d.Host, "region": &d.Region})
+	d.Host = hostName(d.Host)
 	return d, err
 }
 

@@ -53,7 +53,7 @@ func (m Machine) Roles() string {
 func (m Machine) Host() string {
 	switch {
 	case m.Region == nil:
-		return m.Director.Addresses[0].String()
+		return m.Director.Where()
 	case m.Region.Host != "":
 		return m.Region.Host
 	default:

@@ -5,6 +5,7 @@ import (
 	"embed"
 	"encoding/json"
 	"hash/crc32"
+	"net"
 	"net/netip"
 	"path"
 	"slices"
@@ -155,11 +156,11 @@ func (member) Gossip(addrs []netip.Addr) string {
 	return netip.AddrPortFrom(addrs[0], gossipPort).String()
 }
 
-// Peers returns the gossip addresses of all directors but the named one. They are IP addresses so that the
+// Peers returns the gossip addresses of all directors but the named one. None is a name in the zone, so that the
 // fleet forms before the zone is delegated.
 func (m member) Peers(except string) []string {
 	others := slices.DeleteFunc(slices.Clone(m.Directors), func(d Director) bool { return d.Name == except })
-	return mapped(others, func(d Director) string { return m.Gossip(d.Addresses) })
+	return mapped(others, Director.Gossip)
 }
 
 // Location returns the region's location in YAML.
@@ -220,7 +221,7 @@ func (m member) NameServer() string {
 	if d == nil {
 		d = &m.Directors[crc32.ChecksumIEEE([]byte(m.Name))%uint32(len(m.Directors))]
 	}
-	return netip.AddrPortFrom(d.Addresses[0], 53).String()
+	return net.JoinHostPort(d.Where(), "53")
 }
 
 // record is a set of address records.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -84,14 +85,29 @@ type Region struct {
 	Geographies []string `json:"geographies,omitempty"`
 }
 
-// Director is one director.
+// Director is one director. It has either Addresses or a Host.
 type Director struct {
 	Name      string       `json:"name"`
 	Addresses []netip.Addr `json:"addresses"`
+	Host      string       `json:"host,omitempty"`
 	// Region names the region whose Helm release includes the director. If it is empty, the director has
 	// a release of its own. A director with one of its region's addresses runs on that region's machine.
 	Region string `json:"region,omitempty"`
 }
+
+// Where returns the director's host name, or else its first address.
+func (d Director) Where() string {
+	if d.Host != "" {
+		return d.Host
+	}
+	return d.Addresses[0].String()
+}
+
+// Gossip returns the director's gossip port, as HOST:PORT.
+func (d Director) Gossip() string { return net.JoinHostPort(d.Where(), strconv.Itoa(gossipPort)) }
+
+// ServerName returns the name in a director's NS record, without the final dot.
+func (s *Spec) ServerName(d Director) string { return cmp.Or(d.Host, d.Name+"."+s.Zone) }
 
 // ModelsOf returns the models that a region serves.
 func (s *Spec) ModelsOf(r *Region) []Model {
@@ -203,13 +219,9 @@ func (s *Spec) validateRegion(r *Region) error {
 		return errors.New("give either location=, such as location=aws/eu-west-1, or both lat= and lon=")
 	case (r.Host == "") == (len(r.Addresses) == 0):
 		return errors.New("give either address= with the gateway's public IP address, or host= with a name that will resolve to it")
-	case strings.ContainsAny(r.Host, ":/"):
-		return fmt.Errorf("host %q is not a host name; omit the scheme and port", r.Host)
-	case strings.HasSuffix("."+r.Host, "."+s.Zone):
-		return fmt.Errorf("host %q is in the zone that the directors serve; use a name outside it", r.Host)
 	}
-	if _, err := netip.ParseAddr(r.Host); err == nil {
-		return fmt.Errorf("host %q is an IP address; write address=%[1]s", r.Host)
+	if err := s.validateHost(r.Host); err != nil {
+		return err
 	}
 	for _, name := range r.Models {
 		if !slices.ContainsFunc(s.Models, func(m Model) bool { return m.Name == name }) {
@@ -219,14 +231,37 @@ func (s *Spec) validateRegion(r *Region) error {
 	return regions.CheckGeographies(r.Geographies)
 }
 
+// validateHost checks the host name of a region or director, which may be empty.
+func (s *Spec) validateHost(host string) error {
+	_, notIP := netip.ParseAddr(host)
+	switch {
+	case strings.ContainsAny(host, ":/"):
+		return fmt.Errorf("host %q is not a host name; omit the scheme and port", host)
+	case strings.HasSuffix("."+host, "."+s.Zone):
+		return fmt.Errorf("host %q is in the zone that the directors serve; use a name outside it", host)
+	case notIP == nil:
+		return fmt.Errorf("host %q is an IP address; write address=%[1]s", host)
+	}
+	return nil
+}
+
 func (s *Spec) validateDirector(d *Director) error {
+	if err := s.validateHost(d.Host); err != nil {
+		return err
+	}
 	switch {
 	case !regions.NameServerLabel(d.Name):
 		return errors.New("the name must be one of ns1 to ns99")
 	case d.Region != "" && indexOf(s.Regions, d.Region) < 0:
 		return fmt.Errorf("the fleet has no region %q; name another, or omit region=", d.Region)
-	case len(d.Addresses) == 0:
-		return errors.New("give address= with the static IP address that the zone will be delegated to, or region= to share that region's machine")
+	case len(d.Addresses) == 0 && d.Host == "":
+		return errors.New("give address= with the static IP address that the zone will be delegated to, host= with a name that will resolve to the director, or region= to share that region's machine")
+	case len(d.Addresses) > 0 && d.Host != "":
+		return errors.New("give either address= or host=")
+	case d.Host != "" && !strings.Contains(d.Host, "."):
+		return fmt.Errorf("host %q is not a full name, such as ns1.lb.example.com", d.Host)
+	case d.Host != "" && s.Deploy == DeployJoin:
+		return errors.New("a machine that joins needs address=; host= is for --deploy helm and --deploy copy")
 	case d.Region == "":
 		return nil
 	case s.usesHelm() && s.sharesMachine(d):
@@ -243,6 +278,9 @@ func (s *Spec) validateDistinct() error {
 	owners := map[string]string{}
 	for _, m := range s.allDaemons() {
 		claims := mapped(m.Addresses(), func(a netip.Addr) string { return "address " + a.String() })
+		if m.Region == nil && m.Director.Host != "" {
+			claims = append(claims, "host "+m.Director.Host)
+		}
 		for _, claim := range append(claims, "name "+m.Name) {
 			owner, taken := owners[claim]
 			switch {
