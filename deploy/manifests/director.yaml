@@ -156,6 +156,11 @@ spec:
             tcpSocket: {port: dns}
             periodSeconds: 2
             timeoutSeconds: 2
+          # A director waits for its host name, which a new load balancer can take many minutes to get.
+          startupProbe:
+            tcpSocket: {port: admin}
+            periodSeconds: 2
+            failureThreshold: 900
           # With ?live, /healthz fails only if the planning loop has stalled.
           livenessProbe:
             httpGet: {path: "/healthz?live", port: admin, scheme: HTTPS}
