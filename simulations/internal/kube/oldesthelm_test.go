@@ -3,6 +3,7 @@ package kube
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -33,5 +34,21 @@ func TestOldestHelm(t *testing.T) {
 		if want := "TCP:dns UDP:dns-udp "; got != want {
 			t.Errorf("port 53 leads to %q, want %q", got, want)
 		}
+	}
+	testPortsAfterUpgrade(t, chart)
+}
+
+// testPortsAfterUpgrade checks that a fleet of the previous chart gets the ports of a new install, and keeps its Services.
+func testPortsAfterUpgrade(t *testing.T, chart string) {
+	const install = `helm upgrade --install rhumb $2 -n $1 --create-namespace --no-hooks -f new/us-east/values.yaml >/dev/null
+		kubectl -n $1 get services,deployments,statefulsets -o jsonpath='{range .items[*]}{.metadata.name} {.spec.type}{"\n"}{end}' > names
+		kubectl -n $1 get services,deployments,statefulsets -o jsonpath='{range ..ports[*]}{.name} {.port} {.targetPort} {.containerPort} {.protocol}{"\n"}{end}' | sort`
+	sh(t, `rhumb init --dir new --zone inference.example.com --deploy helm --model echo --image registry.example.com/rhumb:1 \
+		--region us-east,location=aws/us-east-1,address=192.0.2.20 --director ns1,address=192.0.2.2,region=us-east`)
+	want := sh(t, install, "fresh", chart)
+	sh(t, install, "upgraded", filepath.Join(*tools, "previous-chart"))
+	names := sh(t, "cat names")
+	if got := sh(t, install, "upgraded", chart); got != want || !strings.Contains(got, "plain") || sh(t, "cat names") != names {
+		t.Errorf("the upgrade leaves the ports\n%s\nwant\n%s\nand the objects\n%s\nwant\n%s", got, want, sh(t, "cat names"), names)
 	}
 }
