@@ -210,6 +210,9 @@ func (p *pod) updateVolumes() error {
 			continue
 		}
 		contents, err := p.volumeContents(p.volume(m))
+		if err != nil && old != nil {
+			continue // as with a kubelet, a running pod keeps the files of a deleted ConfigMap or Secret
+		}
 		if err == nil && (old == nil || !maps.EqualFunc(old, contents, bytes.Equal)) {
 			err = project(filepath.Join("pods", p.addr, "files", m.MountPath), contents, int(*p.Spec.SecurityContext.FSGroup))
 		}
