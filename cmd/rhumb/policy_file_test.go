@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
@@ -32,7 +33,17 @@ func TestDaemonsReadThePolicyFromAFile(t *testing.T) {
 		s.must(err)
 		s.expect("keys list", exitOK, "c active")
 		s.expect("keys disable c", exitUsage, "revoke")
-		s.expect("teams set lab --tokens-per-day 1M", exitOK, "budget=3,")
+		s.expect("teams list", exitOK, "lab 2 budget=3 (policy file) -")
+		s.expect("prices list", exitOK, "llama", "500000", "(policy file) -")
+		s.expect("teams remove lab", exitUsage, "remove it there")
+		s.expect("prices remove llama", exitUsage, "remove it there")
+		if r := s.run(s.first(), "teams set lab --budget 100"); strings.Contains(r.stderr, "price") {
+			s.t.Errorf("the file's price is overlooked: %v", r)
+		}
+		s.gets(http.StatusOK, "sk-a")
+		s.expect("teams remove lab", exitOK, "applies again")
+		s.gets(http.StatusTooManyRequests, "sk-a")
+		s.expect("teams set lab --tokens-per-day 1M", exitOK, "budget=3,", "until you run rhumb teams remove lab")
 		s.expect("teams set lab --budget 100", exitOK)
 		s.expect("keys revoke b", exitOK)
 		s.gets(http.StatusOK, "sk-a", "sk-c")

@@ -115,10 +115,10 @@ func (all priceList) String() string {
 		return "there are no prices"
 	}
 	return textTable("MODEL\tINPUT\tCACHED\tOUTPUT\tBY\tSINCE", all, func(p access.Price) []any {
-		name, since := printable(budget.Item{Model: p.Model, Provider: p.Provider}.String()), p.At.Local().Format(timeLayout)
+		name, at := printable(budget.Item{Model: p.Model, Provider: p.Provider}.String()), since(p.Origin)
 		if p.Unreadable {
-			return []any{name, "(unreadable)", "", "", p.By, since}
+			return []any{name, "(unreadable)", "", "", p.By, at}
 		}
-		return []any{name, p.Input, p.Cached, p.Output, p.By, since}
+		return []any{name, p.Input, p.Cached, p.Output, p.By, at}
 	})
 }

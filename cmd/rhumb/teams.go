@@ -68,7 +68,7 @@ func newTeamsList(f *changeFlags) *cobra.Command {
 func newTeamsRemove(f *changeFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "remove TEAM", Short: "Remove a team that has no keys", Args: cobra.ExactArgs(1),
-		Long:    "Remove a team that no key or grant names. Its recorded usage stays.",
+		Long:    "Remove a team that no key or grant names. Its recorded usage stays. For a team\nof the policy file, it undoes rhumb teams set.",
 		Example: "  rhumb teams remove research",
 		RunE: f.withRecords(func(ctx context.Context, s store, args []string) error {
 			receipt, err := access.RemoveTeam(ctx, s, args[0])
@@ -95,6 +95,14 @@ func (all teamList) String() string {
 		if t.Unreadable {
 			limits = "(unreadable)"
 		}
-		return []any{printable(t.Name), len(t.Keys), limits, t.By, t.At.Local().Format(timeLayout)}
+		return []any{printable(t.Name), len(t.Keys), limits, t.By, since(t.Origin)}
 	})
+}
+
+// since returns when a record was set, if that is known.
+func since(o access.Origin) string {
+	if o.At.IsZero() {
+		return "-"
+	}
+	return o.At.Local().Format(timeLayout)
 }

@@ -31,13 +31,13 @@ func (p *fleetPrices) configure(book budget.Book) {
 	p.configured, p.merged = book, nil
 }
 
-// listKeys returns the agents' keys. If no agent names the teams of its policy file, it names those of the director's.
+// listKeys returns the agents' keys. If no agent names the teams and prices of its policy file, it names those of the director's.
 func (n *Node) listKeys(ctx context.Context, f usage.Filter) keylist.List {
 	list := n.usage.Keys(ctx, f)
-	if list.FileTeams == nil {
+	if len(list.FileTeams)+len(list.FilePrices) == 0 {
 		n.book.mu.Lock()
 		defer n.book.mu.Unlock()
-		list.FileTeams = n.book.configured.Teams
+		list.SetFileBook(&n.book.configured)
 	}
 	return list
 }

@@ -80,7 +80,8 @@ func (a *Agent) keyLimits(f usage.Filter) any {
 func (a *Agent) listKeys(f usage.Filter) any {
 	list := keylist.Of(a.access.Load().policy.Keys, f.Key, a.opts.Now())
 	x := a.access.Load()
-	list.GrantTeams, list.FileTeams = x.grantTeams, x.configuredBook.Teams
+	list.GrantTeams = x.grantTeams
+	list.SetFileBook(&x.configuredBook)
 	list.RegionRules = map[regions.ID]names.Rules{a.opts.Region: x.ownRules}
 	if totals, err := a.records.totals(); err != nil {
 		list.Warnings = []string{"the last use of keys is missing: " + err.Error()}

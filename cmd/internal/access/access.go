@@ -29,8 +29,8 @@ type Store interface {
 	// Records returns the prevailing change of each record of a kind other than keys, by name. It omits removed ones.
 	Records(ctx context.Context, kind string) (Records, error)
 	Change(ctx context.Context, kind, name string, decide Decision) (Receipt, error)
-	// FileTeams returns the teams in the gateways' policy file. It fails if they may have such a file, and no member can be asked.
-	FileTeams(ctx context.Context) (map[string]budget.Team, error)
+	// FileBook returns the teams and prices in the gateways' policy file. It fails if they may have such a file, and no member can be asked.
+	FileBook(ctx context.Context) (budget.Book, error)
 
 	// Snapshot reads all records, for changing many at once.
 	Snapshot(ctx context.Context) (*Snapshot, error)

@@ -49,22 +49,38 @@ func RemovePrice(ctx context.Context, s Store, item budget.Item) (Receipt, error
 	if err != nil {
 		return Receipt{}, err
 	}
-	if _, exists := prices[item.String()]; !exists {
+	file, _ := s.FileBook(ctx) // it decides only what is reported
+	_, isInFile := file.Prices[item]
+	if _, isSigned := prices[item.String()]; !isSigned && isInFile {
+		return Receipt{}, Invalid(fmt.Errorf("the price of %q is in the policy file; remove it there", item))
+	} else if !isSigned {
 		return Receipt{}, Invalid(fmt.Errorf("%q has no price; see rhumb prices list", item))
 	}
 	r, err := s.Change(ctx, budget.PriceKind, item.String(), remove)
-	r.Warnings = append(r.Warnings, "unless it inherits another price, its requests now cost nothing, and get 403 under a budget")
+	if isInFile {
+		r.Notes = append(r.Notes, "the price in the policy file applies again")
+	} else {
+		r.Warnings = append(r.Warnings, "unless it inherits another price, its requests now cost nothing, and get 403 under a budget")
+	}
 	return r, err
 }
 
 // ListPrices describes all prices, sorted by model.
 func ListPrices(ctx context.Context, s Store) (all []Price, err error) {
 	prices, err := s.Records(ctx, budget.PriceKind)
-	var book budget.Book
-	for _, name := range slices.Sorted(maps.Keys(prices)) {
-		origin, item := readInto(&book, prices[name]), budget.ParseItem(name)
+	book, _ := s.FileBook(ctx) // a gateway that is not running applies no file
+	origins := map[string]Origin{}
+	for item := range book.Prices {
+		origins[item.String()] = fromFile
+	}
+	for name, c := range prices {
+		book.Remove(c.Kind, name)
+		origins[name] = readInto(&book, c)
+	}
+	for _, name := range slices.Sorted(maps.Keys(origins)) {
+		item := budget.ParseItem(name)
 		p := book.Prices[item]
-		all = append(all, Price{item.Model, item.Provider, p.Input, p.Cached, p.Output, origin})
+		all = append(all, Price{item.Model, item.Provider, p.Input, p.Cached, p.Output, origins[name]})
 	}
 	return all, err
 }

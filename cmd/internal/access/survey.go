@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
@@ -24,7 +23,9 @@ const overviewPath = "/api/v1/overview"
 
 // survey is what a change to teams, prices or monthly limits depends on.
 type survey struct {
-	book     budget.Book
+	book     budget.Book // the signed teams and prices over those of file
+	file     budget.Book
+	fileErr  error
 	onlyKeys bool               // the book is not known
 	overview *adminapi.Overview // nil if no gateway can be asked
 	names    names.Table
@@ -48,6 +49,8 @@ func takeSurvey(ctx context.Context, s Store) (*survey, error) {
 		return nil, refusal("no release was reported by " + SomeOf(members.silent) + ", so upgrade, reconnect or stop each")
 	}
 	v.overview = o
+	v.file, v.fileErr = s.FileBook(ctx)
+	v.book = book.Over(&v.file)
 	v.readNames(ctx, s)
 	return v, bookErr
 }
@@ -144,18 +147,12 @@ func CheckBudgets(ctx context.Context, s Store, keys ...keyring.Key) (warnings [
 	if err != nil {
 		return nil, err
 	}
-	inFile := sync.OnceValues(func() (map[string]budget.Team, error) { return s.FileTeams(ctx) })
 	for _, k := range keys {
 		team, exists := v.book.Teams[k.Team]
-		if !exists && k.Team != "" {
-			teams, err := inFile()
-			if err != nil {
-				return nil, err
-			}
-			_, exists = teams[k.Team]
-		}
 		switch {
 		case k.Team == "", exists:
+		case v.fileErr != nil:
+			return nil, v.fileErr
 		case v.onlyKeys:
 			warnings = append(warnings, fmt.Sprintf("gateways refuse the key unless they have the team %s, which cannot be checked here", k.Team))
 		default:

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -25,7 +26,7 @@ type Team struct {
 // Origin tells who has last set a record.
 type Origin struct {
 	By string    `json:"by"`
-	At time.Time `json:"at"`
+	At time.Time `json:"at,omitzero"` // zero for a record of the policy file
 	// Unreadable is true if this release cannot read the record's settings.
 	Unreadable bool `json:"unreadable,omitempty"`
 }
@@ -41,27 +42,27 @@ func SetTeam(ctx context.Context, s Store, name string, set func(*quota.Limits))
 	}
 	var before, after budget.Team
 	r, err := s.Change(ctx, budget.TeamKind, name, func(current *changeset.Change) (any, error) {
-		before = budget.Team{}
+		err := v.fileErr
+		before = v.file.Teams[name] // the change replaces that team, and must keep its other limits
 		if current != nil && !current.Remove {
-			if err := current.ReadRecord(&before); err != nil {
-				return nil, err
-			}
-		} else {
-			inFile, err := s.FileTeams(ctx)
-			if err != nil {
-				return nil, err
-			}
-			before = inFile[name] // the change replaces that team, and must keep its other limits
+			before = budget.Team{}
+			err = current.ReadRecord(&before)
+		}
+		if err != nil {
+			return nil, err
 		}
 		after = before
 		set(&after.Limits)
-		_, err := after.Limits.Validate()
+		_, err = after.Limits.Validate()
 		return after, err
 	})
 	if err != nil {
 		return quota.Limits{}, Receipt{}, err
 	}
 	r.Notes = countingNotes(before.Limits, after.Limits, time.Now())
+	if _, isInFile := v.file.Teams[name]; isInFile {
+		r.Notes = append(r.Notes, "the team's entry in the policy file has no effect until you run rhumb teams remove "+name)
+	}
 	if after.Limits.Budget != 0 {
 		r.Warnings = append(r.Warnings, v.unpriced(nil)...)
 	}
@@ -71,13 +72,22 @@ func SetTeam(ctx context.Context, s Store, name string, set func(*quota.Limits))
 	return after.Limits, r, nil
 }
 
-// RemoveTeam removes a team that no key or grant names.
+// RemoveTeam removes a team that no key or grant names. If the policy file has the team, that entry applies again.
 func RemoveTeam(ctx context.Context, s Store, name string) (Receipt, error) {
 	teams, err := s.Records(ctx, budget.TeamKind)
 	if err != nil {
 		return Receipt{}, err
 	}
-	if _, exists := teams[name]; !exists {
+	file, _ := s.FileBook(ctx) // without it, the team must be unused
+	_, isSigned := teams[name]
+	switch _, isInFile := file.Teams[name]; {
+	case isInFile && !isSigned:
+		return Receipt{}, Invalid(fmt.Errorf("the team %s is in the policy file; remove it there", name))
+	case isInFile:
+		r, err := s.Change(ctx, budget.TeamKind, name, remove)
+		r.Notes = append(r.Notes, "its entry in the policy file applies again")
+		return r, err
+	case !isSigned:
 		return Receipt{}, Invalid(noSuchTeam(name, slices.Sorted(maps.Keys(teams))))
 	}
 	keys, err := s.Keys(ctx, time.Now())
@@ -119,13 +129,23 @@ func ListTeams(ctx context.Context, s Store) (all []Team, err error) {
 		return nil, err
 	}
 	byTeam := keysByTeam(keys)
+	file, _ := s.FileBook(ctx) // a gateway that is not running applies no file
+	for name, team := range file.Teams {
+		if _, isSigned := teams[name]; !isSigned {
+			all = append(all, Team{name, keylist.DescribeLimits(team.Limits), byTeam[name], fromFile})
+		}
+	}
 	var book budget.Book
-	for _, name := range slices.Sorted(maps.Keys(teams)) {
-		origin := readInto(&book, teams[name])
+	for name, c := range teams {
+		origin := readInto(&book, c)
 		all = append(all, Team{name, keylist.DescribeLimits(book.Teams[name].Limits), byTeam[name], origin})
 	}
+	slices.SortFunc(all, func(a, b Team) int { return cmp.Compare(a.Name, b.Name) })
 	return all, nil
 }
+
+// fromFile is the origin of a record in the policy file. No operator can have that name.
+var fromFile = Origin{By: "(policy file)"}
 
 // readInto adds a team or a price to a book, unless it is unreadable.
 func readInto(book *budget.Book, c changeset.Change) Origin {

@@ -31,6 +31,8 @@ func (s cannedStore) Records(_ context.Context, kind string) (Records, error) {
 
 func (cannedStore) Keys(context.Context, time.Time) ([]keylist.Key, error) { return nil, nil }
 
+func (cannedStore) FileBook(context.Context) (budget.Book, error) { return budget.Book{}, nil }
+
 func (s cannedStore) Fetch(_ context.Context, path string, out any) error {
 	return json.Unmarshal([]byte(s.bodies[path]), out)
 }

@@ -30,11 +30,29 @@ type List struct {
 	Total int   `json:"total"` // including those that are not listed
 	// GrantTeams are the teams that the grants of issuers name.
 	GrantTeams []string `json:"grant_teams,omitempty"`
-	// FileTeams are the teams in the gateway's policy file.
-	FileTeams map[string]budget.Team `json:"file_teams,omitempty"`
+	// FileTeams and FilePrices are those of the gateway's policy file.
+	FileTeams  map[string]budget.Team  `json:"file_teams,omitempty"`
+	FilePrices map[string]budget.Price `json:"file_prices,omitempty"`
 	// RegionRules has the rules of each region that has responded.
 	RegionRules map[regions.ID]names.Rules `json:"region_rules,omitempty"`
 	Warnings    []string                   `json:"warnings,omitempty"`
+}
+
+// SetFileBook sets FileTeams and FilePrices.
+func (l *List) SetFileBook(b *budget.Book) {
+	l.FileTeams, l.FilePrices = b.Teams, map[string]budget.Price{}
+	for item, price := range b.Prices {
+		l.FilePrices[item.String()] = price
+	}
+}
+
+// FileBook returns FileTeams and FilePrices.
+func (l *List) FileBook() budget.Book {
+	b := budget.Book{Teams: l.FileTeams, Prices: map[budget.Item]budget.Price{}}
+	for name, price := range l.FilePrices {
+		b.Prices[budget.ParseItem(name)] = price
+	}
+	return b
 }
 
 // Key holds the settings of an API key, without its hashes.

@@ -47,7 +47,7 @@ func (s *Store) fileRules(ctx context.Context) ([]adminapi.Rule, error) {
 		return nil, err
 	}
 	var list keylist.List
-	if err := s.Fetch(ctx, access.KeysPath+"?key=-", &list); err != nil { // no key has that ID
+	if err := s.Fetch(ctx, noKeysPath, &list); err != nil {
 		return nil, err
 	}
 	rules := slices.Concat(files.Rules, files.Deleted)

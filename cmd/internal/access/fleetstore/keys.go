@@ -101,17 +101,20 @@ func (s *Store) keysInEffect(ctx context.Context) (list keylist.List) {
 	return list
 }
 
-// FileTeams implements [access.Store].
-func (s *Store) FileTeams(ctx context.Context) (map[string]budget.Team, error) {
+// FileBook implements [access.Store].
+func (s *Store) FileBook(ctx context.Context) (budget.Book, error) {
 	if s.Lone != nil && !s.Lone.HasPolicyFile {
-		return map[string]budget.Team{}, nil
+		return budget.Book{}, nil
 	}
 	var list keylist.List
-	if err := s.Fetch(ctx, access.KeysPath, &list); err != nil {
-		return nil, fmt.Errorf("the teams in the gateway's policy_file are not known: %w; start the gateway, or edit that file", err)
+	if err := s.Fetch(ctx, noKeysPath, &list); err != nil {
+		return budget.Book{}, fmt.Errorf("the teams and prices in the gateway's policy_file are not known: %w; start the gateway, or edit that file", err)
 	}
-	return list.FileTeams, nil
+	return list.FileBook(), nil
 }
+
+// noKeysPath serves a [keylist.List] without its keys, because no key has that ID.
+const noKeysPath = access.KeysPath + "?key=-"
 
 // mayHaveKey reports whether a gateway has a key, or cannot say.
 func (s *Store) mayHaveKey(ctx context.Context, id string) bool {
