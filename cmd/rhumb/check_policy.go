@@ -24,11 +24,10 @@ func checkPolicyFile(cfg *config.Config, warn func(strict.Problem)) error {
 	if a := cfg.Agent; a != nil && policy.HasKeys() && (a.Auth.Mode == "none" || a.Auth.Mode == "" && !cfg.IsStandalone()) {
 		return fmt.Errorf("%s lists keys, but the gateway requires none; set agent.auth.mode to keys", cfg.PolicyFile)
 	}
-	if cfg.Director == nil {
-		return nil
-	}
 	o := cfg.ZoneOptions()
-	policy.ConfigureDirector(&o)
+	if err := policy.ConfigureDirector(&o); err != nil || cfg.Director == nil { // an agent refuses the same teams and prices
+		return err
+	}
 	if err := o.CheckNames(); err != nil {
 		return fmt.Errorf("%s: %w", cfg.PolicyFile, err)
 	}
