@@ -32,7 +32,7 @@ import (
 var (
 	manualYAML = regexp.MustCompile("(?ms)^```yaml\n(.*?)^```")
 	// otherFormat matches the examples for LiteLLM, Prometheus, Helm and GitHub Actions, drills, keys files and a key's own settings.
-	otherFormat = regexp.MustCompile(`(?m)^(model_list|scrape_configs|autoscaling|jobs|timeline|keys|team):`)
+	otherFormat = regexp.MustCompile(`(?m)^(apiVersion|model_list|scrape_configs|autoscaling|jobs|timeline|keys|team):`)
 	// fleetSection matches the examples that are incomplete outside a fleet.
 	fleetSection = regexp.MustCompile(`(?m)^(zone|director|gossip|fleet):`)
 	remoteHost   = regexp.MustCompile(`^https?://[^/]+|^[\w.-]+:\d+$`)
