@@ -10,6 +10,7 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/rsa"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -45,6 +46,15 @@ type Secret struct {
 
 	cert   *x509.Certificate
 	signer crypto.Signer
+}
+
+// RootCA returns the Secret of a root CA that something else has made.
+func RootCA(cert, key []byte) (*Secret, error) {
+	pair, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		return nil, err
+	}
+	return &Secret{Cert: cert, Key: key, CA: cert, cert: pair.Leaf, signer: pair.PrivateKey.(crypto.Signer)}, nil
 }
 
 // SelfSigned issues a certificate as a selfSigned issuer does.

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -37,7 +38,8 @@ type cluster struct {
 	api           *rest.RESTClient
 
 	pods, services, secrets, configMaps cache.Store
-	running                             sync.Map // the latest *pod of each NAMESPACE/NAME
+	running                             sync.Map                 // the latest *pod of each NAMESPACE/NAME
+	firewall                            atomic.Pointer[firewall] // nil unless NetworkPolicies are enforced
 	podsStarted                         atomic.Int32
 	kubelet                             sync.WaitGroup
 	stopKubelet                         context.CancelFunc // kills all pods
@@ -174,16 +176,23 @@ func (c *cluster) patchStatus(ctx context.Context, resource, namespace, name, st
 		Body([]byte(`{"status":` + status + `}`)).Do(ctx).Error()
 }
 
-// provideLoadBalancer stands in for a cloud: it routes the address that a Service requests to the node, where kube-proxy
-// takes over.
+var addressesAssigned atomic.Int32
+
+// provideLoadBalancer stands in for a cloud: it routes the address that a Service requests, or else a new one, to the node,
+// where kube-proxy takes over. It also stands in for external-dns.
 func (c *cluster) provideLoadBalancer(ctx context.Context, s *corev1.Service) error {
 	if s.Spec.Type != corev1.ServiceTypeLoadBalancer || len(s.Status.LoadBalancer.Ingress) > 0 {
 		return nil
 	}
-	if _, err := runScript(ctx, `ip route replace "$1" via $2`, s.Spec.LoadBalancerIP, c.node); err != nil {
+	address := s.Spec.LoadBalancerIP
+	if host := s.Annotations["external-dns.alpha.kubernetes.io/hostname"]; address == "" && host != "" {
+		address = fmt.Sprint("203.0.113.", 100+addressesAssigned.Add(1))
+		defer published.Store(host, address)
+	}
+	if _, err := runScript(ctx, `ip route replace "$1" via $2`, address, c.node); err != nil {
 		return fmt.Errorf("route the loadBalancerIP of Service %s: %w", s.Name, err)
 	}
-	return c.patchStatus(ctx, "services", s.Namespace, s.Name, fmt.Sprintf(`{"loadBalancer":{"ingress":[{"ip":%q}]}}`, s.Spec.LoadBalancerIP))
+	return c.patchStatus(ctx, "services", s.Namespace, s.Name, fmt.Sprintf(`{"loadBalancer":{"ingress":[{"ip":%q}]}}`, address))
 }
 
 // serveTLS serves handler at an address that the API server can reach, and returns the port.
@@ -200,6 +209,20 @@ func (c *cluster) serveTLS(handler http.Handler) string {
 func (c *cluster) create(t *testing.T, manifest string) {
 	t.Helper()
 	sh(t, `kubectl --context $1 create --validate=false -f - <<< "$2"`, c.name, manifest)
+}
+
+// defineResources defines custom resources, given as KIND.GROUP/VERSION, that accept any fields.
+func (c *cluster) defineResources(t *testing.T, kinds ...string) {
+	for _, kind := range kinds {
+		kind, group, _ := strings.Cut(kind, ".")
+		group, version, _ := strings.Cut(group, "/")
+		c.create(t, fmt.Sprintf(`{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition,
+			metadata: {name: %[1]ss.%[2]s, annotations: {api-approved.kubernetes.io: unapproved}},
+			spec: {group: %[2]s, scope: Namespaced, names: {plural: %[1]ss, kind: %[3]s}, versions: [{name: %[4]s, served: true,
+				storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}}`,
+			strings.ToLower(kind), group, kind, version))
+	}
+	sh(t, `kubectl --context $1 wait --for condition=Established crd --all`, c.name)
 }
 
 // disconnect simulates the loss of the whole region: its pods die, and packets sent to them get no response.

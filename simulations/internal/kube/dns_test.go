@@ -3,14 +3,32 @@
 package kube
 
 import (
+	"cmp"
 	"net"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/miekg/dns"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 )
+
+var (
+	// delegation, if set, replaces directors as the zone's name servers. It can have host names.
+	delegation atomic.Pointer[[]string]
+	// published holds the address of each load balancer's host name.
+	published sync.Map
+)
+
+// addressOf returns the address of a published host name, and any other host itself.
+func addressOf(host string) string {
+	if address, ok := published.Load(host); ok {
+		return address.(string)
+	}
+	return host
+}
 
 // serveDNS stands in for the cluster's DNS and for a recursive resolver without a cache. It resolves the names of
 // Services itself and forwards names in the zone to the directors.
@@ -29,8 +47,8 @@ func (c *cluster) serveDNS() {
 func (c *cluster) resolve(query *dns.Msg) *dns.Msg {
 	q := query.Question[0]
 	if dns.IsSubDomain(zone+".", q.Name) {
-		for _, director := range directors {
-			if response, err := dns.Exchange(query, net.JoinHostPort(director, "53")); err == nil && response.Rcode != dns.RcodeServerFailure {
+		for _, director := range *cmp.Or(delegation.Load(), &directors) {
+			if response, err := dns.Exchange(query, net.JoinHostPort(addressOf(director), "53")); err == nil && response.Rcode != dns.RcodeServerFailure {
 				return response
 			}
 		}
@@ -38,6 +56,9 @@ func (c *cluster) resolve(query *dns.Msg) *dns.Msg {
 	}
 	name, namespace, _ := strings.Cut(strings.TrimSuffix(q.Name, ".svc.cluster.local."), ".")
 	addrs := c.serviceAddrs(namespace, name)
+	if address, ok := published.Load(strings.TrimSuffix(q.Name, ".")); ok {
+		addrs = []string{address.(string)}
+	}
 	if len(addrs) == 0 {
 		return new(dns.Msg).SetRcode(query, dns.RcodeNameError)
 	}

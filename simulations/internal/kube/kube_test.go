@@ -149,19 +149,11 @@ func startSteadyLoad(t *testing.T) *load {
 // testDryRun has the API server validate and admit the chart's variants and the plain manifests. Pod Security only
 // warns about a Deployment, so warnings are errors.
 func testDryRun(t *testing.T, c *cluster) {
-	for _, kind := range []string{
+	c.defineResources(t,
 		"Certificate.cert-manager.io/v1", "Issuer.cert-manager.io/v1", "PodMonitor.monitoring.coreos.com/v1",
 		"Gateway.gateway.networking.k8s.io/v1", "HTTPRoute.gateway.networking.k8s.io/v1", "ScaledObject.keda.sh/v1alpha1",
-	} {
-		kind, group, _ := strings.Cut(kind, ".")
-		group, version, _ := strings.Cut(group, "/")
-		c.create(t, fmt.Sprintf(`{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition,
-			metadata: {name: %[1]ss.%[2]s, annotations: {api-approved.kubernetes.io: unapproved}},
-			spec: {group: %[2]s, scope: Namespaced, names: {plural: %[1]ss, kind: %[3]s}, versions: [{name: %[4]s, served: true,
-				storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}}`,
-			strings.ToLower(kind), group, kind, version))
-	}
-	sh(t, `kubectl --context $1 wait --for condition=Established crd --all; kubectl --context $1 create namespace dry-run`, c.name)
+	)
+	sh(t, `kubectl --context $1 create namespace dry-run`, c.name)
 
 	submit := " | kubectl --context " + c.name + " create -n dry-run --dry-run=server --validate=strict --warnings-as-errors -f -"
 	const render = `helm template rhumb deploy/chart -n dry-run -f fleet/us-east/values.yaml -f fleet/us-east/secrets.yaml `

@@ -97,6 +97,11 @@ func (p *pod) runContainer(ctx context.Context) error {
 	if err := p.prepare(ctx); err != nil {
 		return err
 	}
+	if f := p.cluster.firewall.Load(); f != nil {
+		if err := f.update(ctx, p); err != nil {
+			return err
+		}
+	}
 	if p.Spec.RestartPolicy == corev1.RestartPolicyNever {
 		return p.complete(ctx)
 	}
@@ -138,13 +143,14 @@ func (p *pod) isDeleted() bool {
 	return now == nil || now.UID != p.UID || now.DeletionTimestamp != nil
 }
 
-// complete runs the pod of a Job, which must succeed.
+// complete runs the pod of a Job. Its output goes to logs/jobs.log.
 func (p *pod) complete(ctx context.Context) error {
 	_, args := p.command()
-	if _, err := runScript(ctx, `env "$@" | tee -a logs/jobs.log`, slices.Concat(p.enter, args)...); err != nil {
-		return err
+	phase := corev1.PodSucceeded
+	if _, err := runScript(ctx, `env "$@" &>> logs/jobs.log`, slices.Concat(p.enter, args)...); err != nil {
+		phase = corev1.PodFailed
 	}
-	return p.cluster.patchStatus(ctx, "pods", p.Namespace, p.Name, `{"phase":"Succeeded"}`)
+	return p.cluster.patchStatus(ctx, "pods", p.Namespace, p.Name, fmt.Sprintf(`{"phase":%q}`, phase))
 }
 
 // supervise updates the pod's volumes and readiness until the pod is deleted.
