@@ -3,6 +3,7 @@
 //
 // doors.go decides who is served, and usage.go where a daemon keeps its usage.
 // heap.go limits the memory that open streams hold. serve_state.go takes the state directory from a draining process.
+// advertised.go lets a director follow its host name.
 package daemon
 
 import (

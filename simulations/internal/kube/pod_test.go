@@ -185,7 +185,11 @@ func (p *pod) mountVolumes(ctx context.Context) error {
 			return err
 		}
 	}
-	return client.Until(ctx, p.updateVolumes) // a new Secret may not have reached the store yet
+	for deadline := time.Now().Add(3 * time.Minute); ; client.Pause(ctx, syncInterval) { // cert-manager may not have written a Secret yet
+		if err := p.updateVolumes(); err == nil || ctx.Err() != nil || time.Now().After(deadline) {
+			return err
+		}
+	}
 }
 
 // requestToken gets a token of the pod's service account. It is valid for a day, because nothing renews it.
