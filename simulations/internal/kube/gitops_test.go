@@ -62,24 +62,24 @@ func TestGitOps(t *testing.T) {
 
 	t.Run("default-deny", f.testDefaultDeny)
 	for _, step := range []struct {
-		name  string
-		test  func(*testing.T)
-		hosts []string // of the load, besides the zone
+		name string
+		test func(*testing.T)
 	}{
-		{"team", f.testTeam, gatewayNames()[1:]},
-		{"remove-key", f.testRemoveKey, gatewayNames()[1:]},
-		{"canary", f.testCanary, gatewayNames()[1:]},
-		{"wrong-value", f.testWrongValue, gatewayNames()[1:]},
-		{"renew", f.testRenew, gatewayNames()[1:]},
-		{"drain", f.testDrain, gatewayNames()[1:]},
-		{"add-region", f.testAddRegion, gatewayNames()[1:]},
-		{"replace-director", f.testReplaceDirector, gatewayNames()[1:]},
-		{"remove-region", f.testRemoveRegion, nil},
+		{"team", f.testTeam},
+		{"remove-key", f.testRemoveKey},
+		{"canary", f.testCanary},
+		{"wrong-value", f.testWrongValue},
+		{"renew", f.testRenew},
+		{"drain", f.testDrain},
+		{"add-region", f.testAddRegion},
+		{"replace-director", f.testReplaceDirector},
 	} {
-		t.Run(step.name, func(t *testing.T) { f.underLoad(t, step.test, append(step.hosts, zone, "route."+zone)...) })
+		t.Run(step.name, func(t *testing.T) { f.underLoad(t, step.test, append(gatewayNames(), "route."+zone)...) })
 	}
 	// The redirector is lost with its load balancer, so this load has no client of it.
 	t.Run("move-director", func(t *testing.T) { f.underLoad(t, f.testMoveDirector, zone) })
+	// A director that restarts after this step warns for a day that it may lack the removed region's last usage.
+	t.Run("remove-region", func(t *testing.T) { f.underLoad(t, f.testRemoveRegion, zone, "route."+zone) })
 	t.Run("bill", f.testBill)
 }
 

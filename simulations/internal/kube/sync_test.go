@@ -99,8 +99,8 @@ func (a *application) runHooks(ctx context.Context, hooks []manifest) error {
 	return err
 }
 
-// prune deletes what the last sync applied and the given objects lack. Workloads go first, because the kubelet stand-in
-// reports a running pod whose ConfigMap is gone.
+// prune deletes what the last sync applied and the given objects lack. Workloads go first, so that their pods can finish
+// their work.
 func (a *application) prune(ctx context.Context, kept []manifest) error {
 	var workloads, others []manifest
 	for _, m := range a.applied {
