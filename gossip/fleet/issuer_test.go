@@ -3,7 +3,6 @@ package fleet_test
 import (
 	"bytes"
 	"crypto/tls"
-	"encoding/pem"
 	"errors"
 	"net"
 	"net/netip"
@@ -264,11 +263,14 @@ func FuzzURINames(f *testing.F) {
 func FuzzVerifyIssuerChain(f *testing.F) {
 	ca := must(newIssuer(quickKey).Issue(spec{CommonName: "cluster", IsCA: true, PrivateKey: quickKey}, now))
 	id, roots := issued(ca, now, regionURIs...), trusting(ca)
-	f.Add(id.Cert.DER)
-	f.Add(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: id.TLS().Certificate[1]}))
+	f.Add(uint16(0), uint16(0), []byte{})
+	f.Add(uint16(100), uint16(1), []byte{0})
 	sig := id.Sign("test", nil)
-	f.Fuzz(func(t *testing.T, der []byte) {
-		_, _ = fleet.ParseIdentity(der, der, roots, fleet.LastValid(der, roots, now))
+	// Each process of the fuzzer has keys of its own, so an input is an edit of the chain.
+	f.Fuzz(func(t *testing.T, at, removed uint16, added []byte) {
+		from := int(at) % (len(id.Cert.DER) + 1)
+		der := slices.Concat(id.Cert.DER[:from], added, id.Cert.DER[min(from+int(removed), len(id.Cert.DER)):])
+		fleet.LastValid(der, roots, now)
 		if c, err := roots.Verify(der, now); err == nil && (c.KeyID != id.Cert.KeyID || c.Verify("test", nil, sig, now) != nil) {
 			t.Errorf("trusted a certificate or key that was never issued: %+v", c)
 		}
