@@ -101,14 +101,19 @@ func run(t *testing.T, commands ...string) string {
 	return out
 }
 
-// install provides the inference pods that the quick start assumes, and then follows it.
-func install(t *testing.T) {
+// provideInferencePods starts the pods that the quick start assumes.
+func provideInferencePods(t *testing.T) {
 	for _, region := range regions {
 		sh(t, `kubectl="kubectl --context $1 -n inference"
 			$kubectl create namespace inference
 			$kubectl create -f deploy/manifests/triton.yaml
 			$kubectl scale deployment triton-llama --replicas 2`, region)
 	}
+}
+
+// install follows the quick start.
+func install(t *testing.T) {
+	provideInferencePods(t)
 	began := time.Now()
 	out := run(t, documented(t, "Three regions")...)
 	t.Logf("the quick start took %v and ended with:\n%s", time.Since(began).Round(time.Second), lastLines(out, 8))
