@@ -199,11 +199,17 @@ agent:
     # endpoint: http://collector:4318   (for example)
     # sample: 1            # fraction of the requests without a traceparent header
 
+  # Drains the region until the setting is removed from all its agents.
+  # draining: true   (for example)
+
   # How long a stopping agent keeps accepting requests while cached DNS answers expire.
   # linger: 25s
 
   # Saves the keys' counts. By default, they are kept beside the usage file.
   # state_file: /var/lib/rhumb/agent.state   (for example)
+
+  # Further addresses without TLS, for clients inside a cluster.
+  # plain_listen: [":8000"]   (for example)
 
   # The gateway.
   listen: [":8443"]

@@ -59,7 +59,8 @@ func TestDrainBySettingLastsUntilItIsRemoved(t *testing.T) {
 		s.stop(us)
 		s.start(us)
 		<-time.After(time.Minute)
-		s.statusShows([]string{"eu draining"}, "critical", "warning")
+		s.statusShows([]string{"eu draining"}, "critical", "warning", eu.addr.String())
+		s.expect("usage --strict", exitOK, "alice")
 		s.startMembers()
 		s.statusShows([]string{"eu draining"})
 

@@ -28,6 +28,9 @@ func endpointNotes(all regionList) (lines []string) {
 		if r.Doubt != "" {
 			doubts.add(r.Doubt, &r)
 		}
+		if r.LastingDrain && r.Heard == "not" { // it may have been removed
+			continue
+		}
 		for _, a := range r.Addresses {
 			if a.State != "up" {
 				lines = append(lines, fmt.Sprintf("address %s of %s (%s) is %s; %s\n", a.Address, mark.Name(r.ID), a.Endpoint, a.State, a.Reason))

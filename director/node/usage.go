@@ -91,10 +91,22 @@ func (n *Node) usageAgents() (out []fleetusage.Agent) {
 
 // usageRegions implements [fleetusage.Options.Regions].
 func (n *Node) usageRegions() (known []regions.ID, synced bool) {
-	for _, r := range n.gossip.Snapshot().Regions() {
-		known = append(known, r.ID)
+	snapshot := n.gossip.Snapshot()
+	for _, r := range snapshot.Regions() {
+		if !hasLeft(snapshot, &r, n.opts.Now()) {
+			known = append(known, r.ID)
+		}
 	}
 	return known, n.gossip.Synced()
+}
+
+// hasLeft reports whether a region with a lasting drain has shut down, and so will have no more usage. The delay keeps the
+// collector from taking an agent that was killed for one that was retired.
+func hasLeft(s regions.Snapshot, r *regions.Region, now time.Time) bool {
+	const delay = 30 * time.Second
+	last := s.Agents(r.ID, r.Heard)
+	mayRun := func(x regions.Report) bool { return !x.Status.Stopping && slices.Contains(last, x.Status.Agent) }
+	return r.LastingDrain && now.Sub(r.Heard) > delay && !slices.ContainsFunc(s.Reports, mayRun)
 }
 
 // adminUsage serves GET /api/v1/usage.

@@ -123,6 +123,9 @@ func (m *Monitor) schedule(s regions.Snapshot, now time.Time) (checks []addressK
 					m.names[e.Host] = &name{}
 				}
 				m.names[e.Host].used, addrs = now, slices.Concat(addrs, m.names[e.Host].addrs)
+				if !r.Status.LastingDrain {
+					m.names[e.Host].needed = now
+				}
 			}
 			for _, a := range addrs {
 				k := addressKey{keyOf(region, e), a}
@@ -391,13 +394,13 @@ func (m *Monitor) List(region regions.ID) []Address {
 	return m.list[region]
 }
 
-// Warnings describes the names whose last lookup failed, sorted by name.
+// Warnings describes the names whose last lookup failed, sorted by name. The name of a region with a lasting drain may disappear.
 func (m *Monitor) Warnings() (out []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, host := range slices.Sorted(maps.Keys(m.names)) {
 		switch n := m.names[host]; {
-		case n.err == nil:
+		case n.err == nil, !n.needed.Equal(n.used):
 		case len(n.addrs) == 0:
 			out = append(out, fmt.Sprintf("endpoint %s has no address to serve: %v", host, n.err))
 		default:

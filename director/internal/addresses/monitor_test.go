@@ -389,3 +389,19 @@ func TestLargeName(t *testing.T) {
 		}
 	})
 }
+
+func TestNameOfADrainedRegionMayDisappear(t *testing.T) {
+	for isDrained, want := range map[bool]int{false: 1, true: 0} {
+		virtualtime.Test(t, func(t *testing.T) {
+			r := newRig(t, []regions.Endpoint{endpoint("lb.test")})
+			r.snapshot.Reports[0].Status.LastingDrain = isDrained
+			r.setRecords(a1)
+			r.start(nil).expect(time.Millisecond, a1)
+			r.setRecords()
+			r.expect(time.Minute, a1)
+			if got := r.Warnings(); len(got) != want {
+				t.Errorf("drained %v: warnings %q", isDrained, got)
+			}
+		})
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -42,22 +43,7 @@ type gitFleet struct {
 // TestGitOps installs the guide's fleet from rendered manifests, and changes it by commits. Any step after the installation
 // can run without the others.
 func TestGitOps(t *testing.T) {
-	if *tools == "" {
-		t.Skip("run make test-kube")
-	}
-	root, err := filepath.Abs("../../..")
-	check(t, err)
-	enterSandbox(t)
-	sh(t, `cp -r "$1"/{deploy,simulations/internal/kube/testdata} .`, root)
-	buildImage(t, current, *rhumb)
-	clusters := startClusters(t, append(slices.Clone(regions), fourthRegion))
-	sh(t, `echo "nameserver $1" > resolv.conf; mount --bind resolv.conf /etc/resolv.conf`, clusters[0].gateway)
-	f := &gitFleet{clusters: map[string]*cluster{}, apps: map[string]*application{}, regions: slices.Clone(regions)}
-	for _, c := range clusters {
-		sh(t, `kubectl config set-context $1 --namespace inference`, c.name)
-		c.enforcePolicies()
-		f.clusters[c.name], f.apps[c.name], f.issuers = c, &application{region: c.name}, append(f.issuers, c.startCertManager())
-	}
+	f := startGitFleet(t, append(slices.Clone(regions), fourthRegion))
 	f.install(t)
 
 	t.Run("default-deny", f.testDefaultDeny)
@@ -78,15 +64,36 @@ func TestGitOps(t *testing.T) {
 	}
 	// The redirector is lost with its load balancer, so this load has no client of it.
 	t.Run("move-director", func(t *testing.T) { f.underLoad(t, f.testMoveDirector, zone) })
-	// A director that restarts after this step warns for a day that it may lack the removed region's last usage.
 	t.Run("remove-region", func(t *testing.T) { f.underLoad(t, f.testRemoveRegion, zone, "route."+zone) })
 	t.Run("bill", f.testBill)
 }
 
-// install runs the guide's commands for the issuer and the shared Secret, and syncs its values file.
-func (f *gitFleet) install(t *testing.T) {
+// startGitFleet starts clusters that have what the guide asks for, but no release.
+func startGitFleet(t *testing.T, names []string) *gitFleet {
+	if *tools == "" {
+		t.Skip("run make test-kube")
+	}
+	root, err := filepath.Abs("../../..")
+	check(t, err)
+	enterSandbox(t)
+	sh(t, `cp -r "$1"/{deploy,simulations/internal/kube/testdata} .`, root)
+	buildImage(t, current, *rhumb)
+	clusters := startClusters(t, names)
+	sh(t, `echo "nameserver $1" > resolv.conf; mount --bind resolv.conf /etc/resolv.conf`, clusters[0].gateway)
+	f := &gitFleet{clusters: map[string]*cluster{}, apps: map[string]*application{}, regions: slices.Clone(regions)}
+	for _, c := range clusters {
+		sh(t, `kubectl config set-context $1 --namespace inference`, c.name)
+		c.enforcePolicies()
+		f.clusters[c.name], f.apps[c.name], f.issuers = c, &application{region: c.name}, append(f.issuers, c.startCertManager())
+	}
+	f.prepare(t)
+	return f
+}
+
+// prepare runs the guide's commands for the issuer and the shared Secret, and reads its values file.
+func (f *gitFleet) prepare(t *testing.T) {
 	blocks := documented(t, gitGuide)
-	everywhere := strings.Replace(blocks[1], "ap-northeast", "ap-northeast "+fourthRegion, 1)
+	everywhere := strings.Replace(blocks[1], strings.Join(regions, " "), strings.Join(slices.Sorted(maps.Keys(f.clusters)), " "), 1)
 	run(t, blocks[0], everywhere, fmt.Sprintf("mkdir -p %s; echo $KEY > %[1]s/api.token; cp ca.crt %[1]s/tls-ca.crt\n", keys))
 	for region := range f.clusters {
 		sh(t, `kubectl --context $1 create namespace models; kubectl --context $1 create -f testdata/default-deny.yaml`, region)
@@ -100,8 +107,11 @@ func (f *gitFleet) install(t *testing.T) {
 	f.add(t, "policy.keys", "{id: probe, sha256: "+hashOf(probeKey)+"}")
 	f.add(t, "policy.keys", "{id: leaver, sha256: "+hashOf(leaverKey)+"}")
 	delegation.Store(&[]string{"ns2.lb.example.com", directors[0]})
+}
 
-	began := time.Now()
+// install syncs the values file in all regions, and sends the guide's first request.
+func (f *gitFleet) install(t *testing.T) {
+	began, blocks := time.Now(), documented(t, gitGuide)
 	f.commit(t, f.regions...)
 	f.awaitHealthy(t)
 	f.awaitAnswer(t, probeKey, model, completion(model), f.regions...)

@@ -27,15 +27,7 @@ func TestPreviousRelease(t *testing.T) {
 		c.useUpLimit(t)
 	}
 
-	ctx, stop := context.WithCancel(t.Context())
-	l := &load{stop: stop, served: map[string]int{}}
-	for range 3 {
-		l.clients.Go(func() {
-			for ; ctx.Err() == nil; client.Pause(ctx, 50*time.Millisecond) {
-				l.record(o.address, "local", o.steady.complete())
-			}
-		})
-	}
+	l := o.steady.startCompletions(t)
 	run(t, upgradeRelease+"--set image.tag="+current+"\n")
 	awaitOldAgents(t)
 	l.finish(t, "local")
@@ -86,4 +78,18 @@ func (e echoClient) useUpLimit(t *testing.T) {
 		}
 	}
 	t.Fatal("the key's limit admits every request")
+}
+
+// startCompletions starts three clients, whose requests count as those of the region local.
+func (e echoClient) startCompletions(t *testing.T) *load {
+	ctx, stop := context.WithCancel(t.Context())
+	l := &load{stop: stop, served: map[string]int{}}
+	for range 3 {
+		l.clients.Go(func() {
+			for ; ctx.Err() == nil; client.Pause(ctx, 50*time.Millisecond) {
+				l.record(e.address, "local", e.complete())
+			}
+		})
+	}
+	return l
 }
