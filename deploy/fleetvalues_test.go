@@ -74,16 +74,18 @@ func TestEachClusterFindsItselfInTheFleet(t *testing.T) {
 
 func TestChartRejectsAnInconsistentFleet(t *testing.T) {
 	for set, want := range map[string]string{
-		"region=":                        "ap-northeast, eu-west, us-east",
-		"region=us-west":                 `region is "us-west"`,
-		"zone=":                          "all of zone, regions and directors",
-		"regions.eu-west=null":           "directors.ns2.region is eu-west, which is not in regions",
-		"regions.eu-west.host=eu.test":   "exactly one of regions.eu-west.address and regions.eu-west.host",
-		"regions.us-east.drainig=true":   "drainig",
-		"directors.ns2.region=us-east":   "both in us-east",
-		"agent.config.agent.region=west": "remove one of them",
-		"secrets.keys.data.pepper=x":     "replace secrets.keys",
-		"policy.teams[0].name=lab,agent.config.policy_file=/own":                   "policy would have no effect",
+		"region=":                                                "ap-northeast, eu-west, us-east",
+		"region=us-west":                                         `region is "us-west"`,
+		"policy.keys[0].regions[0]=eu-wset":                      `"regions" in policy has eu-wset`,
+		"policy.zone.names[0].only[0]=eu-wset":                   `"only" in policy has eu-wset`,
+		"zone=":                                                  "all of zone, regions and directors",
+		"regions.eu-west=null":                                   "directors.ns2.region is eu-west, which is not in regions",
+		"regions.eu-west.host=eu.test":                           "exactly one of regions.eu-west.address and regions.eu-west.host",
+		"regions.us-east.drainig=true":                           "drainig",
+		"directors.ns2.region=us-east":                           "both in us-east",
+		"agent.config.agent.region=west":                         "remove one of them",
+		"secrets.keys.data.pepper=x":                             "replace secrets.keys",
+		"policy.teams[0].name=lab,agent.config.policy_file=/own": "policy would have no effect",
 		"region=eu-west,certManager.fleetIssuerRef=null,certManager.enabled=false": "geographies are part of a region's certificate",
 	} {
 		if out, err := helmTemplate(t, inFleet("us-east", "--set", set)...); err == nil || !strings.Contains(out, want) {
@@ -101,8 +103,10 @@ func TestOneClusterKeepsItsIdentityWhenItGainsAZone(t *testing.T) {
 	before, after := renderAll(t, beforeGrowth()...), renderAll(t, inFleet("us-east")...)
 	for _, id := range []string{"Deployment/rhumb-agent", "StatefulSet/ns1"} {
 		for _, v := range before.pods(t)[id].Spec.Volumes {
-			if !slices.ContainsFunc(after.pods(t)[id].Spec.Volumes, func(kept corev1.Volume) bool { return reflect.DeepEqual(kept, v) }) {
-				t.Errorf("%s loses the volume %s", id, v.Name)
+			isKept := slices.ContainsFunc(after.pods(t)[id].Spec.Volumes, func(kept corev1.Volume) bool { return reflect.DeepEqual(kept, v) })
+			// A new agent could not start with the certificate that lacks its new endpoint.
+			if mustChange := id == "Deployment/rhumb-agent" && v.Name == "fleet"; isKept == mustChange {
+				t.Errorf("%s keeps the volume %s: %v", id, v.Name, isKept)
 			}
 		}
 	}
@@ -112,7 +116,7 @@ func TestOneClusterKeepsItsIdentityWhenItGainsAZone(t *testing.T) {
 			t.Errorf("%s changes from:\n%s\nto:\n%s", id, before[id].text, after[id].text)
 		}
 	}
-	if _, found := before["Job/rhumb-keygen"]; found || !strings.Contains(before["Certificate/rhumb-region"].text, "rhumb://region/us-east\n") {
+	if _, found := before["Job/rhumb-keygen"]; found || !strings.Contains(before["Certificate/rhumb-region-alone"].text, "rhumb://region/us-east\n") {
 		t.Error("the cluster does not start as the region us-east of the issuer's fleet")
 	}
 }

@@ -67,7 +67,7 @@ keys or routes do not load.`,
 			}
 			cfg, account, err := loadAsDaemon(v.File, src)
 			if err == nil && policy != "" && src.SkipFiles {
-				err = checkPolicyFile(cfg, src.Warn)
+				err = checkPolicyAlone(cfg)
 			}
 			if err != nil {
 				return v.reportErrors(cmd, err)
@@ -98,7 +98,7 @@ keys or routes do not load.`,
 	cmd.Flags().StringArrayVar(&backends, "backend", nil, "a `URL` that rhumb serve gets with this flag; can be repeated")
 	cmd.Flags().BoolVar(&prints, "print", false, "also print the settings that apply, with defaults and overrides")
 	cmd.Flags().BoolVar(&src.SkipFiles, "skip-files", false, "do not read the files that the configuration references")
-	cmd.Flags().StringVar(&policy, "policy", "", "check this `file` in place of policy_file, even with --skip-files")
+	cmd.Flags().StringVar(&policy, "policy", "", "check this `file` in place of policy_file; with --skip-files, every key in it must work by itself")
 	cmd.Flags().Bool(requireKeysFlag, false, "the value of this flag with which the daemon runs")
 	return cmd
 }

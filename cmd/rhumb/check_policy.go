@@ -33,3 +33,12 @@ func checkPolicyFile(cfg *config.Config, warn func(strict.Problem)) error {
 	}
 	return nil
 }
+
+// checkPolicyAlone is like [checkPolicyFile], but also refuses a key that works only with a signed change, which a sync cannot count on.
+func checkPolicyAlone(cfg *config.Config) error {
+	var doubts strict.Problems
+	if err := checkPolicyFile(cfg, func(p strict.Problem) { doubts = append(doubts, p) }); err != nil || len(doubts) == 0 {
+		return err
+	}
+	return doubts
+}

@@ -21,6 +21,8 @@ func TestCheckConfigChecksAPolicyWithoutOtherFiles(t *testing.T) {
 		{agent, "teams: [{name: lab, limits: {budgte: 3}}]", "budgte"},
 		{director, "zone: {names: [{name: chat-eu, policy: missing}]}", "missing"},
 		{director, "zone: {names: [{name: chat.inference.example.com, model: llama}]}", "relative to the zone"},
+		{agent, "keys: [{id: a}]", "has no sha256"},
+		{agent, strings.Replace(keys, "id: a", "id: a, team: reserch", 1), `no team "reserch"`},
 		{keyless, keys, "the gateway requires none"},
 	} {
 		file := filepath.Join(t.TempDir(), "policy.yaml")

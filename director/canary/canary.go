@@ -51,7 +51,10 @@ func (m Move) Gone() bool { return m.Cell == "" }
 func (m Move) String() string {
 	name := cmp.Or(m.Name, "the zone apex")
 	if m.Gone() {
-		return name + " would be removed"
+		return "the DNS name " + name + " would be removed"
+	}
+	if m.To == "" {
+		return fmt.Sprintf("%s: no region could take %.0f %% of clients; check the names of the regions in its rules", name, 100*m.Part)
 	}
 	return fmt.Sprintf("%s: %.0f %% of clients would be rerouted; the largest group is in %s, moving from %s to %s", name, 100*m.Part, m.Cell, m.From, m.To)
 }

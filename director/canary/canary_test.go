@@ -63,7 +63,8 @@ func TestCompare(t *testing.T) {
 		{"a host keeps to one region", view([2]regions.CellID{"A", "B"}, "a"), "[chat: 25 % of clients would be rerouted; the largest group is in B, moving from b to a]"},
 		{"a network is elsewhere", view([2]regions.CellID{"B", "B"}), "[chat: 75 % of clients would be rerouted; the largest group is in A, moving from a to b " +
 			"llama: 75 % of clients would be rerouted; the largest group is in A, moving from a to b]"},
-		{"a name is gone", gone, "[llama would be removed]"},
+		{"a name is gone", gone, "[the DNS name llama would be removed]"},
+		{"a host has no region", view([2]regions.CellID{"A", "B"}, "typo"), "[chat: no region could take 100 % of clients; check the names of the regions in its rules]"},
 	} {
 		if got := fmt.Sprint(Compare(now, c.then, places)); got != c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", c.name, got, c.want)

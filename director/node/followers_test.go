@@ -113,7 +113,7 @@ func TestReloadKeepsTheNamesOfAdapters(t *testing.T) {
 		before, after []director.Host
 		want          string
 	}{
-		"another name":      {nil, []director.Host{other}, "[us-7 would be removed]"},
+		"another name":      {nil, []director.Host{other}, "[the DNS name us-7 would be removed]"},
 		"both names":        {nil, []director.Host{own, other}, "[]"},
 		"its entry removed": {[]director.Host{own}, nil, "[]"},
 	} {

@@ -117,6 +117,17 @@ director:
   {{- if and $values.agent.enabled (not (hasKey $values.regions $values.region)) -}}
     {{- fail (printf "region is %q; set it to this cluster's entry of regions (%s), or uninstall the release of a removed region" $values.region (keys $values.regions | sortAlpha | join ", ")) -}}
   {{- end -}}
+  {{- /* Daemons have no list of regions, so they cannot tell a misspelled one from one that has not reported yet. */ -}}
+  {{- $policy := include "rhumb.policyFile" . | fromYaml | values | first | fromYaml -}}
+  {{- $names := kindIs "map" $policy.zone | ternary $policy.zone dict -}}
+  {{- range $setting, $items := dict "regions" $policy.keys "only" $names.names -}}
+    {{- range kindIs "slice" $items | ternary $items list -}}
+      {{- $named := get (kindIs "map" . | ternary . dict) $setting -}}
+      {{- range kindIs "slice" $named | ternary $named list -}}
+        {{- if not (hasKey $values.regions (toString .)) }}{{ fail (printf "a list %q in policy has %v, which is not in regions" $setting .) }}{{ end -}}
+      {{- end -}}
+    {{- end -}}
+  {{- end -}}
   {{- $taken := dict -}}
   {{- range $name, $director := $values.directors -}}
     {{- with $director.region -}}

@@ -21,6 +21,11 @@ The daemons' key files have the same paths wherever they come from:
 {{- .Values.secrets.director.name | default (print "rhumb-" .Values.director.name) -}}
 {{- end }}
 
+{{/* A zone changes the endpoint in the region's certificate. With another Secret, new agents wait for that certificate instead of failing. */}}
+{{- define "rhumb.regionSecret" -}}
+{{- .Values.secrets.region.name }}{{ if not .Values.zone }}-alone{{ end -}}
+{{- end }}
+
 {{/* cert-manager gets Secrets of its own, so that it and Helm never write the same one. The arguments are the root context and a name. */}}
 {{- define "rhumb.issuedSecret" -}}
 {{- last . }}{{ if include "rhumb.hasIssuer" (first .) }}-issued{{ end -}}

@@ -172,7 +172,7 @@ spec:
         {{- end }}
         - name: config
           configMap: {name: rhumb-agent}
-        {{- include "rhumb.memberVolume" (list . .Values.secrets.region.name (include "rhumb.region" .)) | nindent 8 }}
+        {{- include "rhumb.memberVolume" (list . (include "rhumb.regionSecret" .) (include "rhumb.region" .)) | nindent 8 }}
         {{- include "rhumb.commonVolumes" . | nindent 8 }}
         {{- if include "rhumb.authenticates" . }}
         {{- include "rhumb.keysVolume" . | nindent 8 }}

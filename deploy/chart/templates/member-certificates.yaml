@@ -12,7 +12,7 @@
     {{- $uris = append $uris (print "rhumb://endpoint/" .url $query) }}
   {{- end }}
   {{- range dig .Values.region "geographies" list .Values.regions }}{{ $uris = append $uris (print "rhumb://geography/" .) }}{{ end }}
-  {{- $_ := set $certificates $secrets.region.name (dict "uris" $uris) }}
+  {{- $_ := set $certificates (include "rhumb.regionSecret" .) (dict "uris" $uris) }}
 {{- end }}
 {{- if include "rhumb.hasDirector" . }}
   {{- $_ := set $certificates (include "rhumb.directorSecret" .) (dict "uris" (list (print "rhumb://director/" .Values.director.name))) }}

@@ -51,6 +51,7 @@ type Monitor struct {
 	mu     sync.Mutex // guards the fields below
 	health health
 	names  map[string]*name
+	needed map[string]bool // the names that a live status without a lasting drain lists
 	// each region's first endpoint, with all addresses that its certificate allows
 	first    map[regions.ID]regions.Endpoint
 	granted  map[endpointKey][]netip.Addr // the last granted addresses of each name-only endpoint
@@ -109,6 +110,7 @@ func (m *Monitor) schedule(s regions.Snapshot, now time.Time) (checks []addressK
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.health.summarize()
+	m.needed = map[string]bool{}
 	m.first, m.list = map[regions.ID]regions.Endpoint{}, map[regions.ID][]Address{}
 	states, failing := map[addressKey]State{}, map[string]bool{}
 	for _, r := range liveReports(s) {
@@ -123,9 +125,7 @@ func (m *Monitor) schedule(s regions.Snapshot, now time.Time) (checks []addressK
 					m.names[e.Host] = &name{}
 				}
 				m.names[e.Host].used, addrs = now, slices.Concat(addrs, m.names[e.Host].addrs)
-				if !r.Status.LastingDrain {
-					m.names[e.Host].needed = now
-				}
+				m.needed[e.Host] = m.needed[e.Host] || !r.Status.LastingDrain
 			}
 			for _, a := range addrs {
 				k := addressKey{keyOf(region, e), a}
@@ -400,7 +400,7 @@ func (m *Monitor) Warnings() (out []string) {
 	defer m.mu.Unlock()
 	for _, host := range slices.Sorted(maps.Keys(m.names)) {
 		switch n := m.names[host]; {
-		case n.err == nil, !n.needed.Equal(n.used):
+		case n.err == nil, !m.needed[host]:
 		case len(n.addrs) == 0:
 			out = append(out, fmt.Sprintf("endpoint %s has no address to serve: %v", host, n.err))
 		default:

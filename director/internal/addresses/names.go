@@ -65,7 +65,6 @@ type name struct {
 	lookedUp time.Time    // end of the last lookup
 	ttl      time.Duration
 	used     time.Time // when a status last listed the name
-	needed   time.Time // the same for the statuses without a lasting drain
 }
 
 // due reports whether to start a lookup. failing is set if an address of the name fails its checks.

@@ -19,6 +19,9 @@ func TestGitGrowth(t *testing.T) {
 	f.commit(t, first.name)
 	check(t, f.apps[first.name].awaitHealthy(t.Context()))
 	sh(t, `ip route add 10.96.0.0/16 via $1 table 100`, first.node)
+	// The chart admits only pods to the plain port, and the test's client is none.
+	sh(t, `kubectl --context $1 create -f - <<< '{"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "client"},
+		"spec": {"podSelector": {}, "ingress": [{"ports": [{"port": 8000}]}]}}'`, first.name)
 	inside := echoClient{
 		address: sh(t, `kubectl --context $1 get service triton-inference -o jsonpath='{.spec.clusterIP}:8000'`, first.name),
 		key:     strings.TrimSpace(sh(t, `cat $1/api.token`, keys)),
@@ -33,4 +36,5 @@ func TestGitGrowth(t *testing.T) {
 	l.finish(t, "local")
 	f.served = int64(l.served["local"])
 	f.testBill(t)
+	f.awaitStatus(t, false, "warning|critical")
 }
