@@ -251,7 +251,7 @@ func TestReloadChangesNothing(t *testing.T) {
 // TestReloadKnowsEveryOption checks that every field of Options is classified as reloaded, compared or ignored.
 func TestReloadKnowsEveryOption(t *testing.T) {
 	known := map[string]bool{}
-	for _, name := range strings.Fields(`Zone Cookies Rate Proxies UpdateKeys Rules hosts Subdivide TTL Hold Moves Rollout RouteAddrs Location Scheme Port RedirectTLS DisableTickets Admin TrustedProxies ProxyProtocol Origins Why Geo Correct
+	for _, name := range strings.Fields(`Zone Cookies Rate Proxies UpdateKeys Rules Book RouteHosts hosts Subdivide TTL Hold Moves Rollout RouteAddrs Location Scheme Port RedirectTLS DisableTickets Admin TrustedProxies ProxyProtocol Origins Why Geo Correct
 		DNS DNSOverTLS DNSOverHTTPS Tap Redirect PreferHTTP2 Shadow StateFile TotalsDir Journal JournalSize Gossip Resolvers ProbeTLS Dial Now Logger Registry OnPlan Demo`) {
 		known[name] = true
 	}

@@ -230,8 +230,8 @@ func TestReloadChangesNothing(t *testing.T) {
 // reloaded, compared or ignored.
 func TestReloadKnowsEveryOption(t *testing.T) {
 	known := map[string]bool{}
-	for _, name := range strings.Fields(`TrustedProxies Keys ServesKeyless Issuers IssuerCache ShareResponses ShareCaches ShareSequences Origins Routes Book Changes OfferedModels Providers Limits Connections TLS Admin Linger Grace LowShare CacheOverflow SpillOnlyWhenFull
-		Region Location Endpoints Listen PreferHTTP2 Models OnlyModels Head Admit Gossip Probe Canary FixedSlots SourcesKey Upstream ExtraPaths Controls Standalone Standby
+	for _, name := range strings.Fields(`TrustedProxies Keys ServesKeyless Issuers IssuerCache ShareResponses ShareCaches ShareSequences Origins Routes OwnRules Draining Book Changes OfferedModels Providers Limits Connections TLS Admin Linger Grace LowShare CacheOverflow SpillOnlyWhenFull
+		Region Location Endpoints Listen PlainListen PreferHTTP2 Models OnlyModels Head Admit Gossip Probe Canary FixedSlots SourcesKey Upstream ExtraPaths Controls Standalone Standby
 		Balance Sources SpillTLS ListenStream Dial Intercept Countries Now Logger Registry Version DefaultKey StateFile Tracing Usage`) {
 		known[name] = true
 	}

@@ -15,12 +15,12 @@ import (
 var live = []string{
 	"log.level", "admin.metrics_listen", "admin.token_file", "admin.read_token_file", "admin.tls.cert_file", "admin.tls.key_file", "trusted_proxies", "proxy_protocol",
 	"policy_file",
-	"gossip.key_file", "fleet.cert_file", "fleet.key_file", "fleet.revoked_file",
+	"gossip.key_file", "fleet.issuer_ca_file", "fleet.cert_file", "fleet.key_file", "fleet.revoked_file",
 	"zone.serial", "zone.ns", "zone.names", "zone.policies", "zone.ttl", "zone.static", "zone.file", "zone.dnssec.key_dir", "zone.dnssec.withdraw",
 	"director.dns.why", "director.dns.cookie_file", "director.dns.update_keys_file", "director.dns.proxies", "director.dns.rate.answers", "director.dns.rate.denials", "director.dns.rate.slip",
 	"director.hold", "director.moves", "director.rollout", "director.redirect.location", "director.redirect.scheme", "director.redirect.port", "director.redirect.addresses",
 	"director.redirect.tls.cert_file", "director.redirect.tls.key_file", "director.geo.file", "director.geo.files", "director.geo.overrides", "director.geo.correct",
-	"agent.tls.cert_file", "agent.tls.key_file", "agent.linger", "agent.balance", "agent.limits.queue", "agent.limits.queue_wait",
+	"agent.tls.cert_file", "agent.tls.key_file", "agent.draining", "agent.linger", "agent.balance", "agent.limits.queue", "agent.limits.queue_wait",
 	"agent.limits.body", "agent.limits.first_byte_timeout", "agent.limits.total_timeout", "agent.limits.read_timeout", "agent.limits.write_timeout", "agent.limits.stream_idle_timeout", "agent.limits.resume_wait", "agent.limits.pod_grace", "agent.limits.stream_keep_alive", "agent.limits.drain_timeout",
 	"agent.limits.low_share", "agent.limits.connections", "agent.limits.connections_per_client", "agent.limits.connection_age", "agent.limits.memory", "agent.limits.http2_buffer",
 	"agent.auth.mode", "agent.auth.keys_file", "agent.auth.pepper_file",
@@ -151,7 +151,7 @@ func TestFiles(t *testing.T) {
 		t.Errorf("fixed files %v, want %v", fixed, want)
 	}
 	if want := []string{
-		"admin.token_file", "admin.read_token_file", "admin.tls.cert_file", "admin.tls.key_file", "gossip.key_file", "fleet.cert_file", "fleet.key_file", "fleet.revoked_file",
+		"admin.token_file", "admin.read_token_file", "admin.tls.cert_file", "admin.tls.key_file", "gossip.key_file", "fleet.issuer_ca_file", "fleet.cert_file", "fleet.key_file", "fleet.revoked_file",
 		"zone.file", "zone.dnssec.key_dir", "policy_file", "director.dns.cookie_file", "director.dns.update_keys_file", "director.redirect.tls.cert_file", "director.redirect.tls.key_file", "director.geo.file",
 		"agent.tls.cert_file", "agent.tls.key_file", "agent.auth.keys_file", "agent.auth.pepper_file",
 		"agent.upstream.credential_file", "agent.upstream.tls.ca_file", "agent.upstream.tls.cert_file", "agent.upstream.tls.key_file",

@@ -70,6 +70,7 @@ type rig struct {
 	reg    *prometheus.Registry
 
 	applied  []*config.Config
+	repeated int          // how often the running configuration was applied again
 	applyErr error        // returned by Apply
 	polls    atomic.Int64 // orders the test's writes before the watcher's reads
 }
@@ -112,7 +113,11 @@ func (r *rig) watch(between ...func()) {
 		if r.applyErr != nil {
 			return r.applyErr
 		}
-		r.applied = append(r.applied, c)
+		if c == w.running {
+			r.repeated++
+		} else {
+			r.applied = append(r.applied, c)
+		}
 		return nil
 	}
 	for _, f := range between {

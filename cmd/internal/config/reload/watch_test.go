@@ -144,6 +144,9 @@ func TestRefused(t *testing.T) {
 				r.wantReloads(0, 1)
 				r.sighup()
 				r.wantReloads(0, 2)
+				if r.applyErr == nil && r.repeated != 2 {
+					t.Errorf("the running configuration was applied again %d times, want once for each refusal", r.repeated)
+				}
 				if c.fix != nil {
 					c.fix(r)
 				} else {
