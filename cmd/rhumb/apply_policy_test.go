@@ -49,7 +49,7 @@ func TestApplyShowsTheEffectOfTheZone(t *testing.T) {
 		effect := "the effect on clients is not predicted"
 		if s.isFleet() {
 			s.observe(5 * time.Second) // in virtual time, for the director to know the region
-			effect = "llama: 100 % of clients would be rerouted"
+			effect = "llama: no region could take 100 % of clients"
 			s.applies("zone: {networks: [{cidr: 10.0.0.0/8, country: DE}]}", "--dry-run", exitOK, "no client would be rerouted")
 			s.applies("zone: {networks: [{cidr: 10.0.0.0/8, lat: 0, lon: 0}]}", "", exitUsage, "10.0.0.0/8")
 		}

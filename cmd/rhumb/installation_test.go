@@ -14,7 +14,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -145,11 +144,7 @@ func (i *testInstallation) found() {
 // joinBy runs a command that invites the machine, joins, and returns the command's output.
 func (i *testInstallation) joinBy(line string) string {
 	inviter := i.spawn(i.first(), line+" --advertise "+i.first().addr.String())
-	invitation := regexp.MustCompile(`us@\S+`).FindString(inviter.output.String())
-	if invitation == "" {
-		i.t.Fatalf("rhumb %s invites nobody:\n%s", line, &inviter.output)
-	}
-	i.do("join " + invitation + " --backend " + holdingEngineURL)
+	i.do("join " + i.awaitInvitation(inviter, i.first()) + " --backend " + holdingEngineURL)
 	i.mustEnd(inviter)
 	return inviter.output.String()
 }

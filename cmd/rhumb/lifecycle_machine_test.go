@@ -159,16 +159,25 @@ func (l *lifecycle) admit(line string, machines ...*testMachine) {
 	inviter := l.spawn(l.first(), line+" --advertise "+l.first().addr.String())
 	var outdated []*testMachine
 	for _, m := range machines {
-		invitation := regexp.MustCompile(m.region + `@\S+`).FindString(inviter.output.String())
-		if invitation == "" {
-			l.t.Fatalf("%s is not invited:\n%s", m.region, &inviter.output)
-		}
-		if r := l.mustRun(m, "join "+invitation+" --backend "+engineURL); strings.Contains(r.stdout, "Restart rhumb run") {
+		if r := l.mustRun(m, "join "+l.awaitInvitation(inviter, m)+" --backend "+engineURL); strings.Contains(r.stdout, "Restart rhumb run") {
 			outdated = append(outdated, m)
 		}
 	}
 	l.mustEnd(inviter)
 	l.stop(outdated...)
+}
+
+// awaitInvitation returns a machine's invitation. The inviter first asks all agents for their rules, and a lost one delays that.
+func (l *lifecycle) awaitInvitation(inviter *testProcess, m *testMachine) string {
+	for range 15 {
+		if invitation := regexp.MustCompile(m.region + `@\S+`).FindString(inviter.output.String()); invitation != "" {
+			return invitation
+		}
+		<-time.After(time.Second)
+		synctest.Wait()
+	}
+	l.t.Fatalf("%s is not invited:\n%s", m.region, &inviter.output)
+	return ""
 }
 
 func regionsOf(machines []*testMachine) string {

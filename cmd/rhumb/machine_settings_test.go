@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -65,7 +64,7 @@ func (i *testInstallation) expectFile(file, want string) {
 // invite starts a command that invites the machine, and returns it with the command that joins.
 func (i *testInstallation) invite(line string) (inviter *testProcess, join string) {
 	inviter = i.spawn(i.first(), line+" --advertise "+i.first().addr.String())
-	return inviter, "join " + regexp.MustCompile(`us@\S+`).FindString(inviter.output.String())
+	return inviter, "join " + i.awaitInvitation(inviter, i.first())
 }
 
 func (i *testInstallation) inviteToNewFleet(flags string) (inviter *testProcess, join string) {

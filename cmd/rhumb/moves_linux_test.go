@@ -224,7 +224,7 @@ func (m *mover) growFleet() {
 func (m *mover) joinAll(line string, machines ...*testMachine) {
 	inviter := m.spawn(m.first(), line+" --advertise "+m.first().addr.String())
 	for _, machine := range machines {
-		join := "join " + regexp.MustCompile(machine.region+`@\S+`).FindString(inviter.output.String())
+		join := "join " + m.awaitInvitation(inviter, machine)
 		if machine != m.first() {
 			join += " --backend " + modelsEngineURL
 		}
