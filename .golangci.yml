@@ -150,16 +150,16 @@ linters:
               desc: for tests only
         frames:
           list-mode: lax
-          files: ["$all", "!**/simulations/internal/abuse/*_test.go", "!**/regions/agent/*_test.go", "!**/regions/transport/grpcunary/**"]
+          files: ["$all", "!**/simulations/internal/abuse/*_test.go", "!**/regions/agent/*_test.go", "!**/internal/transport/grpcunary/**"]
           deny:
             - pkg: golang.org/x/net/http2
-              desc: net/http speaks HTTP/2, with and without TLS (http.Protocols); regions/transport/grpcunary is the one exception
+              desc: net/http speaks HTTP/2, with and without TLS (http.Protocols); internal/transport/grpcunary is the one exception
         kernel:
           list-mode: lax
-          files: ["!**/dnsserver/datagram/**", "!**/simulations/stage/wan/*_linux.go", "!**/simulations/stage/wan/*_linux_test.go", "!**/internal/status/clients/*_linux.go", "!**/regions/formats/jsontext/*_amd64.go"]
+          files: ["!**/dnsserver/datagram/**", "!**/simulations/stage/wan/*_linux.go", "!**/simulations/stage/wan/*_linux_test.go", "!**/internal/status/clients/*_linux.go", "!**/internal/formats/jsontext/*_amd64.go"]
           deny:
             - pkg: golang.org/x/sys
-              desc: only simulations/stage/wan, internal/status/clients, regions/formats/jsontext and dnsserver/datagram need it; use syscall elsewhere
+              desc: only simulations/stage/wan, internal/status/clients, internal/formats/jsontext and dnsserver/datagram need it; use syscall elsewhere
         nowhere:
           list-mode: lax
           files: ["$all", "!**/internal/gen/**"]

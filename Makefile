@@ -488,7 +488,7 @@ NO_RACE := /(repocheck|compat|deploy|director/geo|simulations/(engine|hunt|demo/
 # and as a fleet in simulations/demo/world.
 RACE_LATER := /(cmd/rhumb|cmd/internal/install/scaffold|simulations/.*)$$
 # The fleets of simulations/demo/world need a CPU to themselves, so packages with short tests run beside them.
-RACE_ORDER := ./internal/... ./.../internal/... ./regions/caches/... ./regions/engines/... ./regions/tenants/... ./regions/transport/... ./regions/gateway/... ./dnsserver/... ./...
+RACE_ORDER := ./internal/... ./.../internal/... ./regions/caches/... ./regions/engines/... ./regions/tenants/... ./internal/transport/... ./regions/gateway/... ./dnsserver/... ./...
 RACE_PACKAGES = go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' $(RACE_ORDER) | grep -vE '$(NO_RACE)|$(RACE_LATER)' | \
 	while read -r dir; do if grep -qE '$(CONCURRENT)' "$$dir"/*.go; then echo ".$${dir\#"$$PWD"}"; fi; done
 

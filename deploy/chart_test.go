@@ -18,7 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 var (
@@ -101,7 +101,7 @@ func newFleet(t *testing.T) fleet {
 	if *helmPath == "" {
 		t.Skip("needs helm; run make test-chart")
 	}
-	f := fleet{regionstest.Binary(t), t.TempDir()}
+	f := fleet{rhumbtest.Binary(t), t.TempDir()}
 	_, guide, _ := strings.Cut(read(t, "init.md"), "## Three regions")
 	command := regexp.MustCompile(`(?m)^rhumb init((?:.*\\\n)*.*)`).FindStringSubmatch(guide)[1]
 	f.init(t, append(strings.Fields(strings.ReplaceAll(command, `\`, "")), "--director", "ns3,address=2001:db8::1")...)

@@ -23,13 +23,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // TestDaemons checks the manifests against the rhumb binary.
 func TestDaemons(t *testing.T) {
 	w := load(t)
-	w.rhumb = regionstest.Binary(t)
+	w.rhumb = rhumbtest.Binary(t)
 	var found problems
 	if w.objects, found = decode(w.files); len(found) > 0 {
 		t.Fatal(found)

@@ -14,7 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet/certmanagertest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // files maps file names to contents.
@@ -91,7 +91,7 @@ func (all documents) checkWithFiles(t *testing.T, pod corev1.PodSpec, secrets ma
 			}
 		}
 	}
-	check := exec.CommandContext(t.Context(), regionstest.Binary(t), "check", "config", local.Replace(c.Args[2]))
+	check := exec.CommandContext(t.Context(), rhumbtest.Binary(t), "check", "config", local.Replace(c.Args[2]))
 	check.Env = strings.Split(local.Replace(strings.Join(environment(&c, "10.244.1.7", "pod-1"), "\n")), "\n")
 	if out, err := check.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)

@@ -27,8 +27,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // testTimeout bounds waiting on a loaded machine.
@@ -223,7 +223,7 @@ func (c *cluster) probed(d *daemon, p *corev1.Probe, at string) {
 	c.t.Helper()
 	if p.TCPSocket != nil {
 		port, _ := d.port(p.TCPSocket.Port.String(), corev1.ProtocolTCP)
-		regionstest.Eventually(c.t, testTimeout, func() bool {
+		rhumbtest.Eventually(c.t, testTimeout, func() bool {
 			conn, err := new(net.Dialer).DialContext(c.t.Context(), "tcp", fmt.Sprintf("%s:%d", at, port.ContainerPort))
 			if err == nil {
 				_ = conn.Close()
@@ -238,7 +238,7 @@ func (c *cluster) probed(d *daemon, p *corev1.Probe, at string) {
 		scheme = "https"
 	}
 	url := fmt.Sprintf("%s://%s:%d%s", scheme, at, port.ContainerPort, p.HTTPGet.Path)
-	regionstest.Eventually(c.t, testTimeout, func() bool {
+	rhumbtest.Eventually(c.t, testTimeout, func() bool {
 		status, _ := c.fetch(url, "")
 		return status == http.StatusOK
 	}, fmt.Sprintf("%s answers its probe %s", d.GetName(), p.HTTPGet.Path))
@@ -286,7 +286,7 @@ func (c *cluster) checkRegions(at string) {
 func TestLive(t *testing.T) {
 	slowtest.SkipShort(t, "it runs a fleet in real time")
 	w := load(t)
-	w.rhumb = regionstest.Binary(t)
+	w.rhumb = rhumbtest.Binary(t)
 	var found problems
 	if w.objects, found = decode(w.files); len(found) > 0 {
 		t.Fatal(found)
@@ -348,7 +348,7 @@ func TestLive(t *testing.T) {
 	ok := func(what, url, token, want string) string {
 		t.Helper()
 		var last string
-		regionstest.Eventually(t, testTimeout, func() bool {
+		rhumbtest.Eventually(t, testTimeout, func() bool {
 			status, body := c.fetch(url, token)
 			last = body
 			return status == http.StatusOK && strings.Contains(body, want)
@@ -361,7 +361,7 @@ func TestLive(t *testing.T) {
 	}
 	// No Ingress serves the endpoint here, so the region is ready only until the director has probed it.
 	ok("the director has heard of it", "https://"+director+":8088/api/v1/regions", c.token, "status fresh")
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		at := time.Now().UTC().Format(time.RFC3339Nano)
 		status, _ := c.fetch("https://"+director+":8088/api/v1/explain?client=192.0.2.1&model=llama&at="+at, c.token)
 		return status == http.StatusOK

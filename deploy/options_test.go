@@ -11,7 +11,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 var composePath = flag.String("compose", "", "`path` of docker-compose, which the test of compose.yaml needs")
@@ -78,7 +78,7 @@ func TestCompose(t *testing.T) {
 		t.Fatal(err)
 	}
 	args := append(project.Services["rhumb"].Command, "--help")
-	if help, err := exec.CommandContext(t.Context(), regionstest.Binary(t), args...).CombinedOutput(); err != nil || !strings.Contains(string(help), "Run a gateway") {
+	if help, err := exec.CommandContext(t.Context(), rhumbtest.Binary(t), args...).CombinedOutput(); err != nil || !strings.Contains(string(help), "Run a gateway") {
 		t.Errorf("rhumb %v: %v: %s", args, err, help)
 	}
 }

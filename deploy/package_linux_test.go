@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // startEarlierAgent starts a process that has the arguments, environment and directory of an agent, and returns its ID.
@@ -44,7 +44,7 @@ func configurePackage(t *testing.T, root string, pid int) (string, error) {
 			t.Fatal(err)
 		}
 	}
-	if err := os.Symlink(regionstest.Binary(t), filepath.Join(root, "usr/bin/rhumb")); err != nil {
+	if err := os.Symlink(rhumbtest.Binary(t), filepath.Join(root, "usr/bin/rhumb")); err != nil {
 		t.Fatal(err)
 	}
 	const standIns = `systemd_sysusers() { :; }

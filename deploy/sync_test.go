@@ -19,7 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // The tests in this file check what a sync from Git does: it applies a setting or fails, and needs nothing from the cluster.
@@ -85,7 +85,7 @@ func (all documents) verify(t *testing.T) (failures string) {
 			writePrivate(t, filepath.Join(dir, name), []byte(text))
 		}
 		args := strings.Fields(strings.ReplaceAll(strings.Join(c.Args, " "), c.VolumeMounts[0].MountPath, dir))
-		cmd := exec.CommandContext(t.Context(), regionstest.Binary(t), args...)
+		cmd := exec.CommandContext(t.Context(), rhumbtest.Binary(t), args...)
 		cmd.Env = environment(&c, "10.244.1.7", "rhumb-verify-"+daemon+"-x2x8z")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			failures += fmt.Sprintf("%s: %v: %s", daemon, err, out)

@@ -3,7 +3,7 @@ package director
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // apexService plans a name that stands for all models: the zone's own name if h is nil, and otherwise that host.
@@ -16,7 +16,7 @@ func (p *planner) apexService(t *Table, h *Host) *Service {
 		supply = p.restrict(h, supply)
 		t = t.hosts[h.Label]
 	}
-	s := p.newService(regions.Apex, supply, h)
+	s := p.newService(core.Apex, supply, h)
 	if s.best() == Absent {
 		return s
 	}
@@ -72,7 +72,7 @@ func (p *planner) apexSupply(t *Table) []Supply {
 	models := t.Models()
 	for i := range out {
 		all := p.summedSupply(t, models, i)
-		var failing, aside []regions.Permille
+		var failing, aside []core.Permille
 		for _, m := range models {
 			have := &t.Services[m].Supply[i]
 			all.Home += have.Home
@@ -100,9 +100,9 @@ func (p *planner) apexSupply(t *Table) []Supply {
 
 // summedSupply sums a region's models. Slots of a pool that serves several models count once. Times to first token
 // are averaged over the fleet's mix of requests.
-func (p *planner) summedSupply(t *Table, models []regions.ModelName, i int) Supply {
+func (p *planner) summedSupply(t *Table, models []core.ModelName, i int) Supply {
 	out := Supply{Tier: Absent}
-	pools := map[uint64]regions.MilliSlots{}
+	pools := map[uint64]core.MilliSlots{}
 	var requests int64
 	for _, m := range models {
 		requests += min(p.base.Demand.Mix[m], maxCellCount)
@@ -110,8 +110,8 @@ func (p *planner) summedSupply(t *Table, models []regions.ModelName, i int) Supp
 	for _, m := range models {
 		have := t.Services[m].Supply[i]
 		weight := min(p.base.Demand.Mix[m], maxCellCount)
-		out.TTFT += regions.Micros(mulDiv(int64(have.TTFT), weight, max(1, requests)))
-		out.Slowdown += regions.Micros(mulDiv(int64(have.Slowdown), weight, max(1, requests)))
+		out.TTFT += core.Micros(mulDiv(int64(have.TTFT), weight, max(1, requests)))
+		out.Slowdown += core.Micros(mulDiv(int64(have.Slowdown), weight, max(1, requests)))
 		out.Tier = min(out.Tier, have.Tier)
 		out.stillServes = out.stillServes || have.stillServes
 		out.pods += have.pods

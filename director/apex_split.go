@@ -3,17 +3,17 @@ package director
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // cellSplit divides one cell's clients of the apex among regions. A client sends all its requests to one region, so the
 // split has to suit all the models that the cell uses. With one model, it is that model's.
 type cellSplit struct {
 	cell   int
-	start  []part           // the split of an idle fleet, in millionths
-	shares []part           // in millionths
-	usable []bool           // per region
-	cost   []regions.Micros // per region
+	start  []part        // the split of an idle fleet, in millionths
+	shares []part        // in millionths
+	usable []bool        // per region
+	cost   []core.Micros // per region
 	uses   []use
 	moved  *move // the first move, or nil
 }

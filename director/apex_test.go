@@ -10,7 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // unlikeRegions has chat everywhere, code in a and b, large only in b, and small only in c, which has little room for chat.
@@ -21,20 +21,20 @@ func unlikeRegions() *world {
 		region("c", 9, model("chat", 2, 0, 0), model("small", 100, 1, 0))
 }
 
-type requestsByModel = map[regions.ModelName]int64
+type requestsByModel = map[core.ModelName]int64
 
 // sends sets a cell's recent requests.
-func (w *world) sends(cell regions.CellID, requests requestsByModel) *world {
+func (w *world) sends(cell core.CellID, requests requestsByModel) *world {
 	d := &w.in.Demand
 	if d.Uses == nil {
-		d.Uses = map[regions.ModelName]map[regions.CellID]int64{}
-		d.Cells = map[regions.ModelName]map[regions.CellID]int64{}
+		d.Uses = map[core.ModelName]map[core.CellID]int64{}
+		d.Cells = map[core.ModelName]map[core.CellID]int64{}
 		d.Mix = requestsByModel{}
 	}
 	for m, n := range requests {
 		if d.Uses[m] == nil {
-			d.Uses[m] = map[regions.CellID]int64{}
-			d.Cells[m] = map[regions.CellID]int64{}
+			d.Uses[m] = map[core.CellID]int64{}
+			d.Cells[m] = map[core.CellID]int64{}
 		}
 		d.Uses[m][cell] = 1000 * n
 		d.Cells[m][cell] = n
@@ -44,11 +44,11 @@ func (w *world) sends(cell regions.CellID, requests requestsByModel) *world {
 }
 
 func TestApexFollowsACellsRequests(t *testing.T) {
-	codeFails := func(w *world) { w.status("a").Model("code").Failing = regions.Whole }
+	codeFails := func(w *world) { w.status("a").Model("code").Failing = core.Whole }
 	for name, c := range map[string]struct {
 		requests    requestsByModel // from the cell at a
 		change      func(*world)
-		region      regions.ID
+		region      core.RegionID
 		least, most int // of 256 buckets
 		reason      string
 	}{
@@ -74,7 +74,7 @@ func TestApexFollowsACellsRequests(t *testing.T) {
 			w.status("a").Model("code").Residence = 5_000_000
 		}, "b", 256, 256, ""},
 		"the busy model fails before any request is counted": {nil, func(w *world) {
-			w.status("a").Model("chat").Failing = regions.Whole
+			w.status("a").Model("chat").Failing = core.Whole
 		}, "b", 256, 256, ""},
 		"a second model fails, and the main one is full elsewhere": {requestsByModel{"chat": 850, "code": 150}, func(w *world) {
 			codeFails(w)
@@ -85,7 +85,7 @@ func TestApexFollowsACellsRequests(t *testing.T) {
 			w.status("b").Models = w.status("b").Models[1:]
 		}, "a", 256, 256, ""},
 		"a second model has crashed": {requestsByModel{"chat": 850, "code": 150}, func(w *world) {
-			w.status("a").Model("code").Pods = regions.PodCounts{Ejected: 1}
+			w.status("a").Model("code").Pods = core.PodCounts{Ejected: 1}
 		}, "b", 256, 256, ""},
 		"a second model is scaled to zero": {requestsByModel{"chat": 850, "code": 150}, func(w *world) {
 			*w.status("a").Model("code") = model("code", 0, 0, 0)
@@ -99,7 +99,7 @@ func TestApexFollowsACellsRequests(t *testing.T) {
 		if c.change != nil {
 			c.change(w)
 		}
-		e, _ := Explain(w.plan(epoch), regions.Apex, client(0, 0))
+		e, _ := Explain(w.plan(epoch), core.Apex, client(0, 0))
 		if got := e.Shares[c.region]; got < c.least || got > c.most {
 			t.Errorf("%s: shares %v, want %d to %d in %s", name, e.Shares, c.least, c.most, c.region)
 		}
@@ -110,17 +110,17 @@ func TestApexFollowsACellsRequests(t *testing.T) {
 }
 
 func TestApexIgnoresLookups(t *testing.T) {
-	for _, hosts := range [][]Host{nil, {{Label: "@", Only: []regions.ID{"a", "b", "c"}}}} {
+	for _, hosts := range [][]Host{nil, {{Label: "@", Only: []core.RegionID{"a", "b", "c"}}}} {
 		w := unlikeRegions().sends("c0", requestsByModel{"chat": 5000})
 		w.in.Hosts = hosts
 		w.in.Demand.Hosts = map[string]int64{"@": million}
 		w.status("a").Model("chat").InFlight = 80
 		w.status("b").Model("chat").InFlight = 80
-		for _, key := range []regions.ModelName{regions.Apex, "/@", "small"} {
-			w.in.Demand.Cells[key] = map[regions.CellID]int64{"c4": 100_000}
+		for _, key := range []core.ModelName{core.Apex, "/@", "small"} {
+			w.in.Demand.Cells[key] = map[core.CellID]int64{"c4": 100_000}
 		}
 		table := w.plan(epoch).At("@")
-		if overflow, monitor := share(table, regions.Apex, 0, "b"), share(table, regions.Apex, 4, "b"); overflow < 110 || monitor != 256 {
+		if overflow, monitor := share(table, core.Apex, 0, "b"), share(table, core.Apex, 4, "b"); overflow < 110 || monitor != 256 {
 			t.Errorf("hosts %v: b has %d buckets of the busy cell, and %d of the one that only looks up", hosts, overflow, monitor)
 		}
 	}
@@ -130,13 +130,13 @@ func TestApexOfOneModelIsThatModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
 		for _, x := range []int32{0, 3, 8} { // no cell is halfway between neighbors
-			w.region(regions.ID(fmt.Sprint("r", x)), x, model("llama", rapid.IntRange(1, 100).Draw(t, "slots"), rapid.Uint32Range(1, 150).Draw(t, "load"), 0))
+			w.region(core.RegionID(fmt.Sprint("r", x)), x, model("llama", rapid.IntRange(1, 100).Draw(t, "slots"), rapid.Uint32Range(1, 150).Draw(t, "load"), 0))
 			w.sends(client(int(x), 0).Cell, requestsByModel{"llama": rapid.Int64Range(0, 500).Draw(t, "requests")})
 		}
 		table := w.plan(epoch)
 		for cell := range 10 {
 			for _, r := range table.Regions {
-				got, want := share(table, regions.Apex, cell, r.ID), share(table, "llama", cell, r.ID)
+				got, want := share(table, core.Apex, cell, r.ID), share(table, "llama", cell, r.ID)
 				if max(got-want, want-got) > 1 {
 					t.Fatalf("cell %d has %d buckets in %s, want %d", cell, got, r.ID, want)
 				}
@@ -150,11 +150,11 @@ func TestApexIsSteadyForUnlocatedClients(t *testing.T) {
 	w := newWorld().
 		region("a", 0, model("chat", 100, 5, 0), model("code", 20, 2, 0)).
 		region("b", 4, model("chat", 30, 5, 0), model("code", 100, 2, 0))
-	unlocated := regions.Client{Cell: regions.UnknownCell}
-	before, _ := Explain(w.plan(epoch), regions.Apex, unlocated)
+	unlocated := core.Client{Cell: core.UnknownCell}
+	before, _ := Explain(w.plan(epoch), core.Apex, unlocated)
 	for chat := int64(0); chat <= 100; chat += 10 {
-		w.sends(regions.UnknownCell, requestsByModel{"chat": chat, "code": 100 - chat})
-		if e, _ := Explain(w.plan(epoch), regions.Apex, unlocated); !maps.Equal(e.Shares, before.Shares) {
+		w.sends(core.UnknownCell, requestsByModel{"chat": chat, "code": 100 - chat})
+		if e, _ := Explain(w.plan(epoch), core.Apex, unlocated); !maps.Equal(e.Shares, before.Shares) {
 			t.Errorf("with %d%% chat: shares %v, before %v", chat, e.Shares, before.Shares)
 		}
 	}
@@ -172,14 +172,14 @@ func TestWeightsHoldBehindAPrivateResolver(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		policy  *policy.Tree
-		weight  regions.Permille // of a
-		percent int              // of the answers that name a first
+		weight  core.Permille // of a
+		percent int           // of the answers that name a first
 	}{
-		"no rules":                  {nil, regions.Whole, steady},
+		"no rules":                  {nil, core.Whole, steady},
 		"a weight of zero":          {nil, 0, steady},
-		"a latency policy":          {tree(t, policy.Latency, policy.Choice{Region: "a"}, policy.Choice{Region: "b"}), regions.Whole, steady},
-		"weights for another place": {elsewhere, regions.Whole, steady},
-		"a weighted policy":         {tree(t, policy.Weighted, weighted...), regions.Whole, 80},
+		"a latency policy":          {tree(t, policy.Latency, policy.Choice{Region: "a"}, policy.Choice{Region: "b"}), core.Whole, steady},
+		"weights for another place": {elsewhere, core.Whole, steady},
+		"a weighted policy":         {tree(t, policy.Weighted, weighted...), core.Whole, 80},
 		"an operator's weight":      {nil, 300, 10},
 	} {
 		w := regionsOnALine(10).orders(override.Override{Do: override.Weight, Region: "a", Weight: c.weight})
@@ -187,10 +187,10 @@ func TestWeightsHoldBehindAPrivateResolver(t *testing.T) {
 			w.in.Hosts = []Host{{Label: "api", Policy: c.policy}}
 		}
 		table := w.plan(epoch).At("api")
-		for _, m := range []regions.ModelName{"llama", regions.Apex} {
-			answers := map[regions.ID]int{}
+		for _, m := range []core.ModelName{"llama", core.Apex} {
+			answers := map[core.RegionID]int{}
 			for turn := range uint64(100) {
-				answers[first(table, m, regions.Client{Unit: client(0, 0).Unit, Cell: regions.UnknownCell, Turn: 1 + turn})]++
+				answers[first(table, m, core.Client{Unit: client(0, 0).Unit, Cell: core.UnknownCell, Turn: 1 + turn})]++
 			}
 			isRight := max(answers["a"]-c.percent, c.percent-answers["a"]) <= 3
 			if c.percent == steady {

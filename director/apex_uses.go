@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // modelPlan is one model's plan, as the apex needs it.
@@ -15,7 +15,7 @@ type modelPlan struct {
 	hasPods []bool
 	// room is the load that each region can still take beyond the model's plan.
 	room        []microSlots
-	serviceTime regions.Micros
+	serviceTime core.Micros
 	activity    int64 // recent and running requests in the whole fleet
 }
 
@@ -32,9 +32,9 @@ func (p *planner) modelPlans(t *Table) []*modelPlan {
 		plan.activity = min(p.base.Demand.Mix[m], maxCellCount)
 		for i, have := range s.Supply {
 			status := p.regions[i].Model(m)
-			plan.hasPods[i] = status != nil && status.Pods != regions.PodCounts{}
+			plan.hasPods[i] = status != nil && status.Pods != core.PodCounts{}
 			plan.serviceTime = max(plan.serviceTime, have.Residence)
-			plan.activity += int64(have.Load / regions.Slots(1))
+			plan.activity += int64(have.Load / core.Slots(1))
 		}
 		out = append(out, plan)
 	}
@@ -67,8 +67,8 @@ func (u *use) work() int64 { return u.estimated * int64(u.serviceTime) }
 
 // countedUses returns the models for which each cell has sent requests. A cell includes its networks that are routed
 // apart, since they share its resolvers.
-func (p *planner) countedUses(plans []*modelPlan) map[regions.CellID]map[*modelPlan]int64 {
-	out := map[regions.CellID]map[*modelPlan]int64{}
+func (p *planner) countedUses(plans []*modelPlan) map[core.CellID]map[*modelPlan]int64 {
+	out := map[core.CellID]map[*modelPlan]int64{}
 	for _, plan := range plans {
 		for id, n := range p.base.Demand.Uses[plan.service.Model] {
 			cell := id.OfMany()

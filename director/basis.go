@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Basis holds the load-dependent inputs of a plan. While an operator freezes routing, each plan reuses the previous
@@ -16,25 +16,25 @@ type Basis struct {
 
 // Figures are one region's capacity and load for one model.
 type Figures struct {
-	Region regions.ID        `json:"Region"`
-	Model  regions.ModelName `json:"Model"`
+	Region core.RegionID  `json:"Region"`
+	Model  core.ModelName `json:"Model"`
 	// Capacity is as reported, or its average while the region is full. [Verdict.Confidence] is applied later, because
 	// it must keep changing during a freeze.
-	Capacity regions.MilliSlots `json:"Capacity"`
-	Load     regions.MilliSlots `json:"Load"`
+	Capacity core.MilliSlots `json:"Capacity"`
+	Load     core.MilliSlots `json:"Load"`
 	// Lasting is Load smoothed to exclude spikes that end before clients can be rerouted, or that spillover absorbs.
-	Lasting   regions.MilliSlots `json:"Lasting"`
-	Wait      regions.Micros     `json:"Wait"`
-	Residence regions.Micros     `json:"Residence"`
+	Lasting   core.MilliSlots `json:"Lasting"`
+	Wait      core.Micros     `json:"Wait"`
+	Residence core.Micros     `json:"Residence"`
 	// Stray is the region's observed share of the model's requests minus the share that the plan expected, in
 	// millionths.
 	Stray int64 `json:"Stray"`
 	// Slowdown is [Supply.Slowdown].
-	Slowdown regions.Micros `json:"Slowdown,omitempty"`
+	Slowdown core.Micros `json:"Slowdown,omitempty"`
 	// Mean is the moving average of Load that Lasting follows, and Window its time constant.
-	Mean   regions.MilliSlots `json:"Mean,omitempty"`
-	Window regions.Micros     `json:"Window,omitempty"`
-	Pods   int                `json:"Pods,omitempty"` // in rotation
+	Mean   core.MilliSlots `json:"Mean,omitempty"`
+	Window core.Micros     `json:"Window,omitempty"`
+	Pods   int             `json:"Pods,omitempty"` // in rotation
 }
 
 func (f Figures) compare(g Figures) int {
@@ -42,7 +42,7 @@ func (f Figures) compare(g Figures) int {
 }
 
 // of returns the figures of a model in a region, or the zero value.
-func (b *Basis) of(id regions.ID, m regions.ModelName) Figures {
+func (b *Basis) of(id core.RegionID, m core.ModelName) Figures {
 	i, ok := slices.BinarySearchFunc(b.Figures, Figures{Region: id, Model: m}, Figures.compare)
 	if !ok {
 		return Figures{}
@@ -68,23 +68,23 @@ func (p *planner) raiseCapacity(frozen *Basis) *Basis {
 }
 
 // maxWait caps reported queue waits and service times.
-const maxWait regions.Micros = 3600 * 1e6
+const maxWait core.Micros = 3600 * 1e6
 
 // maxSequences caps a region's reported load and capacity for a model, so that sums cannot overflow: 256 models in
 // 100 regions stay below 10^17 micro-slots. No real pool runs a million sequences.
 const maxSequences = 1_000_000
 
-func capacityOf(ms *regions.ModelStatus) regions.MilliSlots {
-	return min(ms.Slots, regions.Slots(maxSequences))
+func capacityOf(ms *core.ModelStatus) core.MilliSlots {
+	return min(ms.Slots, core.Slots(maxSequences))
 }
 
 // loadOf returns in-flight plus queued requests, without those of low priority, which move no clients.
-func loadOf(ms *regions.ModelStatus) regions.MilliSlots {
+func loadOf(ms *core.ModelStatus) core.MilliSlots {
 	return slotsOf(ms.InFlight-min(ms.InFlight, ms.LowInFlight)) + slotsOf(ms.Queued-min(ms.Queued, ms.LowQueued))
 }
 
-func slotsOf(requests uint32) regions.MilliSlots {
-	return regions.Slots(int(min(requests, maxSequences)))
+func slotsOf(requests uint32) core.MilliSlots {
+	return core.Slots(int(min(requests, maxSequences)))
 }
 
 // currentBasis builds a Basis from the current inputs.
@@ -97,8 +97,8 @@ func (p *planner) currentBasis() *Basis {
 	if p.calm && !slices.ContainsFunc(p.places, keepsBursts) {
 		b.Demand = b.Demand.steadied(before.Demand)
 	}
-	stray := map[regions.ModelName][]int64{}
-	slowdowns := map[regions.ModelName][]regions.Micros{}
+	stray := map[core.ModelName][]int64{}
+	slowdowns := map[core.ModelName][]core.Micros{}
 	for i := range p.regions {
 		r := &p.regions[i]
 		for _, ms := range r.Models {

@@ -6,7 +6,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Control is the planner state carried from one plan to the next.
@@ -32,7 +32,7 @@ type Shared struct {
 	Known []Known `json:"Known"`
 	// Common lists, sorted, the models that had a large share of requests in the previous plan. Single networks are
 	// measured against the regions that have them ([Table.Choice]).
-	Common []regions.ModelName `json:"Common"`
+	Common []core.ModelName `json:"Common"`
 	// Asked holds the director's recent query counts, each multiplied by 1000. When directors merge their states,
 	// they add up the per-cell counts, but copy the per-model counts (Mix) from the director with the highest plan
 	// sequence number.
@@ -40,7 +40,7 @@ type Shared struct {
 	// Steady lists, sorted, the regions that this director has not recently marked lost. A peer that did mark one of
 	// them lost restores it without the usual hold-down (a period of overflow traffic only), because the fault was in
 	// that peer's own network path.
-	Steady []regions.ID `json:"Steady"`
+	Steady []core.RegionID `json:"Steady"`
 	// Basis is the previous plan's saved inputs, used if an operator freezes it. It is nil before the first plan.
 	Basis *Basis `json:"Basis"`
 }
@@ -56,16 +56,16 @@ func (s *Shared) Sort() {
 
 // Known records when a region last listed a model in its status.
 type Known struct {
-	Region regions.ID        `json:"Region"`
-	Model  regions.ModelName `json:"Model"`
-	Listed time.Time         `json:"Listed"`
+	Region core.RegionID  `json:"Region"`
+	Model  core.ModelName `json:"Model"`
+	Listed time.Time      `json:"Listed"`
 }
 
 func (k Known) compare(l Known) int {
 	return cmp.Or(cmp.Compare(k.Region, l.Region), cmp.Compare(k.Model, l.Model))
 }
 
-func (c Control) verdict(id regions.ID) *Verdict {
+func (c Control) verdict(id core.RegionID) *Verdict {
 	i := sort.Search(len(c.Verdicts), func(i int) bool { return c.Verdicts[i].Region >= id })
 	if i == len(c.Verdicts) || c.Verdicts[i].Region != id {
 		return nil
@@ -109,8 +109,8 @@ const KnownFor = 7 * 24 * time.Hour
 const maxKnown = 256
 
 // updateKnown returns the models that regions report now or reported within KnownFor.
-func updateKnown(before []Known, all []regions.Region, now time.Time) []Known {
-	old := map[regions.ID][]Known{}
+func updateKnown(before []Known, all []core.Region, now time.Time) []Known {
+	old := map[core.RegionID][]Known{}
 	for _, k := range before {
 		old[k.Region] = append(old[k.Region], k)
 	}

@@ -4,21 +4,21 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Only the gateways of a client's region know where its conversations are cached. When the plan moves some of a cell's clients by
 // load, the few networks that a sound region reports as conversing therefore stay. Their load counts as a deviation.
 
 // holdersOf returns the regions in which each network has conversations, or nil if there are none.
-func holdersOf(supply []Supply) (holders map[regions.NetworkTag][]uint16) {
+func holdersOf(supply []Supply) (holders map[core.NetworkTag][]uint16) {
 	for i := range supply {
 		if supply[i].Tier != Fit {
 			continue
 		}
 		for _, tag := range supply[i].conversing {
 			if holders == nil {
-				holders = map[regions.NetworkTag][]uint16{}
+				holders = map[core.NetworkTag][]uint16{}
 			}
 			holders[tag] = append(holders[tag], uint16(i))
 		}
@@ -32,7 +32,7 @@ func (s *Split) Holder(unit netip.Prefix, drawn uint16) (region uint16, ok bool)
 	if s.holders == nil {
 		return 0, false
 	}
-	holders := s.holders[regions.TagOf(unit.Addr())]
+	holders := s.holders[core.TagOf(unit.Addr())]
 	region, ok = drawn, slices.Contains(holders, drawn)
 	for _, r := range holders {
 		if s.rtt[r] < s.rtt[region] || s.rtt[r] == s.rtt[region] && !ok {

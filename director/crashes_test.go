@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // crashWorld has two regions with two models each, and a clock.
@@ -31,11 +31,11 @@ func (w *crashWorld) run(d time.Duration) {
 }
 
 // outage takes llama's pods from a region several times, and lets them run for 8 s after each.
-func (w *crashWorld) outage(id regions.ID, times int, crashed bool) {
+func (w *crashWorld) outage(id core.RegionID, times int, crashed bool) {
 	m := w.status(id).Model("llama")
 	up := *m
 	for range times {
-		*m = regions.ModelStatus{Name: "llama", Pods: regions.PodCounts{Gone: 1}, Crashed: crashed}
+		*m = core.ModelStatus{Name: "llama", Pods: core.PodCounts{Gone: 1}, Crashed: crashed}
 		w.run(5 * time.Second)
 		m.Crashed = false
 		w.run(time.Second)
@@ -45,7 +45,7 @@ func (w *crashWorld) outage(id regions.ID, times int, crashed bool) {
 }
 
 // home returns how many of its own cell's buckets eu has.
-func (w *crashWorld) home(m regions.ModelName) int { return share(w.table, m, 0, "eu") }
+func (w *crashWorld) home(m core.ModelName) int { return share(w.table, m, 0, "eu") }
 
 func TestCrashLoopIsHeldDown(t *testing.T) {
 	w := newCrashWorld()
@@ -67,7 +67,7 @@ func TestCrashLoopIsHeldDown(t *testing.T) {
 	if d, _ := Decide(w.table, "llama", client(0, 1)); !strings.Contains(d.Candidates[0].Reason, "crashed repeatedly") {
 		t.Errorf("the reason is %q", d.Candidates[0].Reason)
 	}
-	if w.run(slowStart / 2); w.table.Supply("eu", "llama").Aside%regions.Whole == 0 {
+	if w.run(slowStart / 2); w.table.Supply("eu", "llama").Aside%core.Whole == 0 {
 		t.Errorf("no ramp: %+v", w.table.Supply("eu", "llama"))
 	}
 	if w.run(slowStart); w.home("llama") != rowEntries {
@@ -80,10 +80,10 @@ func TestCrashLoopIsHeldDown(t *testing.T) {
 
 func TestHoldDownOfTheZoneFollowsEachCellsModels(t *testing.T) {
 	w := newCrashWorld()
-	w.in.Demand.Uses = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 10_000}, "qwen": {"c1": 10_000}}
-	w.in.Demand.Mix = map[regions.ModelName]int64{"llama": 10_000, "qwen": 10_000}
+	w.in.Demand.Uses = map[core.ModelName]map[core.CellID]int64{"llama": {"c0": 10_000}, "qwen": {"c1": 10_000}}
+	w.in.Demand.Mix = map[core.ModelName]int64{"llama": 10_000, "qwen": 10_000}
 	w.outage("eu", 3, true)
-	if llama, qwen := w.home(regions.Apex), share(w.table, regions.Apex, 1, "eu"); llama != 0 || qwen != rowEntries {
+	if llama, qwen := w.home(core.Apex), share(w.table, core.Apex, 1, "eu"); llama != 0 || qwen != rowEntries {
 		t.Errorf("eu has %d buckets of the cell that uses the model, and %d of the other", llama, qwen)
 	}
 }
@@ -101,7 +101,7 @@ func TestCrashesThatHoldNothingDown(t *testing.T) {
 			w.outage("us", 4, true)
 		},
 		"no other region has pods": func(w *crashWorld) {
-			w.status("us").Model("llama").Pods = regions.PodCounts{}
+			w.status("us").Model("llama").Pods = core.PodCounts{}
 			w.outage("eu", 3, true)
 		},
 		"cleared by a drain": func(w *crashWorld) {

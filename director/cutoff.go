@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // CutOffDelay is how long a director that is cut off holds back each DNS reply, so that resolvers prefer its peers.
@@ -47,7 +47,7 @@ func keepsLastView(places []Place) bool {
 // keepLastView applies when all regions are unreachable. The likelier cause is this director's own network, so
 // it presumes that the regions lost last are still up. Regions that it saw fail before them stay out of service, as do
 // those that announced a drain or a shutdown.
-func keepLastView(all []Verdict, merged []regions.Region) {
+func keepLastView(all []Verdict, merged []core.Region) {
 	applies := allUnreachable(all)
 	var lastLoss time.Time
 	for _, v := range all {
@@ -64,7 +64,7 @@ func keepLastView(all []Verdict, merged []regions.Region) {
 		if !applies || v.lostBefore(lastLoss) || merged[i].Draining || merged[i].Stopping {
 			continue
 		}
-		v.Confidence = regions.Whole
+		v.Confidence = core.Whole
 		v.Reason += "; still used, because it was among the last regions to be reached"
 	}
 }

@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // outage steps a world in which some regions cannot be reached.
 type outage struct {
 	*world
 	now         time.Time
-	unreachable []regions.ID
+	unreachable []core.RegionID
 }
 
 // newOutage has regions a, b, c and d at 0, 3, 6 and 9.
@@ -28,10 +28,10 @@ func newOutage() *outage {
 // lose makes more regions unreachable, one per letter, and plans every half second for the given time.
 func (o *outage) lose(letters string, lasting time.Duration) (last *Table) {
 	o.unreachable = append(o.unreachable, idsOf(letters)...)
-	for end := o.now.Add(lasting); o.now.Before(end); o.now = o.now.Add(regions.StatusEvery) {
+	for end := o.now.Add(lasting); o.now.Before(end); o.now = o.now.Add(core.StatusEvery) {
 		for _, r := range o.reps {
 			if id := r.Status.Region; slices.Contains(o.unreachable, id) {
-				o.probe(id, int(o.now.Sub(r.Heard)/regions.StatusEvery), 0)
+				o.probe(id, int(o.now.Sub(r.Heard)/core.StatusEvery), 0)
 			} else {
 				o.heard(id, o.now).probe(id, 0, 9)
 			}
@@ -46,7 +46,7 @@ func (o *outage) lose(letters string, lasting time.Duration) (last *Table) {
 func TestCutOffKeepsLastView(t *testing.T) {
 	for name, prepare := range map[string]func(*outage){
 		"dead":           func(o *outage) { o.lose("a", time.Minute) },
-		"without pods":   func(o *outage) { o.status("a").Models[0].Pods = regions.PodCounts{} },
+		"without pods":   func(o *outage) { o.status("a").Models[0].Pods = core.PodCounts{} },
 		"drained itself": func(o *outage) { o.status("a").Draining = true },
 		"shutting down":  func(o *outage) { o.status("a").Stopping = true },
 		"drained":        func(o *outage) { o.orders(override.Override{Do: override.Drain, Region: "a"}) },
@@ -59,7 +59,7 @@ func TestCutOffKeepsLastView(t *testing.T) {
 			before := o.lose("", time.Minute)
 			for _, lasting := range []time.Duration{3 * time.Second, 2 * time.Minute} {
 				after := o.lose("abcd", lasting)
-				for _, m := range []regions.ModelName{"llama", regions.Apex} {
+				for _, m := range []core.ModelName{"llama", core.Apex} {
 					for i, cell := range o.in.Cells {
 						if cell.Known && *after.Services[m].Split(i).Draw != *before.Services[m].Split(i).Draw {
 							t.Fatalf("after %v, clients of %q in cell %s have moved", lasting, m, cell.ID)
@@ -127,7 +127,7 @@ func TestLostModelAvoidsEarlierLoss(t *testing.T) {
 	if got := first(table, "llama", client(0, 0)); got != "b" {
 		t.Errorf("llama's clients go to %s, want b", got)
 	}
-	if got := first(table, regions.Apex, client(0, 0)); got != "d" {
+	if got := first(table, core.Apex, client(0, 0)); got != "d" {
 		t.Errorf("the apex's clients go to %s, want d", got)
 	}
 }
@@ -171,7 +171,7 @@ func TestLastRegionStaysInUseWhenTheClockIsSetBack(t *testing.T) {
 	}
 
 	all := []Verdict{earlier, last}
-	keepLastView(all, make([]regions.Region, len(all)))
+	keepLastView(all, make([]core.Region, len(all)))
 	if all[0].presumedUp() || !all[1].presumedUp() {
 		t.Errorf("got %+v, want only the second region presumed up", all)
 	}

@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Decision is the routing result for one client: regions in the order to try them, with reasons. The same table,
 // service, cell and client prefix give the same decision and ID.
 type Decision struct {
 	ID         string // 16 hex digits: hash of table, service, cell and client prefix
-	Model      regions.ModelName
-	Client     regions.Client
+	Model      core.ModelName
+	Client     core.Client
 	Candidates []Candidate // never empty; the first is the answer
 	TTL        time.Duration
 	// Wide is set if every client of the cell gets this answer. Resolvers may then cache it for the whole block
@@ -28,11 +28,11 @@ type Decision struct {
 	// Barred is set if operators have drained every candidate that is not lost.
 	Barred bool
 	// Residency is the restriction of the host, which the region that gets the request must apply too.
-	Residency regions.Residency `json:",omitempty"`
-	// BoundModels holds the further restrictions of single models, if Model is [regions.Apex]. It must not be modified.
-	BoundModels map[regions.ModelName]regions.Residency `json:",omitempty"`
+	Residency core.Residency `json:",omitempty"`
+	// BoundModels holds the further restrictions of single models, if Model is [core.Apex]. It must not be modified.
+	BoundModels map[core.ModelName]core.Residency `json:",omitempty"`
 	// HasBoundNames is set by the daemon if the zone has any. Gateways then confine a request for a region's own name, unless it
-	// carries [regions.OnlyParam].
+	// carries [core.OnlyParam].
 	HasBoundNames bool `json:"-"`
 }
 
@@ -46,23 +46,23 @@ func (d *Decision) Scope() netip.Prefix {
 
 // Candidate is one region that a client can be sent to.
 type Candidate struct {
-	Region    regions.ID
-	Endpoints []regions.Endpoint
-	RTT       regions.Micros
-	Wait      regions.Micros
+	Region    core.RegionID
+	Endpoints []core.Endpoint
+	RTT       core.Micros
+	Wait      core.Micros
 	// TTFT and Slowdown are [Supply.TTFT] and [Supply.Slowdown].
-	TTFT, Slowdown regions.Micros `json:",omitempty"`
-	State          State          // the region's health as seen by this director
+	TTFT, Slowdown core.Micros `json:",omitempty"`
+	State          State       // the region's health as seen by this director
 	Reason         string
 	Geographies    []string `json:",omitempty"`
 }
 
 // Drawn is the result of [Draw]: a [Decision] without failover candidates and reasons.
 type Drawn struct {
-	Client regions.Client // with its cell resolved to one in the table
-	Region regions.ID
-	Beside regions.ID // second region of equal priority, if any
-	Wide   bool       // see [Decision.Wide]
+	Client core.Client // with its cell resolved to one in the table
+	Region core.RegionID
+	Beside core.RegionID // second region of equal priority, if any
+	Wide   bool          // see [Decision.Wide]
 	TTL    time.Duration
 
 	service    *Service
@@ -88,7 +88,7 @@ func (d *Drawn) Scope() netip.Prefix {
 
 // Draw selects a client's region. It is a cheaper [Decide] that builds no candidates or reasons, and returns false
 // in the same cases.
-func Draw(t *Table, model regions.ModelName, client regions.Client) (Drawn, bool) {
+func Draw(t *Table, model core.ModelName, client core.Client) (Drawn, bool) {
 	s, ok := t.Services[model]
 	if !ok {
 		return Drawn{}, false
@@ -144,8 +144,8 @@ type Split struct {
 	Ranked    []uint16
 	Wide      bool // all clients get one region, except those sent elsewhere to measure an RTT; see [Split.Scout]
 	exploreTo uint16
-	holders   map[regions.NetworkTag][]uint16 // nil unless the row holds networks
-	rtt       []regions.Micros
+	holders   map[core.NetworkTag][]uint16 // nil unless the row holds networks
+	rtt       []core.Micros
 }
 
 // Split returns the split of a cell, given its index in [Inputs.Cells].
@@ -174,8 +174,8 @@ func (s *Split) Turn(bucket int) (first, second uint16) {
 }
 
 // Cell returns a cell's index in [Inputs.Cells], falling back to the cell that it was derived from
-// ([regions.CellID.Home]) and then to the unknown cell. It returns false if the table has none of them.
-func (t *Table) Cell(id regions.CellID) (int, bool) {
+// ([core.CellID.Home]) and then to the unknown cell. It returns false if the table has none of them.
+func (t *Table) Cell(id core.CellID) (int, bool) {
 	c, ok := t.cells[id]
 	if !ok {
 		_, c, ok = t.fallbackCell(id)
@@ -184,12 +184,12 @@ func (t *Table) Cell(id regions.CellID) (int, bool) {
 }
 
 // fallbackCell returns the substitute for a cell that is not in the table.
-func (t *Table) fallbackCell(id regions.CellID) (regions.CellID, int, bool) {
+func (t *Table) fallbackCell(id core.CellID) (core.CellID, int, bool) {
 	if c, ok := t.cells[id.Home()]; ok {
 		return id.Home(), c, true
 	}
-	c, ok := t.cells[regions.UnknownCell]
-	return regions.UnknownCell, c, ok
+	c, ok := t.cells[core.UnknownCell]
+	return core.UnknownCell, c, ok
 }
 
 // Pins returns the operator overrides that pin client networks to a region. They take precedence over the planned
@@ -198,7 +198,7 @@ func (t *Table) Pins() []override.Override { return t.pins }
 
 // Decide looks up a client's decision in the table. It returns false if no addressable region has reported the
 // model within [KnownFor]. Missing cells fall back as in [Table.Cell].
-func Decide(t *Table, model regions.ModelName, client regions.Client) (Decision, bool) {
+func Decide(t *Table, model core.ModelName, client core.Client) (Decision, bool) {
 	drawn, ok := Draw(t, model, client)
 	if !ok {
 		return Decision{}, false
@@ -207,14 +207,14 @@ func Decide(t *Table, model regions.ModelName, client regions.Client) (Decision,
 }
 
 // decision adds the failover candidates and reasons.
-func (d *Drawn) decision(t *Table, model regions.ModelName) Decision {
+func (d *Drawn) decision(t *Table, model core.ModelName) Decision {
 	s, r := d.service, d.row
 	out := Decision{
 		ID: decisionID(t, model, d.Client), Model: model, Client: d.Client, TTL: d.TTL,
 		Wide: d.Wide, AllLost: s.AllLost, Barred: s.Barred, Residency: s.Residency,
 		Halved: d.second != None, Candidates: make([]Candidate, 0, len(r.ranked)),
 	}
-	if model == regions.Apex && len(t.boundModels) > 0 {
+	if model == core.Apex && len(t.boundModels) > 0 {
 		out.BoundModels = t.boundModels
 	}
 	out.Candidates = append(out.Candidates, candidate(t, s, r, d.first, d.reason(t)))
@@ -268,7 +268,7 @@ func (t *Table) pinTarget(pin *override.Override, s *Service) (uint16, bool) {
 	return uint16(max(0, i)), i >= 0 && s.Supply[i].Tier <= Shaky && s.Supply[i].Tier == s.best()
 }
 
-func decisionID(t *Table, model regions.ModelName, client regions.Client) string {
+func decisionID(t *Table, model core.ModelName, client core.Client) string {
 	id := make(key, 0, keySize).num(t.Hash).str(string(model)).str(string(client.Cell)).unit(client.Unit)
 	if client.Turn > 0 {
 		id = id.num(client.Turn)

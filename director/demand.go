@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Sane reports whether all counts are non-negative and all host shares are at most 100%.
@@ -13,7 +13,7 @@ func (d Demand) Sane() bool {
 	for _, n := range d.Mix {
 		ok = ok && n >= 0
 	}
-	for _, byModel := range []map[regions.ModelName]map[regions.CellID]int64{d.Cells, d.Uses} {
+	for _, byModel := range []map[core.ModelName]map[core.CellID]int64{d.Cells, d.Uses} {
 		for _, cells := range byModel {
 			for _, n := range cells {
 				ok = ok && n >= 0
@@ -33,7 +33,7 @@ const priorDecisions = 20
 
 // spread divides a model's total load among cells by observed demand plus the population prior. Every cell gets at
 // least one milli-slot, so that it is always assigned a region.
-func (d Demand) spread(model regions.ModelName, cells []regions.Cell, total regions.MilliSlots) []microSlots {
+func (d Demand) spread(model core.ModelName, cells []core.Cell, total core.MilliSlots) []microSlots {
 	var people int64
 	for _, c := range cells {
 		people += c.Weight
@@ -63,13 +63,13 @@ const minMixSamples = 100
 // A model becomes common ([Shared.Common]) when its share of requests reaches commonAbove, and stays common until the
 // share falls below commonBelow.
 const (
-	commonAbove regions.Permille = 120
-	commonBelow regions.Permille = 80
+	commonAbove core.Permille = 120
+	commonBelow core.Permille = 80
 )
 
 // common returns, sorted, the models that have a large share of requests; see commonAbove. With too few samples it
 // returns the previous list, before.
-func (d Demand) common(before []regions.ModelName) []regions.ModelName {
+func (d Demand) common(before []core.ModelName) []core.ModelName {
 	var total int64
 	for _, n := range d.Mix {
 		total += n
@@ -77,13 +77,13 @@ func (d Demand) common(before []regions.ModelName) []regions.ModelName {
 	if total < minMixSamples {
 		return before
 	}
-	var out []regions.ModelName
+	var out []core.ModelName
 	for m, n := range d.Mix {
 		bar := commonAbove
 		if slices.Contains(before, m) {
 			bar = commonBelow
 		}
-		if mulDiv(n, int64(regions.Whole), total) >= int64(bar) {
+		if mulDiv(n, int64(core.Whole), total) >= int64(bar) {
 			out = append(out, m)
 		}
 	}

@@ -5,17 +5,17 @@ import (
 	"math"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Landing is a region's expected share of a model's requests, in millionths. Like the observed share, it lags the
 // plan: cached answers take a TTL to expire, and the agents' request counts decay slowly.
 type Landing struct {
-	Region  regions.ID        `json:"Region"`
-	Model   regions.ModelName `json:"Model"`
-	Follows int64             `json:"Follows"` // planned share, smoothed over the TTL
-	Landed  int64             `json:"Landed"`  // Follows, smoothed like the agents' request counts
-	Fit     bool              `json:"Fit"`     // the region was eligible for traffic
+	Region  core.RegionID  `json:"Region"`
+	Model   core.ModelName `json:"Model"`
+	Follows int64          `json:"Follows"` // planned share, smoothed over the TTL
+	Landed  int64          `json:"Landed"`  // Follows, smoothed like the agents' request counts
+	Fit     bool           `json:"Fit"`     // the region was eligible for traffic
 }
 
 func (l Landing) compare(m Landing) int {
@@ -25,7 +25,7 @@ func (l Landing) compare(m Landing) int {
 // deviations returns each region's observed minus expected share of a model's requests, in millionths. Deviations come
 // from clients that the plan cannot steer: those that use a distant resolver or never resolve again. Of the values within
 // sampling noise, it picks the nearest to the previous one or, where plans follow bursts, to zero.
-func (p *planner) deviations(m regions.ModelName, before *Basis) []int64 {
+func (p *planner) deviations(m core.ModelName, before *Basis) []int64 {
 	out := make([]int64, len(p.places))
 	came := p.in.Demand.Came[m]
 	var sum int64
@@ -49,7 +49,7 @@ func (p *planner) deviations(m regions.ModelName, before *Basis) []int64 {
 	return out
 }
 
-func landingOf(all []Landing, id regions.ID, m regions.ModelName) (Landing, bool) {
+func landingOf(all []Landing, id core.RegionID, m core.ModelName) (Landing, bool) {
 	i, ok := slices.BinarySearchFunc(all, Landing{Region: id, Model: m}, Landing.compare)
 	if !ok {
 		return Landing{Region: id, Model: m}, false
@@ -60,7 +60,7 @@ func landingOf(all []Landing, id regions.ID, m regions.ModelName) (Landing, bool
 // updateExpectedShares records the traffic shares that the split should produce. When the set of eligible regions
 // changes, the expected shares are reset to the observed ones, because clients that are still moving would look
 // like a deviation.
-func (p *planner) updateExpectedShares(m regions.ModelName, f *flow) {
+func (p *planner) updateExpectedShares(m core.ModelName, f *flow) {
 	var sum microSlots
 	came := int64(0)
 	again := false

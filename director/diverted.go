@@ -3,22 +3,22 @@ package director
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // minDiverted is the smallest diverted load that is reported. A smaller one is the fading trace of a few old requests,
 // which should not keep a pod running.
-const minDiverted regions.MilliSlots = 100
+const minDiverted core.MilliSlots = 100
 
 // maxCellCount caps a cell's request count, so that forged counts cannot overflow a sum.
 const maxCellCount = 1 << 40
 
 // Diversion holds, by region and model, the load that a plan sends to other regions only because the region has too few
 // pods or is in hold-down.
-type Diversion map[regions.ID]map[regions.ModelName]regions.MilliSlots
+type Diversion map[core.RegionID]map[core.ModelName]core.MilliSlots
 
-// Fill sets [regions.SpillRow.Diverted] in each row.
-func (d Diversion) Fill(rows []regions.SpillRow) {
+// Fill sets [core.SpillRow.Diverted] in each row.
+func (d Diversion) Fill(rows []core.SpillRow) {
 	for i := range rows {
 		rows[i].Diverted = d[rows[i].Source][rows[i].Model]
 	}
@@ -47,7 +47,7 @@ func Diverted(t *Table, in Inputs) Diversion {
 		}
 		diverted, left := make([]microSlots, len(t.Regions)), int64(million)
 		for i := range in.Hosts {
-			if h := &in.Hosts[i]; h.Model == m || h.Model == regions.Apex {
+			if h := &in.Hosts[i]; h.Model == m || h.Model == core.Apex {
 				part := in.Demand.Hosts[h.Label]
 				left -= part
 				addDiverted(diverted, t.At(h.Label), ideal.At(h.Label), m, in.Cells, in.Demand.Cells[h.demandKey(m)], total.part(part))
@@ -57,9 +57,9 @@ func Diverted(t *Table, in Inputs) Diversion {
 		for r, load := range diverted {
 			if id := t.Regions[r].ID; load.milli() >= minDiverted {
 				if out[id] == nil {
-					out[id] = map[regions.ModelName]regions.MilliSlots{}
+					out[id] = map[core.ModelName]core.MilliSlots{}
 				}
-				out[id][m] = min(load.milli(), regions.Slots(maxSequences))
+				out[id][m] = min(load.milli(), core.Slots(maxSequences))
 			}
 		}
 	}
@@ -71,15 +71,15 @@ func Diverted(t *Table, in Inputs) Diversion {
 // That is normally the planner's demand, which agents count. Agents report no locations if they have few requests or a
 // load balancer hides client addresses, and the director's own query counts are then used. A model can also have load
 // but no counts, because its clients name a LoRA adapter or resolve the zone's apex. The counts of all models stand in.
-func (in *Inputs) origins(m regions.ModelName) map[regions.CellID]int64 {
+func (in *Inputs) origins(m core.ModelName) map[core.CellID]int64 {
 	planned, asked := in.Demand.Cells, in.Control.Asked.Cells
-	for _, counts := range []map[regions.CellID]int64{planned[m], asked[m]} {
+	for _, counts := range []map[core.CellID]int64{planned[m], asked[m]} {
 		if locatesMost(counts) {
 			return counts
 		}
 	}
-	for _, byModel := range []map[regions.ModelName]map[regions.CellID]int64{planned, asked} {
-		all := map[regions.CellID]int64{}
+	for _, byModel := range []map[core.ModelName]map[core.CellID]int64{planned, asked} {
+		all := map[core.CellID]int64{}
 		for _, cells := range byModel {
 			for c, n := range cells {
 				all[c] += min(n, maxCellCount)
@@ -93,12 +93,12 @@ func (in *Inputs) origins(m regions.ModelName) map[regions.CellID]int64 {
 }
 
 // locatesMost reports whether more than three quarters of the counted clients have a known location.
-func locatesMost(counts map[regions.CellID]int64) bool {
+func locatesMost(counts map[core.CellID]int64) bool {
 	var all int64
 	for _, n := range counts {
 		all += min(n, maxCellCount)
 	}
-	return 4*min(counts[regions.UnknownCell], maxCellCount) < all
+	return 4*min(counts[core.UnknownCell], maxCellCount) < all
 }
 
 // lacksCapacity reports whether some region may be getting less load than it would with more pods.
@@ -126,11 +126,11 @@ func withUnlimitedPods(in Inputs) Inputs {
 		status := *reports[i].Status
 		status.Models = slices.Clone(status.Models)
 		for j := range status.Models {
-			status.Models[j].Slots, status.Models[j].Pods = regions.Slots(maxSequences), regions.PodCounts{Ready: 1}
+			status.Models[j].Slots, status.Models[j].Pods = core.Slots(maxSequences), core.PodCounts{Ready: 1}
 		}
 		reports[i].Status = &status
 	}
-	in.Snapshot, in.Verdicts, in.Settled = regions.NewSnapshot(reports), slices.Clone(in.Verdicts), true
+	in.Snapshot, in.Verdicts, in.Settled = core.NewSnapshot(reports), slices.Clone(in.Verdicts), true
 	for i := range in.Verdicts {
 		in.Verdicts[i].Aside = 0
 	}
@@ -142,7 +142,7 @@ func withUnlimitedPods(in Inputs) Inputs {
 // part that the ideal table sends there and the actual table does not.
 //
 // Unlike the planner, it does not assume that every cell has some demand, since no region could then scale to zero.
-func addDiverted(diverted []microSlots, actual, ideal *Table, m regions.ModelName, cells []regions.Cell, counts map[regions.CellID]int64, load microSlots) {
+func addDiverted(diverted []microSlots, actual, ideal *Table, m core.ModelName, cells []core.Cell, counts map[core.CellID]int64, load microSlots) {
 	var all int64
 	for _, n := range counts {
 		all += min(n, maxCellCount)

@@ -5,12 +5,12 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // exact returns the minimum assignment cost by successive shortest paths (Ahuja, Magnanti and Orlin, Network
 // Flows, 1993, section 9.7). It is a slow reference solver.
-func exact(demand, room []int64, cost [][]regions.Micros) int64 {
+func exact(demand, room []int64, cost [][]core.Micros) int64 {
 	type edge struct {
 		to, back   int
 		left, cost int64
@@ -74,7 +74,7 @@ func TestNearlyOptimal(t *testing.T) {
 		type point struct{ x, y float64 }
 		at := func() point { return point{g.Float64() * 200, g.Float64() * 100} } // RTT in ms
 		places := make([]point, n)
-		f := flow{usable: make([]bool, n), reserved: make([]regions.Permille, n), cap: make([]microSlots, n), deviation: make([]microSlots, n), hostLoad: make([]microSlots, n)}
+		f := flow{usable: make([]bool, n), reserved: make([]core.Permille, n), cap: make([]microSlots, n), deviation: make([]microSlots, n), hostLoad: make([]microSlots, n)}
 		room, total := make([]int64, n), int64(0)
 		for r := range places {
 			places[r], f.usable[r], f.cap[r] = at(), true, microSlots(100+g.IntN(1000))*1_000_000
@@ -90,9 +90,9 @@ func TestNearlyOptimal(t *testing.T) {
 		demand := make([]int64, cells)
 		for c := range cells {
 			home := at()
-			row := make([]regions.Micros, n)
+			row := make([]core.Micros, n)
 			for r, p := range places {
-				row[r] = regions.Micros(5000 + 1000*math.Hypot(home.x-p.x, home.y-p.y))
+				row[r] = core.Micros(5000 + 1000*math.Hypot(home.x-p.x, home.y-p.y))
 			}
 			f.cost = append(f.cost, row)
 			demand[c] = int64(fill * float64(total) * weights[c] / sum)

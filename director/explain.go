@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
-var explorationReason = fmt.Sprintf("1 in %d client networks is sent here to measure its RTT", regions.Scouts)
+var explorationReason = fmt.Sprintf("1 in %d client networks is sent here to measure its RTT", core.Scouts)
 
 // reason explains the choice of the first region.
 func (d *Drawn) reason(t *Table) string {
@@ -81,7 +81,7 @@ func drawReason(t *Table, s *Service, r *row, first uint16) string {
 }
 
 // cost returns a region's RTT plus its slowdown.
-func (s *Service) cost(r *row, i uint16) regions.Micros { return r.rtt[i] + s.Supply[i].Slowdown }
+func (s *Service) cost(r *row, i uint16) core.Micros { return r.rtt[i] + s.Supply[i].Slowdown }
 
 // failsEverywhere reports whether the model is failing in all regions that have pods for it.
 func (s *Service) failsEverywhere() bool {
@@ -94,7 +94,7 @@ func (s *Service) failingNearer(r *row, first uint16) bool {
 	return slices.ContainsFunc(r.ranked, func(i uint16) bool { return s.Supply[i].failing() && r.rtt[i] < r.rtt[first] })
 }
 
-func inMillis(d regions.Micros) string { return fmt.Sprintf("%d ms", d.Duration().Milliseconds()) }
+func inMillis(d core.Micros) string { return fmt.Sprintf("%d ms", d.Duration().Milliseconds()) }
 
 // hasTie reports whether another region has exactly the same RTT, as happens for clients of unknown location.
 func (r *row) hasTie(first uint16) bool {
@@ -139,24 +139,24 @@ type Explanation struct {
 	Decision Decision
 	// Bucket is the client's hash bucket, and Shares the number of the 256 buckets assigned to each region.
 	Bucket int
-	Shares map[regions.ID]int
+	Shares map[core.RegionID]int
 	// Turns is set if the client's answers rotate: it moves to another bucket every [TurnEvery].
 	Turns bool
 	// Stays is set if load cannot reroute the client, because of a pin or a freeze, or because its region's conversations must keep their caches.
 	Stays bool
 	// Supply is each region's capacity and load at planning time.
-	Supply map[regions.ID]Supply
+	Supply map[core.RegionID]Supply
 }
 
 // Explain returns a client's decision and the data behind it. It returns false if [Decide] would.
-func Explain(t *Table, model regions.ModelName, client regions.Client) (Explanation, bool) {
+func Explain(t *Table, model core.ModelName, client core.Client) (Explanation, bool) {
 	drawn, ok := Draw(t, model, client)
 	if !ok {
 		return Explanation{}, false
 	}
 	d, s, r := drawn.decision(t, model), drawn.service, drawn.row
-	e := Explanation{Decision: d, Bucket: Bucket(model, client.Unit), Shares: map[regions.ID]int{}, Supply: map[regions.ID]Supply{}}
-	isAnchored := s.Supply[drawn.first].anchor == regions.Whole && s.Supply[drawn.first].keepsClients()
+	e := Explanation{Decision: d, Bucket: Bucket(model, client.Unit), Shares: map[core.RegionID]int{}, Supply: map[core.RegionID]Supply{}}
+	isAnchored := s.Supply[drawn.first].anchor == core.Whole && s.Supply[drawn.first].keepsClients()
 	e.Stays = drawn.pinApplied || s.pinned >= 0 || t.Orders.Frozen() != nil || isAnchored
 	if e.Turns = client.Turn > 0 && r.turns != nil && !d.Wide && !drawn.isHeld; e.Turns { // a client pin sets Wide, and its answers do not rotate
 		e.Bucket = TurnBucket(model, client.Unit, client.Turn)

@@ -3,10 +3,10 @@ package director
 import (
 	"net/netip"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-// planExploration sends a fixed sample of a cell's client prefixes, the exploration prefixes ([regions.Scout]), to
+// planExploration sends a fixed sample of a cell's client prefixes, the exploration prefixes ([core.Scout]), to
 // a region that may be nearer than the cell's current one, until its RTT has been measured. Otherwise a region with
 // a slightly worse estimate would never be tried.
 //
@@ -28,7 +28,7 @@ func (p *planner) planExploration(s *Service, f *flow) {
 		if p.bounds[c] == nil || !r.pure && !isTie(f.x[c], r.rtt) || !able[home] || p.bounds[c][home] < r.rtt[home] {
 			continue
 		}
-		best, more := home, f.demand[c]/(regions.Scouts/2)
+		best, more := home, f.demand[c]/(core.Scouts/2)
 		for i, ok := range able {
 			if ok && p.bounds[c][i] < p.bounds[c][best] && f.excess(i, supplyTarget)+brought[i]+more <= 0 {
 				best = uint16(i)
@@ -47,14 +47,14 @@ func (s *Split) Scout(unit netip.Prefix) (region uint16, scope int, scout bool) 
 	if s.exploreTo == 0 {
 		return 0, 0, false
 	}
-	scout, scope = regions.Scout(unit)
+	scout, scope = core.Scout(unit)
 	return s.exploreTo - 1, scope, scout
 }
 
 // applyExploration sends an exploration prefix to the cell's exploration target. For other clients it narrows the
 // scope to exclude all exploration prefixes.
 func (d *Drawn) applyExploration() {
-	scout, scope := regions.Scout(d.Client.Unit)
+	scout, scope := core.Scout(d.Client.Unit)
 	if scope > d.Client.Scope.Bits() {
 		d.Client.Scope, _ = d.Client.Unit.Addr().Prefix(scope) // scope never exceeds the prefix length
 	}

@@ -6,18 +6,18 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // boundedLatency is a line with RTT lower bounds for c0 below its estimates.
 type boundedLatency struct {
 	line
-	bounds map[regions.ID]regions.Micros
+	bounds map[core.RegionID]core.Micros
 }
 
-func (u boundedLatency) Rows(cells []regions.Cell, places []regions.ID, at []regions.Location) (out [][]regions.Micros) {
+func (u boundedLatency) Rows(cells []core.Cell, places []core.RegionID, at []core.Location) (out [][]core.Micros) {
 	for _, c := range cells {
-		row := make([]regions.Micros, len(places))
+		row := make([]core.Micros, len(places))
 		for i, id := range places {
 			row[i], _ = u.RTT(c, id, at[i])
 		}
@@ -26,9 +26,9 @@ func (u boundedLatency) Rows(cells []regions.Cell, places []regions.ID, at []reg
 	return out
 }
 
-func (u boundedLatency) Bounds() [][]regions.Micros {
-	out := make([][]regions.Micros, 11)
-	for _, id := range []regions.ID{"a", "b", "c"} {
+func (u boundedLatency) Bounds() [][]core.Micros {
+	out := make([][]core.Micros, 11)
+	for _, id := range []core.RegionID{"a", "b", "c"} {
 		out[0] = append(out[0], u.bounds[id])
 	}
 	return out
@@ -37,16 +37,16 @@ func (u boundedLatency) Bounds() [][]regions.Micros {
 // TestExplorationTargets checks exploration from c0, which is estimated to be 40 and 90 ms farther from b and c
 // than from a.
 func TestExplorationTargets(t *testing.T) {
-	maybe := map[regions.ID]regions.Micros{"a": 1_000, "b": 500, "c": 800}
+	maybe := map[core.RegionID]core.Micros{"a": 1_000, "b": 500, "c": 800}
 	for _, tt := range []struct {
 		name   string
-		bounds map[regions.ID]regions.Micros
+		bounds map[core.RegionID]core.Micros
 		change func(*world)
-		want   regions.ID
+		want   core.RegionID
 	}{
 		{"b may be the nearest", maybe, nil, "b"},
-		{"neither can be", map[regions.ID]regions.Micros{"a": 1_000, "b": 1_000, "c": 91_000}, nil, "a"},
-		{"the RTT to a is unmeasured", map[regions.ID]regions.Micros{"a": 300, "b": 100, "c": 800}, nil, "a"},
+		{"neither can be", map[core.RegionID]core.Micros{"a": 1_000, "b": 1_000, "c": 91_000}, nil, "a"},
+		{"the RTT to a is unmeasured", map[core.RegionID]core.Micros{"a": 300, "b": 100, "c": 800}, nil, "a"},
 		{"b has no room, and c may be, too", maybe, func(w *world) { w.status("b").Models[0].InFlight = 90 }, "c"},
 		{"b is drained", maybe, func(w *world) { w.orders(override.Override{Do: override.Drain, Region: "b"}) }, "c"},
 		{"b has a weight", maybe, func(w *world) { w.orders(override.Override{Do: override.Weight, Region: "b", Weight: 500}) }, "c"},
@@ -59,7 +59,7 @@ func TestExplorationTargets(t *testing.T) {
 			w.orders(override.Override{Do: override.Freeze})
 		}, "a"},
 		{"b and c can't be connected to", maybe, func(w *world) { w.probe("b", 9, 0).probe("c", 9, 0) }, "a"},
-		{"b has no pod", maybe, func(w *world) { w.status("b").Models[0].Pods = regions.PodCounts{Gone: 1} }, "c"},
+		{"b has no pod", maybe, func(w *world) { w.status("b").Models[0].Pods = core.PodCounts{Gone: 1} }, "c"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := regionsOnALine(10)
@@ -71,7 +71,7 @@ func TestExplorationTargets(t *testing.T) {
 			for n := range 1 << 12 {
 				who := client(0, n)
 				who.Scope, _ = who.Unit.Addr().Prefix(12)
-				scout, _ := regions.Scout(who.Unit)
+				scout, _ := core.Scout(who.Unit)
 				d, _ := Decide(table, "llama", who)
 				got, reason := d.Candidates[0].Region, d.Candidates[0].Reason
 				if scout {
@@ -90,7 +90,7 @@ func TestExplorationTargets(t *testing.T) {
 					t.Fatalf("a resolver that stands for many goes to %s", d.Candidates[0].Region)
 				}
 			}
-			if scouts != 1<<12/regions.Scouts {
+			if scouts != 1<<12/core.Scouts {
 				t.Errorf("%d of %d are exploration prefixes", scouts, 1<<12)
 			}
 		})
@@ -100,12 +100,12 @@ func TestExplorationTargets(t *testing.T) {
 // TestExplorationRespectsPolicy checks that exploration respects a host's policy and region restriction.
 func TestExplorationRespectsPolicy(t *testing.T) {
 	w := regionsOnALine(10)
-	w.in.Latency = boundedLatency{w.in.Latency.(line), map[regions.ID]regions.Micros{"a": 1_000, "b": 500, "c": 800}}
-	w.in.Hosts = []Host{{Label: "law", Model: "llama", Only: []regions.ID{"a", "c"}}}
+	w.in.Latency = boundedLatency{w.in.Latency.(line), map[core.RegionID]core.Micros{"a": 1_000, "b": 500, "c": 800}}
+	w.in.Hosts = []Host{{Label: "law", Model: "llama", Only: []core.RegionID{"a", "c"}}}
 	table := w.plan(epoch)
 	for n := range 1 << 12 {
 		who := client(0, n)
-		scout, _ := regions.Scout(who.Unit)
+		scout, _ := core.Scout(who.Unit)
 		if got := first(table.At("law"), "llama", who); got == "b" || scout != (got == "c") {
 			t.Fatalf("%v goes to %s where b is not allowed", who.Unit, got)
 		}

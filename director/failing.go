@@ -1,6 +1,6 @@
 package director
 
-import "github.com/rhumb-lb/rhumb/regions"
+import "github.com/rhumb-lb/rhumb/internal/core"
 
 // demoteFailing moves the regions where a model is failing to the [Shaky] tier, if the other regions can
 // carry the model's whole load. If they cannot, a failing region keeps its tier and takes only what does not
@@ -8,7 +8,7 @@ import "github.com/rhumb-lb/rhumb/regions"
 //
 // A region reports only on itself, so none can have another demoted.
 func demoteFailing(all []Supply) {
-	var load, capacity regions.MilliSlots
+	var load, capacity core.MilliSlots
 	for _, have := range all {
 		if have.Tier == Fit {
 			load += have.Load
@@ -25,7 +25,7 @@ func demoteFailing(all []Supply) {
 }
 
 // failing reports whether the region's pods fail or stall the service's requests.
-func (s *Supply) failing() bool { return s.Failing == regions.Whole }
+func (s *Supply) failing() bool { return s.Failing == core.Whole }
 
 // Reasons that concern a model's health in a region.
 const (

@@ -4,16 +4,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-func failingModel(slots int, inFlight uint32, share regions.Permille) regions.ModelStatus {
+func failingModel(slots int, inFlight uint32, share core.Permille) core.ModelStatus {
 	m := model("llama", slots, inFlight, 0)
 	m.Failing = share
 	return m
 }
 
-func spillTargets(w *world, t *Table, source regions.ID) string {
+func spillTargets(w *world, t *Table, source core.RegionID) string {
 	var out []string
 	for _, to := range SpillRows(t, w.in.Latency, source)[0].Targets {
 		out = append(out, string(to.Region))
@@ -23,7 +23,7 @@ func spillTargets(w *world, t *Table, source regions.ID) string {
 
 func TestFailingRegionLosesItsClientsForOneModel(t *testing.T) {
 	w := newWorld().
-		region("a", 0, failingModel(100, 10, regions.Whole), model("mistral", 100, 10, 0)).
+		region("a", 0, failingModel(100, 10, core.Whole), model("mistral", 100, 10, 0)).
 		region("b", 5, model("llama", 100, 10, 0), model("mistral", 100, 10, 0)).
 		region("c", 9, model("llama", 100, 10, 0))
 	table := w.plan(epoch)
@@ -40,23 +40,23 @@ func TestFailingRegionLosesItsClientsForOneModel(t *testing.T) {
 	if got := spillTargets(w, table, "b"); got != "c" {
 		t.Errorf("b spills over to %q, want only c", got)
 	}
-	if row := SpillRows(table, w.in.Latency, "a")[0]; row.Leave != regions.Whole || len(row.Targets) != 2 {
+	if row := SpillRows(table, w.in.Latency, "a")[0]; row.Leave != core.Whole || len(row.Targets) != 2 {
 		t.Errorf("the failing region's row is %+v, want all clients to leave, and two targets", row)
 	}
 }
 
 func TestFailingRegionTakesWhatDoesNotFit(t *testing.T) {
-	w := newWorld().region("a", 0, failingModel(100, 30, regions.Whole)).region("b", 9, model("llama", 20, 10, 0))
+	w := newWorld().region("a", 0, failingModel(100, 30, core.Whole)).region("b", 9, model("llama", 20, 10, 0))
 	table := w.plan(epoch)
-	if a, b := table.Supply("a", "llama").Given, table.Supply("b", "llama").Given; b < regions.Slots(19) || a < regions.Slots(19) {
+	if a, b := table.Supply("a", "llama").Given, table.Supply("b", "llama").Given; b < core.Slots(19) || a < core.Slots(19) {
 		t.Errorf("a gets %d milli-slots and b %d, want b full and the rest in a", a, b)
 	}
 }
 
 func TestModelFailsEverywhere(t *testing.T) {
 	w := newWorld().
-		region("a", 0, failingModel(100, 10, regions.Whole)).
-		region("b", 9, failingModel(100, 10, regions.Whole)).
+		region("a", 0, failingModel(100, 10, core.Whole)).
+		region("b", 9, failingModel(100, 10, core.Whole)).
 		region("podless", 5, model("llama", 0, 0, 0))
 	table := w.plan(epoch)
 	if a, b := first(table, "llama", client(0, 0)), first(table, "llama", client(9, 0)); a != "a" || b != "b" {
@@ -74,11 +74,11 @@ func TestModelFailsEverywhere(t *testing.T) {
 }
 
 func TestRecoveringRegionReturnsGradually(t *testing.T) {
-	var before regions.MilliSlots
-	for _, withheld := range []regions.Permille{990, 900, 700, 0} {
+	var before core.MilliSlots
+	for _, withheld := range []core.Permille{990, 900, 700, 0} {
 		w := newWorld().region("a", 0, failingModel(100, 0, withheld)).region("b", 9, model("llama", 200, 100, 0))
 		given := w.plan(epoch).Supply("a", "llama").Given
-		if given <= before || given > regions.Slots(100)*regions.MilliSlots(regions.Whole-withheld)/1000 {
+		if given <= before || given > core.Slots(100)*core.MilliSlots(core.Whole-withheld)/1000 {
 			t.Errorf("with %d thousandths withheld, a gets %d milli-slots after %d", withheld, given, before)
 		}
 		before = given
@@ -86,8 +86,8 @@ func TestRecoveringRegionReturnsGradually(t *testing.T) {
 }
 
 func TestOnlyHoldsWhileFailing(t *testing.T) {
-	w := newWorld().region("a", 0, failingModel(100, 10, regions.Whole)).region("b", 9, model("llama", 100, 10, 0))
-	w.in.Hosts = []Host{{Label: "eu", Model: "llama", Only: []regions.ID{"a"}}}
+	w := newWorld().region("a", 0, failingModel(100, 10, core.Whole)).region("b", 9, model("llama", 100, 10, 0))
+	w.in.Hosts = []Host{{Label: "eu", Model: "llama", Only: []core.RegionID{"a"}}}
 	if got := first(w.plan(epoch).At("eu"), "llama", client(9, 0)); got != "a" {
 		t.Errorf("a host that allows only a answers %q", got)
 	}

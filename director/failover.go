@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director/market"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // ranking is a service's failover order for each cell.
@@ -16,8 +16,8 @@ type ranking struct {
 // rankKey holds the ranking criteria that are the same for all cells.
 type rankKey struct {
 	tier     precedence
-	wait     regions.Micros
-	slowdown regions.Micros // already part of the costs; it tells whether a ranking can be reused
+	wait     core.Micros
+	slowdown core.Micros // already part of the costs; it tells whether a ranking can be reused
 }
 
 // rank returns each cell's failover order: by tier, then by cost plus queue wait. Queue wait affects only this order.
@@ -26,7 +26,7 @@ type rankKey struct {
 //
 // The previous service's ranking is reused if the tiers, waits and slowdowns are the same, as they often are for the apex.
 // Services with a policy have their own costs and are always re-ranked.
-func (p *planner) rank(s *Service, cost [][]regions.Micros) [][]uint16 {
+func (p *planner) rank(s *Service, cost [][]core.Micros) [][]uint16 {
 	by := make([]rankKey, len(s.Supply))
 	for i, have := range s.Supply {
 		by[i] = rankKey{have.precedence(), have.Wait, have.Slowdown}
@@ -49,10 +49,10 @@ func (p *planner) rank(s *Service, cost [][]regions.Micros) [][]uint16 {
 }
 
 // maxCost caps costs at several days, so that tier, cost and region pack into one integer for fast comparison.
-const maxCost regions.Micros = 1<<40 - 1
+const maxCost core.Micros = 1<<40 - 1
 
 // order returns the indices of up to [market.Nearest] regions that have the service, best first.
-func order(by []rankKey, away []regions.Micros, best *market.Least) []uint16 {
+func order(by []rankKey, away []core.Micros, best *market.Least) []uint16 {
 	for r, have := range by {
 		if have.tier != Absent.precedence() {
 			best.Add(uint64(have.tier)<<56 | uint64(max(0, min(away[r]+have.wait, maxCost)))<<16 | uint64(uint16(r)))

@@ -7,7 +7,7 @@ import (
 	"sort"
 
 	"github.com/rhumb-lb/rhumb/director/market"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const million = 1_000_000
@@ -15,8 +15,8 @@ const million = 1_000_000
 // microSlots are millionths of a slot, fine enough to split a tiny cell's demand over many regions.
 type microSlots int64
 
-func micro(m regions.MilliSlots) microSlots    { return microSlots(m) * 1000 }
-func (m microSlots) milli() regions.MilliSlots { return regions.MilliSlots(m / 1000) }
+func micro(m core.MilliSlots) microSlots    { return microSlots(m) * 1000 }
+func (m microSlots) milli() core.MilliSlots { return core.MilliSlots(m / 1000) }
 
 // part returns the given fraction of m, rounded up.
 func (m microSlots) part(millionths int64) microSlots {
@@ -41,12 +41,12 @@ func mulDiv(a, b, c int64) int64 {
 
 // flow splits the demand of each cell over regions.
 type flow struct {
-	speed       relativeSpeed      // converts cap, demand and load to slots of a median region
-	cost        [][]regions.Micros // per cell and region
-	closest     []int              // per cell: the cheapest region, or -1 on a tie; nil if not precomputed
-	usable      []bool             // per region: eligible for traffic
-	reserved    []regions.Permille // per region: fraction of capacity used only for overflow
-	maxReserved regions.Permille
+	speed       relativeSpeed   // converts cap, demand and load to slots of a median region
+	cost        [][]core.Micros // per cell and region
+	closest     []int           // per cell: the cheapest region, or -1 on a tie; nil if not precomputed
+	usable      []bool          // per region: eligible for traffic
+	reserved    []core.Permille // per region: fraction of capacity used only for overflow
+	maxReserved core.Permille
 	// skipHeld is set if regions in hold-down (recently recovered, and used only for overflow) get no load, because the
 	// others have room for all demand.
 	skipHeld     bool
@@ -173,7 +173,7 @@ func (f *flow) limits() []microSlots {
 	out, back := make([]microSlots, len(f.cap)), make([]microSlots, len(f.cap))
 	for r := range out {
 		out[r] = f.room(r, level)
-		back[r] = microSlots(mulDiv(int64(out[r]), int64(f.reserved[r]), int64(regions.Whole)))
+		back[r] = microSlots(mulDiv(int64(out[r]), int64(f.reserved[r]), int64(core.Whole)))
 	}
 	spare, wanted := sum(out)-demand, sum(back)
 	for r := range out {
@@ -236,7 +236,7 @@ func (f *flow) room(r int, level int64) microSlots {
 // has more of its capacity reserved for overflow. The level is normally supplyTarget. It rises to 100% if the other
 // region is in hold-down, since such a region is likely to fail again.
 func (f *flow) fillLevel(r int) int64 {
-	return supplyTarget + (million-supplyTarget)*int64(f.maxReserved-f.reserved[r])/int64(regions.Whole)
+	return supplyTarget + (million-supplyTarget)*int64(f.maxReserved-f.reserved[r])/int64(core.Whole)
 }
 
 // start assigns each cell to its cheapest region. Ties are split by capacity.
@@ -270,7 +270,7 @@ func (f *flow) start() {
 }
 
 // held reports whether r takes only overflow traffic.
-func (f *flow) held(r int) bool { return f.reserved[r] == regions.Whole }
+func (f *flow) held(r int) bool { return f.reserved[r] == core.Whole }
 
 // initialRegionCount returns the number of regions eligible for the initial assignment.
 func (f *flow) initialRegionCount() int {
@@ -344,8 +344,8 @@ func (f *flow) cheapest(c int, held bool) []int {
 // applyWeights applies the weights that operators have set. It scales each region's load by the ratio of its weight to
 // the highest weight, and reassigns the removed load to the regions with the highest weight. Regions of weight zero
 // take only overflow.
-func (f *flow) applyWeights(weights []regions.Permille) {
-	var top regions.Permille
+func (f *flow) applyWeights(weights []core.Permille) {
+	var top core.Permille
 	for r, ok := range f.usable {
 		if ok {
 			top = max(top, weights[r])

@@ -4,24 +4,24 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestRelativeRegionSpeed(t *testing.T) {
-	const s = regions.Micros(1_000_000)
+	const s = core.Micros(1_000_000)
 	for _, c := range []struct {
 		name string
-		in   []regions.Micros // service times
+		in   []core.Micros // service times
 		want relativeSpeed
 	}{
-		{"alone", []regions.Micros{4 * s}, relativeSpeed{1000}},
-		{"service times are unknown", []regions.Micros{0, 0, 0}, relativeSpeed{1000, 1000, 1000}},
-		{"all alike but for their clients", []regions.Micros{4 * s, 5 * s, 5*s - 1}, relativeSpeed{1000, 1000, 1000}},
-		{"one twice as fast", []regions.Micros{4 * s, 2 * s, 4 * s}, relativeSpeed{1000, 2000, 1000}},
-		{"one four times as slow", []regions.Micros{4 * s, 16 * s, 4 * s}, relativeSpeed{1000, 250, 1000}},
-		{"of two the faster counts", []regions.Micros{4 * s, 16 * s}, relativeSpeed{1000, 250}},
-		{"one is not known", []regions.Micros{4 * s, 0, 12 * s}, relativeSpeed{1000, 1000, 333}},
-		{"absurd", []regions.Micros{1, 4 * s, 3600 * s}, relativeSpeed{10_000, 1000, 100}},
+		{"alone", []core.Micros{4 * s}, relativeSpeed{1000}},
+		{"service times are unknown", []core.Micros{0, 0, 0}, relativeSpeed{1000, 1000, 1000}},
+		{"all alike but for their clients", []core.Micros{4 * s, 5 * s, 5*s - 1}, relativeSpeed{1000, 1000, 1000}},
+		{"one twice as fast", []core.Micros{4 * s, 2 * s, 4 * s}, relativeSpeed{1000, 2000, 1000}},
+		{"one four times as slow", []core.Micros{4 * s, 16 * s, 4 * s}, relativeSpeed{1000, 250, 1000}},
+		{"of two the faster counts", []core.Micros{4 * s, 16 * s}, relativeSpeed{1000, 250}},
+		{"one is not known", []core.Micros{4 * s, 0, 12 * s}, relativeSpeed{1000, 1000, 333}},
+		{"absurd", []core.Micros{1, 4 * s, 3600 * s}, relativeSpeed{10_000, 1000, 100}},
 	} {
 		all := make([]Supply, len(c.in))
 		for i, r := range c.in {
@@ -31,7 +31,7 @@ func TestRelativeRegionSpeed(t *testing.T) {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
-	last := regions.Permille(1000)
+	last := core.Permille(1000)
 	for r := s; r < 20*s; r += s / 100 { // speed is continuous and non-increasing
 		x := speedVersusMedian(r, s)
 		if x > last || last-x > 25 {
@@ -46,12 +46,12 @@ func TestRelativeRegionSpeed(t *testing.T) {
 func TestCapacityScalesWithServiceTime(t *testing.T) {
 	w := newWorld()
 	w.in.Settled = true
-	for i, id := range []regions.ID{"fast", "slow"} {
+	for i, id := range []core.RegionID{"fast", "slow"} {
 		m := model("llama", 100, []uint32{10, 100}[i], 0)
-		m.Residence = []regions.Micros{2e6, 8e6}[i]
+		m.Residence = []core.Micros{2e6, 8e6}[i]
 		w.region(id, []int32{9, 0}[i], m).probe(id, 0, 2)
 	}
-	w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 1_000_000}}
+	w.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {"c0": 1_000_000}}
 	table := w.plan(epoch)
 	// In fast-GPU slots, demand is 10 + 100/4 and the slow region's target is 85% of 100/4.
 	if got, want := share(table, "llama", 0, "slow"), rowEntries*21/35; got < want-3 || got > want+3 {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // digest hashes a sequence of values unambiguously: strings carry their length.
@@ -62,6 +62,6 @@ func (k key) unit(unit netip.Prefix) key {
 
 // Bucket hashes a model and client prefix to a bucket. It has no other input, so a client keeps its region while
 // the split is stable.
-func Bucket(model regions.ModelName, unit netip.Prefix) int {
+func Bucket(model core.ModelName, unit netip.Prefix) int {
 	return int(make(key, 0, keySize).str(string(model)).unit(unit).sum() % rowEntries)
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -28,15 +28,15 @@ const (
 // The zero value is ready to use. It is not safe for concurrent use. Plans do not depend on it.
 type Headroom struct {
 	observed time.Time
-	models   map[regions.ModelName]modelHeadroom
-	caches   map[regions.ModelName]modelHeadroom // of the models that have conversations, in units of tokensPerUnit
+	models   map[core.ModelName]modelHeadroom
+	caches   map[core.ModelName]modelHeadroom // of the models that have conversations, in units of tokensPerUnit
 }
 
 // tokensPerUnit is how many tokens of cache count as one slot in the figures for caches.
 const tokensPerUnit = 10_000
 
 type modelHeadroom struct {
-	regions   map[regions.ID]regionHeadroom
+	regions   map[core.RegionID]regionHeadroom
 	shortfall float64 // in slots of a median region
 }
 
@@ -57,8 +57,8 @@ func (h *Headroom) Observe(t *Table, in Inputs) {
 		return
 	}
 	weight := 1 - math.Exp(-t.Made.Sub(h.observed).Abs().Seconds()/headroomSmoothing.Seconds())
-	models := make(map[regions.ModelName]modelHeadroom, len(t.Services))
-	caches := map[regions.ModelName]modelHeadroom{}
+	models := make(map[core.ModelName]modelHeadroom, len(t.Services))
+	caches := map[core.ModelName]modelHeadroom{}
 	for _, m := range t.Models() {
 		models[m] = h.models[m].next(newModelLoad(t, &in, m), weight)
 		if contexts, inUse := newContextLoad(t, &in, m, h.caches[m].isNeeded()); inUse {
@@ -68,23 +68,23 @@ func (h *Headroom) Observe(t *Table, in Inputs) {
 	h.observed, h.models, h.caches = t.Made, models, caches
 }
 
-// Fill sets [regions.SpillRow.Failover] and [regions.SpillRow.FailoverContexts] in each row.
-func (h *Headroom) Fill(rows []regions.SpillRow) {
+// Fill sets [core.SpillRow.Failover] and [core.SpillRow.FailoverContexts] in each row.
+func (h *Headroom) Fill(rows []core.SpillRow) {
 	for i := range rows {
 		rows[i].Failover, rows[i].HasFailover = reportedSlots(h.models[rows[i].Model].regions[rows[i].Source].need), true
-		rows[i].FailoverContexts = uint64(reportedSlots(h.caches[rows[i].Model].regions[rows[i].Source].need)) * tokensPerUnit / uint64(regions.Slots(1))
+		rows[i].FailoverContexts = uint64(reportedSlots(h.caches[rows[i].Model].regions[rows[i].Source].need)) * tokensPerUnit / uint64(core.Slots(1))
 	}
 }
 
 // Shortfall returns the load of a model that would not fit in the current capacity after the worst loss of one region.
 // A region whose capacity is unproven counts as having room.
-func (h *Headroom) Shortfall(m regions.ModelName) regions.MilliSlots {
+func (h *Headroom) Shortfall(m core.ModelName) core.MilliSlots {
 	return reportedSlots(h.models[m].shortfall)
 }
 
 // reportedSlots converts a moving average, which never quite reaches zero, to a figure that does.
-func reportedSlots(slots float64) regions.MilliSlots {
-	out := regions.MilliSlots(math.Round(min(slots, maxSequences) * float64(regions.Slots(1))))
+func reportedSlots(slots float64) core.MilliSlots {
+	out := core.MilliSlots(math.Round(min(slots, maxSequences) * float64(core.Slots(1))))
 	if out < minDiverted {
 		return 0
 	}
@@ -125,7 +125,7 @@ func (h modelHeadroom) next(l *modelLoad, weight float64) modelHeadroom {
 	}
 	needs, _ := l.demand.Size(provided, func(i int) bool { return !all[i].stuck(now) })
 	_, shortfall := l.demand.Size(l.limit, func(int) bool { return false })
-	out := modelHeadroom{regions: make(map[regions.ID]regionHeadroom, len(all)), shortfall: average(h.shortfall, shortfall)}
+	out := modelHeadroom{regions: make(map[core.RegionID]regionHeadroom, len(all)), shortfall: average(h.shortfall, shortfall)}
 	for i, r := range all {
 		need := max(shares[i], needs[i])
 		if r.stuck(now) && l.service.Supply[i].Tier == Closed {
@@ -142,7 +142,7 @@ func (h modelHeadroom) next(l *modelLoad, weight float64) modelHeadroom {
 type modelLoad struct {
 	table    *Table
 	service  *Service
-	regions  []regions.Region
+	regions  []core.Region
 	speed    relativeSpeed
 	demand   regionloss.Demand
 	home     []float64 // load that the region would get with unlimited pods
@@ -150,7 +150,7 @@ type modelLoad struct {
 	limit    []float64 // like capacity, but proven; unlimited while the pods have never been full
 }
 
-func newModelLoad(t *Table, in *Inputs, m regions.ModelName) *modelLoad {
+func newModelLoad(t *Table, in *Inputs, m core.ModelName) *modelLoad {
 	s := t.Services[m]
 	l := emptyLoad(t, in, s, relativeSpeeds(s.Supply, s.best()))
 	var total float64
@@ -169,7 +169,7 @@ func newModelLoad(t *Table, in *Inputs, m regions.ModelName) *modelLoad {
 
 // newContextLoad is like newModelLoad for the conversations and the caches. It returns false if the model has no conversations,
 // unless an earlier figure has yet to fade.
-func newContextLoad(t *Table, in *Inputs, m regions.ModelName, isFading bool) (*modelLoad, bool) {
+func newContextLoad(t *Table, in *Inputs, m core.ModelName, isFading bool) (*modelLoad, bool) {
 	var total float64
 	for _, status := range currentStatuses(t, in, m) {
 		total += float64(status.ContextTokens-min(status.LowContextTokens, status.ContextTokens)) / tokensPerUnit
@@ -178,7 +178,7 @@ func newContextLoad(t *Table, in *Inputs, m regions.ModelName, isFading bool) (*
 		return nil, false
 	}
 	s := t.Services[m]
-	l := emptyLoad(t, in, s, slices.Repeat(relativeSpeed{regions.Whole}, len(s.Supply)))
+	l := emptyLoad(t, in, s, slices.Repeat(relativeSpeed{core.Whole}, len(s.Supply)))
 	for i, status := range currentStatuses(t, in, m) {
 		room := regionloss.UsableCache * float64(status.CacheTokens) / tokensPerUnit
 		if status.CacheTokens == 0 && status.Pods.Taking() > 0 {
@@ -199,8 +199,8 @@ func emptyLoad(t *Table, in *Inputs, s *Service, speed relativeSpeed) *modelLoad
 
 // currentStatuses yields a model's status in each region that has recently reported. The clients of another region count in the
 // regions where they arrive next.
-func currentStatuses(t *Table, in *Inputs, m regions.ModelName) iter.Seq2[int, *regions.ModelStatus] {
-	return func(yield func(int, *regions.ModelStatus) bool) {
+func currentStatuses(t *Table, in *Inputs, m core.ModelName) iter.Seq2[int, *core.ModelStatus] {
+	return func(yield func(int, *core.ModelStatus) bool) {
 		all := in.Snapshot.Regions()
 		for i, have := range t.Services[m].Supply {
 			status := all[i].Model(m)
@@ -212,7 +212,7 @@ func currentStatuses(t *Table, in *Inputs, m regions.ModelName) iter.Seq2[int, *
 	}
 }
 
-func (l *modelLoad) addRegion(region int, status *regions.ModelStatus, capacity, limit float64) {
+func (l *modelLoad) addRegion(region int, status *core.ModelStatus, capacity, limit float64) {
 	l.demand.Pod = max(l.demand.Pod, capacity/float64(max(1, status.Pods.Taking())))
 	if l.service.Supply[region].Tier == Fit {
 		l.capacity[region] = capacity
@@ -221,7 +221,7 @@ func (l *modelLoad) addRegion(region int, status *regions.ModelStatus, capacity,
 }
 
 // divide adds a model's whole load, of which hosts with rules have their shares.
-func (l *modelLoad) divide(in *Inputs, m regions.ModelName, total float64) {
+func (l *modelLoad) divide(in *Inputs, m core.ModelName, total float64) {
 	rest := total
 	for _, h := range in.Hosts {
 		if own := l.table.hosts[h.Label]; own != nil && own.Services[m] != nil {
@@ -253,10 +253,10 @@ func (l *modelLoad) add(s *Service, load float64) {
 }
 
 // medianSlots converts a region's own capacity or load to slots of a median region. ownSlots converts back.
-func (l *modelLoad) medianSlots(region int, own regions.MilliSlots) float64 {
+func (l *modelLoad) medianSlots(region int, own core.MilliSlots) float64 {
 	return float64(l.speed.normalize(region, micro(own))) / million
 }
 
 func (l *modelLoad) ownSlots(region int, median float64) float64 {
-	return median * float64(regions.Whole) / float64(l.speed[region])
+	return median * float64(core.Whole) / float64(l.speed[region])
 }

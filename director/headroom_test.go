@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // headroomRig has the regions a, b and c, with 60, 30 and 10 requests from their nearest clients.
@@ -14,10 +14,10 @@ type headroomRig struct {
 	*world
 	Headroom
 	now  time.Time
-	lost regions.ID
+	lost core.RegionID
 }
 
-func pods(n int, inFlight uint32) regions.ModelStatus {
+func pods(n int, inFlight uint32) core.ModelStatus {
 	status := model("llama", 10*n, inFlight, 0)
 	status.Pods.Ready = uint16(n)
 	return status
@@ -25,16 +25,16 @@ func pods(n int, inFlight uint32) regions.ModelStatus {
 
 func newHeadroomRig() *headroomRig {
 	w := newWorld().region("a", 0, pods(8, 60)).region("b", 6, pods(7, 30)).region("c", 9, pods(7, 10))
-	w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 60_000, "c6": 30_000, "c9": 10_000}}
+	w.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {"c0": 60_000, "c6": 30_000, "c9": 10_000}}
 	return &headroomRig{world: w, now: epoch}
 }
 
-func (r *headroomRig) set(id regions.ID, status regions.ModelStatus) { r.status(id).Models[0] = status }
+func (r *headroomRig) set(id core.RegionID, status core.ModelStatus) { r.status(id).Models[0] = status }
 
 // run plans every ten seconds for a time, and at least once.
 func (r *headroomRig) run(d time.Duration) {
 	for end := r.now.Add(d); !r.now.After(end); r.now = r.now.Add(10 * time.Second) {
-		for _, id := range []regions.ID{"a", "b", "c"} {
+		for _, id := range []core.RegionID{"a", "b", "c"} {
 			if id != r.lost {
 				r.heard(id, r.now)
 			}
@@ -46,7 +46,7 @@ func (r *headroomRig) run(d time.Duration) {
 
 func (r *headroomRig) want(t *testing.T, when string, slots ...float64) {
 	t.Helper()
-	rows := []regions.SpillRow{{Source: "a", Model: "llama"}, {Source: "b", Model: "llama"}, {Source: "c", Model: "llama"}}
+	rows := []core.SpillRow{{Source: "a", Model: "llama"}, {Source: "b", Model: "llama"}, {Source: "c", Model: "llama"}}
 	r.Fill(rows)
 	var got []float64
 	for _, row := range rows {
@@ -61,7 +61,7 @@ func (r *headroomRig) want(t *testing.T, when string, slots ...float64) {
 
 func (r *headroomRig) wantShortfall(t *testing.T, slots int) {
 	t.Helper()
-	if got := r.Shortfall("llama"); got != regions.Slots(slots) {
+	if got := r.Shortfall("llama"); got != core.Slots(slots) {
 		t.Errorf("the shortfall is %d thousandths of a slot, want %d slots", got, slots)
 	}
 }
@@ -74,13 +74,13 @@ func TestHeadroomFollowsLoadButNotPods(t *testing.T) {
 	r.set("b", pods(20, 30))
 	r.run(time.Hour)
 	r.want(t, "with more pods in b", 60, 50, 50)
-	for _, id := range []regions.ID{"a", "b", "c"} {
+	for _, id := range []core.RegionID{"a", "b", "c"} {
 		r.set(id, pods(8, 0))
 	}
 	r.run(0)
 	r.want(t, "ten seconds without load", 43, 36, 36)
 	r.run(5 * time.Minute)
-	rows := []regions.SpillRow{{Source: "a", Model: "llama"}}
+	rows := []core.SpillRow{{Source: "a", Model: "llama"}}
 	if r.Fill(rows); rows[0].Failover != 0 || !rows[0].HasFailover {
 		t.Errorf("five minutes without load: got %+v, want exactly zero", rows[0])
 	}
@@ -88,9 +88,9 @@ func TestHeadroomFollowsLoadButNotPods(t *testing.T) {
 
 func TestHeadroomRespectsOnly(t *testing.T) {
 	r := newHeadroomRig()
-	r.in.Hosts = []Host{{Label: "west", Model: "llama", Only: []regions.ID{"a", "b"}}}
+	r.in.Hosts = []Host{{Label: "west", Model: "llama", Only: []core.RegionID{"a", "b"}}}
 	r.in.Demand.Hosts = map[string]int64{"west": 900_000}
-	r.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"/west": {"c0": 60_000, "c6": 30_000}, "llama": {"c9": 10_000}}
+	r.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"/west": {"c0": 60_000, "c6": 30_000}, "llama": {"c9": 10_000}}
 	r.run(0)
 	r.want(t, "with 90 requests restricted to a and b", 90, 90, 10)
 	r.wantShortfall(t, 20)
@@ -147,8 +147,8 @@ func TestHeadroomIgnoresABacklog(t *testing.T) {
 func TestHeadroomOfSlowPods(t *testing.T) {
 	r := newHeadroomRig()
 	r.set("c", pods(7, 20))
-	for id, took := range map[regions.ID]time.Duration{"a": 5 * time.Second, "b": 5 * time.Second, "c": 10 * time.Second} {
-		r.status(id).Models[0].Residence = regions.MicrosOf(took)
+	for id, took := range map[core.RegionID]time.Duration{"a": 5 * time.Second, "b": 5 * time.Second, "c": 10 * time.Second} {
+		r.status(id).Models[0].Residence = core.MicrosOf(took)
 	}
 	r.run(0)
 	r.want(t, "when requests take twice as long in c", 60, 50, 100)
@@ -158,7 +158,7 @@ func TestShortfallRestsOnProvenCapacity(t *testing.T) {
 	for isUnproven, want := range map[bool]int{true: 0, false: 20} {
 		r := newHeadroomRig()
 		small := pods(2, 10)
-		small.Proven = regions.Slots(10)
+		small.Proven = core.Slots(10)
 		small.Unproven = isUnproven
 		r.set("a", pods(10, 60))
 		r.set("c", small)
@@ -170,14 +170,14 @@ func TestShortfallRestsOnProvenCapacity(t *testing.T) {
 func TestHeadroomIncludesConversations(t *testing.T) {
 	r := newHeadroomRig()
 	tokensAfter := func(contexts uint64) uint64 {
-		for _, id := range []regions.ID{"a", "b", "c"} {
+		for _, id := range []core.RegionID{"a", "b", "c"} {
 			status := pods(8, 1)
 			status.CacheTokens = 8_000_000
 			status.ContextTokens = contexts
 			r.set(id, status)
 		}
 		r.run(10 * time.Minute)
-		rows := []regions.SpillRow{{Source: "b", Model: "llama"}}
+		rows := []core.SpillRow{{Source: "b", Model: "llama"}}
 		r.Fill(rows)
 		return rows[0].FailoverContexts
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // State is a region's health state.
@@ -43,10 +43,10 @@ func (s State) String() string {
 
 // Verdict is a region's health state and the evidence for it.
 type Verdict struct {
-	Region     regions.ID       `json:"Region"`
-	State      State            `json:"State"`
-	Confidence regions.Permille `json:"Confidence"` // fraction of the reported capacity that plans use
-	Reason     string           `json:"Reason"`
+	Region     core.RegionID `json:"Region"`
+	State      State         `json:"State"`
+	Confidence core.Permille `json:"Confidence"` // fraction of the reported capacity that plans use
+	Reason     string        `json:"Reason"`
 	// Losses counts how often the region was lost. The count restarts after the region has stayed up for
 	// [longestHold].
 	Losses int `json:"Losses"`
@@ -54,7 +54,7 @@ type Verdict struct {
 	Back time.Time `json:"Back"`
 	// Aside is the fraction of capacity used only for overflow: all of it during hold-down, then falling to zero over
 	// [slowStart].
-	Aside regions.Permille `json:"Aside"`
+	Aside core.Permille `json:"Aside"`
 	// Gone is when this director's own signals marked the region down, or zero if it is up. Left is when clients were
 	// rerouted as a result.
 	Gone time.Time `json:"Gone"`
@@ -75,7 +75,7 @@ const (
 	statusGrace = 100 * time.Millisecond
 
 	// StaleAfter is the age at which a status stops being evidence that its agent is alive.
-	StaleAfter = missedStatuses*regions.StatusEvery + statusGrace
+	StaleAfter = missedStatuses*core.StatusEvery + statusGrace
 
 	// failedProbes is the number of consecutive probe failures that mark an endpoint unreachable. A single failure
 	// may be a lost SYN.
@@ -118,7 +118,7 @@ const lastingDrainReason = "drained by the setting agent.draining"
 //
 // An operator's drain overrides both signals, as does a drain in the region's settings.
 func Judge(in Inputs, now time.Time) []Verdict {
-	probes := make(map[regions.ID]Probe, len(in.Probes))
+	probes := make(map[core.RegionID]Probe, len(in.Probes))
 	for _, p := range in.Probes {
 		probes[p.Region] = p
 	}
@@ -154,7 +154,7 @@ func Judge(in Inputs, now time.Time) []Verdict {
 }
 
 // evaluateLocal evaluates a region from local signals and its previous state, which may be nil.
-func evaluateLocal(old *Verdict, r *regions.Region, probe Probe, now time.Time) Verdict {
+func evaluateLocal(old *Verdict, r *core.Region, probe Probe, now time.Time) Verdict {
 	v := evaluateSignals(r, probe, now)
 	switch {
 	case !untried(r, probe, now):
@@ -174,15 +174,15 @@ func evaluateLocal(old *Verdict, r *regions.Region, probe Probe, now time.Time) 
 func (v Verdict) usable() bool { return v.State == Ready || v.State == Degraded }
 
 // untried reports whether the status is stale and probes have no conclusive result yet.
-func untried(r *regions.Region, probe Probe, now time.Time) bool {
+func untried(r *core.Region, probe Probe, now time.Time) bool {
 	return now.Sub(r.Heard) >= StaleAfter && !probe.Ever && probe.Failed < failedProbes
 }
 
-func evaluateSignals(r *regions.Region, probe Probe, now time.Time) Verdict {
+func evaluateSignals(r *core.Region, probe Probe, now time.Time) Verdict {
 	fresh := now.Sub(r.Heard) < StaleAfter
 	failed := probe.Failed >= failedProbes
 	answers := probe.Ever && !failed
-	v := Verdict{Region: r.ID, Confidence: regions.Whole}
+	v := Verdict{Region: r.ID, Confidence: core.Whole}
 	switch {
 	case !fresh && !answers:
 		v.State, v.Confidence = Lost, 0
@@ -191,7 +191,7 @@ func evaluateSignals(r *regions.Region, probe Probe, now time.Time) Verdict {
 		v.State, v.Reason = Draining, "drained by an operator"
 	case r.Stopping:
 		v.State, v.Reason = Leaving, "its agents are shutting down"
-	case fresh && probe.Refused && now.Sub(r.Heard) >= regions.StatusEvery+statusGrace:
+	case fresh && probe.Refused && now.Sub(r.Heard) >= core.StatusEvery+statusGrace:
 		v.State, v.Confidence, v.Reason = Degraded, 0, "status overdue, endpoint refuses connections"
 	case fresh && !failed:
 		v.State, v.Reason = Ready, "status fresh, endpoint answers"
@@ -211,7 +211,7 @@ func evaluateSignals(r *regions.Region, probe Probe, now time.Time) Verdict {
 // JudgeRelayed evaluates health from relayed statuses alone, as gateways receive them by push/pull.
 // The argument within limits the age of a status: regions with a newer one are ready at half
 // confidence, and the others are lost.
-func JudgeRelayed(s regions.Snapshot, now time.Time, within time.Duration) []Verdict {
+func JudgeRelayed(s core.Snapshot, now time.Time, within time.Duration) []Verdict {
 	var out []Verdict
 	for _, r := range s.Regions() {
 		v := Verdict{Region: r.ID, State: Lost, Reason: "no recent status"}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestJudgeOverTime(t *testing.T) {
@@ -91,7 +91,7 @@ func TestJudgeOverTime(t *testing.T) {
 // failed.
 func TestEndpointThatNeverAnswered(t *testing.T) {
 	w := newWorld().region("eu", 5, model("llama", 8, 0, 0)).heard("eu", epoch)
-	for failed, want := range []regions.Permille{regions.Whole, regions.Whole, 0} {
+	for failed, want := range []core.Permille{core.Whole, core.Whole, 0} {
 		w.in.Probes = []Probe{{Region: "eu", Failed: failed}}
 		if v := Judge(w.inputs(), epoch)[0]; v.Confidence != want {
 			t.Errorf("after %d failures: %+v", failed, v)
@@ -101,8 +101,8 @@ func TestEndpointThatNeverAnswered(t *testing.T) {
 
 // TestRelayedStatusIsStale checks that a relayed status does not count as fresh.
 func TestRelayedStatusIsStale(t *testing.T) {
-	if regions.SecondHand <= StaleAfter {
-		t.Errorf("a relayed status is at least %v old, but stale only after %v", regions.SecondHand, StaleAfter)
+	if core.SecondHand <= StaleAfter {
+		t.Errorf("a relayed status is at least %v old, but stale only after %v", core.SecondHand, StaleAfter)
 	}
 }
 
@@ -120,18 +120,18 @@ func TestJudgeRelayed(t *testing.T) {
 
 // TestMajorityKeepsRegionInService checks that a locally lost region stays in service while a majority of directors reach it.
 func TestMajorityKeepsRegionInService(t *testing.T) {
-	has, not := []regions.ID{"a", "b"}, []regions.ID{"b"}
+	has, not := []core.RegionID{"a", "b"}, []core.RegionID{"b"}
 	for _, c := range []struct {
 		name   string
-		others [][]regions.ID
+		others [][]core.RegionID
 		want   State
 	}{
 		{"alone", nil, Lost},
-		{"one peer reaches the region", [][]regions.ID{has}, Lost},
-		{"both peers reach the region", [][]regions.ID{has, has}, Degraded},
-		{"one of two peers also lost the region", [][]regions.ID{has, not}, Lost},
-		{"two of three", [][]regions.ID{has, has, not}, Lost},
-		{"three of four", [][]regions.ID{has, has, not, has}, Degraded},
+		{"one peer reaches the region", [][]core.RegionID{has}, Lost},
+		{"both peers reach the region", [][]core.RegionID{has, has}, Degraded},
+		{"one of two peers also lost the region", [][]core.RegionID{has, not}, Lost},
+		{"two of three", [][]core.RegionID{has, has, not}, Lost},
+		{"three of four", [][]core.RegionID{has, has, not, has}, Degraded},
 	} {
 		w := newWorld().region("a", 0, model("llama", 8, 1, 0)).region("b", 9, model("llama", 8, 1, 0))
 		w.plan(epoch)
@@ -163,26 +163,26 @@ func TestIsolatedDirectorKeepsRegions(t *testing.T) {
 	const at = 5 * time.Second // after the loss
 	for _, c := range []struct {
 		name   string
-		lost   []regions.ID
-		others []regions.ID  // regions that a peer director reaches
-		heard  time.Duration // time of a relayed status after the loss; 0 for never
-		want   State         // of "a"
+		lost   []core.RegionID
+		others []core.RegionID // regions that a peer director reaches
+		heard  time.Duration   // time of a relayed status after the loss; 0 for never
+		want   State           // of "a"
 	}{
-		{"two of three die", []regions.ID{"a", "b"}, []regions.ID{"c"}, 0, Lost},
-		{"two of three regions are unreachable", []regions.ID{"a", "b"}, []regions.ID{"a", "b", "c"}, 0, Degraded},
-		{"one of three regions is unreachable", []regions.ID{"a"}, []regions.ID{"a", "b", "c"}, 0, Lost},
-		{"so is that of a lone director, and members receive both", []regions.ID{"a", "b"}, nil, 2 * time.Second, Degraded},
-		{"relayed statuses predate the loss", []regions.ID{"a", "b"}, nil, 500 * time.Millisecond, Lost},
+		{"two of three die", []core.RegionID{"a", "b"}, []core.RegionID{"c"}, 0, Lost},
+		{"two of three regions are unreachable", []core.RegionID{"a", "b"}, []core.RegionID{"a", "b", "c"}, 0, Degraded},
+		{"one of three regions is unreachable", []core.RegionID{"a"}, []core.RegionID{"a", "b", "c"}, 0, Lost},
+		{"so is that of a lone director, and members receive both", []core.RegionID{"a", "b"}, nil, 2 * time.Second, Degraded},
+		{"relayed statuses predate the loss", []core.RegionID{"a", "b"}, nil, 500 * time.Millisecond, Lost},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld()
-			for i, id := range []regions.ID{"a", "b", "c"} {
+			for i, id := range []core.RegionID{"a", "b", "c"} {
 				w.region(id, int32(i), model("llama", 8, 1, 0)).probe(id, 0, 2)
 			}
 			w.plan(epoch)
 			gone := epoch.Add(time.Minute)
 			for now := gone; !now.After(gone.Add(at)); now = now.Add(at) {
-				for _, id := range []regions.ID{"a", "b", "c"} {
+				for _, id := range []core.RegionID{"a", "b", "c"} {
 					if w.heard(id, now); slices.Contains(c.lost, id) {
 						w.probe(id, 9, 0).heard(id, epoch)
 						if c.heard > 0 && now.After(gone) {
@@ -239,7 +239,7 @@ func TestLocalLossRemovesGradually(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld()
 			for i, slots := range c.slots {
-				w.region(regions.ID(all[i:i+1]), int32(i), model("llama", slots, 0, 0))
+				w.region(core.RegionID(all[i:i+1]), int32(i), model("llama", slots, 0, 0))
 			}
 			var got []string
 			lost, before := "", ""
@@ -247,7 +247,7 @@ func TestLocalLossRemovesGradually(t *testing.T) {
 				now, out := epoch.Add(time.Duration(second)*time.Second), ""
 				lost += c.lost[second]
 				for i := range c.slots {
-					id := regions.ID(all[i : i+1])
+					id := core.RegionID(all[i : i+1])
 					gone := strings.Contains(lost, string(id))
 					if w.status(id).Stopping = gone && c.ends; !gone || c.speaks {
 						w.heard(id, now)
@@ -281,9 +281,9 @@ func TestLocalLossRemovesGradually(t *testing.T) {
 }
 
 // idsOf returns one region ID per letter.
-func idsOf(letters string) (out []regions.ID) {
+func idsOf(letters string) (out []core.RegionID) {
 	for _, l := range letters {
-		out = append(out, regions.ID(l))
+		out = append(out, core.RegionID(l))
 	}
 	return out
 }
@@ -294,7 +294,7 @@ func TestRefusalWithMissedStatus(t *testing.T) {
 	for _, tt := range []struct {
 		age     time.Duration
 		refused bool
-		want    regions.ID
+		want    core.RegionID
 	}{{600 * time.Millisecond, true, "far"}, {599 * time.Millisecond, true, "near"}, {2 * time.Second, false, "near"}} {
 		now := epoch.Add(tt.age)
 		w := newWorld().region("near", 0, model("llama", 8, 0, 0)).region("far", 9, model("llama", 8, 0, 0)).heard("far", now).probe("near", 1, 0)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // applyHoldDown tracks losses and recoveries and puts a recovered region in hold-down, unless steady
@@ -37,22 +37,22 @@ func (v *Verdict) applyHoldDown(old *Verdict, now time.Time, first time.Duration
 }
 
 // asideAfter returns the fraction of capacity that takes only overflow, some time after a recovery.
-func asideAfter(since, held time.Duration) regions.Permille {
+func asideAfter(since, held time.Duration) core.Permille {
 	switch {
 	case since < 0 || held == 0 || since >= held+slowStart:
 		return 0
 	case since < held:
-		return regions.Whole
+		return core.Whole
 	default:
-		return min(regions.Whole-1, regions.Whole-regions.Permille(mulDiv(int64(since-held), int64(regions.Whole), int64(slowStart))))
+		return min(core.Whole-1, core.Whole-core.Permille(mulDiv(int64(since-held), int64(core.Whole), int64(slowStart))))
 	}
 }
 
 // Crashes counts how often crashes have left a region without pods for a model. It holds the model down there, as
 // [Verdict.Losses] does a whole region. A single crash does not, because it may as well be a restart by hand.
 type Crashes struct {
-	Region regions.ID        `json:"Region"`
-	Model  regions.ModelName `json:"Model"`
+	Region core.RegionID  `json:"Region"`
+	Model  core.ModelName `json:"Model"`
 	// Count restarts after the model has stayed up for [longestHold].
 	Count int `json:"Count"`
 	// Since is the time of the last crash if Down is set, or else of the recovery from it.
@@ -65,7 +65,7 @@ func (c Crashes) compare(d Crashes) int {
 }
 
 // aside is like [Verdict.Aside].
-func (c Crashes) aside(now time.Time, first time.Duration) regions.Permille {
+func (c Crashes) aside(now time.Time, first time.Duration) core.Permille {
 	if c.Down || c.Count < 2 {
 		return 0
 	}
@@ -84,7 +84,7 @@ func (p *planner) updateCrashes() []Crashes {
 	return out
 }
 
-func updateCrashesIn(r *regions.Region, before []Crashes, now time.Time) []Crashes {
+func updateCrashesIn(r *core.Region, before []Crashes, now time.Time) []Crashes {
 	var out []Crashes
 	for _, c := range before {
 		if c.Region != r.ID {
@@ -118,7 +118,7 @@ func updateCrashesIn(r *regions.Region, before []Crashes, now time.Time) []Crash
 }
 
 // crashesOf returns the count of the model whose pods serve m in a region.
-func (p *planner) crashesOf(region regions.ID, m *regions.ModelStatus) Crashes {
+func (p *planner) crashesOf(region core.RegionID, m *core.ModelStatus) Crashes {
 	c := Crashes{Region: region, Model: cmp.Or(m.AliasOf, m.Follows, m.Name)}
 	if i, found := slices.BinarySearchFunc(p.control.Crashes, c, Crashes.compare); found {
 		return p.control.Crashes[i]
@@ -127,12 +127,12 @@ func (p *planner) crashesOf(region regions.ID, m *regions.ModelStatus) Crashes {
 }
 
 // Held reports whether the region is in hold-down, where it takes only overflow traffic.
-func (v Verdict) Held() bool { return v.Aside == regions.Whole }
+func (v Verdict) Held() bool { return v.Aside == core.Whole }
 
 // steadyRegions returns the regions that were not recently down. It omits regions that are in service only on the
 // evidence of peers, because two directors that echoed each other's views would never detect a loss.
-func steadyRegions(all []Verdict) []regions.ID {
-	var out []regions.ID
+func steadyRegions(all []Verdict) []core.RegionID {
+	var out []core.RegionID
 	for _, v := range all {
 		if v.usable() && v.Confidence > 0 && v.Aside == 0 && !v.Told {
 			out = append(out, v.Region)

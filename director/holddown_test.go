@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // TestARegionThatFlaps checks that clients leave at the first loss and return only once the region is stable.
@@ -53,7 +53,7 @@ func TestTotalLossSkipsHoldDown(t *testing.T) {
 	w := newWorld().region("eu", 5, model("llama", 8, 0, 0)).region("us", 9, model("llama", 8, 0, 0))
 	for at, lost := range [][2]bool{{false, false}, {true, false}, {true, true}, {true, false}, {false, false}} {
 		now := epoch.Add(time.Duration(at) * time.Minute)
-		for i, id := range []regions.ID{"eu", "us"} {
+		for i, id := range []core.RegionID{"eu", "us"} {
 			if lost[i] {
 				w.probe(id, 2, 0)
 			} else {
@@ -87,7 +87,7 @@ func TestHoldDownTakesOnlyOverflow(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld().region("eu", 0, model("llama", 100, 0, 0)).region("us", 9, model("llama", 100, c.load, 0))
-			w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 1_000_000}}
+			w.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {"c0": 1_000_000}}
 			w.probe("eu", 0, 5).probe("us", 0, 5)
 			w.in.Control.Verdicts = []Verdict{{Region: "eu", State: Ready, Losses: 1, Back: epoch}}
 			if c.lost {
@@ -110,7 +110,7 @@ func TestRampUpAfterHoldDown(t *testing.T) {
 	}{{name: "others have room", load: 50}, {name: "others are full", load: 150, full: true}} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld().region("eu", 0, model("llama", 100, 0, 0)).region("us", 9, model("llama", 100, c.load, 0))
-			w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 1_000_000}}
+			w.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {"c0": 1_000_000}}
 			w.probe("eu", 0, 5).probe("us", 0, 5)
 			control := Control{Verdicts: []Verdict{{Region: "eu", State: Ready, Losses: 1, Back: epoch}}}
 			before := 0

@@ -4,15 +4,15 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director/policy"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Host is a name in the zone, with optional routing rules.
 type Host struct {
-	Label string            `json:"Label"` // "@" for the zone itself
-	Model regions.ModelName `json:"Model"` // [regions.Apex] for all models
+	Label string         `json:"Label"` // "@" for the zone itself
+	Model core.ModelName `json:"Model"` // [core.Apex] for all models
 	// Only restricts both clients and spillover to these regions, even during failures. Empty allows all.
-	Only []regions.ID `json:"Only"`
+	Only []core.RegionID `json:"Only"`
 	// Geographies restricts both clients and spillover to regions that have one of these labels. Empty allows all.
 	Geographies []string `json:"Geographies,omitempty"`
 	// CNAMEs are other host names and addresses that clients use for this one. They do not affect the plan.
@@ -33,13 +33,13 @@ func (h *Host) Ruled() bool { return h.IsBound() || h.Policy != nil }
 func (h *Host) IsBound() bool { return len(h.Only) > 0 || len(h.Geographies) > 0 }
 
 // ownResidency returns the restriction that h itself sets.
-func (h *Host) ownResidency() regions.Residency {
-	return regions.InAnyOf(h.Geographies).And(regions.InRegions(h.Only))
+func (h *Host) ownResidency() core.Residency {
+	return core.InAnyOf(h.Geographies).And(core.InRegions(h.Only))
 }
 
 // Residency returns the restriction on requests for model m at h: its own, and that of the model's primary host among
 // all.
-func (h *Host) Residency(all []Host, m regions.ModelName) regions.Residency {
+func (h *Host) Residency(all []Host, m core.ModelName) core.Residency {
 	residency := h.ownResidency()
 	if primary := primaryHost(all, m); primary != nil {
 		return residency.And(primary.ownResidency())
@@ -49,11 +49,11 @@ func (h *Host) Residency(all []Host, m regions.ModelName) regions.Residency {
 
 // Key returns the host's key in demand counts. The key starts with a slash, so it cannot collide with a model's name,
 // which is a directory name and never does.
-func (h *Host) Key() regions.ModelName { return regions.ModelName("/" + h.Label) }
+func (h *Host) Key() core.ModelName { return core.ModelName("/" + h.Label) }
 
 // demandKey returns the key of the counts that locate a host's clients of model m. Agents do not count requests by
 // host, so those are its lookups. The zone's own name is everyone's, and has the model's requests.
-func (h *Host) demandKey(m regions.ModelName) regions.ModelName {
+func (h *Host) demandKey(m core.ModelName) core.ModelName {
 	if h.Label == "@" {
 		return m
 	}
@@ -72,7 +72,7 @@ func (t *Table) At(label string) *Table {
 
 // Ruling returns the host whose rules apply to a request for model m at label: label itself if it has rules and
 // serves m, otherwise the model's primary host, or "".
-func (t *Table) Ruling(label string, m regions.ModelName) string {
+func (t *Table) Ruling(label string, m core.ModelName) string {
 	if own := t.hosts[label]; own != nil && own.Services[m] != nil {
 		return label
 	}
@@ -85,10 +85,10 @@ func (p *planner) planHosts() map[string]*Table {
 	out := map[string]*Table{}
 	for i := range p.in.Hosts {
 		h := &p.in.Hosts[i]
-		own := &Table{Services: map[regions.ModelName]*Service{}}
+		own := &Table{Services: map[core.ModelName]*Service{}}
 		out[h.Label] = own
 		for _, m := range p.models() {
-			if h.Model != m && h.Model != regions.Apex {
+			if h.Model != m && h.Model != core.Apex {
 				continue
 			}
 			supply := p.restrict(h, p.supply(m))
@@ -97,7 +97,7 @@ func (p *planner) planHosts() map[string]*Table {
 			}
 			s := p.service(m, supply, h)
 			if p.hostLoad[m] == nil {
-				p.hostLoad[m] = make([]regions.MilliSlots, len(p.places))
+				p.hostLoad[m] = make([]core.MilliSlots, len(p.places))
 			}
 			for r, have := range s.Supply {
 				p.hostLoad[m][r] += have.Given
@@ -109,7 +109,7 @@ func (p *planner) planHosts() map[string]*Table {
 }
 
 // primaryHost returns the model's primary host, or nil if none has rules.
-func primaryHost(all []Host, m regions.ModelName) *Host {
+func primaryHost(all []Host, m core.ModelName) *Host {
 	for i := range all {
 		if h := &all[i]; h.Speaks && h.Model == m {
 			return h
@@ -123,8 +123,8 @@ func primaryHost(all []Host, m regions.ModelName) *Host {
 func (p *planner) finishTables(t *Table) {
 	for i := range p.in.Hosts {
 		h := &p.in.Hosts[i]
-		if h.Model == regions.Apex && t.Services[regions.Apex] != nil {
-			t.hosts[h.Label].Services[regions.Apex] = p.apexService(t, h)
+		if h.Model == core.Apex && t.Services[core.Apex] != nil {
+			t.hosts[h.Label].Services[core.Apex] = p.apexService(t, h)
 		}
 		if h.Speaks {
 			t.primaryHosts[h.Model] = h.Label
@@ -155,13 +155,13 @@ func (p *planner) restrict(h *Host, all []Supply) []Supply {
 
 // rankCost is the cost added per policy rank. It exceeds any RTT, so a policy's later choice is used only when the
 // earlier ones are lost or full. RTT still decides which clients overflow.
-const rankCost regions.Micros = 1e9
+const rankCost core.Micros = 1e9
 
 // applyPolicy sets each cell's initial split and costs from the host's policy. Regions in hold-down rank last.
-func (p *planner) applyPolicy(h *Host, f *flow, slowdowns []regions.Micros) {
+func (p *planner) applyPolicy(h *Host, f *flow, slowdowns []core.Micros) {
 	f.closest = nil
-	f.cost, f.policyShares = make([][]regions.Micros, len(p.in.Cells)), make([][]int64, len(p.in.Cells))
-	left, prices := make([]bool, len(p.places)), make([]regions.Micros, len(p.places))
+	f.cost, f.policyShares = make([][]core.Micros, len(p.in.Cells)), make([][]int64, len(p.in.Cells))
+	left, prices := make([]bool, len(p.places)), make([]core.Micros, len(p.places))
 	for id, price := range h.Policy.Prices() {
 		if i := indexOf(p.places, id); i >= 0 {
 			prices[i] = price
@@ -174,13 +174,13 @@ func (p *planner) applyPolicy(h *Host, f *flow, slowdowns []regions.Micros) {
 		}
 		ask := policy.Asker{
 			Cell: p.in.Cells[c].ID,
-			Left: func(id regions.ID) bool { i := indexOf(p.places, id); return i >= 0 && left[i] },
-			Away: func(id regions.ID) regions.Micros { return p.rtt[c][indexOf(p.places, id)] },
+			Left: func(id core.RegionID) bool { i := indexOf(p.places, id); return i >= 0 && left[i] },
+			Away: func(id core.RegionID) core.Micros { return p.rtt[c][indexOf(p.places, id)] },
 		}
 		if slowdowns != nil {
-			ask.Slowdown = func(id regions.ID) regions.Micros { return slowdowns[indexOf(p.places, id)] }
+			ask.Slowdown = func(id core.RegionID) core.Micros { return slowdowns[indexOf(p.places, id)] }
 		}
-		behind, others := regions.Micros(0), false
+		behind, others := core.Micros(0), false
 		for _, held := range []bool{false, true} {
 			for i := range left {
 				left[i] = f.usable[i] && f.held(i) == held

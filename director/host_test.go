@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rhumb-lb/rhumb/director/policy"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func tree(t testing.TB, kind policy.Kind, to ...policy.Choice) *policy.Tree {
@@ -33,16 +33,16 @@ func TestHostsWithRules(t *testing.T) {
 		name   string
 		host   Host
 		load   uint32 // of 100 slots in each region
-		lost   regions.ID
+		lost   core.RegionID
 		want   string
 		reason string
 	}{
 		{"none", Host{}, 10, "", "a:256 b:0 c:0", "nearest that can serve"},
-		{"only two", Host{Only: []regions.ID{"b", "c"}}, 10, "", "a:0 b:256 c:0", "nearest that can serve"},
-		{"only one, which is lost", Host{Only: []regions.ID{"c"}}, 10, "c", "a:0 b:0 c:256", "no region is healthy; this is a best guess"},
+		{"only two", Host{Only: []core.RegionID{"b", "c"}}, 10, "", "a:0 b:256 c:0", "nearest that can serve"},
+		{"only one, which is lost", Host{Only: []core.RegionID{"c"}}, 10, "c", "a:0 b:0 c:256", "no region is healthy; this is a best guess"},
 		{"weights", Host{Policy: thirds}, 10, "", "a:0 b:171 c:85", "selected by the policy of host eu"},
 		{"weights, one is lost", Host{Policy: thirds}, 10, "b", "a:0 b:0 c:256", "selected by the policy of host eu"},
-		{"weights, both choices are excluded", Host{Policy: thirds, Only: []regions.ID{"a"}}, 10, "", "a:256 b:0 c:0", "selected by the policy of host eu"},
+		{"weights, both choices are excluded", Host{Policy: thirds, Only: []core.RegionID{"a"}}, 10, "", "a:256 b:0 c:0", "selected by the policy of host eu"},
 		{"order", Host{Policy: order}, 10, "", "a:0 b:0 c:256", "selected by the policy of host eu"},
 		{"failover, the first choice is lost", Host{Policy: order}, 10, "c", "a:0 b:256 c:0", "selected by the policy of host eu"},
 		{"failover with a standby share", Host{Policy: standby}, 10, "", "a:0 b:5 c:251", "selected by the policy of host eu"},
@@ -58,7 +58,7 @@ func TestHostsWithRules(t *testing.T) {
 		now := epoch
 		if tt.lost != "" {
 			now = epoch.Add(time.Minute)
-			for _, id := range []regions.ID{"a", "b", "c"} {
+			for _, id := range []core.RegionID{"a", "b", "c"} {
 				w.heard(id, now)
 			}
 			w.heard(tt.lost, epoch).probe(tt.lost, 9, 0)
@@ -90,7 +90,7 @@ func TestFallbackReasonCitesPolicy(t *testing.T) {
 // choice overflows to the next.
 func TestUnrestrictedClientsYieldCapacity(t *testing.T) {
 	w := regionsOnALine(60) // 180 of 300 slots
-	w.in.Hosts = []Host{{Label: "eu", Model: "llama", Only: []regions.ID{"a"}}}
+	w.in.Hosts = []Host{{Label: "eu", Model: "llama", Only: []core.RegionID{"a"}}}
 	w.in.Demand.Hosts = map[string]int64{"eu": million / 2} // 90 slots, of which a takes 85
 	table := w.plan(epoch)
 	if got := w.shares(table.At("eu"), 9); got != "a:256 b:0 c:0" {
@@ -115,12 +115,12 @@ func TestUnrestrictedClientsYieldCapacity(t *testing.T) {
 // TestHostRestrictionCoversAllModels checks that an all-model host's restriction applies to every model.
 func TestHostRestrictionCoversAllModels(t *testing.T) {
 	w := newWorld().region("a", 0, model("llama", 10, 1, 0), model("gpt", 10, 1, 0)).region("b", 9, model("llama", 10, 1, 0))
-	w.in.Hosts = []Host{{Label: "eu", Only: []regions.ID{"b"}}}
+	w.in.Hosts = []Host{{Label: "eu", Only: []core.RegionID{"b"}}}
 	own := w.plan(epoch).At("eu")
 	if got := first(own, "llama", client(0, 0)); got != "b" {
 		t.Errorf("llama: %q", got)
 	}
-	if got := first(own, regions.Apex, client(0, 0)); got != "b" {
+	if got := first(own, core.Apex, client(0, 0)); got != "b" {
 		t.Errorf("any: %q", got)
 	}
 	if got := first(own, "gpt", client(0, 0)); got != "" {
@@ -132,7 +132,7 @@ func TestHostRestrictionCoversAllModels(t *testing.T) {
 func TestHostRestrictionIgnoresHealth(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
-		ids := []regions.ID{"a", "b", "c", "d"}
+		ids := []core.RegionID{"a", "b", "c", "d"}
 		for i, id := range ids {
 			w.region(id, int32(3*i), model("llama", rapid.IntRange(0, 100).Draw(t, "slots"), uint32(rapid.IntRange(0, 300).Draw(t, "load")), 0))
 			w.heard(id, epoch.Add(-time.Duration(rapid.IntRange(0, 5).Draw(t, "age"))*time.Second))
@@ -167,23 +167,23 @@ func TestHostRestrictionIgnoresHealth(t *testing.T) {
 func TestHostKeepsToItsGeographies(t *testing.T) {
 	w := newWorld().region("a", 0, model("llama", 10, 1, 0)).region("b", 5, model("llama", 10, 1, 0)).region("c", 9, model("llama", 10, 1, 0))
 	w.status("b").Geographies, w.status("c").Geographies = []string{"eu"}, []string{"de", "eu"}
-	w.in.Snapshot = regions.NewSnapshot(w.in.Snapshot.Reports)
+	w.in.Snapshot = core.NewSnapshot(w.in.Snapshot.Reports)
 	w.in.Hosts = []Host{
 		{Label: "llama", Model: "llama", Geographies: []string{"eu"}, Speaks: true},
 		{Label: "de", Geographies: []string{"de", "us"}},
-		{Label: "near", Model: "llama", Only: []regions.ID{"a", "b"}},
+		{Label: "near", Model: "llama", Only: []core.RegionID{"a", "b"}},
 	}
 	table := w.plan(epoch)
 	for label, want := range map[string]struct {
 		regions   int
-		residency regions.Residency
+		residency core.Residency
 	}{"llama": {2, "eu"}, "de": {1, "de,us;eu"}, "near": {1, "@a,@b;eu"}} {
 		d, _ := Decide(table.At(label), "llama", client(0, 0))
 		if len(d.Candidates) != want.regions || d.Residency != want.residency || !d.Residency.Allows(d.Candidates[0].Region, d.Candidates[0].Geographies) {
 			t.Errorf("%s: got %+v", label, d)
 		}
 	}
-	if d, _ := Decide(table, regions.Apex, client(0, 0)); d.BoundModels["llama"] != "eu" {
+	if d, _ := Decide(table, core.Apex, client(0, 0)); d.BoundModels["llama"] != "eu" {
 		t.Errorf("the default route has the bound models %v", d.BoundModels)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // orders adds overrides that start at the epoch and last an hour.
@@ -40,7 +40,7 @@ func regionsOnALine(load uint32) *world {
 // TestOverriddenPlans checks the split and reason for clients near region a.
 func TestOverriddenPlans(t *testing.T) {
 	drain := override.Override{Do: override.Drain, Region: "a"}
-	weigh := func(id regions.ID, p regions.Permille) override.Override {
+	weigh := func(id core.RegionID, p core.Permille) override.Override {
 		return override.Override{Do: override.Weight, Region: id, Weight: p}
 	}
 	pin := override.Override{Do: override.Pin, Model: "llama", Region: "c"}
@@ -81,7 +81,7 @@ func TestOverriddenPlans(t *testing.T) {
 
 // TestZeroWeightTakesOnlyOverflow checks that a region of weight 0 takes only overflow.
 func TestZeroWeightTakesOnlyOverflow(t *testing.T) {
-	for load, want := range map[uint32]regions.MilliSlots{50: 0, 80: regions.Slots(40), 100: regions.Slots(100)} {
+	for load, want := range map[uint32]core.MilliSlots{50: 0, 80: core.Slots(40), 100: core.Slots(100)} {
 		w := regionsOnALine(load).orders(override.Override{Do: override.Weight, Region: "a"})
 		w.in.Settled = true
 		if got := w.plan(epoch).Services["llama"].Supply[0].Planned; max(got-want, want-got) > 100 {
@@ -106,7 +106,7 @@ func TestSpilloverFollowsWeights(t *testing.T) {
 		}
 		return out
 	}
-	weigh := func(p regions.Permille) *world {
+	weigh := func(p core.Permille) *world {
 		return regionsOnALine(10).orders(override.Override{Do: override.Weight, Region: "b", Weight: p})
 	}
 	if got := rows(weigh(200), epoch); got != "b:9 c:45 " {
@@ -150,7 +150,7 @@ func TestSmallRegionShedsOnlyABacklog(t *testing.T) {
 func TestDoubtedRegionIsNotTakenForFull(t *testing.T) {
 	w := newWorld().region("a", 0, model("llama", 100, 80, 0)).region("b", 4, model("llama", 400, 0, 0))
 	a := w.probe("a", failedProbes, 5).plan(epoch).Services["llama"].Supply[0]
-	if a.Capacity != regions.Slots(50) || a.Home == 0 || a.Given < a.Home {
+	if a.Capacity != core.Slots(50) || a.Home == 0 || a.Given < a.Home {
 		t.Errorf("got %+v, want half of its slots, and all of its own clients", a)
 	}
 }
@@ -174,7 +174,7 @@ func TestDrainOverTime(t *testing.T) {
 // TestDrainedRanksBelowLost checks that a drained region ranks below lost ones and that its old load expires.
 func TestDrainedRanksBelowLost(t *testing.T) {
 	w := regionsOnALine(10).orders(override.Override{Do: override.Drain, Region: "a"})
-	for _, id := range []regions.ID{"a", "b", "c"} {
+	for _, id := range []core.RegionID{"a", "b", "c"} {
 		w.probe(id, 5, 0)
 	}
 	table := w.plan(epoch.Add(time.Minute))
@@ -202,7 +202,7 @@ func TestPinnedClients(t *testing.T) {
 	if d, _ = Decide(table, "llama", them); d.Candidates[0].Region != "a" || d.Scope().Overlaps(us.Unit) {
 		t.Errorf("another: %s of %v", d.Candidates[0].Region, d.Scope())
 	}
-	w.status("c").Models[0].Pods = regions.PodCounts{Gone: 1}
+	w.status("c").Models[0].Pods = core.PodCounts{Gone: 1}
 	d, _ = Decide(w.plan(epoch), "llama", us)
 	if want := "nearest that can serve; the client is pinned to c (unavailable) by alice: a test"; d.Candidates[0].Reason != want {
 		t.Errorf("c has no pods: %s, because %s", d.Candidates[0].Region, d.Candidates[0].Reason)
@@ -223,11 +223,11 @@ func TestFrozenPlan(t *testing.T) {
 	if e, _ := Explain(w.plan(epoch), "llama", client(0, 0)); e.Decision.Candidates[0].Reason != "nearest that can serve; the plan is frozen by alice: a test" || !e.Stays {
 		t.Error(e.Decision.Candidates[0].Reason, e.Stays)
 	}
-	w.status("a").Models[0].Pods = regions.PodCounts{Gone: 1}
+	w.status("a").Models[0].Pods = core.PodCounts{Gone: 1}
 	if got := w.shares(w.plan(epoch), 0); got != "a:0 b:256 c:0" {
 		t.Errorf("a fails: %s", got)
 	}
-	w.status("a").Models[0].Pods = regions.PodCounts{Ready: 1}
+	w.status("a").Models[0].Pods = core.PodCounts{Ready: 1}
 	if now := w.plan(epoch); now.Hash != before.Hash {
 		t.Errorf("a is back: %s", w.shares(now, 0))
 	}
@@ -242,7 +242,7 @@ func TestFrozenPlanStays(t *testing.T) {
 	before := w.plan(epoch)
 	w.orders(override.Override{Do: override.Freeze})
 	for seconds := range 60 {
-		w.in.Demand.Came = map[regions.ModelName]map[regions.ID]int64{"llama": {"a": 1000, "b": int64(100 * seconds)}}
+		w.in.Demand.Came = map[core.ModelName]map[core.RegionID]int64{"llama": {"a": 1000, "b": int64(100 * seconds)}}
 		if now := w.plan(epoch); now.Hash != before.Hash {
 			t.Fatalf("it changes: %s", w.shares(now, 0))
 		}
@@ -275,7 +275,7 @@ func TestFrozenWithoutARegion(t *testing.T) {
 	} {
 		w := regionsOnALine(80).heard("b", now).heard("c", now)
 		w.in.Hold, w.status("a").Models[0].InFlight = 0, 0
-		w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 800_000, "c4": 400_000, "c9": 400_000}}
+		w.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {"c0": 800_000, "c4": 400_000, "c9": 400_000}}
 		tt.before(w)
 		w.plan(now)
 		w.orders(override.Override{Do: override.Freeze})
@@ -300,25 +300,25 @@ func TestFrozenRows(t *testing.T) {
 	if row := SpillRows(w.plan(epoch), w.in.Latency, "a")[0]; row.Leave == 0 || row.Targets[0].Budget != 0 {
 		t.Fatalf("all are full, and half of the clients are to go: %+v", row)
 	}
-	for _, id := range []regions.ID{"a", "b", "c"} {
+	for _, id := range []core.RegionID{"a", "b", "c"} {
 		w.status(id).Models[0].InFlight = 20
 	}
-	if row := SpillRows(w.plan(epoch), w.in.Latency, "a")[0]; row.Leave != 0 || row.Targets[0].Budget != regions.Slots(40) {
+	if row := SpillRows(w.plan(epoch), w.in.Latency, "a")[0]; row.Leave != 0 || row.Targets[0].Budget != core.Slots(40) {
 		t.Errorf("all have room: %+v, want half of b's 80 free slots", row)
 	}
 }
 
 // TestAdopt checks that merging in any order yields the highest sequence number and all known models.
 func TestAdopt(t *testing.T) {
-	known := func(ids ...regions.ID) (out []Known) {
+	known := func(ids ...core.RegionID) (out []Known) {
 		for _, id := range ids {
 			out = append(out, Known{Region: id, Model: "llama", Listed: epoch})
 		}
 		return out
 	}
-	a := Shared{Plan: 7, By: "ns1", Common: []regions.ModelName{"a"}, Known: known("eu")}
-	b := Shared{Plan: 7, By: "ns2", Common: []regions.ModelName{"b"}, Known: known("us")}
-	c := Shared{Plan: 8, By: "ns3", Common: []regions.ModelName{"c"}}
+	a := Shared{Plan: 7, By: "ns1", Common: []core.ModelName{"a"}, Known: known("eu")}
+	b := Shared{Plan: 7, By: "ns2", Common: []core.ModelName{"b"}, Known: known("us")}
+	c := Shared{Plan: 8, By: "ns3", Common: []core.ModelName{"c"}}
 	for _, order := range [][]Shared{{a, b, c}, {c, b, a}, {b, a, c}, {b, c, a, a}} {
 		var all Control
 		for _, s := range order {
@@ -341,7 +341,7 @@ func TestAdopt(t *testing.T) {
 func TestExplainRotation(t *testing.T) {
 	w := regionsOnALine(10).orders(override.Override{Do: override.Weight, Region: "a", Weight: 500})
 	table := w.plan(epoch)
-	c, came, buckets := client(0, 1), map[regions.ID]int{}, map[int]bool{}
+	c, came, buckets := client(0, 1), map[core.RegionID]int{}, map[int]bool{}
 	var e Explanation
 	for c.Turn = 1; c.Turn <= rowEntries; c.Turn++ {
 		e, _ = Explain(table, "llama", c)

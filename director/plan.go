@@ -6,19 +6,19 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Plan computes the routing table and the planner state for the next round.
 func Plan(in Inputs, now time.Time) (*Table, Control) {
-	p := planner{in: in, now: now, regions: in.Snapshot.Regions(), overrides: override.Stand(in.Overrides, now), hostLoad: map[regions.ModelName][]regions.MilliSlots{}}
+	p := planner{in: in, now: now, regions: in.Snapshot.Regions(), overrides: override.Stand(in.Overrides, now), hostLoad: map[core.ModelName][]core.MilliSlots{}}
 	p.flows = map[*Service]*flow{}
 	t := &Table{
-		Made: now, TTL: in.answerLifetime(), Services: map[regions.ModelName]*Service{}, Orders: p.overrides,
-		cells: make(map[regions.CellID]int, len(in.Cells)), pins: p.overrides.Clients(), primaryHosts: map[regions.ModelName]string{},
-		boundModels: map[regions.ModelName]regions.Residency{},
+		Made: now, TTL: in.answerLifetime(), Services: map[core.ModelName]*Service{}, Orders: p.overrides,
+		cells: make(map[core.CellID]int, len(in.Cells)), pins: p.overrides.Clients(), primaryHosts: map[core.ModelName]string{},
+		boundModels: map[core.ModelName]core.Residency{},
 	}
-	ids := make([]regions.ID, len(p.regions))
+	ids := make([]core.RegionID, len(p.regions))
 	for i := range p.regions {
 		r := &p.regions[i]
 		ids[i] = r.ID
@@ -63,7 +63,7 @@ func Plan(in Inputs, now time.Time) (*Table, Control) {
 	slices.SortFunc(p.control.Landings, Landing.compare)
 	p.control.Landed = now
 	if len(t.Services) > 0 {
-		t.Services[regions.Apex] = p.apexService(t, nil)
+		t.Services[core.Apex] = p.apexService(t, nil)
 	}
 	p.finishTables(t)
 	return t, p.control
@@ -78,21 +78,21 @@ type planner struct {
 	frozen    bool    // base comes from the previous plan
 	calm      bool    // chance fluctuations of load are left to spillover
 	control   Control // state for the next plan
-	regions   []regions.Region
+	regions   []core.Region
 	places    []Place
 	rows      *rowMaker
-	rtt       [][]regions.Micros // per cell and region
+	rtt       [][]core.Micros    // per cell and region
 	closest   []int              // per cell: the nearest region, -1 if there are several
-	weights   []regions.Permille // per region, from operator overrides
-	bounds    [][]regions.Micros // per cell and region: lower bound on rtt; nil if unknown
+	weights   []core.Permille    // per region, from operator overrides
+	bounds    [][]core.Micros    // per cell and region: lower bound on rtt; nil if unknown
 	ranked    ranking            // failover order of the previous service, for reuse
 	flows     map[*Service]*flow // the solved splits, from which the apex is planned
 	// hostLoad is the load, per model and region, assigned by hosts that have rules.
-	hostLoad map[regions.ModelName][]regions.MilliSlots
+	hostLoad map[core.ModelName][]core.MilliSlots
 }
 
 // verdict returns a region's health, defaulting to Lost.
-func (p *planner) verdict(id regions.ID) Verdict {
+func (p *planner) verdict(id core.RegionID) Verdict {
 	for _, v := range p.in.Verdicts {
 		if v.Region == id {
 			return v
@@ -101,10 +101,10 @@ func (p *planner) verdict(id regions.ID) Verdict {
 	return Verdict{Region: id, State: Lost, Reason: "health not evaluated"}
 }
 
-func (p *planner) models() []regions.ModelName {
-	var out []regions.ModelName
+func (p *planner) models() []core.ModelName {
+	var out []core.ModelName
 	for _, k := range p.control.Known {
-		if k.Model != regions.Apex {
+		if k.Model != core.Apex {
 			out = append(out, k.Model)
 		}
 	}
@@ -116,8 +116,8 @@ func (p *planner) models() []regions.ModelName {
 }
 
 // followers yields the entries that were derived from rosters.
-func (p *planner) followers() iter.Seq[*regions.ModelStatus] {
-	return func(yield func(*regions.ModelStatus) bool) {
+func (p *planner) followers() iter.Seq[*core.ModelStatus] {
+	return func(yield func(*core.ModelStatus) bool) {
 		for _, r := range p.regions {
 			for i := range r.Models {
 				if r.Models[i].Follows != "" && !yield(&r.Models[i]) {
@@ -129,7 +129,7 @@ func (p *planner) followers() iter.Seq[*regions.ModelStatus] {
 }
 
 // supply returns each region's tier, capacity and load for a model.
-func (p *planner) supply(m regions.ModelName) []Supply {
+func (p *planner) supply(m core.ModelName) []Supply {
 	out := make([]Supply, len(p.regions))
 	for i := range p.regions {
 		out[i].Tier = Absent
@@ -141,7 +141,7 @@ func (p *planner) supply(m regions.ModelName) []Supply {
 	return out
 }
 
-func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
+func (p *planner) supplyOf(i int, m core.ModelName) Supply {
 	v := p.places[i].Verdict
 	ms := p.regions[i].Model(m)
 	if ms == nil {
@@ -155,8 +155,8 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 		have.Lasting = have.Load
 		have.Mean = have.Load
 	}
-	scale := func(slots regions.MilliSlots) regions.MilliSlots {
-		return slots * regions.MilliSlots(v.Confidence) / regions.MilliSlots(regions.Whole)
+	scale := func(slots core.MilliSlots) core.MilliSlots {
+		return slots * core.MilliSlots(v.Confidence) / core.MilliSlots(core.Whole)
 	}
 	crashes := p.crashesOf(p.regions[i].ID, ms)
 	return Supply{
@@ -164,7 +164,7 @@ func (p *planner) supplyOf(i int, m regions.ModelName) Supply {
 		Now: now, Free: max(0, scale(can)-now-slotsOf(ms.LowInFlight)), Wait: have.Wait, Residence: have.Residence,
 		Failing: ms.Failing, TTFT: ms.StartSpeed.Took, Slowdown: have.Slowdown, lull: have.Lasting - have.Mean,
 		Aside: crashes.aside(p.now, p.in.Hold), Crashes: crashes.Count,
-		status: ms, pods: int64(ms.Pods.Taking()), hasLearnedSlots: ms.SlotsSource == regions.SlotsLearned,
+		status: ms, pods: int64(ms.Pods.Taking()), hasLearnedSlots: ms.SlotsSource == core.SlotsLearned,
 		backlog:     ms.LowQueued > 0,
 		usesCaches:  ms.Anchor > 0 || ms.CacheHits > ms.CacheQueries/2,
 		stillServes: v.State == Draining && v.Confidence > 0 && ms.Pods.Taking() > 0,
@@ -177,7 +177,7 @@ func (p *planner) isRetired(k Known) bool {
 	return pin != nil && pin.Retires()
 }
 
-func (p *planner) knows(id regions.ID, m regions.ModelName) bool {
+func (p *planner) knows(id core.RegionID, m core.ModelName) bool {
 	_, ok := slices.BinarySearchFunc(p.control.Known, Known{Region: id, Model: m}, Known.compare)
 	return ok
 }
@@ -199,7 +199,7 @@ func tier(v Verdict, pods bool) Tier {
 
 // service splits a model's load over the regions and builds each cell's row: its assignment of hash buckets to regions
 // and its failover order. h is the host whose rules apply, or nil.
-func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Service {
+func (p *planner) service(m core.ModelName, supply []Supply, h *Host) *Service {
 	demoteFailing(supply)
 	s := p.newService(m, supply, h)
 	best := s.best()
@@ -216,12 +216,12 @@ func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Servic
 		byDistance.start()
 		f.keepTrials(byDistance.x, slowdowns)
 	}
-	if h == nil && m != regions.Apex {
+	if h == nil && m != core.Apex {
 		p.updateExpectedShares(m, &f)
 	}
 	planned := f.planned()
 	for i := range supply {
-		own := func(common microSlots) regions.MilliSlots { return f.speed.denormalize(i, common).milli() }
+		own := func(common microSlots) core.MilliSlots { return f.speed.denormalize(i, common).milli() }
 		supply[i].Home, supply[i].Given, supply[i].Planned = own(f.home[i]), own(f.load[i]), own(planned[i])
 	}
 	s.ttl = p.chooseTTL(s)
@@ -235,7 +235,7 @@ func (p *planner) service(m regions.ModelName, supply []Supply, h *Host) *Servic
 }
 
 // newService returns a service whose rows are still empty.
-func (p *planner) newService(m regions.ModelName, supply []Supply, h *Host) *Service {
+func (p *planner) newService(m core.ModelName, supply []Supply, h *Host) *Service {
 	s := &Service{Model: m, Supply: supply, pinned: -1, host: h, holders: holdersOf(supply)}
 	if h != nil {
 		s.Residency = h.Residency(p.in.Hosts, m)
@@ -288,14 +288,14 @@ func (p *planner) divide(parts []part) *split {
 
 // flow sets up the problem of splitting a service's load over the regions of the best tier. slowdowns, if not nil,
 // are added to the RTTs.
-func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
+func (p *planner) flow(s *Service, best Tier, slowdowns []core.Micros) flow {
 	n := len(s.Supply)
 	speed := relativeSpeeds(s.Supply, best)
 	f := flow{speed: speed, cost: p.rtt, closest: p.closest, usable: make([]bool, n), reserved: p.reservedFractions(s.Supply, best), cap: make([]microSlots, n), hostLoad: make([]microSlots, n), deviation: make([]microSlots, n), slots: make([]microSlots, n)}
 	if slowdowns != nil {
 		f.cost, f.closest = withSlowdowns(p.rtt, slowdowns), nil
 	}
-	var total regions.MilliSlots
+	var total core.MilliSlots
 	open := p.admitFractions(s.Supply, best, f.reserved)
 	_, first := s.foremost()
 	for i, have := range s.Supply {
@@ -316,7 +316,7 @@ func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 		if s.hasPolicy() {
 			p.applyPolicy(h, &f, slowdowns)
 		}
-		f.demand = p.base.Demand.spread(h.demandKey(s.Model), p.in.Cells, regions.MilliSlots(mulDiv(int64(total), p.base.Demand.Hosts[h.Label], million)))
+		f.demand = p.base.Demand.spread(h.demandKey(s.Model), p.in.Cells, core.MilliSlots(mulDiv(int64(total), p.base.Demand.Hosts[h.Label], million)))
 	} else {
 		p.setDefaultDemand(s, &f, total)
 	}
@@ -328,14 +328,14 @@ func (p *planner) flow(s *Service, best Tier, slowdowns []regions.Micros) flow {
 
 // setDefaultDemand sets f's demand to the load not covered by host rules, and sets each region's deviation: the
 // load that it receives beyond the plan's expectation.
-func (p *planner) setDefaultDemand(s *Service, f *flow, total regions.MilliSlots) {
+func (p *planner) setDefaultDemand(s *Service, f *flow, total core.MilliSlots) {
 	left := int64(million)
 	for i := range p.in.Hosts {
-		if h := &p.in.Hosts[i]; (h.Model == s.Model || h.Model == regions.Apex) && s.Model != regions.Apex {
+		if h := &p.in.Hosts[i]; (h.Model == s.Model || h.Model == core.Apex) && s.Model != core.Apex {
 			left -= p.base.Demand.Hosts[h.Label]
 		}
 	}
-	f.demand = p.base.Demand.spread(s.Model, p.in.Cells, regions.MilliSlots(mulDiv(int64(total), max(0, left), million)))
+	f.demand = p.base.Demand.spread(s.Model, p.in.Cells, core.MilliSlots(mulDiv(int64(total), max(0, left), million)))
 	var all, missing microSlots
 	for i, ok := range f.usable {
 		if ok {
@@ -365,24 +365,24 @@ func (p *planner) countsAsDemand(i int) bool {
 
 // reservedFractions returns the fraction of each region's capacity used only for overflow, because of a recent loss,
 // crashes, failed requests or a zero weight. Zero weights are ignored if every region of the best tier has one.
-func (p *planner) reservedFractions(all []Supply, best Tier) []regions.Permille {
-	out, some := make([]regions.Permille, len(all)), false
+func (p *planner) reservedFractions(all []Supply, best Tier) []core.Permille {
+	out, some := make([]core.Permille, len(all)), false
 	for i, have := range all {
 		some = some || have.Tier == best && p.weights[i] > 0
 	}
 	for i := range out {
 		if out[i] = max(p.places[i].Verdict.Aside, all[i].Aside, all[i].Failing); some && p.weights[i] == 0 {
-			out[i] = regions.Whole
+			out[i] = core.Whole
 		}
 	}
 	return out
 }
 
 // weights returns each region's override weight, defaulting to 100%.
-func weights(places []Place, overrides *override.Standing) []regions.Permille {
-	out := make([]regions.Permille, len(places))
+func weights(places []Place, overrides *override.Standing) []core.Permille {
+	out := make([]core.Permille, len(places))
 	for i, x := range places {
-		out[i] = regions.Whole
+		out[i] = core.Whole
 		if o := overrides.Weighed(x.ID); o != nil {
 			out[i] = o.Weight
 		}

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // three is a world with regions at 0, 5 and 9 that all have llama; mistral is
@@ -25,7 +25,7 @@ const wellHeard = 300 * time.Millisecond
 
 func TestNearestThatCanServe(t *testing.T) {
 	table := three().plan(epoch.Add(wellHeard))
-	for cell, want := range map[int]regions.ID{0: "us", 2: "us", 3: "eu", 6: "eu", 8: "ap", 9: "ap"} {
+	for cell, want := range map[int]core.RegionID{0: "us", 2: "us", 3: "eu", 6: "eu", 8: "ap", 9: "ap"} {
 		if got := first(table, "llama", client(cell, 1)); got != want {
 			t.Errorf("llama from cell %d: got %s, want %s", cell, got, want)
 		}
@@ -33,7 +33,7 @@ func TestNearestThatCanServe(t *testing.T) {
 	if got := first(table, "mistral", client(9, 1)); got != "eu" {
 		t.Errorf("mistral from cell 9: got %s, want eu, the nearest that has it", got)
 	}
-	if got := first(table, regions.Apex, client(9, 1)); got != "ap" {
+	if got := first(table, core.Apex, client(9, 1)); got != "ap" {
 		t.Errorf("apex from cell 9: got %s, want ap", got)
 	}
 	if _, ok := Decide(table, "gpt", client(1, 1)); ok {
@@ -44,7 +44,7 @@ func TestNearestThatCanServe(t *testing.T) {
 func TestUnknownClientsSpreadByCapacity(t *testing.T) {
 	w := newWorld().region("a", 0, model("llama", 30, 0, 0)).region("b", 9, model("llama", 10, 0, 0))
 	table := w.plan(epoch.Add(wellHeard))
-	e, ok := Explain(table, "llama", regions.Client{Unit: client(0, 1).Unit, Cell: "no such cell"})
+	e, ok := Explain(table, "llama", core.Client{Unit: client(0, 1).Unit, Cell: "no such cell"})
 	if !ok || e.Shares["a"] < 128 || e.Shares["b"] == 0 || e.Decision.Wide {
 		t.Fatalf("got shares %v wide %v, want more for a than for b, by unit", e.Shares, e.Decision.Wide)
 	}
@@ -60,12 +60,12 @@ func TestExcludedRegions(t *testing.T) {
 		name     string
 		change   func(*world)
 		now      time.Time
-		model    regions.ModelName
+		model    core.ModelName
 		from     int
-		want     regions.ID
+		want     core.RegionID
 		lost     bool
 		barred   bool
-		wantSecd regions.ID
+		wantSecd core.RegionID
 	}{
 		{name: "lost", change: func(w *world) {
 			w.probe("eu", 3, 0).heard("us", epoch.Add(9*time.Second)).heard("ap", epoch.Add(9*time.Second))
@@ -76,14 +76,14 @@ func TestExcludedRegions(t *testing.T) {
 		{name: "a few failed probes beside a fresh status change nothing", change: func(w *world) { w.probe("eu", 3, 0) }, now: now, model: "llama", from: 6, want: "eu"},
 		{name: "many do", change: func(w *world) { w.probe("eu", 8, 0) }, now: now, model: "llama", from: 6, want: "ap"},
 		{name: "drained", change: func(w *world) { w.status("eu").Draining = true }, now: now, model: "llama", from: 6, want: "ap"},
-		{name: "no pod for the model", change: func(w *world) { w.status("eu").Models[0].Pods = regions.PodCounts{Ejected: 1} }, now: now, model: "llama", from: 6, want: "ap"},
-		{name: "the other model is not touched", change: func(w *world) { w.status("eu").Models[0].Pods = regions.PodCounts{} }, now: now, model: "mistral", from: 6, want: "eu"},
+		{name: "no pod for the model", change: func(w *world) { w.status("eu").Models[0].Pods = core.PodCounts{Ejected: 1} }, now: now, model: "llama", from: 6, want: "ap"},
+		{name: "the other model is not touched", change: func(w *world) { w.status("eu").Models[0].Pods = core.PodCounts{} }, now: now, model: "mistral", from: 6, want: "eu"},
 		{name: "all lost is answered as if none were", change: func(w *world) { w.probe("eu", 3, 0).probe("us", 3, 0).probe("ap", 3, 0) },
 			now: epoch.Add(9 * time.Second), model: "llama", from: 6, want: "eu", lost: true},
 		{name: "all regions drained: still answered, and flagged", change: func(w *world) { w.status("eu").Draining, w.status("us").Draining = true, true },
 			now: now, model: "mistral", from: 6, want: "eu", barred: true},
 		{name: "drained and up before lost", change: onlyDrainedUSIsUp, now: later, model: "llama", from: 6, want: "us", barred: true, wantSecd: "eu"},
-		{name: "the same for the apex", change: onlyDrainedUSIsUp, now: later, model: regions.Apex, from: 6, want: "us", barred: true},
+		{name: "the same for the apex", change: onlyDrainedUSIsUp, now: later, model: core.Apex, from: 6, want: "us", barred: true},
 		{name: "lost before drained and down", change: func(w *world) {
 			w.probe("eu", 3, 0).probe("us", 3, 0).heard("ap", later).orders(override.Override{Do: override.Drain, Region: "us"})
 		}, now: later, model: "mistral", from: 0, want: "eu", lost: true},
@@ -113,7 +113,7 @@ func TestOnlyTheExcessMoves(t *testing.T) {
 	// us.
 	w := three()
 	w.in.Settled = true
-	w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c5": 1_000_000}}
+	w.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {"c5": 1_000_000}}
 	w.status("eu").Models[0].InFlight, w.status("eu").Models[0].Queued = 8, 8
 	now := epoch.Add(wellHeard)
 	table := w.plan(now)
@@ -127,13 +127,13 @@ func TestOnlyTheExcessMoves(t *testing.T) {
 	}
 
 	// Existing clients beyond 110% of the plan are asked to reconnect.
-	asked := func(t *Table) regions.Permille { return SpillRows(t, w.in.Latency, "eu")[0].Leave }
+	asked := func(t *Table) core.Permille { return SpillRows(t, w.in.Latency, "eu")[0].Leave }
 	if got := asked(table); got < 520 || got > 540 {
 		t.Errorf("leave %d permille of eu's clients, want 8.5 of 16", got)
 	}
 
 	// Once load has followed, the plan is stable.
-	for id, n := range map[regions.ID]uint32{"eu": 7, "ap": 7, "us": 2} {
+	for id, n := range map[core.RegionID]uint32{"eu": 7, "ap": 7, "us": 2} {
 		m := w.status(id).Model("llama")
 		m.InFlight, m.Queued = n, 0
 	}
@@ -158,7 +158,7 @@ func TestABacklogDoesNotHoldRoomElsewhere(t *testing.T) {
 		}
 	}
 	rows := SpillRows(table, w.in.Latency, "us")
-	if len(rows) != 1 || len(rows[0].Targets) != 2 || rows[0].Targets[0].Budget != regions.Slots(12) || rows[0].Targets[1].Budget != regions.Slots(14) {
+	if len(rows) != 1 || len(rows[0].Targets) != 2 || rows[0].Targets[0].Budget != core.Slots(12) || rows[0].Targets[1].Budget != core.Slots(14) {
 		t.Errorf("rows %+v, want half of what is free: 12 of eu's and 14 of ap's", rows)
 	}
 }
@@ -172,11 +172,11 @@ func TestSpillRows(t *testing.T) {
 		t.Fatalf("got %+v, want a row per model", rows)
 	}
 	for _, r := range SpillRows(three().plan(epoch.Add(wellHeard)), line{}, "ap") {
-		if want := map[regions.ModelName]regions.Permille{"llama": 0, "mistral": regions.Whole}[r.Model]; r.Leave != want {
+		if want := map[core.ModelName]core.Permille{"llama": 0, "mistral": core.Whole}[r.Model]; r.Leave != want {
 			t.Errorf("%s leaves ap by %d permille, want %d", r.Model, r.Leave, want)
 		}
 	}
-	if r := rows[0]; r.Leave != regions.Whole || len(r.Targets) != 2 || r.Targets[0].Region != "eu" || r.Targets[0].Budget <= 0 {
+	if r := rows[0]; r.Leave != core.Whole || len(r.Targets) != 2 || r.Targets[0].Region != "eu" || r.Targets[0].Budget <= 0 {
 		t.Errorf("a drained region spills all, nearest first; got %+v", r)
 	}
 	if r := rows[1]; len(r.Targets) != 1 || r.Targets[0].Region != "eu" {
@@ -194,7 +194,7 @@ func TestSharedPodsCountOnceInTheApex(t *testing.T) {
 	other.PoolID = 8
 	w.region("b", 9, shared, other)
 	table := w.plan(epoch.Add(wellHeard))
-	if s := table.Services[regions.Apex].Supply; s[0].Capacity != regions.Slots(8) || s[1].Capacity != regions.Slots(16) {
+	if s := table.Services[core.Apex].Supply; s[0].Capacity != core.Slots(8) || s[1].Capacity != core.Slots(16) {
 		t.Errorf("apex capacity %d and %d, want 8 and 16 slots", s[0].Capacity, s[1].Capacity)
 	}
 }
@@ -208,7 +208,7 @@ func TestAModelOutlivesTheStatusThatListsIt(t *testing.T) {
 		t.Errorf("mistral of agents that restart: %+v, %v; want eu, as a guess", d, ok)
 	}
 	late := epoch.Add(wellHeard + KnownFor + time.Hour)
-	for _, id := range []regions.ID{"eu", "us", "ap"} {
+	for _, id := range []core.RegionID{"eu", "us", "ap"} {
 		w.heard(id, late)
 	}
 	if _, ok := Decide(w.plan(late), "mistral", client(9, 1)); ok {
@@ -217,9 +217,9 @@ func TestAModelOutlivesTheStatusThatListsIt(t *testing.T) {
 }
 
 func TestHostileStatusesBreakNothing(t *testing.T) {
-	var models []regions.ModelStatus
+	var models []core.ModelStatus
 	for i := range 300 {
-		m := model(regions.ModelName(fmt.Sprintf("m%03d", i)), 1, math.MaxUint32, math.MaxUint32)
+		m := model(core.ModelName(fmt.Sprintf("m%03d", i)), 1, math.MaxUint32, math.MaxUint32)
 		m.Slots, m.Wait = math.MaxInt64, math.MaxInt64
 		models = append(models, m)
 	}
@@ -238,7 +238,7 @@ func TestHostileStatusesBreakNothing(t *testing.T) {
 func TestLostRegionLoadIsRedistributed(t *testing.T) {
 	// a's 80 sequences do not fit beside b's: the plan must know, and use c.
 	w := newWorld().region("a", 4, model("llama", 100, 80, 0)).region("b", 5, model("llama", 100, 60, 0)).region("c", 9, model("llama", 100, 0, 0))
-	w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c4": 1_000_000}}
+	w.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {"c4": 1_000_000}}
 	now := epoch.Add(3 * time.Second)
 	w.probe("a", 4, 0).heard("b", now).heard("c", now)
 	table := w.plan(now)
@@ -279,7 +279,7 @@ func TestFullRegionsGetFewerNewClients(t *testing.T) {
 		{"all are overloaded, one more than the others", 215, 195, 195, 70, 80},
 	} {
 		w := newWorld().region("a", 1, model("llama", 100, c.a, 0)).region("b", 5, model("llama", 100, c.b, 0)).region("c", 9, model("llama", 100, c.c, 0))
-		w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c1": 1_000_000}}
+		w.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {"c1": 1_000_000}}
 		if got := share(w.plan(epoch.Add(wellHeard)), "llama", 1, "a"); got < c.want || got > c.upto {
 			t.Errorf("%s: %d of %d buckets, want %d to %d", c.name, got, rowEntries, c.want, c.upto)
 		}
@@ -303,7 +303,7 @@ func TestTTLIsCappedOnlyWhileARegionIsUnstable(t *testing.T) {
 			w.probe("b", 2, 0)
 		}
 		table := w.plan(epoch.Add(wellHeard))
-		for _, name := range []regions.ModelName{"llama", regions.Apex} {
+		for _, name := range []core.ModelName{"llama", core.Apex} {
 			if d, _ := Decide(table, name, client(1, 1)); d.TTL != c.want {
 				t.Errorf("%+v: the TTL of %q is %v", c, name, d.TTL)
 			}
@@ -321,14 +321,14 @@ func TestRegionWithoutAddressIsSkipped(t *testing.T) {
 
 func TestARegionWithoutModels(t *testing.T) {
 	table := newWorld().region("eu", 5).plan(epoch.Add(wellHeard))
-	if _, ok := Decide(table, regions.Apex, client(5, 1)); ok {
+	if _, ok := Decide(table, core.Apex, client(5, 1)); ok {
 		t.Error("a region that serves nothing was answered")
 	}
 }
 
 func TestNoDecisionWithoutRegions(t *testing.T) {
 	table := newWorld().plan(epoch)
-	if _, ok := Decide(table, regions.Apex, client(0, 0)); ok {
+	if _, ok := Decide(table, core.Apex, client(0, 0)); ok {
 		t.Error("a decision without a region")
 	}
 }
@@ -338,21 +338,21 @@ func TestNoDecisionWithoutRegions(t *testing.T) {
 func TestFlowMovesNoMoreThanFits(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n, cells := rapid.IntRange(1, 6).Draw(t, "regions"), rapid.IntRange(1, 8).Draw(t, "cells")
-		f := flow{usable: make([]bool, n), reserved: make([]regions.Permille, n), cap: make([]microSlots, n), deviation: make([]microSlots, n), hostLoad: make([]microSlots, n), cost: make([][]regions.Micros, cells), demand: make([]microSlots, cells)}
+		f := flow{usable: make([]bool, n), reserved: make([]core.Permille, n), cap: make([]microSlots, n), deviation: make([]microSlots, n), hostLoad: make([]microSlots, n), cost: make([][]core.Micros, cells), demand: make([]microSlots, cells)}
 		f.usable[0], f.slots = true, f.cap
 		var capacity, demand microSlots
 		for r := range n {
 			f.usable[r] = f.usable[r] || rapid.Bool().Draw(t, "usable")
-			f.reserved[r] = regions.Permille(rapid.IntRange(0, 4).Draw(t, "aside")) * regions.Whole / 4
+			f.reserved[r] = core.Permille(rapid.IntRange(0, 4).Draw(t, "aside")) * core.Whole / 4
 			f.cap[r] = microSlots(rapid.IntRange(0, 50_000_000).Draw(t, "cap"))
 			if f.usable[r] {
 				capacity += f.cap[r]
 			}
 		}
 		for c := range cells {
-			f.cost[c] = make([]regions.Micros, n)
+			f.cost[c] = make([]core.Micros, n)
 			for r := range n {
-				f.cost[c][r] = regions.Micros(rapid.IntRange(0, 5).Draw(t, "cost"))
+				f.cost[c][r] = core.Micros(rapid.IntRange(0, 5).Draw(t, "cost"))
 			}
 			f.demand[c] = microSlots(rapid.IntRange(0, 40_000_000).Draw(t, "demand"))
 			demand += f.demand[c]
@@ -381,7 +381,7 @@ func TestFlowMovesNoMoreThanFits(t *testing.T) {
 func TestPlanIsDeterministicAndConserves(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
-		names := []regions.ID{"a", "b", "c", "d", "e"}
+		names := []core.RegionID{"a", "b", "c", "d", "e"}
 		n := rapid.IntRange(1, len(names)).Draw(t, "regions")
 		now := epoch.Add(time.Duration(rapid.IntRange(0, 4000).Draw(t, "ms")) * time.Millisecond)
 		for _, id := range names[:n] {
@@ -396,7 +396,7 @@ func TestPlanIsDeterministicAndConserves(t *testing.T) {
 			t.Fatal("equal inputs, different tables")
 		}
 		s := one.Services["llama"]
-		var planned, home, capacity regions.MilliSlots
+		var planned, home, capacity core.MilliSlots
 		for _, have := range s.Supply {
 			planned += have.Planned
 			home += have.Home
@@ -409,7 +409,7 @@ func TestPlanIsDeterministicAndConserves(t *testing.T) {
 				t.Fatalf("moved more than fits: %+v", have)
 			}
 		}
-		if diff := planned - home; diff < -regions.MilliSlots(n) || diff > regions.MilliSlots(n) { // each is rounded down
+		if diff := planned - home; diff < -core.MilliSlots(n) || diff > core.MilliSlots(n) { // each is rounded down
 			t.Fatalf("planned %d of %d", planned, home)
 		}
 		for c := range 10 {
@@ -428,7 +428,7 @@ func TestPlanIsDeterministicAndConserves(t *testing.T) {
 // cell.
 func TestMissingCellFallback(t *testing.T) {
 	table := newWorld().region("a", 1, model("llama", 8, 0, 0)).region("b", 8, model("llama", 8, 0, 0)).plan(epoch)
-	for cell, want := range map[regions.CellID]regions.CellID{"c9@a": "c9", "c9": "c9", "xx@a": regions.UnknownCell, "xx": regions.UnknownCell} {
+	for cell, want := range map[core.CellID]core.CellID{"c9@a": "c9", "c9": "c9", "xx@a": core.UnknownCell, "xx": core.UnknownCell} {
 		who := client(0, 1)
 		who.Cell = cell
 		if d, ok := Decide(table, "llama", who); !ok || d.Client.Cell != want || want == "c9" && d.Candidates[0].Region != "b" {

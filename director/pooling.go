@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // A region is pooled for a model if its gateways send each request to the region that finishes it soonest. If its clients hold
@@ -24,12 +24,12 @@ const plainlySlower = 3
 
 // markPooled marks the regions in a model's supply that help and that seek help, the pooled ones, their anchors, and the networks that
 // stay. A region that both helps and seeks help is pooled, if another region helps too.
-func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
+func (p *planner) markPooled(m core.ModelName, supply []Supply) {
 	if p.isDirected(m) {
 		return
 	}
 	var helpers []*Supply
-	var load regions.MilliSlots
+	var load core.MilliSlots
 	var pods int64
 	for i := range supply {
 		have := &supply[i]
@@ -48,9 +48,9 @@ func (p *planner) markPooled(m regions.ModelName, supply []Supply) {
 		if have.pooled = have.seeksHelp && len(helpers) > 1; !have.pooled {
 			continue
 		}
-		evenLoad := regions.MilliSlots(mulDiv(int64(load), have.pods, pods))
+		evenLoad := core.MilliSlots(mulDiv(int64(load), have.pods, pods))
 		have.anchor = have.status.Anchor
-		if have.anchor == regions.Whole {
+		if have.anchor == core.Whole {
 			have.conversing = nil // all stay
 		}
 		have.Slowdown = 0
@@ -72,11 +72,11 @@ func (s *Supply) isSlow(all []Supply) bool {
 
 // forwarded returns the most load that the plan leaves to a region's gateways to forward, if its own capacity is as given.
 func (s *Supply) forwarded(capacity microSlots) microSlots {
-	return microSlots(mulDiv(int64(capacity), int64(s.anchor), int64(max(1, regions.Whole-s.anchor))))
+	return microSlots(mulDiv(int64(capacity), int64(s.anchor), int64(max(1, core.Whole-s.anchor))))
 }
 
 // MostKept returns the load beyond which clients leave a region.
-func (s *Supply) MostKept() regions.MilliSlots {
+func (s *Supply) MostKept() core.MilliSlots {
 	return s.Target() + s.forwarded(micro(s.Capacity)).milli()
 }
 
@@ -85,11 +85,11 @@ func (s *Supply) keepsClients() bool { return s.Given >= s.Home }
 
 // isDirected reports whether an operator's pin, weight or rule decides where some of a model's clients go. A gateway cannot tell
 // which requests those are, so it must not move any merely to make it faster. Gateways enforce geographies and Only themselves.
-func (p *planner) isDirected(m regions.ModelName) bool {
+func (p *planner) isDirected(m core.ModelName) bool {
 	hasRules := func(h Host) bool {
-		return (h.Model == m || h.Model == regions.Apex) && h.Policy != nil
+		return (h.Model == m || h.Model == core.Apex) && h.Policy != nil
 	}
-	isWeighted := func(weight regions.Permille) bool { return weight != regions.Whole }
+	isWeighted := func(weight core.Permille) bool { return weight != core.Whole }
 	return p.overrides.Pinned(m) != nil || slices.ContainsFunc(p.weights, isWeighted) || slices.ContainsFunc(p.in.Hosts, hasRules)
 }
 
@@ -99,7 +99,7 @@ func (p *planner) isSound(region int, have *Supply) bool {
 		return false
 	}
 	place := &p.places[region]
-	isReady := place.Verdict.State == Ready && place.Verdict.Confidence == regions.Whole && place.Verdict.Aside == 0
+	isReady := place.Verdict.State == Ready && place.Verdict.Confidence == core.Whole && place.Verdict.Aside == 0
 	hasPinnedClients := slices.ContainsFunc(p.overrides.Clients(), func(pin override.Override) bool { return pin.Region == place.ID })
 	return isReady && have.Failing == 0 && have.Aside == 0 && !hasPinnedClients
 }

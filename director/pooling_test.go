@@ -8,25 +8,25 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-func portable(slots int, inFlight, queued uint32) regions.ModelStatus {
+func portable(slots int, inFlight, queued uint32) core.ModelStatus {
 	m := model("llama", slots, inFlight, queued)
-	m.Portable, m.Anchor, m.Residence = true, regions.Whole, 8_000_000
+	m.Portable, m.Anchor, m.Residence = true, core.Whole, 8_000_000
 	return m
 }
 
 // skewedWorld has all clients beside region a, which has half as many requests again as slots. Region b serves some for it.
 func skewedWorld() *world {
 	w := newWorld().region("a", 0, portable(100, 100, 20)).region("b", 4, portable(100, 30, 0)).region("c", 9, portable(100, 0, 0))
-	w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 1_000_000}}
+	w.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {"c0": 1_000_000}}
 	return w
 }
 
-func llamaIn(w *world, id regions.ID) *regions.ModelStatus { return w.status(id).Model("llama") }
+func llamaIn(w *world, id core.RegionID) *core.ModelStatus { return w.status(id).Model("llama") }
 
-func helpers(w *world, t *Table, source regions.ID) (ids string) {
+func helpers(w *world, t *Table, source core.RegionID) (ids string) {
 	for _, to := range SpillRows(t, w.in.Latency, source)[0].Targets {
 		if to.Helps {
 			ids += string(to.Region)
@@ -39,7 +39,7 @@ func TestConversingClientsStayWhileTheirRegionHasHelpers(t *testing.T) {
 	slowTokens := func(w *world) {
 		llamaIn(w, "a").StartSpeed, llamaIn(w, "b").StartSpeed = speedOf(2000), speedOf(200)
 	}
-	slow := func(w *world, id regions.ID) {
+	slow := func(w *world, id core.RegionID) {
 		llamaIn(w, id).StartSpeed, llamaIn(w, "b").StartSpeed = speedOf(2000), speedOf(200)
 		llamaIn(w, id).Speed, llamaIn(w, "b").Speed = speedOf(12_000), speedOf(8000)
 	}
@@ -68,7 +68,7 @@ func TestConversingClientsStayWhileTheirRegionHasHelpers(t *testing.T) {
 		"clients are pinned to c":       {func(w *world) { w.orders(clientPin("c")) }, "b"},
 		"a host has a policy":           {func(w *world) { w.in.Hosts = []Host{{Label: "x", Model: "llama", Policy: failover}} }, ""},
 		"a host of another model has":   {func(w *world) { w.in.Hosts = []Host{{Label: "x", Model: "other", Policy: failover}} }, "bc"},
-		"a host is limited to a region": {func(w *world) { w.in.Hosts = []Host{{Label: "x", Model: regions.Apex, Only: []regions.ID{"c"}}} }, "bc"},
+		"a host is limited to a region": {func(w *world) { w.in.Hosts = []Host{{Label: "x", Model: core.Apex, Only: []core.RegionID{"c"}}} }, "bc"},
 	} {
 		w := skewedWorld()
 		c.change(w)
@@ -76,7 +76,7 @@ func TestConversingClientsStayWhileTheirRegionHasHelpers(t *testing.T) {
 		if got := helpers(w, table, "a"); got != c.helpers {
 			t.Errorf("%s: the helpers are %q, want %q", name, got, c.helpers)
 		}
-		for _, service := range []regions.ModelName{"llama", regions.Apex} {
+		for _, service := range []core.ModelName{"llama", core.Apex} {
 			e, _ := Explain(table, service, client(0, 0))
 			if keeps := e.Shares["a"] == rowEntries && e.Stays; keeps != (c.helpers != "" && !strings.HasPrefix(name, "a is slow")) {
 				t.Errorf("%s: for %q, a has %d of 256 shares, and Stays is %t", name, service, e.Shares["a"], e.Stays)
@@ -95,7 +95,7 @@ func TestClientsWithoutConversationsLeaveAFullRegion(t *testing.T) {
 }
 
 func TestAnchorKeepsAShareOfTheExcess(t *testing.T) {
-	kept := func(anchor regions.Permille) int {
+	kept := func(anchor core.Permille) int {
 		w := skewedWorld()
 		llamaIn(w, "a").Anchor = anchor
 		return share(w.plan(epoch.Add(wellHeard)), "llama", 0, "a")
@@ -108,23 +108,23 @@ func TestAnchorKeepsAShareOfTheExcess(t *testing.T) {
 func TestConversingNetworksStayWhileOthersMove(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*world)
-		holder regions.ID
+		holder core.RegionID
 		stays  bool
 	}{
 		"a is full":         {func(*world) {}, "a", true},
 		"a cannot forward":  {func(w *world) { llamaIn(w, "a").Portable = false }, "a", true},
-		"a is failing":      {func(w *world) { llamaIn(w, "a").Failing = regions.Whole }, "a", false},
+		"a is failing":      {func(w *world) { llamaIn(w, "a").Failing = core.Whole }, "a", false},
 		"a is drained":      {func(w *world) { w.orders(override.Override{Do: override.Drain, Region: "a"}) }, "a", false},
 		"c is farther away": {func(*world) {}, "c", false},
 	} {
 		w := skewedWorld()
 		llamaIn(w, "a").Anchor = 0
 		c.change(w)
-		for n := range len(regions.NetworkTags{}) {
-			llamaIn(w, c.holder).Conversing.Add(regions.TagOf(client(0, n).Unit.Addr()))
+		for n := range len(core.NetworkTags{}) {
+			llamaIn(w, c.holder).Conversing.Add(core.TagOf(client(0, n).Unit.Addr()))
 		}
 		table := w.plan(epoch.Add(wellHeard))
-		for _, service := range []regions.ModelName{"llama", regions.Apex} {
+		for _, service := range []core.ModelName{"llama", core.Apex} {
 			// count returns how many of 16 networks get the holder. Every other one sends no client subnet.
 			count := func(from int) (held int) {
 				for n := from; n < from+16; n++ {
@@ -150,14 +150,14 @@ func TestFloodStaysInItsPooledRegion(t *testing.T) {
 	}
 }
 
-func clientPin(to regions.ID) override.Override {
+func clientPin(to core.RegionID) override.Override {
 	return override.Override{Do: override.Pin, Region: to, Clients: netip.MustParsePrefix("192.0.2.0/24")}
 }
 
 func TestPinnedModelDoesNotLeaveToBeFaster(t *testing.T) {
 	w := skewedWorld().orders(override.Override{Do: override.Pin, Region: "b", Model: "llama"})
 	table := w.plan(epoch.Add(wellHeard))
-	if got, leave := helpers(w, table, "b"), SpillRows(table, w.in.Latency, "a")[0].Leave; got != "" || leave != regions.Whole {
+	if got, leave := helpers(w, table, "b"), SpillRows(table, w.in.Latency, "a")[0].Leave; got != "" || leave != core.Whole {
 		t.Errorf("b has the helpers %q, and a closes %d thousandths of its connections", got, leave)
 	}
 }
@@ -173,12 +173,12 @@ func TestPooledRegionsKeepTheirConnections(t *testing.T) {
 }
 
 func TestUnknownClientsOfPooledRegionsIgnoreTheLoad(t *testing.T) {
-	unknown := regions.Client{Unit: client(0, 1).Unit, Cell: regions.UnknownCell}
-	for _, service := range []regions.ModelName{"llama", regions.Apex} {
+	unknown := core.Client{Unit: client(0, 1).Unit, Cell: core.UnknownCell}
+	for _, service := range []core.ModelName{"llama", core.Apex} {
 		for _, load := range []int{0, 40, 400} {
 			w := newWorld().region("a", 0, portable(32+load/2, uint32(load), 0)).region("b", 9, portable(32, 0, 0))
-			llamaIn(w, "a").SlotsSource, llamaIn(w, "b").Pods.Ready = regions.SlotsLearned, 3
-			w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {regions.UnknownCell: 1_000_000}}
+			llamaIn(w, "a").SlotsSource, llamaIn(w, "b").Pods.Ready = core.SlotsLearned, 3
+			w.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {core.UnknownCell: 1_000_000}}
 			if e, _ := Explain(w.plan(epoch.Add(wellHeard)), service, unknown); e.Shares["a"] != rowEntries/4 {
 				t.Errorf("%q with a load of %d: got %v, want a quarter for a", service, load, e.Shares)
 			}
@@ -190,9 +190,9 @@ func TestDNSMovesWhatAPooledRegionsTargetsCannotServe(t *testing.T) {
 	for load, wantKept := range map[uint32]bool{45: true, 70: false} {
 		w := newWorld().region("a", 0, portable(10, 10, load-10))
 		for x := range int32(9) {
-			w.region(regions.ID(fmt.Sprint("b", x)), 1+x, portable(10, 0, 0))
+			w.region(core.RegionID(fmt.Sprint("b", x)), 1+x, portable(10, 0, 0))
 		}
-		w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 1_000_000}}
+		w.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {"c0": 1_000_000}}
 		if got := share(w.plan(epoch.Add(wellHeard)), "llama", 0, "a"); (got == rowEntries) != wantKept || got < 170 {
 			t.Errorf("with a load of %d on five regions of 10 slots, a keeps %d of 256 shares", load, got)
 		}
@@ -224,10 +224,10 @@ func TestSpilloverDoesNotCountOnGuessedSlots(t *testing.T) {
 		source, target := portable(48, 48, 90), portable(96, 0, 0)
 		source.Pods.Ready, target.Pods.Ready = 4, 4
 		source.Unproven, target.Unproven = !c.isSourceProven, !c.isTargetProven
-		target.Proven = regions.Slots(c.provenSlots)
+		target.Proven = core.Slots(c.provenSlots)
 		w := newWorld().region("a", 0, source).region("b", 4, target)
 		to := SpillRows(w.plan(epoch.Add(wellHeard)), w.in.Latency, "a")[0].Targets[0]
-		if want := regions.Slots(c.wantSlots); to.Budget != want || to.Status.Slots != want {
+		if want := core.Slots(c.wantSlots); to.Budget != want || to.Status.Slots != want {
 			t.Errorf("%s: a budget of %v and %v slots, want %v", name, to.Budget, to.Status.Slots, want)
 		}
 	}

@@ -8,13 +8,13 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // randomWorld generates up to most random regions, starting with a.
 func randomWorld(t *rapid.T, most int) *world {
 	w, at := newWorld(), rapid.Permutation([]int32{0, 1, 2, 3, 4, 5, 6, 7, 8, 9}).Draw(t, "at")
-	for i, id := range []regions.ID{"a", "b", "c", "d", "e"}[:rapid.IntRange(1, most).Draw(t, "regions")] {
+	for i, id := range []core.RegionID{"a", "b", "c", "d", "e"}[:rapid.IntRange(1, most).Draw(t, "regions")] {
 		w.region(id, at[i], model("llama", rapid.IntRange(1, 200).Draw(t, "slots"), uint32(rapid.IntRange(0, 200).Draw(t, "in-flight")), uint32(rapid.IntRange(0, 20).Draw(t, "queued"))))
 	}
 	return w
@@ -45,11 +45,11 @@ func TestANewRegionMovesOnlyWhatItTakes(t *testing.T) {
 		before, _ := planned(w.inputs(), epoch)
 		w.region("x", 10, model("llama", rapid.IntRange(1, 200).Draw(t, "slots"), 0, 0))
 		after, _ := planned(w.inputs(), epoch)
-		for _, m := range []regions.ModelName{"llama", regions.Apex} {
+		for _, m := range []core.ModelName{"llama", core.Apex} {
 			was, is := before.Services[m], after.Services[m]
 			room := true
 			for i, had := range was.Supply {
-				if room = room && had.Home < had.Capacity*8/10; is.Supply[i].Planned > had.Planned+regions.MilliSlots(len(was.Supply)) { // they are rounded
+				if room = room && had.Home < had.Capacity*8/10; is.Supply[i].Planned > had.Planned+core.MilliSlots(len(was.Supply)) { // they are rounded
 					t.Fatalf("%s: %s has %d with the new region, %d before", m, before.Regions[i].ID, is.Supply[i].Planned, had.Planned)
 				}
 			}
@@ -85,7 +85,7 @@ func TestDrainedRegionGetsNoTraffic(t *testing.T) {
 			w.probe(r.Status.Region, rapid.IntRange(0, 3).Draw(t, "failed"), rapid.IntRange(0, 1).Draw(t, "answered"))
 		}
 		table := w.orders(orders...).plan(epoch)
-		for _, m := range []regions.ModelName{"llama", regions.Apex} {
+		for _, m := range []core.ModelName{"llama", core.Apex} {
 			s := table.Services[m]
 			if s.Barred != (len(orders) == len(w.reps)) {
 				t.Fatalf("%s: barred %v with %d of %d drained", m, s.Barred, len(orders), len(w.reps))
@@ -127,7 +127,7 @@ func TestKnownModelAlwaysResolves(t *testing.T) {
 			case 2:
 				w.status(id).Models = nil
 			case 3:
-				w.status(id).Models = []regions.ModelStatus{model("llama", rapid.IntRange(0, 9).Draw(t, "slots"), 3, 0)}
+				w.status(id).Models = []core.ModelStatus{model("llama", rapid.IntRange(0, 9).Draw(t, "slots"), 3, 0)}
 			case 4:
 				w.orders(override.Override{Do: override.Drain, Region: id})
 			}
@@ -152,19 +152,19 @@ func TestExtremeCapacityAndLoad(t *testing.T) {
 	few := func(t *rapid.T, what string) uint32 { return uint32(min(count.Draw(t, what), math.MaxUint32)) }
 	rapid.Check(t, func(t *rapid.T) {
 		w := randomWorld(t, 5)
-		came := map[regions.ID]int64{}
+		came := map[core.RegionID]int64{}
 		for _, r := range w.reps {
 			for range rapid.IntRange(1, 3).Draw(t, "models") {
-				m := model(rapid.SampledFrom([]regions.ModelName{"llama", "mistral"}).Draw(t, "model"), 1, few(t, "in-flight"), few(t, "queued"))
-				m.Slots, m.Wait, m.Residence = regions.MilliSlots(count.Draw(t, "slots")), regions.Micros(count.Draw(t, "wait")), regions.Micros(count.Draw(t, "residence"))
+				m := model(rapid.SampledFrom([]core.ModelName{"llama", "mistral"}).Draw(t, "model"), 1, few(t, "in-flight"), few(t, "queued"))
+				m.Slots, m.Wait, m.Residence = core.MilliSlots(count.Draw(t, "slots")), core.Micros(count.Draw(t, "wait")), core.Micros(count.Draw(t, "residence"))
 				r.Status.Models = append(r.Status.Models, m)
 			}
 			came[r.Status.Region] = count.Draw(t, "came")
 		}
 		w.in.Demand = Demand{
-			Cells: map[regions.ModelName]map[regions.CellID]int64{"llama": {"c1": count.Draw(t, "asked"), "c7": count.Draw(t, "asked")}},
-			Mix:   map[regions.ModelName]int64{"llama": count.Draw(t, "mix"), "mistral": count.Draw(t, "mix")},
-			Came:  map[regions.ModelName]map[regions.ID]int64{"llama": came},
+			Cells: map[core.ModelName]map[core.CellID]int64{"llama": {"c1": count.Draw(t, "asked"), "c7": count.Draw(t, "asked")}},
+			Mix:   map[core.ModelName]int64{"llama": count.Draw(t, "mix"), "mistral": count.Draw(t, "mix")},
+			Came:  map[core.ModelName]map[core.RegionID]int64{"llama": came},
 		}
 		for n := range 3 { // each plan uses the previous one's state
 			table := w.plan(epoch.Add(time.Duration(n) * time.Second))
@@ -188,7 +188,7 @@ func TestExtremeCapacityAndLoad(t *testing.T) {
 // TestForgedCountsAreContained checks that forged maximal counts for one cell do not reroute other cells.
 func TestForgedCountsAreContained(t *testing.T) {
 	w := newWorld().region("a", 1, model("llama", 100, 40, 0)).region("b", 5, model("llama", 100, 40, 0)).region("c", 9, model("llama", 100, 40, 0))
-	w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c1": 18_014_398_509_480, "c5": 1000, "c9": 1000}}
+	w.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {"c1": 18_014_398_509_480, "c5": 1000, "c9": 1000}}
 	table := w.plan(epoch.Add(wellHeard))
 	if b, c := share(table, "llama", 5, "b"), share(table, "llama", 9, "c"); b != rowEntries || c != rowEntries {
 		t.Errorf("b has %d of %d of its own cell, c %d", b, rowEntries, c)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // confirmDelay is how much later than this director's own detection of an outage a peer's report must arrive to count
@@ -60,13 +60,13 @@ const (
 // failure is the likelier cause, and the remaining regions would be overloaded. One region may
 // exceed the one-third limit if it is the first in its window. Regions that no peer sees are removed
 // without limit.
-func (in *Inputs) limitRemovals(all []Verdict, merged []regions.Region, now time.Time) {
+func (in *Inputs) limitRemovals(all []Verdict, merged []core.Region, now time.Time) {
 	var gone, slots int64
 	var alone []int
 	have, by := make([]int64, len(all)), make([]string, len(all))
 	for i := range all {
 		for _, m := range merged[i].Models {
-			have[i] += int64(min(m.Slots, regions.Slots(maxSequences)))
+			have[i] += int64(min(m.Slots, core.Slots(maxSequences)))
 		}
 		if slots += have[i]; !all[i].isDown() {
 			continue
@@ -93,7 +93,7 @@ func (in *Inputs) limitRemovals(all []Verdict, merged []regions.Region, now time
 
 // peerEvidence describes the evidence that a locally unreachable region is alive. It returns "" if there is none,
 // if most directors agree that the region is down, or if it announced a drain or shutdown.
-func (in *Inputs) peerEvidence(v *Verdict, r *regions.Region, now time.Time) string {
+func (in *Inputs) peerEvidence(v *Verdict, r *core.Region, now time.Time) string {
 	since, old := v.Gone.Add(confirmDelay), in.Control.verdict(v.Region)
 	has, not := in.countPeerViews(v.Region, since)
 	// A recent status counts as evidence only if it was relayed, which shows as a status that has been stale. A region
@@ -112,7 +112,7 @@ func (in *Inputs) peerEvidence(v *Verdict, r *regions.Region, now time.Time) str
 }
 
 // countPeerViews counts the peers that, since the given time, reported region r as reachable and as unreachable.
-func (in *Inputs) countPeerViews(r regions.ID, since time.Time) (has, not int) {
+func (in *Inputs) countPeerViews(r core.RegionID, since time.Time) (has, not int) {
 	for i := range in.Others {
 		switch x := &in.Others[i]; {
 		case x.Heard.Before(since) || len(x.Has) == 0: // a peer that reaches no region is itself cut off

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Rehomer brings keep-alive clients back from a distant region once a nearer one has room for them again, for
@@ -18,15 +18,15 @@ import (
 //
 // The zero value is ready to use. Its state does not affect routing and is neither shared nor saved.
 type Rehomer struct {
-	regions  []regions.ID // those of the previous table, to which row indices refer
-	cells    map[serviceKey]map[regions.CellID]*cellHistory
+	regions  []core.RegionID // those of the previous table, to which row indices refer
+	cells    map[serviceKey]map[core.CellID]*cellHistory
 	requests map[rehomeKey]rehomeRequest
 }
 
 // serviceKey identifies a service. host is empty for names without routing rules.
 type serviceKey struct {
 	host  string
-	model regions.ModelName
+	model core.ModelName
 }
 
 // cellHistory lists the regions that may hold connections from one cell.
@@ -38,14 +38,14 @@ type cellHistory struct {
 // regionUse is the period in which a region was in a cell's answers. from is zero if the period may have begun
 // before this director started, and until is zero while it lasts.
 type regionUse struct {
-	region      regions.ID
+	region      core.RegionID
 	from, until time.Time
 }
 
-// rehomeKey identifies a gateway's connections. [regions.Apex] stands for all models.
+// rehomeKey identifies a gateway's connections. [core.Apex] stands for all models.
 type rehomeKey struct {
-	region regions.ID
-	model  regions.ModelName
+	region core.RegionID
+	model  core.ModelName
 }
 
 // rehomeRequest asks for the connections opened between from and until to be closed. It is repeated for
@@ -55,7 +55,7 @@ type rehomeRequest struct{ from, until, made time.Time }
 // Observe records a new table and stores the pending requests in it for [Table.SetRehome]. Call it for every plan,
 // before the table is shared.
 func (h *Rehomer) Observe(t *Table) {
-	sameRegions := slices.EqualFunc(h.regions, t.Regions, func(id regions.ID, p Place) bool { return id == p.ID })
+	sameRegions := slices.EqualFunc(h.regions, t.Regions, func(id core.RegionID, p Place) bool { return id == p.ID })
 	h.regions = h.regions[:0]
 	for i := range t.Regions {
 		h.regions = append(h.regions, t.Regions[i].ID)
@@ -66,8 +66,8 @@ func (h *Rehomer) Observe(t *Table) {
 			requests[key] = r
 		}
 	}
-	h.cells, h.requests = map[serviceKey]map[regions.CellID]*cellHistory{}, requests
-	observe := func(host string, services map[regions.ModelName]*Service) {
+	h.cells, h.requests = map[serviceKey]map[core.CellID]*cellHistory{}, requests
+	observe := func(host string, services map[core.ModelName]*Service) {
 		for model, s := range services {
 			key := serviceKey{host, model}
 			h.cells[key] = h.observeService(t, s, before[key], sameRegions)
@@ -82,10 +82,10 @@ func (h *Rehomer) Observe(t *Table) {
 
 // observeService updates and returns the history of a service's cells, and requests the closing of connections whose
 // clients can now return to a nearer region.
-func (h *Rehomer) observeService(t *Table, s *Service, cells map[regions.CellID]*cellHistory, sameRegions bool) map[regions.CellID]*cellHistory {
+func (h *Rehomer) observeService(t *Table, s *Service, cells map[core.CellID]*cellHistory, sameRegions bool) map[core.CellID]*cellHistory {
 	from := t.Made
 	if cells == nil {
-		cells, from = map[regions.CellID]*cellHistory{}, time.Time{}
+		cells, from = map[core.CellID]*cellHistory{}, time.Time{}
 	}
 	for id, c := range t.cells {
 		r, history := &s.rows[c], cells[id]
@@ -113,7 +113,7 @@ func (h *Rehomer) observeService(t *Table, s *Service, cells map[regions.CellID]
 		})
 	}
 	if len(cells) > len(t.cells) {
-		maps.DeleteFunc(cells, func(id regions.CellID, _ *cellHistory) bool { _, known := t.cells[id]; return !known })
+		maps.DeleteFunc(cells, func(id core.CellID, _ *cellHistory) bool { _, known := t.cells[id]; return !known })
 	}
 	return cells
 }
@@ -176,14 +176,14 @@ func (r rehomeRequest) union(o rehomeRequest) rehomeRequest {
 	return r
 }
 
-// SetRehome sets [regions.SpillRow.Rehome] in rows that are about to be sent. The period is converted to connection
+// SetRehome sets [core.SpillRow.Rehome] in rows that are about to be sent. The period is converted to connection
 // ages at now, so the clocks of director and gateway need not agree.
-func (t *Table) SetRehome(rows []regions.SpillRow, now time.Time) {
+func (t *Table) SetRehome(rows []core.SpillRow, now time.Time) {
 	for i := range rows {
 		row := &rows[i]
-		r := t.rehome[rehomeKey{row.Source, row.Model}].union(t.rehome[rehomeKey{row.Source, regions.Apex}])
+		r := t.rehome[rehomeKey{row.Source, row.Model}].union(t.rehome[rehomeKey{row.Source, core.Apex}])
 		if !r.made.IsZero() && r.until.Before(now) {
-			row.Rehome = regions.AgeRange{Min: now.Sub(r.until), Max: now.Sub(r.from)}
+			row.Rehome = core.AgeRange{Min: now.Sub(r.until), Max: now.Sub(r.from)}
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/policy"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // A resolver that sends no client subnet stands for many clients, so its answers rotate among the cell's regions. The
@@ -39,7 +39,7 @@ func rotationOrder(n counts) *buckets {
 
 // isWeighted reports whether an operator's weight or the host's policy divides a cell in set proportions.
 func (p *planner) isWeighted(s *Service, cell int, f *flow) bool {
-	var weights []regions.Permille
+	var weights []core.Permille
 	for r, weight := range p.weights {
 		if f.usable[r] && weight > 0 {
 			weights = append(weights, weight)
@@ -54,20 +54,20 @@ func (p *planner) isWeighted(s *Service, cell int, f *flow) bool {
 	// A policy that divides the cell although no two regions are equally far does so by weight.
 	parts := s.host.Policy.Choose(&policy.Asker{
 		Cell: p.in.Cells[cell].ID,
-		Left: func(id regions.ID) bool {
+		Left: func(id core.RegionID) bool {
 			r := indexOf(p.places, id)
 			return r >= 0 && f.usable[r]
 		},
-		Away: func(id regions.ID) regions.Micros {
+		Away: func(id core.RegionID) core.Micros {
 			r := indexOf(p.places, id)
-			return p.rtt[cell][r] + tieBreak*regions.Micros(r)
+			return p.rtt[cell][r] + tieBreak*core.Micros(r)
 		},
 	})
 	return len(slices.DeleteFunc(parts, func(x policy.Part) bool { return x.Share == 0 })) > 1
 }
 
 // tieBreak is the smallest difference between two RTTs that no policy's bias rounds away.
-const tieBreak regions.Micros = 100
+const tieBreak core.Micros = 100
 
 // Turn returns the number of the rotation interval that contains now, starting at 1.
 func Turn(now time.Time) uint64 { return 1 + uint64(max(0, now.UnixNano())/int64(TurnEvery)) }
@@ -76,7 +76,7 @@ func Turn(now time.Time) uint64 { return 1 + uint64(max(0, now.UnixNano())/int64
 func TurnBegan(turn uint64) time.Time { return time.Unix(0, int64(turn-1)*int64(TurnEvery)) }
 
 // TurnBucket returns a client prefix's bucket in a rotation interval.
-func TurnBucket(model regions.ModelName, unit netip.Prefix, turn uint64) int {
+func TurnBucket(model core.ModelName, unit netip.Prefix, turn uint64) int {
 	return turnOf(Bucket(model, unit), turn)
 }
 

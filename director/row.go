@@ -6,7 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // rowEntries is the number of hash buckets in a row, the table that maps one cell's clients to regions. 256 buckets
@@ -57,20 +57,20 @@ func shares(amounts []microSlots) counts {
 }
 
 // isTie reports whether all regions of a cell's split have the same cost.
-func isTie(parts []part, cost []regions.Micros) bool {
+func isTie(parts []part, cost []core.Micros) bool {
 	return !slices.ContainsFunc(parts, func(x part) bool { return cost[x.Region] != cost[parts[0].Region] })
 }
 
 // rowMaker fills buckets from counts. It caches scores and rows, because most cells share a few rows.
 type rowMaker struct {
-	ids  []regions.ID
+	ids  []core.RegionID
 	made map[string]*split
 	pure []*split // by region
 	// scoreCache caches each region's bucket scores in descending order.
 	scoreCache map[int][]bucketScore
 }
 
-func newRowMaker(ids []regions.ID) *rowMaker {
+func newRowMaker(ids []core.RegionID) *rowMaker {
 	return &rowMaker{ids: ids, made: map[string]*split{}, pure: make([]*split, len(ids)), scoreCache: map[int][]bucketScore{}}
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func drawAmounts(t *rapid.T, n int) []microSlots {
@@ -41,7 +41,7 @@ func TestSharesAreExact(t *testing.T) {
 }
 
 func TestRowsHoldTheirCountsAndMoveLittle(t *testing.T) {
-	ids := []regions.ID{"ap", "eu", "sa", "us", "za"}
+	ids := []core.RegionID{"ap", "eu", "sa", "us", "za"}
 	rapid.Check(t, func(t *rapid.T) {
 		n := shares(drawAmounts(t, len(ids)))
 		m := newRowMaker(ids)
@@ -90,7 +90,7 @@ func TestPrefixesFillBucketsEvenly(t *testing.T) {
 
 // TestAssignIsTheSortedMatching compares assign with sorting all (bucket, region) pairs by score.
 func TestAssignIsTheSortedMatching(t *testing.T) {
-	ids := []regions.ID{"ap", "eu", "sa", "us"}
+	ids := []core.RegionID{"ap", "eu", "sa", "us"}
 	for _, n := range []counts{{64, 64, 64, 64}, {1, 0, 0, 255}, {0, 256, 0, 0}, {100, 3, 150, 3}} {
 		m := newRowMaker(ids)
 		type pair struct {
@@ -122,7 +122,7 @@ func TestAssignIsTheSortedMatching(t *testing.T) {
 // the first.
 func TestTurns(t *testing.T) {
 	n := shares([]microSlots{30, 50, 20})
-	split := Split{Turns: (*[rowEntries]uint16)(newRowMaker([]regions.ID{"a", "b", "c"}).row(n).turns)}
+	split := Split{Turns: (*[rowEntries]uint16)(newRowMaker([]core.RegionID{"a", "b", "c"}).row(n).turns)}
 	for bucket := range rowEntries {
 		for _, span := range []struct{ answers, both, first int }{{12, 6, 15}, {120, 1, 2}} { // a minute, ten minutes
 			both, alone := make([]int, len(n)), make([]int, len(n))

@@ -5,24 +5,24 @@ import (
 	"math"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // slowdowns returns, by region, the delay that plans add to its RTT because its pods are slower than another region's. Agents
 // publish a new speed only after a clear change, so the result is steady.
-func (p *planner) slowdowns(m regions.ModelName) []regions.Micros {
-	var references []*regions.ModelStatus
+func (p *planner) slowdowns(m core.ModelName) []core.Micros {
+	var references []*core.ModelStatus
 	for i := range p.regions {
 		ms := p.regions[i].Model(m)
-		if ms != nil && tier(p.places[i].Verdict, ms.Pods.Taking() > 0) == Fit && ms.Failing < regions.Whole {
+		if ms != nil && tier(p.places[i].Verdict, ms.Pods.Taking() > 0) == Fit && ms.Failing < core.Whole {
 			references = append(references, ms)
 		}
 	}
-	out := make([]regions.Micros, len(p.regions))
+	out := make([]core.Micros, len(p.regions))
 	for i := range p.regions {
 		if ms := p.regions[i].Model(m); ms != nil {
-			first := slowdown(ms, references, func(s *regions.ModelStatus) regions.Speed { return s.StartSpeed }, firstTokenDelay)
-			whole := slowdown(ms, references, func(s *regions.ModelStatus) regions.Speed { return s.Speed }, durationDelay)
+			first := slowdown(ms, references, func(s *core.ModelStatus) core.Speed { return s.StartSpeed }, firstTokenDelay)
+			whole := slowdown(ms, references, func(s *core.ModelStatus) core.Speed { return s.Speed }, durationDelay)
 			out[i] = min(max(first, whole), maxWait)
 		}
 	}
@@ -30,9 +30,9 @@ func (p *planner) slowdowns(m regions.ModelName) []regions.Micros {
 }
 
 // slowdown compares one of a region's speeds with those of the healthy regions, which may include it.
-func slowdown(ms *regions.ModelStatus, references []*regions.ModelStatus, speedOf func(*regions.ModelStatus) regions.Speed, delay delayRule) regions.Micros {
+func slowdown(ms *core.ModelStatus, references []*core.ModelStatus, speedOf func(*core.ModelStatus) core.Speed, delay delayRule) core.Micros {
 	own := speedOf(ms)
-	var most, second regions.Micros
+	var most, second core.Micros
 	compared := 0
 	for _, other := range references {
 		if theirs := speedOf(other); other != ms && theirs.IsKnown() {
@@ -54,29 +54,29 @@ func slowdown(ms *regions.ModelStatus, references []*regions.ModelStatus, speedO
 }
 
 // delayRule returns what routing counts of a time that is factor times as long as elsewhere. A delay of up to ignored is 0.
-type delayRule func(took regions.Micros, factor float64, ignored regions.Micros) regions.Micros
+type delayRule func(took core.Micros, factor float64, ignored core.Micros) core.Micros
 
-func firstTokenDelay(took regions.Micros, factor float64, ignored regions.Micros) regions.Micros {
+func firstTokenDelay(took core.Micros, factor float64, ignored core.Micros) core.Micros {
 	extra := float64(took) * (1 - 1/factor)
 	if extra <= float64(ignored) || factor <= equalTTFT {
 		return 0
 	}
-	return regions.Micros(math.Round(extra * min(1, (factor-equalTTFT)/(slowTTFT-equalTTFT))))
+	return core.Micros(math.Round(extra * min(1, (factor-equalTTFT)/(slowTTFT-equalTTFT))))
 }
 
-func durationDelay(took regions.Micros, factor float64, ignored regions.Micros) regions.Micros {
-	if extra := regions.Micros(float64(took)*(1-olderGPUs/factor)) / durationPart; extra > ignored {
+func durationDelay(took core.Micros, factor float64, ignored core.Micros) core.Micros {
+	if extra := core.Micros(float64(took)*(1-olderGPUs/factor)) / durationPart; extra > ignored {
 		return extra
 	}
 	return 0
 }
 
 // slowdownsOf returns each region's slowdown, or nil if no region has one.
-func slowdownsOf(all []Supply) []regions.Micros {
+func slowdownsOf(all []Supply) []core.Micros {
 	if !slices.ContainsFunc(all, func(have Supply) bool { return have.Slowdown > 0 }) {
 		return nil
 	}
-	out := make([]regions.Micros, len(all))
+	out := make([]core.Micros, len(all))
 	for i, have := range all {
 		out[i] = have.Slowdown
 	}
@@ -84,8 +84,8 @@ func slowdownsOf(all []Supply) []regions.Micros {
 }
 
 // withSlowdowns returns the RTTs of each cell and region plus the region's slowdown.
-func withSlowdowns(rtt [][]regions.Micros, slowdowns []regions.Micros) [][]regions.Micros {
-	out := make([][]regions.Micros, len(rtt))
+func withSlowdowns(rtt [][]core.Micros, slowdowns []core.Micros) [][]core.Micros {
+	out := make([][]core.Micros, len(rtt))
 	for c := range rtt {
 		out[c] = slices.Clone(rtt[c])
 		for r, extra := range slowdowns {
@@ -97,7 +97,7 @@ func withSlowdowns(rtt [][]regions.Micros, slowdowns []regions.Micros) [][]regio
 
 // keepTrials returns one in [trialOneIn] of a slow region's clients to it. home is each cell's split by distance
 // alone. Trials ignore the region's capacity, whose estimate may be as outdated as its speed.
-func (f *flow) keepTrials(home [][]part, slowdowns []regions.Micros) {
+func (f *flow) keepTrials(home [][]part, slowdowns []core.Micros) {
 	for c := range f.x {
 		for _, own := range home[c] {
 			trial := part{Region: own.Region, Amount: own.Amount / trialOneIn}

@@ -6,30 +6,30 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/policy"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // speedOf returns the speed of pods whose requests take exactly that many milliseconds.
-func speedOf(ms regions.Micros) regions.Speed {
+func speedOf(ms core.Micros) core.Speed {
 	p := ms.Duration()
-	return regions.Speed{Paces: [...]time.Duration{p, p, p, p}, Took: ms * 1000}
+	return core.Speed{Paces: [...]time.Duration{p, p, p, p}, Took: ms * 1000}
 }
 
 // taking returns an idle model whose first tokens take that many milliseconds.
-func taking(ms regions.Micros) regions.ModelStatus {
+func taking(ms core.Micros) core.ModelStatus {
 	m := model("llama", 100, 5, 0)
 	m.StartSpeed = speedOf(ms)
 	return m
 }
 
 // finishing returns an idle model whose calls, which are not streamed, take that many milliseconds.
-func finishing(ms regions.Micros) regions.ModelStatus {
+func finishing(ms core.Micros) core.ModelStatus {
 	m := model("llama", 100, 5, 0)
 	m.Speed = speedOf(ms)
 	return m
 }
 
-func usually(m regions.ModelStatus, ms regions.Micros) regions.ModelStatus {
+func usually(m core.ModelStatus, ms core.Micros) core.ModelStatus {
 	m.StartSpeed.Usual, m.Speed.Usual = ms*1000, ms*1000
 	return m
 }
@@ -38,8 +38,8 @@ func TestSlowdown(t *testing.T) {
 	unknown := taking(0)
 	for _, c := range []struct {
 		name    string
-		a, b, c regions.ModelStatus
-		want    regions.Micros // of a, in milliseconds
+		a, b, c core.ModelStatus
+		want    core.Micros // of a, in milliseconds
 	}{
 		{"slower", taking(900), taking(150), taking(150), 750},
 		{"slower than the only other", taking(900), taking(150), unknown, 750},
@@ -79,7 +79,7 @@ func TestFastRegionTakesOnlyWhatFits(t *testing.T) {
 	slow, fast := taking(900), taking(150)
 	slow.InFlight, fast.InFlight = 60, 60
 	table := newWorld().region("a", 0, slow).region("b", 9, fast).plan(epoch)
-	if got := table.Supply("b", "llama"); got.Given > got.Target() || got.Given < regions.Slots(80) {
+	if got := table.Supply("b", "llama"); got.Given > got.Target() || got.Given < core.Slots(80) {
 		t.Errorf("the fast region gets %d milli-slots, want its target of %d", got.Given, got.Target())
 	}
 }
@@ -104,12 +104,12 @@ func TestOnlyLatencyPoliciesFollowSlowdowns(t *testing.T) {
 
 func TestApexFollowsItsModels(t *testing.T) {
 	w := newWorld().region("a", 0, taking(900)).region("b", 9, taking(150))
-	w.in.Demand.Mix = map[regions.ModelName]int64{"llama": 100}
-	if got := share(w.plan(epoch), regions.Apex, 0, "a"); got != 4 {
+	w.in.Demand.Mix = map[core.ModelName]int64{"llama": 100}
+	if got := share(w.plan(epoch), core.Apex, 0, "a"); got != 4 {
 		t.Errorf("the slow region has %d buckets of the apex, want 4", got)
 	}
-	w.status("a").Models[0] = failingModel(100, 5, regions.Whole)
-	if got := share(w.plan(epoch), regions.Apex, 0, "a"); got != 0 {
+	w.status("a").Models[0] = failingModel(100, 5, core.Whole)
+	if got := share(w.plan(epoch), core.Apex, 0, "a"); got != 0 {
 		t.Errorf("the failing region has %d buckets of the apex, want 0", got)
 	}
 }

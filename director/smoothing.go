@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // spillsBursts reports whether plans leave a region's chance bursts to its gateways.
@@ -48,9 +48,9 @@ func (p *planner) smoothLoad(region int, f *Figures, before Figures) {
 		f.Lasting = f.Mean
 	default:
 		window := min(before.Window.Duration()+passed/2, longestWindow(f.Load, before.Mean))
-		f.Window = regions.MicrosOf(window)
+		f.Window = core.MicrosOf(window)
 		f.Mean = approach(before.Mean, f.Load, passed, max(spike, window))
-		least := f.Mean - loadSigma(f.Mean)*regions.MilliSlots(window)/regions.MilliSlots(2*calmWindow)
+		least := f.Mean - loadSigma(f.Mean)*core.MilliSlots(window)/core.MilliSlots(2*calmWindow)
 		f.Lasting = clamp(before.Lasting, least, least+loadSigma(f.Mean))
 	}
 }
@@ -66,24 +66,24 @@ func (p *planner) smoothCapacity(f *Figures, before Figures) {
 
 // longestWindow returns calmWindow for a load within chance of the mean, and almost nothing for one well beyond it.
 // There is no threshold, because directors that sample a load at different moments must still agree.
-func longestWindow(load, mean regions.MilliSlots) time.Duration {
+func longestWindow(load, mean core.MilliSlots) time.Duration {
 	const steepness = 8 // leaves 96% of the window at two standard deviations, and 9% at four
 	sigmas := math.Abs(float64(load-mean)) / float64(loadSigma(max(1, load, mean)))
 	return time.Duration(float64(calmWindow) / (1 + math.Pow(sigmas/surgeSigmas, steepness)))
 }
 
 // loadSigma returns the standard deviation of a load of requests that arrive at random.
-func loadSigma(load regions.MilliSlots) regions.MilliSlots {
-	return regions.MilliSlots(math.Sqrt(float64(load * regions.Slots(1))))
+func loadSigma(load core.MilliSlots) core.MilliSlots {
+	return core.MilliSlots(math.Sqrt(float64(load * core.Slots(1))))
 }
 
 // steadied returns d with each cell's count kept at its earlier value if it has fallen only by chance. A count is at most
 // a third too high, so that many small cells cannot outweigh a large one.
 func (d Demand) steadied(before Demand) Demand {
 	latest := d.Cells
-	d.Cells = make(map[regions.ModelName]map[regions.CellID]int64, len(latest))
+	d.Cells = make(map[core.ModelName]map[core.CellID]int64, len(latest))
 	for m, counts := range latest {
-		held := make(map[regions.CellID]int64, len(counts))
+		held := make(map[core.CellID]int64, len(counts))
 		for c, n := range counts {
 			chance := int64(surgeSigmas * math.Sqrt(float64(n)))
 			held[c] = n + clamp(before.Cells[m][c]-n, 0, min(chance, n/3))

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestPlansFollowLoadOnlyWhereTheyMust(t *testing.T) {
@@ -32,7 +32,7 @@ func TestPlansFollowLoadOnlyWhereTheyMust(t *testing.T) {
 		w.status("a").Restricted = c.restricted
 		w.status("a").Geographies = c.geographies
 		m := &w.status("a").Models[0]
-		m.Residence = regions.MicrosOf(TurnEvery)
+		m.Residence = core.MicrosOf(TurnEvery)
 		now := epoch
 		for range 60 {
 			w.heard("a", now).plan(now)
@@ -42,8 +42,8 @@ func TestPlansFollowLoadOnlyWhereTheyMust(t *testing.T) {
 			w.region("b", 4).heard("b", now.Add(-c.lostAgo)).probe("b", excludeProbes, 0)
 		}
 		m.InFlight = c.load
-		m.Wait = regions.MicrosOf(c.wait)
-		if got := w.plan(now).Services["llama"].Supply[0].Lasting; got < regions.Slots(c.least) || got > regions.Slots(c.most) {
+		m.Wait = core.MicrosOf(c.wait)
+		if got := w.plan(now).Services["llama"].Supply[0].Lasting; got < core.Slots(c.least) || got > core.Slots(c.most) {
 			t.Errorf("%s: planned with %d millislots, want %d to %d slots", name, got, c.least, c.most)
 		}
 	}
@@ -52,13 +52,13 @@ func TestPlansFollowLoadOnlyWhereTheyMust(t *testing.T) {
 func TestPlansDoNotKeepAPeak(t *testing.T) {
 	w := newWorld().region("a", 0, model("llama", 24, 16, 0))
 	m := &w.status("a").Models[0]
-	m.Residence = regions.MicrosOf(TurnEvery)
+	m.Residence = core.MicrosOf(TurnEvery)
 	now := epoch
 	for _, load := range []uint32{16, 17, 15, 17, 16} {
 		m.InFlight = load
 		for range 60 {
 			now = now.Add(time.Second)
-			if got := w.heard("a", now).plan(now).Services["llama"].Supply[0].Lasting; got != regions.Slots(16) {
+			if got := w.heard("a", now).plan(now).Services["llama"].Supply[0].Lasting; got != core.Slots(16) {
 				t.Fatalf("at a load of %d: planned with %d millislots, want the mean of 16 slots", load, got)
 			}
 		}
@@ -68,15 +68,15 @@ func TestPlansDoNotKeepAPeak(t *testing.T) {
 func TestCapacityIsAveragedOnlyWhileTheSamePodsAreFull(t *testing.T) {
 	for name, c := range map[string]struct {
 		load, pods int
-		want       regions.MilliSlots
+		want       core.MilliSlots
 	}{
 		"prompts queue":  {load: 20, pods: 2, want: 14_550},
 		"a pod is lost":  {load: 20, pods: 1, want: 8000},
 		"slots are free": {load: 4, pods: 2, want: 8000},
 	} {
 		p := planner{in: Inputs{Control: Control{Landed: epoch}}, now: epoch.Add(time.Second)}
-		f := Figures{Capacity: regions.Slots(8), Load: regions.Slots(c.load), Pods: c.pods}
-		p.smoothCapacity(&f, Figures{Capacity: regions.Slots(16), Pods: 2})
+		f := Figures{Capacity: core.Slots(8), Load: core.Slots(c.load), Pods: c.pods}
+		p.smoothCapacity(&f, Figures{Capacity: core.Slots(16), Pods: 2})
 		if f.Capacity != c.want {
 			t.Errorf("%s: the capacity is %d millislots, want %d", name, f.Capacity, c.want)
 		}
@@ -85,7 +85,7 @@ func TestCapacityIsAveragedOnlyWhileTheSamePodsAreFull(t *testing.T) {
 
 func TestCountsIgnoreAFallByChance(t *testing.T) {
 	of := func(n int64) Demand {
-		return Demand{Cells: map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": n}}}
+		return Demand{Cells: map[core.ModelName]map[core.CellID]int64{"llama": {"c0": n}}}
 	}
 	for latest, want := range map[int64]int64{500: 500, 360: 400, 100: 130, 9: 12, 0: 0} {
 		if got := of(latest).steadied(of(400)).Cells["llama"]["c0"]; got != want {
@@ -96,11 +96,11 @@ func TestCountsIgnoreAFallByChance(t *testing.T) {
 
 func TestLimitsHoldWhileARegionShedsEverything(t *testing.T) {
 	p := planner{
-		base: &Basis{}, places: make([]Place, 3), regions: make([]regions.Region, 3),
-		weights: make([]regions.Permille, 3), rtt: [][]regions.Micros{{1, 1, 1}},
+		base: &Basis{}, places: make([]Place, 3), regions: make([]core.Region, 3),
+		weights: make([]core.Permille, 3), rtt: [][]core.Micros{{1, 1, 1}},
 	}
-	idle := Supply{Capacity: regions.Slots(20)}
-	overloaded := Supply{Capacity: regions.Slots(20), Load: regions.Slots(50), Lasting: regions.Slots(50)}
+	idle := Supply{Capacity: core.Slots(20)}
+	overloaded := Supply{Capacity: core.Slots(20), Load: core.Slots(50), Lasting: core.Slots(50)}
 	f := p.flow(&Service{Supply: []Supply{overloaded, idle, idle}, pinned: -1}, Fit, nil)
 	f.demand = []microSlots{40 * million}
 	f.deviation = []microSlots{-5 * million, 15 * million, -10 * million}

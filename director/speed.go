@@ -3,16 +3,16 @@ package director
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // relativeSpeed is each region's per-slot throughput, where the median region is 1000. It makes load and capacity
 // comparable between slow and fast GPUs.
-type relativeSpeed []regions.Permille
+type relativeSpeed []core.Permille
 
 // relativeSpeeds compares each region's service time with the median of the best tier.
 func relativeSpeeds(all []Supply, best Tier) relativeSpeed {
-	known := make([]regions.Micros, 0, len(all))
+	known := make([]core.Micros, 0, len(all))
 	for _, have := range all {
 		if have.Tier == best && have.Residence > 0 {
 			known = append(known, have.Residence)
@@ -20,7 +20,7 @@ func relativeSpeeds(all []Supply, best Tier) relativeSpeed {
 	}
 	out := make(relativeSpeed, len(all))
 	for i := range out {
-		out[i] = regions.Whole
+		out[i] = core.Whole
 	}
 	if len(known) < 2 {
 		return out
@@ -35,8 +35,8 @@ func relativeSpeeds(all []Supply, best Tier) relativeSpeed {
 	return out
 }
 
-func speedVersusMedian(residence, middle regions.Micros) regions.Permille {
-	const whole = int64(regions.Whole)
+func speedVersusMedian(residence, middle core.Micros) core.Permille {
+	const whole = int64(core.Whole)
 	times := mulDiv(int64(max(residence, middle)), whole, int64(min(residence, middle)))
 	switch {
 	case times <= ignoredRatio:
@@ -48,15 +48,15 @@ func speedVersusMedian(residence, middle regions.Micros) regions.Permille {
 	if residence > middle {
 		times = whole * whole / times
 	}
-	return regions.Permille(times)
+	return core.Permille(times)
 }
 
 // normalize converts a region's slots to median-region slots.
 func (p relativeSpeed) normalize(region int, own microSlots) microSlots {
-	return microSlots(mulDiv(int64(own), int64(p[region]), int64(regions.Whole)))
+	return microSlots(mulDiv(int64(own), int64(p[region]), int64(core.Whole)))
 }
 
 // denormalize converts median-region slots to a region's own.
 func (p relativeSpeed) denormalize(region int, common microSlots) microSlots {
-	return microSlots(mulDiv(int64(common), int64(regions.Whole), int64(p[region])))
+	return microSlots(mulDiv(int64(common), int64(core.Whole), int64(p[region])))
 }

@@ -3,7 +3,7 @@ package director
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // SpillRows returns a region's spillover targets for each model, nearest first. Each target's free capacity is
@@ -11,20 +11,20 @@ import (
 //
 // Each target's budget (the slots that the source may use there) is based on current load and not planned load, even in
 // a frozen plan. Planned load takes a TTL to arrive, and a target that has filled up by then rejects spillover itself.
-func SpillRows(t *Table, latency Latency, source regions.ID) []regions.SpillRow {
+func SpillRows(t *Table, latency Latency, source core.RegionID) []core.SpillRow {
 	from := indexOf(t.Regions, source)
 	if from < 0 || keepsLastView(t.Regions) { // an old view must not replace the rows from a peer
 		return nil
 	}
 	rtt := roundTripsFrom(&t.Regions[from], t.Regions, latency)
-	var out []regions.SpillRow
+	var out []core.SpillRow
 	for _, m := range t.Models() {
 		s := t.Services[m]
-		row := regions.SpillRow{Source: source, Model: m, Lifetime: SpillLifetime, Table: t.Hash, Leave: leave(s, from), Targets: t.targets(s, from, rtt)}
+		row := core.SpillRow{Source: source, Model: m, Lifetime: SpillLifetime, Table: t.Hash, Leave: leave(s, from), Targets: t.targets(s, from, rtt)}
 		if len(row.Targets) > maxSpillTargets {
 			row.Targets, row.Further = row.Targets[:maxSpillTargets:maxSpillTargets], row.Targets[maxSpillTargets:]
 			for i := range row.Further {
-				row.Further[i].Endpoint = regions.Endpoint{}
+				row.Further[i].Endpoint = core.Endpoint{}
 			}
 		}
 		t.describeTargets(s, from, rtt, row.Targets)
@@ -34,9 +34,9 @@ func SpillRows(t *Table, latency Latency, source regions.ID) []regions.SpillRow 
 }
 
 // roundTripsFrom returns the RTT from one region to each of places.
-func roundTripsFrom(from *Place, places []Place, latency Latency) []regions.Micros {
-	cell := regions.Cell{ID: regions.CellAt(from.ID), Location: from.Location, Known: true}
-	rtt := make([]regions.Micros, len(places))
+func roundTripsFrom(from *Place, places []Place, latency Latency) []core.Micros {
+	cell := core.Cell{ID: core.CellAt(from.ID), Location: from.Location, Known: true}
+	rtt := make([]core.Micros, len(places))
 	for i, p := range places {
 		rtt[i], _ = latency.RTT(cell, p.ID, p.Location)
 	}
@@ -45,7 +45,7 @@ func roundTripsFrom(from *Place, places []Place, latency Latency) []regions.Micr
 
 // describeTargets adds the figures by which a gateway compares its targets. The rows of an idle model get none, so that they
 // stay small and unchanged.
-func (t *Table) describeTargets(s *Service, from int, rtt []regions.Micros, targets []regions.SpillTarget) {
+func (t *Table) describeTargets(s *Service, from int, rtt []core.Micros, targets []core.SpillTarget) {
 	if !slices.ContainsFunc(s.Supply, func(have Supply) bool { return have.Now > 0 && have.Tier != Silent }) {
 		return
 	}
@@ -57,8 +57,8 @@ func (t *Table) describeTargets(s *Service, from int, rtt []regions.Micros, targ
 		}
 		targets[i].RTT = rtt[to]
 		targets[i].Helps = s.Supply[from].seeksHelp && s.Supply[to].helps
-		targets[i].Status = &regions.ModelStatus{
-			Name: m.Name, Pods: regions.PodCounts{Ready: m.Pods.Ready, Warming: m.Pods.Warming},
+		targets[i].Status = &core.ModelStatus{
+			Name: m.Name, Pods: core.PodCounts{Ready: m.Pods.Ready, Warming: m.Pods.Warming},
 			Slots: m.Slots - s.doubtfulSlots(from, to), Failing: m.Failing,
 			InFlight: min(m.InFlight, maxSequences), Queued: min(m.Queued-min(m.Queued, m.LowQueued), maxSequences),
 			Wait: m.Wait, TTFT: m.TTFT, Residence: m.Residence, Speed: m.Speed,
@@ -73,19 +73,19 @@ const lastResortCost = 2 * maxWait
 
 // spillShare returns the fraction of a region's free capacity that its weight allows for spillover, and whether the
 // region is a last resort because it has zero weight or is in hold-down.
-func (t *Table) spillShare(region int) (part regions.Permille, last bool) {
+func (t *Table) spillShare(region int) (part core.Permille, last bool) {
 	p := &t.Regions[region]
 	if o := t.Orders.Weighed(p.ID); o != nil && o.Weight > 0 {
 		return o.Weight, p.Verdict.Held()
 	} else if o != nil {
-		return regions.Whole, true
+		return core.Whole, true
 	}
-	return regions.Whole, p.Verdict.Held()
+	return core.Whole, p.Verdict.Held()
 }
 
 // targets returns the healthy regions nearest to the source region (from), by RTT, queue wait and slowdown.
 // Regions where the model is failing are listed only if the source has neither pods nor another target.
-func (t *Table) targets(s *Service, from int, rtt []regions.Micros) []regions.SpillTarget {
+func (t *Table) targets(s *Service, from int, rtt []core.Micros) []core.SpillTarget {
 	out := t.nearestTargets(s, from, rtt, func(i int) bool { return s.Supply[i].Tier == Fit && !s.Supply[i].failing() })
 	if len(out) == 0 && s.Supply[from].Tier > Shaky {
 		out = t.nearestTargets(s, from, rtt, func(i int) bool { return s.Supply[i].Tier == Fit })
@@ -93,10 +93,10 @@ func (t *Table) targets(s *Service, from int, rtt []regions.Micros) []regions.Sp
 	return out
 }
 
-func (t *Table) nearestTargets(s *Service, from int, rtt []regions.Micros, eligible func(region int) bool) []regions.SpillTarget {
+func (t *Table) nearestTargets(s *Service, from int, rtt []core.Micros, eligible func(region int) bool) []core.SpillTarget {
 	type target struct {
 		region int
-		cost   regions.Micros
+		cost   core.Micros
 	}
 	var nearest [maxRankedTargets + 1]target // the last element is scratch space
 	n, most := 0, maxSpillTargets
@@ -108,7 +108,7 @@ func (t *Table) nearestTargets(s *Service, from int, rtt []regions.Micros, eligi
 			continue
 		}
 		nearest[n] = target{i, rtt[i] + have.Wait + have.Slowdown}
-		if _, last := t.spillShare(i); last || have.Failing > 0 || have.Aside == regions.Whole {
+		if _, last := t.spillShare(i); last || have.Failing > 0 || have.Aside == core.Whole {
 			nearest[n].cost += lastResortCost
 		}
 		for j := n; j > 0 && nearest[j].cost < nearest[j-1].cost; j-- {
@@ -116,19 +116,19 @@ func (t *Table) nearestTargets(s *Service, from int, rtt []regions.Micros, eligi
 		}
 		n = min(n+1, most)
 	}
-	var claims regions.MilliSlots
+	var claims core.MilliSlots
 	for i := range s.Supply {
 		claims += s.spillClaim(i)
 	}
-	var out []regions.SpillTarget
+	var out []core.SpillTarget
 	for _, to := range nearest[:n] {
 		have, p := &s.Supply[to.region], &t.Regions[to.region]
 		part, _ := t.spillShare(to.region)
-		part = part * (regions.Whole - have.Failing) / regions.Whole
+		part = part * (core.Whole - have.Failing) / core.Whole
 		free := max(0, have.Free-s.doubtfulSlots(from, to.region))
-		spare := free * regions.MilliSlots(part) / regions.MilliSlots(regions.Whole)
+		spare := free * core.MilliSlots(part) / core.MilliSlots(core.Whole)
 		spare = spare * s.spillClaim(from) / (claims - s.spillClaim(to.region))
-		out = append(out, regions.SpillTarget{Region: p.ID, Endpoint: p.Endpoints[0], Budget: spare})
+		out = append(out, core.SpillTarget{Region: p.ID, Endpoint: p.Endpoints[0], Budget: spare})
 	}
 	return out
 }
@@ -136,14 +136,14 @@ func (t *Table) nearestTargets(s *Service, from int, rtt []regions.Micros, eligi
 // doubtfulSlots returns how many of a target's guessed slots a source region should not count on. A guess can be twice the true
 // size, and a source's backlog would fill it before the pods show their limit. The target's pods are therefore taken to be as
 // large as the source's, or a little larger than they have proven, so that larger pods are still discovered.
-func (s *Service) doubtfulSlots(from, to int) regions.MilliSlots {
+func (s *Service) doubtfulSlots(from, to int) core.MilliSlots {
 	source, target := s.Supply[from].status, s.Supply[to].status
 	if source == nil || source.Unproven || source.Pods.Taking() == 0 || target == nil || !target.Unproven {
 		return 0
 	}
 	pods := target.Pods.Taking()
-	likeSource := regions.MilliSlots(mulDiv(int64(source.Slots), int64(pods), int64(source.Pods.Taking())))
-	nextStep := target.Proven + target.Proven/provenStep + regions.Slots(pods)
+	likeSource := core.MilliSlots(mulDiv(int64(source.Slots), int64(pods), int64(source.Pods.Taking())))
+	nextStep := target.Proven + target.Proven/provenStep + core.Slots(pods)
 	return max(0, target.Slots-max(likeSource, nextStep))
 }
 
@@ -152,9 +152,9 @@ const provenStep = 8
 
 // spillClaim returns a region's weight when a target's free capacity is divided. One that is busy or has a queue counts
 // as much as all others together, because equal parts of a small target are less than a slot each.
-func (s *Service) spillClaim(region int) regions.MilliSlots {
+func (s *Service) spillClaim(region int) core.MilliSlots {
 	if have := &s.Supply[region]; have.isBusy || have.Tier == Fit && have.Wait.Duration() > longWait {
-		return regions.MilliSlots(max(1, len(s.Supply)-2))
+		return core.MilliSlots(max(1, len(s.Supply)-2))
 	}
 	return 1
 }
@@ -163,16 +163,16 @@ func (s *Service) spillClaim(region int) regions.MilliSlots {
 // everything if other regions are in a better tier. Without an excess the result is zero, because closing connections
 // in only one region would skew load toward the others. While an operator has frozen the plan, load added since the
 // freeze does not count as excess. Nor does the load of a pooled region, which includes other regions' requests.
-func leave(s *Service, source int) regions.Permille {
+func leave(s *Service, source int) core.Permille {
 	have := s.Supply[source]
 	load := min(have.Load, have.Now)
-	keep := have.Planned + have.Planned*regions.MilliSlots(loadTolerance)/regions.MilliSlots(regions.Whole)
+	keep := have.Planned + have.Planned*core.MilliSlots(loadTolerance)/core.MilliSlots(core.Whole)
 	switch {
 	case have.Tier != s.best():
-		return regions.Whole
+		return core.Whole
 	case load <= keep, have.pooled && have.keepsClients():
 		return 0
 	default:
-		return regions.Permille(mulDiv(int64(load-keep), int64(regions.Whole), int64(load)))
+		return core.Permille(mulDiv(int64(load-keep), int64(core.Whole), int64(load)))
 	}
 }

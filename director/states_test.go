@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // edge is a change from one state to another.
@@ -86,7 +86,7 @@ func (s *subject) judged(e evidence, p Probe) State {
 		s.in.Overrides = []override.Override{{Do: override.Drain, Region: "a", At: override.Next(s.now, 0), Expires: s.now.Add(time.Hour)}}
 	}
 	if e.others {
-		s.in.Others = []Sight{{Heard: s.now, Has: []regions.ID{"a", "b"}}, {Heard: s.now, Has: []regions.ID{"a", "b"}}}
+		s.in.Others = []Sight{{Heard: s.now, Has: []core.RegionID{"a", "b"}}, {Heard: s.now, Has: []core.RegionID{"a", "b"}}}
 	}
 	s.in.Verdicts = Judge(s.inputs(), s.now)
 	s.in.Control.Verdicts = s.in.Verdicts

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // TestUnsteerableTraffic runs four minutes of partly unsteerable traffic (distant resolvers, clients that never resolve
@@ -23,22 +23,22 @@ func TestUnsteerableTraffic(t *testing.T) {
 		{name: "a quarter never queries again", follow: [3]int{0, 1, 2}, kept: 25, most: 90},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			ids, cells := []regions.ID{"a", "b", "c"}, []int{0, 5, 9}
+			ids, cells := []core.RegionID{"a", "b", "c"}, []int{0, 5, 9}
 			w := newWorld()
-			w.in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {"c0": 300, "c5": 300, "c9": 300}}
+			w.in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {"c0": 300, "c5": 300, "c9": 300}}
 			for i, id := range ids {
 				w.region(id, int32(cells[i]), model("llama", slots, sequences/3, 0)).probe(id, 0, 2)
 			}
 			var there, counted [3]float64 // current load and decayed arrivals
 			for second := range 240 {
 				now := epoch.Add(time.Duration(second) * time.Second)
-				came := map[regions.ID]int64{}
+				came := map[core.RegionID]int64{}
 				for i, id := range ids {
 					w.heard(id, now)
 					w.status(id).Models[0].InFlight = uint32(there[i])
 					came[id] = int64(counted[i])
 				}
-				w.in.Demand.Came = map[regions.ModelName]map[regions.ID]int64{"llama": came}
+				w.in.Demand.Came = map[core.ModelName]map[core.RegionID]int64{"llama": came}
 				table := w.plan(now)
 				for i, id := range ids {
 					var sent float64

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Table is the immutable routing table: each cell's split over the regions, for each service. DNS answers, redirects
@@ -19,34 +19,34 @@ type Table struct {
 	// TTL is how long clients may go on using an answer: [Inputs.TTL], but at least 5 s.
 	TTL     time.Duration
 	Regions []Place // sorted by ID
-	// Services are by model; regions.Apex is the zone's apex.
-	Services map[regions.ModelName]*Service
+	// Services are by model; core.Apex is the zone's apex.
+	Services map[core.ModelName]*Service
 	// Orders are the operator overrides that were active at planning time.
 	Orders override.Standing
 
-	cells map[regions.CellID]int // index into Service.rows
-	pins  []override.Override    // client pins, longest prefix first
-	hosts map[string]*Table      // hosts that have rules, by label
+	cells map[core.CellID]int // index into Service.rows
+	pins  []override.Override // client pins, longest prefix first
+	hosts map[string]*Table   // hosts that have rules, by label
 	// primaryHosts maps models to the label of their primary host.
-	primaryHosts map[regions.ModelName]string
-	boundModels  map[regions.ModelName]regions.Residency // restrictions of the primary hosts
-	rehome       map[rehomeKey]rehomeRequest             // set by [Rehomer.Observe]
+	primaryHosts map[core.ModelName]string
+	boundModels  map[core.ModelName]core.Residency // restrictions of the primary hosts
+	rehome       map[rehomeKey]rehomeRequest       // set by [Rehomer.Observe]
 }
 
 // Place is a region's entry in the table.
 type Place struct {
-	ID        regions.ID
-	Location  regions.Location
-	Endpoints []regions.Endpoint
+	ID        core.RegionID
+	Location  core.Location
+	Endpoints []core.Endpoint
 	Verdict   Verdict
-	// Geographies and Restricted are those of [regions.Region].
+	// Geographies and Restricted are those of [core.Region].
 	Geographies []string `json:",omitempty"`
 	Restricted  bool     `json:",omitempty"`
 }
 
 // Service is the routing plan for one model.
 type Service struct {
-	Model regions.ModelName
+	Model core.ModelName
 	// Supply is indexed like Table.Regions.
 	Supply []Supply
 	// AllLost is set if no region is healthy. Clients are then still sent to the unhealthy regions, since an
@@ -55,14 +55,14 @@ type Service struct {
 	// Barred is set if operators have drained every region that has the model and is not lost.
 	Barred bool
 	// Residency is the restriction of the host whose rules apply.
-	Residency regions.Residency `json:",omitempty"`
+	Residency core.Residency `json:",omitempty"`
 
 	ttl    time.Duration // of answers
 	host   *Host         // the host whose rules apply, or nil
 	pinned int           // index of the region that the model is pinned to, or -1
 	rows   []row
 	// holders lists the regions in which each client network has conversations.
-	holders map[regions.NetworkTag][]uint16
+	holders map[core.NetworkTag][]uint16
 	// followed is set if other names follow the model in only some of its regions, which need not be the nearest.
 	followed bool
 }
@@ -84,29 +84,29 @@ const (
 // Supply is one region's capacity and load for a service.
 type Supply struct {
 	Tier     Tier
-	Capacity regions.MilliSlots // slots, reduced while the region's health is in doubt
-	Load     regions.MilliSlots // in-flight plus queued requests, as used by the plan
-	Lasting  regions.MilliSlots // Load without short spikes
-	Now      regions.MilliSlots // latest reported load, even in a frozen plan
-	Free     regions.MilliSlots // current capacity minus Now
-	Home     regions.MilliSlots // load for which this is the nearest best-tier region
-	Given    regions.MilliSlots // load assigned by the plan
-	Planned  regions.MilliSlots // expected load, including traffic that the plan cannot steer
-	Wait     regions.Micros     // expected time in queue
+	Capacity core.MilliSlots // slots, reduced while the region's health is in doubt
+	Load     core.MilliSlots // in-flight plus queued requests, as used by the plan
+	Lasting  core.MilliSlots // Load without short spikes
+	Now      core.MilliSlots // latest reported load, even in a frozen plan
+	Free     core.MilliSlots // current capacity minus Now
+	Home     core.MilliSlots // load for which this is the nearest best-tier region
+	Given    core.MilliSlots // load assigned by the plan
+	Planned  core.MilliSlots // expected load, including traffic that the plan cannot steer
+	Wait     core.Micros     // expected time in queue
 	// Residence is the service time: how long a request holds a slot. It is 0 if unknown.
-	Residence regions.Micros
+	Residence core.Micros
 	// Failing is the fraction of Capacity that takes only overflow because the region's pods fail or stall
 	// requests: all of it while they do, and then falling to zero.
-	Failing regions.Permille
+	Failing core.Permille
 	// Aside is like [Verdict.Aside], for the model alone. It follows from Crashes, which is [Crashes.Count].
-	Aside   regions.Permille `json:",omitempty"`
-	Crashes int              `json:",omitempty"`
+	Aside   core.Permille `json:",omitempty"`
+	Crashes int           `json:",omitempty"`
 	// TTFT is the typical time to first token of the region's own prompts, or 0 if unknown. Slowdown is added to
 	// the RTT of a region whose first tokens or whole requests are slower than elsewhere; see slowdown.go.
-	TTFT, Slowdown regions.Micros
+	TTFT, Slowdown core.Micros
 
 	// lull is Lasting minus the average load. It holds the plan still, but has no bearing on shedding.
-	lull regions.MilliSlots
+	lull core.MilliSlots
 	// backlog means that requests of low priority are queued. They may spill over to distant regions too.
 	backlog bool
 	// hasTroubledModel means, for the apex, that one of the region's models is full, slow or failing.
@@ -114,17 +114,17 @@ type Supply struct {
 	// stillServes means that the region is drained, but is up and has pods.
 	stillServes bool
 	// status is the region's report on the model, or nil. pods counts those in rotation.
-	status          *regions.ModelStatus
+	status          *core.ModelStatus
 	pods            int64
 	hasLearnedSlots bool
 	// pooled and anchor are explained in pooling.go. isBusy means that a pooled region has clearly more requests for each pod
 	// than the others. A sound region helps unless it is slow, and seeks help if its requests are portable.
 	pooled, isBusy   bool
 	helps, seeksHelp bool
-	anchor           regions.Permille
+	anchor           core.Permille
 	// usesCaches means that the region's clients rely on its caches. conversing is explained in conversing.go.
 	usesCaches bool
-	conversing []regions.NetworkTag
+	conversing []core.NetworkTag
 }
 
 // precedence is the order of the tiers, with room between them. Lower is better.
@@ -140,8 +140,8 @@ func (s *Supply) precedence() precedence {
 }
 
 // Target returns the load at which clients start to overflow to other regions.
-func (s *Supply) Target() regions.MilliSlots {
-	return regions.MilliSlots(mulDiv(int64(s.Capacity), supplyTarget, million))
+func (s *Supply) Target() core.MilliSlots {
+	return core.MilliSlots(mulDiv(int64(s.Capacity), supplyTarget, million))
 }
 
 // untroubled reports whether the region can keep its load, and is not slow, failing or held down for crashes.
@@ -152,12 +152,12 @@ func (s *Supply) untroubled() bool {
 // row is one cell's split and failover order.
 type row struct {
 	buckets *buckets
-	turns   *buckets         // buckets in rotation order, for resolvers that send no client subnet; may be nil
-	sum     uint64           // a hash of the buckets
-	ranked  []uint16         // regions of the service, best first
-	rtt     []regions.Micros // by index into Table.Regions
-	pure    bool             // every bucket is the same region
-	holds   bool             // networks with conversations may stay in a nearer region than that of their bucket
+	turns   *buckets      // buckets in rotation order, for resolvers that send no client subnet; may be nil
+	sum     uint64        // a hash of the buckets
+	ranked  []uint16      // regions of the service, best first
+	rtt     []core.Micros // by index into Table.Regions
+	pure    bool          // every bucket is the same region
+	holds   bool          // networks with conversations may stay in a nearer region than that of their bucket
 	// exploreTo is one more than the index of the region to which a few clients are sent to measure its RTT, or 0
 	// for none.
 	exploreTo uint16
@@ -170,7 +170,7 @@ func (p *Place) addressable() bool {
 }
 
 // Place returns a region's entry, or nil.
-func (t *Table) Place(id regions.ID) *Place {
+func (t *Table) Place(id core.RegionID) *Place {
 	if i := indexOf(t.Regions, id); i >= 0 {
 		return &t.Regions[i]
 	}
@@ -178,7 +178,7 @@ func (t *Table) Place(id regions.ID) *Place {
 }
 
 // Supply returns a region's supply for a model. Its tier is [Absent] if the table lacks either.
-func (t *Table) Supply(id regions.ID, m regions.ModelName) Supply {
+func (t *Table) Supply(id core.RegionID, m core.ModelName) Supply {
 	if s, i := t.Services[m], indexOf(t.Regions, id); s != nil && i >= 0 {
 		return s.Supply[i]
 	}
@@ -186,7 +186,7 @@ func (t *Table) Supply(id regions.ID, m regions.ModelName) Supply {
 }
 
 // Away returns the estimated RTT from a cell to each region, or nil for an unknown cell or model.
-func (t *Table) Away(m regions.ModelName, cell regions.CellID) []regions.Micros {
+func (t *Table) Away(m core.ModelName, cell core.CellID) []core.Micros {
 	c, known := t.cells[cell]
 	if s := t.Services[m]; s != nil && known {
 		return s.rows[c].rtt
@@ -195,7 +195,7 @@ func (t *Table) Away(m regions.ModelName, cell regions.CellID) []regions.Micros 
 }
 
 // Split returns a cell's split for a model, or false if no region has the model.
-func (t *Table) Split(m regions.ModelName, cell regions.CellID) (Split, bool) {
+func (t *Table) Split(m core.ModelName, cell core.CellID) (Split, bool) {
 	c, known := t.Cell(cell)
 	s := t.Services[m]
 	if s == nil || !known {
@@ -206,15 +206,15 @@ func (t *Table) Split(m regions.ModelName, cell regions.CellID) (Split, bool) {
 }
 
 // indexOf returns a region's index in places, or -1.
-func indexOf(places []Place, id regions.ID) int {
+func indexOf(places []Place, id core.RegionID) int {
 	return slices.IndexFunc(places, func(p Place) bool { return p.ID == id })
 }
 
 // Models lists the models of the table in order, without the apex.
-func (t *Table) Models() []regions.ModelName {
-	out := make([]regions.ModelName, 0, len(t.Services))
+func (t *Table) Models() []core.ModelName {
+	out := make([]core.ModelName, 0, len(t.Services))
 	for m := range t.Services {
-		if m != regions.Apex {
+		if m != core.Apex {
 			out = append(out, m)
 		}
 	}
@@ -225,7 +225,7 @@ func (t *Table) Models() []regions.ModelName {
 // Choice returns the candidates for routing individual networks by measured RTT. serving lists the
 // regions that serve the largest number of the given common models (or of all models, if none are
 // given). open lists those that currently accept all their nearest clients; see [Table.Beside].
-func (t *Table) Choice(common []regions.ModelName) (serving, open []regions.ID) {
+func (t *Table) Choice(common []core.ModelName) (serving, open []core.RegionID) {
 	if len(common) == 0 {
 		common = t.Models()
 	}
@@ -281,14 +281,14 @@ func (t *Table) hash() uint64 {
 		d.str(o.Clients.String())
 		d.str(string(o.Region))
 	}
-	for _, m := range append([]regions.ModelName{regions.Apex}, t.Models()...) {
+	for _, m := range append([]core.ModelName{core.Apex}, t.Models()...) {
 		if s := t.Services[m]; s != nil {
 			s.digest(d)
 		}
 	}
 	for _, label := range slices.Sorted(maps.Keys(t.hosts)) {
 		d.str(label)
-		for _, m := range append([]regions.ModelName{regions.Apex}, t.hosts[label].Models()...) {
+		for _, m := range append([]core.ModelName{core.Apex}, t.hosts[label].Models()...) {
 			if s := t.hosts[label].Services[m]; s != nil {
 				s.digest(d)
 			}

@@ -3,7 +3,7 @@ package director
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // The base values of the planner's feedback loops. Journals replay only with the values in this file that wrote them.
@@ -102,15 +102,15 @@ const (
 
 	// ignoredSlowdown is the largest difference in TTFT that is ignored. The first token of a short prompt
 	// waits for one decoding step, which takes that much longer on a busy pod.
-	ignoredSlowdown regions.Micros = 50_000
+	ignoredSlowdown core.Micros = 50_000
 
 	// ignoredChange replaces ignoredSlowdown when a region can be compared only with its own past, since the
 	// other regions may prove no faster.
-	ignoredChange regions.Micros = 250_000
+	ignoredChange core.Micros = 250_000
 
 	// maxUnconfirmed caps the advantage that the fastest region gets on its own word, if a third region is
 	// there to confirm it and does not. A false report can therefore attract only clients from nearby.
-	maxUnconfirmed regions.Micros = 100_000
+	maxUnconfirmed core.Micros = 100_000
 
 	// trialOneIn is the fraction of a slow region's clients that it keeps, so that it goes on measuring itself.
 	trialOneIn = 64
@@ -131,7 +131,7 @@ const (
 
 	// loadTolerance is the excess over planned load that is treated as noise. 10% is one standard deviation of a load of
 	// 100 requests that arrive at random (Poisson).
-	loadTolerance regions.Permille = 100
+	loadTolerance core.Permille = 100
 
 	// rehomeAfter is how long a cell must stay away from a region, after the last cached answer has expired, before
 	// its connections there are closed. The share of a nearly full region moves every few seconds, and clients
@@ -140,7 +140,7 @@ const (
 
 	// rehomeGain is the smallest RTT improvement that is worth a reconnect. It is larger than the usual variation of
 	// measured RTTs.
-	rehomeGain regions.Micros = 5000
+	rehomeGain core.Micros = 5000
 
 	// connectTime is how long a client may take from a DNS answer to an accepted connection.
 	connectTime = 2 * time.Second
@@ -163,7 +163,7 @@ const (
 
 	// reducedConfidence is the fraction of a region's capacity that plans use when only one of the two health signals
 	// (status and probes) is good: the region may be full or failing.
-	reducedConfidence regions.Permille = 500
+	reducedConfidence core.Permille = 500
 )
 
 // Spillover.
@@ -179,6 +179,6 @@ const (
 	// maxSpillTargets limits the spillover targets of one region and model. More distant targets would rarely be used.
 	maxSpillTargets = 4
 
-	// maxRankedTargets also counts [regions.SpillRow.Further]. A row with that many fits in one packet.
+	// maxRankedTargets also counts [core.SpillRow.Further]. A row with that many fits in one packet.
 	maxRankedTargets = 64
 )

@@ -11,8 +11,8 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 type delayingAnswerer struct {
@@ -68,7 +68,7 @@ func TestDelayedReplies(t *testing.T) {
 			go func() { ended <- s.Run(ctx) }()
 			client := dialClient(t, network, s.Addrs()[0])
 			holds := func(n int) {
-				regionstest.Eventually(t, testTimeout, func() bool { return len(s.delayed) == n }, "the reply is held back")
+				rhumbtest.Eventually(t, testTimeout, func() bool { return len(s.delayed) == n }, "the reply is held back")
 			}
 
 			client.send(1)

@@ -21,8 +21,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // serverGoroutines is an upper bound for an idle server with one address.
@@ -138,7 +138,7 @@ func TestTCPOutOfOrder(t *testing.T) {
 		t.Errorf("first reply is %d, want the fast one", id)
 	}
 	send(t, conn, bytes.Repeat(slow, 40))
-	regionstest.Eventually(t, testTimeout, func() bool { return answerer.running.Load() == 4 }, "4 queries being answered")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return answerer.running.Load() == 4 }, "4 queries being answered")
 	close(answerer.release)
 	for range 41 {
 		if id := receive(t, conn); id != 1 {
@@ -165,7 +165,7 @@ func TestTCPWorkers(t *testing.T) {
 		conns[i] = dial(t, addr)
 		send(t, conns[i], bytes.Repeat(slow, 10))
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return answerer.running.Load() == 3 }, "3 queries being answered")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return answerer.running.Load() == 3 }, "3 queries being answered")
 	// Allow for one reader per connection, the workers, and server goroutines that started late.
 	if now := runtime.NumGoroutine() - before; now > len(conns)+3+serverGoroutines {
 		t.Errorf("%d more goroutines for %d connections", now, len(conns))
@@ -206,7 +206,7 @@ func TestTCPSlowSender(t *testing.T) {
 	conn := dial(t, addr)
 	query := frame(raw{qtype: dns.TypeSOA}.wire())
 	at := 0
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		if at < len(query)-1 && !closedFor(s, closedSlow)() {
 			if at%8 == 0 {
 				_, _ = conn.Write(query[at/8 : at/8+1])
@@ -240,7 +240,7 @@ func TestTCPIdle(t *testing.T) {
 		if idle := time.Since(answered); idle != s.limits.TCPIdle {
 			t.Errorf("closed after %v, want %v", idle, s.limits.TCPIdle)
 		}
-		regionstest.Eventually(t, testTimeout, closedFor(s, closedIdle), "the idle connection's end")
+		rhumbtest.Eventually(t, testTimeout, closedFor(s, closedIdle), "the idle connection's end")
 	})
 }
 
@@ -271,7 +271,7 @@ func TestTCPClientNeverReads(t *testing.T) {
 		}
 	}
 	<-done
-	regionstest.Eventually(t, testTimeout, closedFor(s, closedWrite), "the deaf client's end")
+	rhumbtest.Eventually(t, testTimeout, closedFor(s, closedWrite), "the deaf client's end")
 }
 
 func TestTCPConnectionLimits(t *testing.T) {
@@ -289,10 +289,10 @@ func TestTCPConnectionLimits(t *testing.T) {
 	leaveIdle(t, s, v6) // the table is full, so the longest-idle connection is evicted
 	wantClosed(t, first)
 	for _, reason := range []string{closedSource, closedTotal} {
-		regionstest.Eventually(t, testTimeout, closedFor(s, reason), "a connection counted as closed for "+reason)
+		rhumbtest.Eventually(t, testTimeout, closedFor(s, reason), "a connection counted as closed for "+reason)
 	}
 	_ = second.Close()
-	regionstest.Eventually(t, testTimeout, func() bool { return s.conns.count() == 3 }, "a free place")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return s.conns.count() == 3 }, "a free place")
 	leaveIdle(t, s, v4)
 }
 
@@ -303,7 +303,7 @@ func leaveIdle(t *testing.T, s *Server, addr netip.AddrPort) *net.TCPConn {
 	conn := dial(t, addr)
 	send(t, conn, frame(raw{id: 9, qtype: dns.TypeSOA}.wire()))
 	receive(t, conn)
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		s.conns.mu.Lock()
 		defer s.conns.mu.Unlock()
 		for c := range s.conns.open {
@@ -325,7 +325,7 @@ func TestTCPManyIdle(t *testing.T) {
 	for range idle {
 		dial(t, addr)
 	}
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		return s.conns.count() == maximum && runtime.NumGoroutine()-before <= maximum+serverGoroutines
 	}, "as many connections open as may be, with a goroutine each")
 	for _, tcp := range []bool{false, true} {
@@ -351,7 +351,7 @@ func TestTCPNotAnswered(t *testing.T) {
 		send(t, conn, data)
 		wantClosed(t, conn)
 	}
-	regionstest.Eventually(t, testTimeout, closedFor(s, closedUnready), "the unready query's end")
+	rhumbtest.Eventually(t, testTimeout, closedFor(s, closedUnready), "the unready query's end")
 }
 
 // TestTCPStop checks that queries read before shutdown are answered.
@@ -373,7 +373,7 @@ func TestTCPStop(t *testing.T) {
 	conn := dial(t, s.Addrs()[0])
 	send(t, conn, frame(raw{id: 5, name: "slow.example.test.", qtype: dns.TypeA}.wire()))
 	idle := dial(t, s.Addrs()[0])
-	regionstest.Eventually(t, testTimeout, func() bool { return answerer.running.Load() == 1 && s.conns.count() == 2 }, "a query being answered")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return answerer.running.Load() == 1 && s.conns.count() == 2 }, "a query being answered")
 	cancel()
 	wantClosed(t, idle)
 	close(answerer.release)

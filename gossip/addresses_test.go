@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func (w *cluster) announcing(director string) *proc {
@@ -27,11 +27,11 @@ func TestALinkedAgentFindsADirectorAtTheAddressThatItAnnounces(t *testing.T) {
 	t.Parallel()
 	l := newLive(t)
 	ns1, ns2 := l.start(l.options("ns1")), l.start(l.options("ns2"))
-	regionstest.Eventually(t, within, func() bool {
+	rhumbtest.Eventually(t, within, func() bool {
 		return ns2.PublishAddress(gossip.Address{}) == nil && ns1.Addresses()["ns2"].Gossip == ns2.Addrs()[0]
 	}, "ns1 has the address of ns2")
 	l.start(l.linked("eu-west/a", new(atomic.Int64), ns1))
-	regionstest.Eventually(t, within, func() bool { return hasLink(ns2, "eu-west/a") }, "the agent links to ns2")
+	rhumbtest.Eventually(t, within, func() bool { return hasLink(ns2, "eu-west/a") }, "the agent links to ns2")
 }
 
 func TestARevokedDirectorHasNoAddress(t *testing.T) {
@@ -52,13 +52,13 @@ func TestLinksReload(t *testing.T) {
 	ns1, ns2 := l.start(l.options("ns1")), l.start(l.options("ns2"))
 	before := l.linked("eu-west/a", new(atomic.Int64), ns1)
 	agent := l.start(before)
-	regionstest.Eventually(t, within, func() bool { return hasLink(ns1, "eu-west/a") }, "the agent links")
+	rhumbtest.Eventually(t, within, func() bool { return hasLink(ns1, "eu-west/a") }, "the agent links")
 	after := before
 	after.Links = []string{ns2.Addrs()[0].String()}
 	if fixed, err := before.Fixed(&after), agent.Reload(&after); err != nil || len(fixed) > 0 {
 		t.Fatal(fixed, err)
 	}
-	regionstest.Eventually(t, within, func() bool { return hasLink(ns2, "eu-west/a") && !hasLink(ns1, "eu-west/a") }, "the link moves")
+	rhumbtest.Eventually(t, within, func() bool { return hasLink(ns2, "eu-west/a") && !hasLink(ns1, "eu-west/a") }, "the link moves")
 }
 
 func TestSeedsReload(t *testing.T) {

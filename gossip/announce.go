@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // announceOffer has a director pass a status on to the agents of other regions if it changes what they can forward to its
@@ -15,7 +15,7 @@ func (i *receiver) announceOffer(k recordKey, signer *fleet.Cert, before, r *rec
 	if r.status == nil || i.opts.role() != RoleDirector {
 		return
 	}
-	last := &regions.Status{}
+	last := &core.Status{}
 	if before != nil && before.status != nil {
 		last = before.status
 	}
@@ -35,14 +35,14 @@ func (i *receiver) announceOffer(k recordKey, signer *fleet.Cert, before, r *rec
 
 // sameOffer reports whether two statuses have the same names, with pods for the same of them, and take clients alike.
 // Only an agent with a roster queues forwarded requests.
-func sameOffer(a, b *regions.Status) bool {
-	if a.Roster != b.Roster || a.Roster == (regions.RosterID{}) {
+func sameOffer(a, b *core.Status) bool {
+	if a.Roster != b.Roster || a.Roster == (core.RosterID{}) {
 		return a.Roster == b.Roster
 	}
 	return a.Draining == b.Draining && a.Stopping == b.Stopping && slices.Equal(podlessModels(a), podlessModels(b))
 }
 
-func podlessModels(s *regions.Status) (models []regions.ModelName) {
+func podlessModels(s *core.Status) (models []core.ModelName) {
 	for i := range s.Models {
 		if s.Models[i].Pods.Taking() == 0 {
 			models = append(models, s.Models[i].Name)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // This file decides when a member that started without a file of changes has them all: when its set equals that of a peer
@@ -134,7 +134,7 @@ func (n *Node) searchChanges(allReached bool) {
 
 // changesReported reports whether a member is known to have changes, even one that is unreachable now.
 func (n *Node) changesReported() bool {
-	hasChanges := func(r regions.Report) bool { return isOfChanges(r.Status.Access.Changes) }
+	hasChanges := func(r core.Report) bool { return isOfChanges(r.Status.Access.Changes) }
 	set, _ := n.ChangeSet()
 	return set.Len() > 0 || n.changeSync.search.reported || slices.ContainsFunc(n.Snapshot().Reports, hasChanges)
 }
@@ -164,7 +164,7 @@ func (n *Node) notePeerChanges(m *changeMessage, sender *fleet.Cert, set *change
 
 // recoversFrom reports whether this member may rely on a peer for lost state. An agent relies on no other region.
 func (n *Node) recoversFrom(peer *fleet.Cert) bool {
-	return n.opts.role() == RoleDirector || peer.Role == fleet.RoleDirector || regions.ID(peer.Name) == n.opts.region()
+	return n.opts.role() == RoleDirector || peer.Role == fleet.RoleDirector || core.RegionID(peer.Name) == n.opts.region()
 }
 
 // historyFrom returns which changes of former operators this member takes from a peer. Directors are trusted with all

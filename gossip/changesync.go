@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // This file spreads changes. The member that accepts one pushes it to all others. Whatever a member then lacks, it pulls:
@@ -67,7 +67,7 @@ type changeMessage struct {
 // peerDigest is the digest in an agent's status.
 type peerDigest struct {
 	member string
-	region regions.ID
+	region core.RegionID
 	digest uint64
 }
 
@@ -83,8 +83,8 @@ type changeSync struct {
 	compared   map[string]time.Time // last offer of sums or question at startup
 	pulling    map[string]time.Time // last request of a pull that is making progress
 	logged     map[string]bool
-	byRegion   map[regions.ID]uint64 // the latest digest from each region, until the only director has caught up
-	progressed time.Time             // last receipt of a new change
+	byRegion   map[core.RegionID]uint64 // the latest digest from each region, until the only director has caught up
+	progressed time.Time                // last receipt of a new change
 	search     changeSearch
 }
 
@@ -92,7 +92,7 @@ func newChangeSync() *changeSync {
 	s := &changeSync{
 		inbox: make(chan []byte, maxChangeInbox), digests: make(chan peerDigest, maxInbox), caughtUp: make(chan struct{}),
 		differing: map[string]time.Time{}, compared: map[string]time.Time{}, pulling: map[string]time.Time{}, logged: map[string]bool{},
-		byRegion: map[regions.ID]uint64{},
+		byRegion: map[core.RegionID]uint64{},
 	}
 	s.catchUp = sync.OnceFunc(func() { close(s.caughtUp) })
 	return s
@@ -154,7 +154,7 @@ func (n *Node) changeSyncLoop(ctx context.Context, allReached func() bool) {
 func (n *Node) regionsAgree(d peerDigest) bool {
 	s := n.changeSync
 	s.byRegion[d.region] = d.digest
-	return !slices.ContainsFunc(n.Snapshot().Reports, func(r regions.Report) bool {
+	return !slices.ContainsFunc(n.Snapshot().Reports, func(r core.Report) bool {
 		return r.Status.Access.Changes != 0 && s.byRegion[r.Status.Region] != d.digest
 	})
 }

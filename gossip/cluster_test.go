@@ -24,9 +24,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestMain(m *testing.M) {
@@ -125,7 +125,7 @@ func (w *cluster) identity(member string) *fleet.Identity {
 	}
 	r := fleet.Request{Role: fleet.RoleDirector, Name: name}
 	if agent {
-		r.Role, r.Grant.Endpoints, r.Grant.MaxSlots = fleet.RoleRegion, []regions.Endpoint{endpointOf(name)}, 10_000
+		r.Role, r.Grant.Endpoints, r.Grant.MaxSlots = fleet.RoleRegion, []core.Endpoint{endpointOf(name)}, 10_000
 	}
 	id, err := w.fleet.Issue(r, time.Now())
 	if err != nil {
@@ -135,8 +135,8 @@ func (w *cluster) identity(member string) *fleet.Identity {
 	return id
 }
 
-func endpointOf(region string) regions.Endpoint {
-	return regions.Endpoint{Scheme: "https", Host: region + ".example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
+func endpointOf(region string) core.Endpoint {
+	return core.Endpoint{Scheme: "https", Host: region + ".example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
 }
 
 // add starts a member; change may alter its options.
@@ -214,11 +214,11 @@ func (w *cluster) agent(member string) *proc {
 }
 
 // statusOf returns a small status with load requests in flight.
-func statusOf(member string, load uint32) regions.Status {
+func statusOf(member string, load uint32) core.Status {
 	region, _, _ := strings.Cut(member, "/")
-	return regions.Status{
-		Region: regions.ID(region), Endpoints: []regions.Endpoint{endpointOf(region)},
-		Models: []regions.ModelStatus{{Name: "llama", Slots: regions.Slots(8), SlotsSource: regions.SlotsConfigured, InFlight: load}},
+	return core.Status{
+		Region: core.RegionID(region), Endpoints: []core.Endpoint{endpointOf(region)},
+		Models: []core.ModelStatus{{Name: "llama", Slots: core.Slots(8), SlotsSource: core.SlotsConfigured, InFlight: load}},
 	}
 }
 
@@ -242,8 +242,8 @@ func (w *cluster) leave(member string) {
 }
 
 // ages returns the age of each stored status.
-func (p *proc) ages() map[regions.AgentID]time.Duration {
-	out := map[regions.AgentID]time.Duration{}
+func (p *proc) ages() map[core.AgentID]time.Duration {
+	out := map[core.AgentID]time.Duration{}
 	now := time.Now()
 	for _, r := range p.Snapshot().Reports {
 		out[r.Status.Agent] = r.Age(now)
@@ -253,7 +253,7 @@ func (p *proc) ages() map[regions.AgentID]time.Duration {
 
 // fresh reports whether the statuses of exactly these agents are known, none
 // older than the limit.
-func (p *proc) fresh(limit time.Duration, agents ...regions.AgentID) bool {
+func (p *proc) fresh(limit time.Duration, agents ...core.AgentID) bool {
 	ages := p.ages()
 	slices.Sort(agents)
 	if !slices.Equal(slices.Sorted(maps.Keys(ages)), agents) {
@@ -286,7 +286,7 @@ func (p *proc) state(member string) gossip.MemberState {
 	return "unknown"
 }
 
-func (p *proc) report(agent regions.AgentID) *regions.Status {
+func (p *proc) report(agent core.AgentID) *core.Status {
 	for _, r := range p.Snapshot().Reports {
 		if r.Status.Agent == agent {
 			return r.Status

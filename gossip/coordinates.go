@@ -10,13 +10,13 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/mesh"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // rttCache caches the region-to-region RTTs.
 type rttCache struct {
 	mu      sync.Mutex
-	all     []regions.Trip
+	all     []core.Trip
 	expires time.Time
 }
 
@@ -26,7 +26,7 @@ const rttCacheTTL = time.Second
 
 // Trips returns the RTTs between all regions that have published coordinates, as computed by
 // [mesh.Trips]. The order is deterministic. Callers must not modify the slice.
-func (n *Node) Trips() []regions.Trip {
+func (n *Node) Trips() []core.Trip {
 	now := n.now()
 	n.rtts.mu.Lock()
 	defer n.rtts.mu.Unlock()
@@ -43,7 +43,7 @@ func (s *store) coords() (out []mesh.Said) {
 	for k, r := range s.records {
 		if k.kind == wire.Kind_COORD && k.role == fleet.RoleRegion {
 			if c := payloadOf(r.raw, wire.DecodeCoord); c != nil {
-				out = append(out, mesh.Said{Region: regions.ID(r.signer.name), Coord: c})
+				out = append(out, mesh.Said{Region: core.RegionID(r.signer.name), Coord: c})
 			}
 		}
 	}
@@ -54,7 +54,7 @@ func (s *store) coords() (out []mesh.Said) {
 func (n *Node) newMesh() *mesh.Mesh {
 	return mesh.New(mesh.Options{
 		Name: n.opts.Name, Ping: n.ping, Now: n.now, Log: n.log,
-		Place: func() *regions.Location {
+		Place: func() *core.Location {
 			if r := n.store.get(statusKey(n.opts.Name)); r != nil && r.status != nil {
 				return &r.status.Location
 			}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // TestTrips checks that a director learns inter-region RTTs at 10% loss and restores them on
@@ -25,12 +25,12 @@ func TestTrips(t *testing.T) {
 		for _, name := range []string{"eu-west/a", "us-east/a", "ap-south/a", "ap-south/b"} {
 			w.agent(name)
 		}
-		want := []regions.Trip{
+		want := []core.Trip{
 			{A: "ap-south", B: "eu-west", RTT: 182_000}, {A: "ap-south", B: "us-east", RTT: 102_000}, {A: "eu-west", B: "us-east", RTT: 82_000},
 		}
 		right := func(p *proc) func() bool {
 			return func() bool {
-				return slices.EqualFunc(p.Trips(), want, func(got, want regions.Trip) bool {
+				return slices.EqualFunc(p.Trips(), want, func(got, want core.Trip) bool {
 					return got.A == want.A && got.B == want.B && got.RTT == want.RTT && got.Error <= 100
 				})
 			}

@@ -10,8 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func skipUnderRace(t *testing.T) {
@@ -20,7 +20,7 @@ func skipUnderRace(t *testing.T) {
 }
 
 // fleetOf24 is 3 directors and an agent in each of 21 regions, 50 ms apart.
-func fleetOf24(w *cluster) (directors []*proc, agents []regions.AgentID) {
+func fleetOf24(w *cluster) (directors []*proc, agents []core.AgentID) {
 	w.t.Helper()
 	w.net.Delay(oneWay(50 * time.Millisecond))
 	for i := range 3 {
@@ -29,7 +29,7 @@ func fleetOf24(w *cluster) (directors []*proc, agents []regions.AgentID) {
 	for i := range 21 {
 		name := fmt.Sprintf("region-%d/a", i)
 		w.agent(name)
-		agents = append(agents, regions.AgentID(name))
+		agents = append(agents, core.AgentID(name))
 	}
 	w.until(time.Minute, "all know all", func() bool {
 		for _, p := range w.procs {
@@ -52,7 +52,7 @@ func (w *cluster) cutOff(member string, from ...string) {
 }
 
 // allSeeDraining reports whether all members see the given drain state for an agent.
-func (w *cluster) allSeeDraining(agent regions.AgentID, draining bool) bool {
+func (w *cluster) allSeeDraining(agent core.AgentID, draining bool) bool {
 	for _, p := range w.procs {
 		if s := p.report(agent); s == nil || s.Draining != draining {
 			return false
@@ -82,7 +82,7 @@ func TestChangeReachesAll(t *testing.T) {
 		w.net.Loss(100)
 		var longest time.Duration
 		draining := true
-		for _, agent := range []regions.AgentID{agents[0], agents[7], agents[20], agents[7]} {
+		for _, agent := range []core.AgentID{agents[0], agents[7], agents[20], agents[7]} {
 			w.cutOff(string(agent), "d1", "d2")
 			advance(3 * time.Second)
 			w.procs[string(agent)].draining.Store(draining)

@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // This example runs a director and an agent on loopback until the director has the agent's
@@ -24,13 +24,13 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	endpoint, err := regions.ParseEndpoint("https://192.0.2.1")
+	endpoint, err := core.ParseEndpoint("https://192.0.2.1")
 	if err != nil {
 		panic(err)
 	}
 	region, err := authority.Issue(fleet.Request{
 		Role: fleet.RoleRegion, Name: "eu-west",
-		Grant: fleet.Grant{Endpoints: []regions.Endpoint{endpoint}, MaxSlots: 64},
+		Grant: fleet.Grant{Endpoints: []core.Endpoint{endpoint}, MaxSlots: 64},
 	}, now)
 	if err != nil {
 		panic(err)
@@ -57,12 +57,12 @@ func Example() {
 	}
 	// An agent must keep renewing its status. A signal from Changes only says that the snapshot may have changed.
 	for len(d.Snapshot().Reports) == 0 {
-		if err := a.PublishStatus(regions.Status{Region: "eu-west", Endpoints: []regions.Endpoint{endpoint}}); err != nil {
+		if err := a.PublishStatus(core.Status{Region: "eu-west", Endpoints: []core.Endpoint{endpoint}}); err != nil {
 			panic(err)
 		}
 		select {
 		case <-d.Changes():
-		case <-time.After(regions.StatusEvery):
+		case <-time.After(core.StatusEvery):
 		}
 	}
 	for _, r := range d.Snapshot().Reports {

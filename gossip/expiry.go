@@ -7,7 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // MemberCert identifies the certificate with which a member signs its records.
@@ -76,7 +76,7 @@ func (n *Node) appendLongExpired(all []MemberCert) []MemberCert {
 
 // RegionExpiry returns the expiry time of the certificate that signed a region's latest status, or the
 // zero time for an unknown region.
-func (n *Node) RegionExpiry(id regions.ID) (expires time.Time) {
+func (n *Node) RegionExpiry(id core.RegionID) (expires time.Time) {
 	var latest time.Time
 	for _, report := range n.Snapshot().Reports {
 		if report.Status.Region != id || report.Heard.Before(latest) {

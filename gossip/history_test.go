@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // publishedRecord is a record published by an agent or operator.
@@ -84,7 +84,7 @@ func (h *history) end() {
 func (h *history) status(t *rapid.T, agent int) publishedRecord {
 	h.version++
 	name := speakers[agent]
-	payload, err := wire.EncodeStatus(&regions.Status{Region: regions.ID(name), Protocol: 1, Endpoints: h.ids[name].Cert.Grant.Endpoints})
+	payload, err := wire.EncodeStatus(&core.Status{Region: core.RegionID(name), Protocol: 1, Endpoints: h.ids[name].Cert.Grant.Endpoints})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func (h *history) status(t *rapid.T, agent int) publishedRecord {
 func (h *history) publishOverride(t *rapid.T, lifts bool, region string) publishedRecord {
 	h.version++
 	at := override.Stamp(h.now.UnixMicro()) + override.Stamp(h.version)
-	o := &override.Override{Do: override.Drain, Region: regions.ID(region), Owner: "alice", Reason: "a test", At: at, Expires: h.now.Add(time.Hour)}
+	o := &override.Override{Do: override.Drain, Region: core.RegionID(region), Owner: "alice", Reason: "a test", At: at, Expires: h.now.Add(time.Hour)}
 	if lifts {
 		o.Lifts, o.Seen, o.Expires = true, at-1, time.Time{}
 	}

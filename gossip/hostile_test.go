@@ -18,7 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // mockPeer is a mock peer with the gossip key and, optionally, a stolen certificate.
@@ -37,7 +37,7 @@ type mockPeer struct {
 var mockPeerAddr = netip.MustParseAddrPort("10.0.9.9:7946")
 
 func (x *mockPeer) NodeMeta(int) []byte {
-	m := &wire.Meta{Protocol: regions.ProtocolVersion, Role: wire.Role_DIRECTOR}
+	m := &wire.Meta{Protocol: core.ProtocolVersion, Role: wire.Role_DIRECTOR}
 	if x.id != nil {
 		m.KeyId = x.id.Cert.KeyID[:]
 		if x.id.Cert.Role == fleet.RoleRegion {
@@ -172,7 +172,7 @@ func signedBy(id *fleet.Identity) func([]byte) []byte {
 	return func(b []byte) []byte { return id.Sign(fleet.EnvelopeDomain, b) }
 }
 
-func payload(t *testing.T, s regions.Status) []byte {
+func payload(t *testing.T, s core.Status) []byte {
 	t.Helper()
 	s.Protocol = 1
 	b, err := wire.EncodeStatus(&s)
@@ -208,13 +208,13 @@ func TestHostileRecordsChangeNothing(t *testing.T) {
 		elsewhere := statusOf("us-east", 1)
 		elsewhere.Endpoints[0].Addrs = []netip.Addr{netip.MustParseAddr("203.0.113.66")}
 		greedy := statusOf("us-east", 1)
-		greedy.Models[0].Slots = regions.Slots(10_001)
+		greedy.Models[0].Slots = core.Slots(10_001)
 		expired, err := w.fleet.Issue(fleet.Request{Role: fleet.RoleDirector, Name: "d7", Lifetime: time.Nanosecond}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
 		million := statusOf("us-east", 1)
-		million.Models[0].Slots = regions.Slots(1_000_000)
+		million.Models[0].Slots = core.Slots(1_000_000)
 		newest := x.statuses()[len(x.statuses())-1]
 		tampered := slices.Clone(x.statuses()[0])
 		tampered[20] ^= 1

@@ -9,8 +9,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -118,7 +118,7 @@ func (n *Node) renewLoop(ctx context.Context) {
 // address, so the metadata cannot be reused under another name or from another
 // address.
 func signMeta(id *fleet.Identity, name string, addr netip.AddrPort) (*wire.Meta, error) {
-	m := &wire.Meta{Protocol: regions.ProtocolVersion, Role: wire.Role_AGENT, Region: id.Cert.Name, KeyId: id.Cert.KeyID[:]}
+	m := &wire.Meta{Protocol: core.ProtocolVersion, Role: wire.Role_AGENT, Region: id.Cert.Name, KeyId: id.Cert.KeyID[:]}
 	if id.Cert.Role == fleet.RoleDirector {
 		m.Role, m.Region = wire.Role_DIRECTOR, ""
 	}

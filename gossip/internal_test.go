@@ -22,8 +22,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 var start = time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -41,11 +41,11 @@ func testIdentity(tb testing.TB, a *fleet.Authority, role fleet.Role, name strin
 	tb.Helper()
 	r := fleet.Request{Role: role, Name: name, Lifetime: 365 * 24 * time.Hour}
 	if role == fleet.RoleRegion {
-		e, err := regions.ParseEndpoint("http://192.0.2.1")
+		e, err := core.ParseEndpoint("http://192.0.2.1")
 		if err != nil {
 			tb.Fatal(err)
 		}
-		r.Grant.Endpoints = []regions.Endpoint{e}
+		r.Grant.Endpoints = []core.Endpoint{e}
 	}
 	id, err := a.Issue(r, start)
 	if err != nil {
@@ -182,7 +182,7 @@ func TestPrunedRecordsKeepVersion(t *testing.T) {
 	s := newStore()
 	k := recordKey{kind: wire.Kind_STATUS, origin: "eu"}
 	r := func(version uint64, at time.Time) *record {
-		return &record{epoch: 1, version: version, raw: []byte("x"), status: &regions.Status{}, received: at, notAfter: start.Add(100 * time.Hour)}
+		return &record{epoch: 1, version: version, raw: []byte("x"), status: &core.Status{}, received: at, notAfter: start.Add(100 * time.Hour)}
 	}
 	s.put(k, r(5, start), start)
 	s.prune(start.Add(2*time.Hour), time.Hour)
@@ -203,7 +203,7 @@ func TestReceiptTimeIsMonotonic(t *testing.T) {
 	s := newStore()
 	k := recordKey{kind: wire.Kind_STATUS, origin: "eu"}
 	for i, step := range []struct{ heard, want time.Duration }{{0, 0}, {-5 * time.Second, 0}, {3 * time.Second, 3 * time.Second}} {
-		s.put(k, &record{epoch: 1, version: uint64(i + 1), raw: []byte("x"), status: &regions.Status{}, received: start.Add(step.heard)}, start)
+		s.put(k, &record{epoch: 1, version: uint64(i + 1), raw: []byte("x"), status: &core.Status{}, received: start.Add(step.heard)}, start)
 		if got := s.snapshot().Reports[0].Heard.Sub(start); got != step.want {
 			t.Errorf("step %d: received at %v, want %v", i, got, step.want)
 		}
@@ -251,7 +251,7 @@ func TestSendQueues(t *testing.T) {
 		defer l.mu.Unlock()
 		return l.open["x"].Len() == 0
 	}
-	regionstest.Eventually(t, 10*time.Second, busy, "the first message is under way")
+	rhumbtest.Eventually(t, 10*time.Second, busy, "the first message is under way")
 	for i := range maxPending + 10 {
 		l.put(to, fmt.Sprint(i), []byte{byte(i)})
 	}
@@ -265,7 +265,7 @@ func TestSendQueues(t *testing.T) {
 		defer l.mu.Unlock()
 		return len(l.open) == 0
 	}
-	regionstest.Eventually(t, 10*time.Second, idle, "all is sent")
+	rhumbtest.Eventually(t, 10*time.Second, idle, "all is sent")
 	l.close()
 	if len(sent) != 1+maxPending || !bytes.Equal(sent[4], []byte("newest")) {
 		t.Errorf("%d sent, the fourth of them %q", len(sent), sent[4])

@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/fleet/certmanagertest"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // issuer gives a cluster's members certificates that last an hour.
@@ -82,7 +82,7 @@ func TestIssuerRenewsSharedCertificatesWithoutAGap(t *testing.T) {
 		d := old.start("ns1", func(o *gossip.Options) { counted = withLedger(o) })
 		old.start("eu/a", func(o *gossip.Options) { spent = withLedger(o) })
 		old.start("eu/b", nil)
-		agents := []regions.AgentID{"eu/a", "eu/b"}
+		agents := []core.AgentID{"eu/a", "eu/b"}
 		w.until(converge, "all are known", func() bool { return w.allAlive() && d.fresh(time.Second, "eu/a", "eu/b") })
 		var tokens int64
 		holds := func(period time.Duration) {

@@ -3,7 +3,7 @@ package gossip
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // This file keeps the last status of a region that cannot send another, because its certificate or this member's has
@@ -62,7 +62,7 @@ func (s *store) expiryFactsLocked(ownExpiry time.Time) expiryFacts {
 }
 
 // silencedLocked returns the keys of the statuses of a region's last agents, if an expiry has silenced the latest.
-func (s *store) silencedLocked(id regions.ID, ownExpiry, now time.Time) (keys []recordKey) {
+func (s *store) silencedLocked(id core.RegionID, ownExpiry, now time.Time) (keys []recordKey) {
 	var latest *record
 	for _, r := range s.records {
 		if !r.isStatusOf(id) {
@@ -83,10 +83,10 @@ func (s *store) silencedLocked(id regions.ID, ownExpiry, now time.Time) (keys []
 	return keys
 }
 
-func (r *record) isStatusOf(id regions.ID) bool { return r.status != nil && r.status.Region == id }
+func (r *record) isStatusOf(id core.RegionID) bool { return r.status != nil && r.status.Region == id }
 
 // SilencedByExpiry reports whether a region cannot report because its certificate or this member's has expired.
-func (n *Node) SilencedByExpiry(id regions.ID) bool {
+func (n *Node) SilencedByExpiry(id core.RegionID) bool {
 	n.store.mu.Lock()
 	defer n.store.mu.Unlock()
 	return len(n.store.silencedLocked(id, n.cert().NotAfter, n.now())) > 0
@@ -94,7 +94,7 @@ func (n *Node) SilencedByExpiry(id regions.ID) bool {
 
 // KeepRegion notes that a region's endpoint responds. If [Node.SilencedByExpiry] is true, the region's last status then
 // lasts for another [Options.Forget], and no longer announces a shutdown.
-func (n *Node) KeepRegion(id regions.ID) {
+func (n *Node) KeepRegion(id core.RegionID) {
 	s, now := n.store, n.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()

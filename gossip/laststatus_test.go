@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const day = 24 * time.Hour
@@ -27,7 +27,7 @@ func TestSilencedByExpiry(t *testing.T) {
 		{"all were switched off before the expiry", "http", 365, 365, 300, 300, true},
 	} {
 		on := func(days int) time.Time { return start.AddDate(0, 0, days) }
-		r := &record{received: on(c.heard), notAfter: on(c.theirs), status: &regions.Status{Endpoints: []regions.Endpoint{{Scheme: c.scheme}}}}
+		r := &record{received: on(c.heard), notAfter: on(c.theirs), status: &core.Status{Endpoints: []core.Endpoint{{Scheme: c.scheme}}}}
 		if got := (expiryFacts{ownExpiry: on(c.own), lastStatus: on(c.lastStatus)}).silenced(r, on(400)); got != c.want {
 			t.Errorf("%s: silenced = %v", c.name, got)
 		}
@@ -61,7 +61,7 @@ func (d *agingDirector) restart(m Memory, revoked ...[]byte) {
 
 // hear delivers a status that announces a shutdown, and reports whether it was accepted.
 func (d *agingDirector) hear(id *fleet.Identity, agent string) bool {
-	payload, err := wire.EncodeStatus(&regions.Status{Region: regions.ID(id.Cert.Name), Protocol: 1, Endpoints: id.Cert.Grant.Endpoints, Stopping: true})
+	payload, err := wire.EncodeStatus(&core.Status{Region: core.RegionID(id.Cert.Name), Protocol: 1, Endpoints: id.Cert.Grant.Endpoints, Stopping: true})
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func (d *agingDirector) hear(id *fleet.Identity, agent string) bool {
 }
 
 // passDays advances the clock while the given regions respond to probes.
-func (d *agingDirector) passDays(days int, responding ...regions.ID) {
+func (d *agingDirector) passDays(days int, responding ...core.RegionID) {
 	for range days {
 		d.clock = d.clock.Add(day)
 		for _, id := range responding {

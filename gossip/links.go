@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/operatorport"
 	"github.com/rhumb-lb/rhumb/gossip/uplink"
-	"github.com/rhumb-lb/rhumb/internal/fleet/operatorport"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 

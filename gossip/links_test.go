@@ -16,8 +16,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // linked configures an agent that accepts no inbound traffic and links to directors.
@@ -27,7 +27,7 @@ func (l *live) linked(member string, rows *atomic.Int64, to ...*gossip.Node) gos
 	for _, d := range to {
 		o.Links = append(o.Links, d.Addrs()[0].String())
 	}
-	o.Impair = func(netip.Addr) sockets.Impairment { return sockets.Impairment{Loss: regions.Whole} }
+	o.Impair = func(netip.Addr) sockets.Impairment { return sockets.Impairment{Loss: core.Whole} }
 	o.OnRecord = func(r gossip.Received) {
 		if r.Body.GetKind() == wire.Kind_SPILL {
 			rows.Add(1)
@@ -43,16 +43,16 @@ func TestLinkedAgent(t *testing.T) {
 	d1, d2 := l.start(l.options("ns1")), l.start(l.options("ns2"))
 	us := l.start(l.options("us-east/a"))
 	l.publish(us, "us-east/a")
-	regionstest.Eventually(t, within, func() bool {
+	rhumbtest.Eventually(t, within, func() bool {
 		return hasFreshStatus(d1, "us-east/a", time.Second) && hasFreshStatus(d2, "us-east/a", time.Second)
 	}, "the directors know of a region")
 	var rows atomic.Int64
 	eu := l.start(l.linked("eu-west/a", &rows, d1, d2, d1)) // a duplicate, as when two names share an address
 	l.publish(eu, "eu-west/a")
-	regionstest.Eventually(t, within, func() bool {
+	rhumbtest.Eventually(t, within, func() bool {
 		return hasFreshStatus(d1, "eu-west/a", time.Second) && hasFreshStatus(d2, "eu-west/a", time.Second)
 	}, "both directors have a fresh status")
-	regionstest.Eventually(t, within, func() bool { return hasFreshStatus(eu, "us-east/a", time.Hour) }, "the agent knows of another region")
+	rhumbtest.Eventually(t, within, func() bool { return hasFreshStatus(eu, "us-east/a", time.Hour) }, "the agent knows of another region")
 	for _, d := range []*gossip.Node{d1, d2} {
 		i := slices.IndexFunc(d.Members(), func(m gossip.Member) bool { return m.Name == "eu-west/a" })
 		if m := d.Members()[i]; !m.Linked || m.Role != gossip.RoleAgent || m.Region != "eu-west" || m.State != gossip.MemberAlive {
@@ -60,7 +60,7 @@ func TestLinkedAgent(t *testing.T) {
 		}
 	}
 
-	row, err := wire.EncodeSpillRow(&regions.SpillRow{Source: "eu-west", Model: "llama", Lifetime: time.Second})
+	row, err := wire.EncodeSpillRow(&core.SpillRow{Source: "eu-west", Model: "llama", Lifetime: time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func TestLinkedAgent(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	regionstest.Eventually(t, within, func() bool { return rows.Load() == 2 }, "it is sent both directors' rows")
+	rhumbtest.Eventually(t, within, func() bool { return rows.Load() == 2 }, "it is sent both directors' rows")
 
 	alice, err := l.fleet.Issue(fleet.Request{Role: fleet.RoleOperator, Name: "alice"}, time.Now())
 	if err != nil {
@@ -85,13 +85,13 @@ func TestLinkedAgent(t *testing.T) {
 	if _, err := us.Submit(alice.Cert.DER, record, acceptAnyOverride); err != nil { // via a member with no link to the agent
 		t.Fatal(err)
 	}
-	regionstest.Eventually(t, within, func() bool { return len(eu.Overrides()) == 1 }, "it receives an override")
+	rhumbtest.Eventually(t, within, func() bool { return len(eu.Overrides()) == 1 }, "it receives an override")
 
 	next := ring.New()
 	if err := d1.AddKey(next); err != nil {
 		t.Fatal(err)
 	}
-	regionstest.Eventually(t, within, func() bool {
+	rhumbtest.Eventually(t, within, func() bool {
 		return slices.ContainsFunc(eu.Keys(), func(k gossip.KeyStatus) bool { return k.ID == next.ID() && !slices.Contains(k.Lacks, "eu-west/a") })
 	}, "it is given a new gossip key")
 }
@@ -114,7 +114,7 @@ func TestDirectorDialsLinkedAgent(t *testing.T) {
 		}
 	}()
 	l.publish(eu, "eu-west/a")
-	regionstest.Eventually(t, within, func() bool { return hasFreshStatus(d, "eu-west/a", time.Second) }, "the director has a fresh status")
+	rhumbtest.Eventually(t, within, func() bool { return hasFreshStatus(d, "eu-west/a", time.Second) }, "the director has a fresh status")
 	for range 3 {
 		ctx, cancel := context.WithTimeout(t.Context(), within)
 		c, err := d.Dial(ctx, "eu-west/a")
@@ -142,7 +142,7 @@ func TestLinkedAgentIsRevoked(t *testing.T) {
 	o := l.linked("eu-west/a", &rows, d)
 	eu := l.start(o)
 	l.publish(eu, "eu-west/a")
-	regionstest.Eventually(t, within, func() bool { return hasFreshStatus(d, "eu-west/a", time.Second) }, "the director has a fresh status")
+	rhumbtest.Eventually(t, within, func() bool { return hasFreshStatus(d, "eu-west/a", time.Second) }, "the director has a fresh status")
 	cert, _, err := o.Identity.MarshalPEM()
 	if err != nil {
 		t.Fatal(err)
@@ -154,7 +154,7 @@ func TestLinkedAgentIsRevoked(t *testing.T) {
 	if err := d.Revoke(list.DER); err != nil {
 		t.Fatal(err)
 	}
-	regionstest.Eventually(t, within, func() bool {
+	rhumbtest.Eventually(t, within, func() bool {
 		return len(d.Snapshot().Reports) == 0 && !slices.ContainsFunc(d.Members(), func(m gossip.Member) bool { return m.Linked && m.State == gossip.MemberAlive })
 	}, "it is no member any more")
 }
@@ -176,7 +176,7 @@ func TestLinkedAgentLeaves(t *testing.T) {
 		var rows atomic.Int64
 		here := &live{t: t, fleet: l.fleet, seed: l.seed}
 		eu := here.start(here.linked("eu-west/a", &rows, d))
-		regionstest.Eventually(t, within, func() bool { return state() == gossip.MemberAlive && len(eu.Members()) == 2 }, "both know of each other")
+		rhumbtest.Eventually(t, within, func() bool { return state() == gossip.MemberAlive && len(eu.Members()) == 2 }, "both know of each other")
 	})
-	regionstest.Eventually(t, within, func() bool { return state() == gossip.MemberLeft }, "it has announced its departure")
+	rhumbtest.Eventually(t, within, func() bool { return state() == gossip.MemberLeft }, "it has announced its departure")
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/rhumb-lb/rhumb/gossip/beat"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // memberlistConfig returns memberlist's configuration. It differs from the LAN defaults as follows:
@@ -44,8 +44,8 @@ func (n *Node) memberlistConfig() *memberlist.Config {
 		c.CIDRsAllowed = append(c.CIDRsAllowed, net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())})
 	}
 	// Protocol version N interoperates with N-1 and N+1.
-	c.DelegateProtocolVersion = regions.ProtocolVersion
-	c.DelegateProtocolMin, c.DelegateProtocolMax = regions.ProtocolVersion-1, regions.ProtocolVersion+1
+	c.DelegateProtocolVersion = core.ProtocolVersion
+	c.DelegateProtocolMin, c.DelegateProtocolMax = core.ProtocolVersion-1, core.ProtocolVersion+1
 	c.Delegate, c.Conflict, c.Events, c.Alive = (*delegate)(n), (*delegate)(n), n.members, n.members
 	c.Logger = slog.NewLogLogger(logHandler{n.log.Handler(), &logLimiter{last: map[string]time.Time{}}}, slog.LevelInfo)
 	return c

@@ -14,8 +14,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/uplink"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // maxMembers caps the member list, which anyone with the gossip key could otherwise grow
@@ -39,7 +39,7 @@ const (
 type Member struct {
 	Name   string
 	Role   Role
-	Region regions.ID // set for agents; empty for directors
+	Region core.RegionID // set for agents; empty for directors
 	Addr   netip.AddrPort
 	State  MemberState
 	Since  time.Time // time of the last state change
@@ -247,7 +247,7 @@ func (m *members) setLocked(node *memberlist.Node, e *member) {
 	if meta, err := wire.DecodeMeta(node.Meta); err == nil {
 		e.meta = meta
 		e.verified, _ = verifyMeta(m.cert(keyOf(meta)), e.Name, e.Addr, meta, m.now())
-		e.Region = regions.ID(meta.GetRegion())
+		e.Region = core.RegionID(meta.GetRegion())
 		switch meta.GetRole() {
 		case wire.Role_AGENT:
 			e.Role = RoleAgent
@@ -272,7 +272,7 @@ func (m *members) addLinked(p uplink.Peer) {
 	e := &member{node: memberlist.Node{Name: p.Name}, meta: &wire.Meta{}, verified: true, linkKey: p.Cert.KeyID}
 	e.Member = Member{Name: p.Name, Role: roleOf(p.Cert), Addr: p.Addr, State: MemberAlive, Since: m.now(), Linked: true}
 	if e.Role == RoleAgent {
-		e.Region = regions.ID(p.Cert.Name)
+		e.Region = core.RegionID(p.Cert.Name)
 	}
 	m.byName[p.Name] = e
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // metrics holds the rhumb_gossip_* collectors.
@@ -110,7 +110,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(viewsDesc, prometheus.GaugeValue, float64(n), string(result))
 		}
 	}
-	ages := map[regions.ID]time.Duration{}
+	ages := map[core.RegionID]time.Duration{}
 	for _, r := range c.store.snapshot().Reports {
 		if !(*Node)(c).receivesHeartbeats(r.Status.Region) {
 			continue
@@ -143,12 +143,12 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 
 // receivesHeartbeats reports whether a region's agents send every status to this member. An agent
 // receives other regions' statuses only occasionally, so their age says nothing about health.
-func (n *Node) receivesHeartbeats(from regions.ID) bool {
+func (n *Node) receivesHeartbeats(from core.RegionID) bool {
 	return n.opts.role() == RoleDirector || n.opts.region() == from
 }
 
 // observeAge records the age that a peer's status reached before being replaced.
-func (n *Node) observeAge(of recordKey, region regions.ID, age time.Duration) {
+func (n *Node) observeAge(of recordKey, region core.RegionID, age time.Duration) {
 	if !n.isOwn(of.role, of.origin) && n.receivesHeartbeats(region) {
 		n.metrics.ages.Observe(age.Seconds())
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // oneWay is a delay between regions that differ in their address's last byte.
@@ -23,11 +23,11 @@ func TestAgeOfStatusWithLoss(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		w.net.Delay(oneWay(50 * time.Millisecond))
 		directors := []*proc{w.add("d1", nil), w.add("d2", nil)}
-		var agents []regions.AgentID
+		var agents []core.AgentID
 		for i := range 8 {
 			name := fmt.Sprintf("region-%d/a", i)
 			w.agent(name)
-			agents = append(agents, regions.AgentID(name))
+			agents = append(agents, core.AgentID(name))
 		}
 		for _, d := range directors {
 			w.until(10*time.Second, "directors have all statuses", func() bool { return d.fresh(time.Minute, agents...) })
@@ -123,7 +123,7 @@ func TestPartitionHeals(t *testing.T) {
 		west := []*proc{w.add("d1", nil), w.agent("us-east/a"), w.agent("us-east/b")}
 		east := []*proc{w.add("d2", nil), w.agent("eu-west/a"), w.agent("eu-west/b")}
 		all := slices.Concat(west, east)
-		agents := []regions.AgentID{"us-east/a", "us-east/b", "eu-west/a", "eu-west/b"}
+		agents := []core.AgentID{"us-east/a", "us-east/b", "eu-west/a", "eu-west/b"}
 		everybody := func() bool {
 			return !slices.ContainsFunc(all, func(p *proc) bool { return p.alive() != 6 })
 		}
@@ -183,7 +183,7 @@ func TestBlackHoledAgentAges(t *testing.T) {
 func TestLateJoiner(t *testing.T) {
 	withCluster(t, func(w *cluster) {
 		d1 := w.add("d1", nil)
-		agents := []regions.AgentID{"eu-west/a", "us-east/a", "us-east/b"}
+		agents := []core.AgentID{"eu-west/a", "us-east/a", "us-east/b"}
 		for _, a := range agents {
 			w.agent(string(a))
 		}
@@ -263,11 +263,11 @@ func TestSpillRows(t *testing.T) {
 		d := w.add("d1", nil)
 		near, far := w.agent("eu-west/a"), w.agent("us-east/a")
 		w.until(10*time.Second, "all are members", func() bool { return d.alive() == 3 && near.alive() == 3 })
-		publish := func(d *proc, leave regions.Permille) {
+		publish := func(d *proc, leave core.Permille) {
 			t.Helper()
-			payload, err := wire.EncodeSpillRow(&regions.SpillRow{
+			payload, err := wire.EncodeSpillRow(&core.SpillRow{
 				Source: "eu-west", Model: "llama", Lifetime: 30 * time.Second, Leave: leave,
-				Targets: []regions.SpillTarget{{Region: "us-east", Endpoint: endpointOf("us-east"), Budget: regions.Slots(2)}},
+				Targets: []core.SpillTarget{{Region: "us-east", Endpoint: endpointOf("us-east"), Budget: core.Slots(2)}},
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -338,7 +338,7 @@ func TestLargeStatus(t *testing.T) {
 		s := statusOf("eu-west/a", 0)
 		s.Models = nil
 		for i := range 256 {
-			s.Models = append(s.Models, regions.ModelStatus{Name: regions.ModelName(fmt.Sprintf("model-%03d-with-a-long-name", i)), PoolID: uint64(i)})
+			s.Models = append(s.Models, core.ModelStatus{Name: core.ModelName(fmt.Sprintf("model-%03d-with-a-long-name", i)), PoolID: uint64(i)})
 		}
 		for range 20 {
 			if err := a.PublishStatus(s); err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/sockets"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Role distinguishes agents from directors.
@@ -271,9 +271,9 @@ func (r Role) certRole() fleet.Role {
 }
 
 // region returns the agent's region, or "" for a director.
-func (o *Options) region() regions.ID {
+func (o *Options) region() core.RegionID {
 	if o.role() == RoleAgent {
-		return regions.ID(o.Identity.Cert.Name)
+		return core.RegionID(o.Identity.Cert.Name)
 	}
 	return ""
 }

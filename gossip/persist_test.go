@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // directorWithStatuses returns a director that received all the statuses directly some time ago.
@@ -79,7 +79,7 @@ func TestPersistedStateIsVerified(t *testing.T) {
 		"cut":             {func(m *Memory) { m.Records[0].Envelope = m.Records[0].Envelope[:20] }, time.Minute, 0, 0},
 		"no certificate":  {func(m *Memory) { m.Certs = nil }, time.Minute, 0, 0},
 		"another fleet's": {func(m *Memory) { *m = strangers }, time.Minute, 0, 0},
-		"from tomorrow":   {func(m *Memory) { m.Records[0].Heard = start.Add(24 * time.Hour) }, time.Minute, 1, regions.SecondHand},
+		"from tomorrow":   {func(m *Memory) { m.Records[0].Heard = start.Add(24 * time.Hour) }, time.Minute, 1, core.SecondHand},
 		"older than 7 days": {
 			func(m *Memory) { m.Records[0].Heard = start.Add(-8 * 24 * time.Hour) }, time.Minute, 0, 0,
 		},

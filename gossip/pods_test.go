@@ -7,14 +7,14 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // podsOf is the payload of a region that has some requests in flight on one pod.
-func podsOf(t *testing.T, region regions.ID, inFlight uint32) []byte {
+func podsOf(t *testing.T, region core.RegionID, inFlight uint32) []byte {
 	t.Helper()
-	b, err := wire.EncodePods(region, []regions.PodLoad{{Pod: "p", Model: "llama", InFlight: inFlight}}, wire.Hints{})
+	b, err := wire.EncodePods(region, []core.PodLoad{{Pod: "p", Model: "llama", InFlight: inFlight}}, wire.Hints{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,7 +22,7 @@ func podsOf(t *testing.T, region regions.ID, inFlight uint32) []byte {
 }
 
 // publishPods publishes pods as an agent does.
-func (p *proc) publishPods(t *testing.T, region regions.ID, inFlight uint32) {
+func (p *proc) publishPods(t *testing.T, region core.RegionID, inFlight uint32) {
 	t.Helper()
 	err := p.Publish(gossip.Record{
 		Kind: wire.Kind_PODS, Payload: podsOf(t, region, inFlight),
@@ -111,7 +111,7 @@ func TestHostilePods(t *testing.T) {
 		// Send empty push/pull state, since garbage would also count as malformed.
 		x := joinMockPeer(w, "d9", &mockPeer{id: w.identity("d9"), state: []byte{}})
 		defer func() { _ = x.list.Shutdown() }()
-		both := []regions.AgentID{"eu-west/b", "us-east/a"}
+		both := []core.AgentID{"eu-west/b", "us-east/a"}
 		w.until(time.Minute, "all certificates are known", func() bool {
 			return b.fresh(time.Minute, both...) && d.fresh(time.Minute, both...) && w.procs["us-east/a"].fresh(time.Minute, both...)
 		})

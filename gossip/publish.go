@@ -13,8 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -55,14 +55,14 @@ type publisher struct {
 }
 
 // PublishStatus sets the agent's status. The node fills in Agent, Epoch, Version and Protocol
-// and does not retain s. The status is sent every regions.StatusEvery, for up to four
+// and does not retain s. The status is sent every core.StatusEvery, for up to four
 // intervals after the last call, and at 0, 100 and 300 ms after any change other than load.
 //
 // Slots are clamped to the certificate's limit, request counts to wire.MaxRequests and
 // durations to an hour. Any other violation returns an error and leaves the previous status in
 // place.
-func (n *Node) PublishStatus(s regions.Status) error {
-	s.Agent, s.Protocol = regions.AgentID(n.opts.Name), regions.ProtocolVersion
+func (n *Node) PublishStatus(s core.Status) error {
+	s.Agent, s.Protocol = core.AgentID(n.opts.Name), core.ProtocolVersion
 	cert := n.cert()
 	if cert.Role != fleet.RoleRegion || string(s.Region) != cert.Name {
 		return fmt.Errorf("publish status of region %q: certificate belongs to %s %q", s.Region, cert.Role, cert.Name)
@@ -99,8 +99,8 @@ func (n *Node) PublishStatus(s regions.Status) error {
 
 // statusFingerprint encodes s without its load values, which change with every request. A change in the
 // result triggers an immediate send.
-func statusFingerprint(s regions.Status) (string, error) {
-	models := make([]regions.ModelStatus, len(s.Models))
+func statusFingerprint(s core.Status) (string, error) {
+	models := make([]core.ModelStatus, len(s.Models))
 	for i, m := range s.Models {
 		m.InFlight, m.Queued, m.Wait, m.TTFT, m.Residence, m.Arrivals, m.Completions = 0, 0, 0, 0, 0, 0, 0
 		m.LowInFlight, m.LowQueued = 0, 0
@@ -109,7 +109,7 @@ func statusFingerprint(s regions.Status) (string, error) {
 		m.ContextTokens, m.LowContextTokens, m.HeldBack, m.ProvenCache = 0, 0, 0, 0
 		m.NewcomerTokens = 0
 		m.CacheTokens = min(m.CacheTokens, 1) // the size may move with the load, and only whether it is known counts
-		if m.SlotsSource == regions.SlotsLearned {
+		if m.SlotsSource == core.SlotsLearned {
 			m.Slots, m.Proven, m.Unproven = 0, 0, false // estimated slots move with the load
 		}
 		models[i] = m
@@ -269,14 +269,14 @@ func (p *publisher) notify() { wakeup.Notify(p.kick) }
 // maxReportedDuration caps the durations in a status, such as the queue wait. Under overload these can
 // keep growing, and must not reach a value at which receivers reject the status. The cap does not
 // affect routing, because directors stop sending clients to a region long before its wait is an hour.
-const maxReportedDuration = regions.Micros(time.Hour / time.Microsecond)
+const maxReportedDuration = core.Micros(time.Hour / time.Microsecond)
 
 // clamp limits the values in s to what receivers accept, copying s.Models first. Otherwise an
 // overloaded region's statuses would be rejected and it would appear silent.
-func (n *Node) clamp(s *regions.Status) {
+func (n *Node) clamp(s *core.Status) {
 	slots := wire.MaxSlots
 	if limit := n.cert().Grant.MaxSlots; limit > 0 {
-		slots = min(slots, regions.Slots(limit))
+		slots = min(slots, core.Slots(limit))
 	}
 	s.Models = slices.Clone(s.Models)
 	for i := range s.Models {
@@ -291,7 +291,7 @@ func (n *Node) clamp(s *regions.Status) {
 }
 
 // clampField clamps one value and logs the first occurrence per field.
-func clampField[T regions.MilliSlots | regions.Micros | uint32](n *Node, model regions.ModelName, what string, value *T, limit T) {
+func clampField[T core.MilliSlots | core.Micros | uint32](n *Node, model core.ModelName, what string, value *T, limit T) {
 	if *value <= limit {
 		return
 	}
@@ -304,8 +304,8 @@ func clampField[T regions.MilliSlots | regions.Micros | uint32](n *Node, model r
 
 // Audience selects the direct recipients of a record. The zero value selects every member.
 type Audience struct {
-	Role   Role       // AnyRole matches all roles
-	Region regions.ID // empty matches all; directors have no region
+	Role   Role          // AnyRole matches all roles
+	Region core.RegionID // empty matches all; directors have no region
 }
 
 func (a Audience) includes(m *Member) bool {

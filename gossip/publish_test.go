@@ -11,7 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // newNode makes a node that does not run.
@@ -119,9 +119,9 @@ func (e *savedEpoch) Save(last uint64) error { e.last = last; return nil }
 func TestClamp(t *testing.T) {
 	for name, c := range map[string]struct {
 		maxSlots int
-		slots    regions.MilliSlots
+		slots    core.MilliSlots
 	}{
-		"granted":  {8, regions.Slots(8)},
+		"granted":  {8, core.Slots(8)},
 		"no limit": {0, wire.MaxSlots},
 		"huge":     {math.MaxInt32, wire.MaxSlots},
 	} {
@@ -137,10 +137,10 @@ func TestClamp(t *testing.T) {
 			o := testOptions(t)
 			o.Name, o.Identity, o.Roots, o.Logger = "eu-west/a", id, fleet.NewRoots(a), slog.New(slog.NewTextHandler(&log, nil))
 			n := newNode(t, o)
-			over := regions.ModelStatus{
-				Slots: math.MaxInt64, InFlight: math.MaxUint32, Queued: math.MaxUint32, Wait: math.MaxInt64, TTFT: regions.MicrosOf(25 * time.Hour),
+			over := core.ModelStatus{
+				Slots: math.MaxInt64, InFlight: math.MaxUint32, Queued: math.MaxUint32, Wait: math.MaxInt64, TTFT: core.MicrosOf(25 * time.Hour),
 			}
-			s := regions.Status{Region: "eu-west", Endpoints: grant.Endpoints, Models: []regions.ModelStatus{over, over, {Name: "c", InFlight: 3}}}
+			s := core.Status{Region: "eu-west", Endpoints: grant.Endpoints, Models: []core.ModelStatus{over, over, {Name: "c", InFlight: 3}}}
 			s.Models[0].Name, s.Models[1].Name = "a", "b"
 			for range 3 {
 				if err := n.PublishStatus(s); err != nil {
@@ -155,9 +155,9 @@ func TestClamp(t *testing.T) {
 			if err := grant.AllowsStatus(got); err != nil {
 				t.Error(err)
 			}
-			want := regions.ModelStatus{
+			want := core.ModelStatus{
 				Name: "b", Slots: c.slots, InFlight: wire.MaxRequests, Queued: wire.MaxRequests,
-				Wait: regions.MicrosOf(time.Hour), TTFT: regions.MicrosOf(time.Hour),
+				Wait: core.MicrosOf(time.Hour), TTFT: core.MicrosOf(time.Hour),
 			}
 			if got.Models[1] != want || got.Models[2].InFlight != 3 {
 				t.Errorf("published %+v\nwant      %+v", got.Models[1], want)

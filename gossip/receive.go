@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // leaveKey is the key of the RECORD that announces a graceful leave.
@@ -34,7 +34,7 @@ type receiver struct {
 	missing                     map[string]*missingStatus // by agent name
 	requestLimit, responseLimit *rate.Limiter
 	peerLimits                  map[string]*rate.Limiter // by requesting member
-	rosterRequests              map[regions.RosterID]rosterRequest
+	rosterRequests              map[core.RosterID]rosterRequest
 	operators                   map[fleet.KeyID]int // requests left for each unknown operator certificate
 
 	logged  map[string]bool
@@ -309,10 +309,10 @@ func (i *receiver) applyRecord(body *wire.Body, cert *fleet.Cert, received time.
 	switch {
 	case j.Status != nil:
 		i.syncBy(now.Add(i.syncGrace), now.Add(completeGrace))
-		if id := j.Status.Roster; id != (regions.RosterID{}) && i.findRoster(id) == nil {
+		if id := j.Status.Roster; id != (core.RosterID{}) && i.findRoster(id) == nil {
 			i.requestRosters(now)
 		}
-		if digest := j.Status.Access.Changes; digest != 0 && now.Sub(received) < regions.SecondHand {
+		if digest := j.Status.Access.Changes; digest != 0 && now.Sub(received) < core.SecondHand {
 			offer(i.changeSync.digests, peerDigest{body.GetOrigin(), j.Status.Region, digest}) // the next status replaces a dropped one
 		}
 	case j.Digest != nil:
@@ -399,10 +399,10 @@ func (i *receiver) handleUnstored(k recordKey, body *wire.Body, by arrival, reas
 }
 
 // indirectReceiptTime returns the receipt time to store for a record that did not come directly from
-// its publisher. A status is backdated to be at least regions.SecondHand old, so that another member's
+// its publisher. A status is backdated to be at least core.SecondHand old, so that another member's
 // copy never counts as a fresh sign of life from the agent.
 func indirectReceiptTime(received, now time.Time, j trust.Judgement) time.Time {
-	if latest := now.Add(-regions.SecondHand); j.Status != nil && received.After(latest) {
+	if latest := now.Add(-core.SecondHand); j.Status != nil && received.After(latest) {
 		return latest
 	}
 	return received

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -47,7 +47,7 @@ const (
 // missingStatus is a status whose digest has arrived without the status itself.
 type missingStatus struct {
 	origin         string
-	region         regions.ID
+	region         core.RegionID
 	epoch, version uint64 // of the digest
 	urgent         bool
 	due            time.Time
@@ -63,7 +63,7 @@ func (i *receiver) handleDigest(body *wire.Body, d *wire.Digest, now time.Time) 
 	earlier := i.missing[origin]
 	delete(i.missing, origin)
 	m := &missingStatus{
-		origin: origin, region: regions.ID(d.GetRegion()), epoch: body.GetEpoch(), version: body.GetVersion(),
+		origin: origin, region: core.RegionID(d.GetRegion()), epoch: body.GetEpoch(), version: body.GetVersion(),
 		urgent: true, rank: now, due: now.Add(repairGrace), first: i.intN(maxTracked),
 	}
 	if r := i.store.get(statusKey(origin)); r != nil {
@@ -136,7 +136,7 @@ func (i *receiver) requestStatus(m *missingStatus, epoch, version uint64) {
 }
 
 // statusHolders returns the peers to which a region's agents send their statuses, sorted by name.
-func (i *receiver) statusHolders(region regions.ID) []*memberlist.Node {
+func (i *receiver) statusHolders(region core.RegionID) []*memberlist.Node {
 	all := i.members.filter(func(e *member) bool {
 		holds := e.Role == RoleDirector || e.Region == region
 		return holds && e.State == MemberAlive && e.Name != i.opts.Name

@@ -9,8 +9,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -57,7 +57,7 @@ func (n *Node) PublishRoster(encoded []byte) error {
 }
 
 // Roster returns an encoded roster, or nil if this member lacks it.
-func (n *Node) Roster(id regions.RosterID) []byte {
+func (n *Node) Roster(id core.RosterID) []byte {
 	if r := n.findRoster(id); r != nil {
 		return r.Encoded
 	}
@@ -65,7 +65,7 @@ func (n *Node) Roster(id regions.RosterID) []byte {
 }
 
 // findRoster returns the roster with an ID, or nil.
-func (n *Node) findRoster(id regions.RosterID) *roster.Roster {
+func (n *Node) findRoster(id core.RosterID) *roster.Roster {
 	s := &n.rosters
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -124,7 +124,7 @@ func (i *receiver) handleRoster(encoded []byte, now time.Time) {
 // requestRosters requests the missing rosters that are due, from their agents and other members in turn.
 func (i *receiver) requestRosters(now time.Time) {
 	before := i.rosterRequests
-	i.rosterRequests = map[regions.RosterID]rosterRequest{}
+	i.rosterRequests = map[core.RosterID]rosterRequest{}
 	for _, w := range i.syncRosters(now) {
 		r := before[w.ID]
 		if !now.Before(r.due) {
@@ -162,7 +162,7 @@ func (i *receiver) handleRosterRequest(content []byte, now time.Time) {
 		i.refuse(wire.Kind_STATUS, "", trust.Malformed, err)
 		return
 	}
-	var id regions.RosterID
+	var id core.RosterID
 	copy(id[:], w.GetRoster())
 	r, to := i.findRoster(id), i.members.find(w.GetFrom())
 	if r == nil || to == nil || !i.allowResponse(w.GetFrom(), 1+len(r.Encoded)/bytesPerResponse, now) {

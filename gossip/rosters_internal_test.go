@@ -6,8 +6,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/rhumb-lb/rhumb/gossip/trust"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // A malformed roster shows whether it was decoded, because only then is it counted as refused.
@@ -23,7 +23,7 @@ func TestOnlyRequestedRostersAreDecoded(t *testing.T) {
 	if testutil.ToFloat64(refused) != 0 {
 		t.Fatal("an unrequested roster was decoded")
 	}
-	i.rosterRequests = map[regions.RosterID]rosterRequest{roster.IDOf(malformed): {}}
+	i.rosterRequests = map[core.RosterID]rosterRequest{roster.IDOf(malformed): {}}
 	i.handleRoster(malformed, start)
 	if testutil.ToFloat64(refused) != 1 {
 		t.Error("a requested roster that is malformed was not refused")

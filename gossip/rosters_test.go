@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // loadAdapters gives an agent a roster with count adapters, from its next status on.
@@ -15,7 +15,7 @@ func (p *proc) loadAdapters(t *testing.T, count int) *roster.Roster {
 	t.Helper()
 	g := roster.Group{Leader: "llama", Adapters: true}
 	for i := range count {
-		g.Followers = append(g.Followers, roster.Follower{Name: regions.ModelName(fmt.Sprint("tenant-", i+1))})
+		g.Followers = append(g.Followers, roster.Follower{Name: core.ModelName(fmt.Sprint("tenant-", i+1))})
 	}
 	r, err := roster.New([]roster.Group{g})
 	if err == nil {
@@ -28,7 +28,7 @@ func (p *proc) loadAdapters(t *testing.T, count int) *roster.Roster {
 	return r
 }
 
-func (p *proc) follows(name regions.ModelName) bool { return len(p.Followers().Holders(name)) > 0 }
+func (p *proc) follows(name core.ModelName) bool { return len(p.Followers().Holders(name)) > 0 }
 
 func TestRostersAreSentOnceAndOutliveTheirAgent(t *testing.T) {
 	withCluster(t, func(w *cluster) {

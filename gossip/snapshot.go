@@ -4,17 +4,17 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Snapshot returns the latest status of every agent seen within [Options.Forget], including
 // agents that are no longer members, but none of a region that was drained and removed. Ages use the local clock.
 // The result is immutable, cheap to obtain and never reflects a partial push/pull merge.
 //
-// A relayed status has the age reported by the relay, and at least [regions.SecondHand]. Only
+// A relayed status has the age reported by the relay, and at least [core.SecondHand]. Only
 // statuses received directly or through a status probe ([Node.Hear]) can be fresh.
-func (n *Node) Snapshot() regions.Snapshot { return n.store.snapshot().WithoutRemoved(n.now()) }
+func (n *Node) Snapshot() core.Snapshot { return n.store.snapshot().WithoutRemoved(n.now()) }
 
 // Synced reports whether Snapshot represents the whole fleet rather than the first agents to report. It
 // becomes true 2.2 s after the first status of a peer is accepted, or 1.2 s for a director that

@@ -11,8 +11,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/beat"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // statuses are messages and a push/pull's state with one status of each of some
@@ -28,7 +28,7 @@ func newStatuses(t *testing.T, a *fleet.Authority, names ...string) statuses {
 	state := &wire.State{}
 	for _, name := range names {
 		id := testIdentity(t, a, fleet.RoleRegion, name)
-		payload, err := wire.EncodeStatus(&regions.Status{Region: regions.ID(name), Protocol: 1, Endpoints: id.Cert.Grant.Endpoints})
+		payload, err := wire.EncodeStatus(&core.Status{Region: core.RegionID(name), Protocol: 1, Endpoints: id.Cert.Grant.Endpoints})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,9 +14,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/sockets"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/loopback"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // within bounds waiting on a loaded machine.
@@ -43,7 +43,7 @@ func (l *live) options(member string) gossip.Options {
 	name, _, agent := strings.Cut(member, "/")
 	r := fleet.Request{Role: fleet.RoleDirector, Name: name}
 	if agent {
-		r.Role, r.Grant.Endpoints = fleet.RoleRegion, []regions.Endpoint{endpointOf(name)}
+		r.Role, r.Grant.Endpoints = fleet.RoleRegion, []core.Endpoint{endpointOf(name)}
 	}
 	id, err := l.fleet.Issue(r, time.Now())
 	if err != nil {
@@ -119,7 +119,7 @@ func (l *live) publish(n *gossip.Node, member string) {
 	l.t.Cleanup(func() { close(stop); <-ended })
 }
 
-func hasFreshStatus(n *gossip.Node, agent regions.AgentID, freshFor time.Duration) bool {
+func hasFreshStatus(n *gossip.Node, agent core.AgentID, freshFor time.Duration) bool {
 	for _, r := range n.Snapshot().Reports {
 		if r.Status.Agent == agent {
 			return r.Age(time.Now()) < freshFor
@@ -137,7 +137,7 @@ func TestLoopback(t *testing.T) {
 	d2 := l.start(six)
 	a := l.start(l.options("eu-west/a"))
 	l.publish(a, "eu-west/a")
-	regionstest.Eventually(t, within, func() bool {
+	rhumbtest.Eventually(t, within, func() bool {
 		return hasFreshStatus(d1, "eu-west/a", time.Second) && hasFreshStatus(d2, "eu-west/a", time.Second) && len(d1.Members()) == 3
 	}, "both directors have a fresh status")
 	select {
@@ -161,7 +161,7 @@ func TestLoopback(t *testing.T) {
 		strangers[name], tries[name] = l.start(o), count
 	}
 	for name, outside := range strangers {
-		regionstest.Eventually(t, within, func() bool { return tries[name].Load() >= 2 }, "a second attempt to join with another "+name)
+		rhumbtest.Eventually(t, within, func() bool { return tries[name].Load() >= 2 }, "a second attempt to join with another "+name)
 		if n := len(outside.Members()); n != 1 {
 			t.Errorf("with another %s an outsider sees %d members", name, n)
 		}
@@ -209,7 +209,7 @@ func TestIPv6(t *testing.T) {
 	o.Bind = netip.MustParseAddrPort("[::1]:0")
 	a := l.start(o)
 	l.publish(a, "eu-west/a")
-	regionstest.Eventually(t, within, func() bool { return hasFreshStatus(d, "eu-west/a", time.Second) }, "a status over IPv6")
+	rhumbtest.Eventually(t, within, func() bool { return hasFreshStatus(d, "eu-west/a", time.Second) }, "a status over IPv6")
 }
 
 // TestImpairedLink applies delay, loss and a partition, then heals the link.
@@ -224,11 +224,11 @@ func TestImpairedLink(t *testing.T) {
 	o.Impair = func(netip.Addr) sockets.Impairment { return link.Load().(sockets.Impairment) }
 	a := l.start(o)
 	l.publish(a, "eu-west/a")
-	regionstest.Eventually(t, within, func() bool { return hasFreshStatus(d, "eu-west/a", time.Second) }, "a status over a lossy link")
+	rhumbtest.Eventually(t, within, func() bool { return hasFreshStatus(d, "eu-west/a", time.Second) }, "a status over a lossy link")
 	link.Store(sockets.Impairment{Cut: true})
-	regionstest.Eventually(t, within, func() bool { return !hasFreshStatus(d, "eu-west/a", 3*time.Second) }, "the status ages over a cut link")
+	rhumbtest.Eventually(t, within, func() bool { return !hasFreshStatus(d, "eu-west/a", 3*time.Second) }, "the status ages over a cut link")
 	link.Store(sockets.Impairment{})
-	regionstest.Eventually(t, within, func() bool { return hasFreshStatus(d, "eu-west/a", time.Second) }, "a fresh status after the cut")
+	rhumbtest.Eventually(t, within, func() bool { return hasFreshStatus(d, "eu-west/a", time.Second) }, "a fresh status after the cut")
 }
 
 // Seed host names are resolved.
@@ -241,7 +241,7 @@ func TestSeedByName(t *testing.T) {
 		return []string{"nonsense", netip.AddrPortFrom(netip.IPv4Unspecified(), port).String(), hostPort("localhost", port)}
 	}
 	d2 := l.start(o)
-	regionstest.Eventually(t, within, func() bool { return len(d2.Members()) == 2 }, "a member found by name")
+	rhumbtest.Eventually(t, within, func() bool { return len(d2.Members()) == 2 }, "a member found by name")
 }
 
 func hostPort(host string, port uint16) string {

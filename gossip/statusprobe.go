@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Account builds a status probe response: this agent's status, freshly signed, and the latest statuses
@@ -49,7 +49,7 @@ func (n *Node) Hear(by *fleet.Cert, account *wire.State, at time.Time) (behind *
 		}
 		epoch, version := n.store.versionOf(statusKey(body.GetOrigin()))
 		if h.GetAgeMs() == 0 && epoch > body.GetEpoch() {
-			behind = &challenge.Mark{Agent: regions.AgentID(body.GetOrigin()), Epoch: epoch, Version: version}
+			behind = &challenge.Mark{Agent: core.AgentID(body.GetOrigin()), Epoch: epoch, Version: version}
 		}
 		return false
 	})

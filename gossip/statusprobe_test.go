@@ -11,8 +11,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // pair is a director and an agent connected only by status probes.
@@ -38,7 +38,7 @@ func newPair(t *testing.T, a *fleet.Authority) *pair {
 
 func (p *pair) publish(draining bool) {
 	p.t.Helper()
-	if err := p.agent.PublishStatus(regions.Status{Region: "eu", Endpoints: p.agent.cert().Grant.Endpoints, Draining: draining}); err != nil {
+	if err := p.agent.PublishStatus(core.Status{Region: "eu", Endpoints: p.agent.cert().Grant.Endpoints, Draining: draining}); err != nil {
 		p.t.Fatal(err)
 	}
 }
@@ -188,7 +188,7 @@ func TestRelayedStatusIsNeverFresh(t *testing.T) {
 	} {
 		p := newPair(t, a)
 		hear(p.director)
-		if age, _ := p.stored(); age != regions.SecondHand {
+		if age, _ := p.stored(); age != core.SecondHand {
 			t.Errorf("%s: %v old", name, age)
 		}
 	}
@@ -201,12 +201,12 @@ func TestProbeDeliversRoster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	status := regions.Status{Region: "eu", Endpoints: p.agent.cert().Grant.Endpoints, Roster: r.ID}
+	status := core.Status{Region: "eu", Endpoints: p.agent.cert().Grant.Endpoints, Roster: r.ID}
 	if err := errors.Join(p.agent.PublishRoster(r.Encoded), p.agent.PublishStatus(status)); err != nil {
 		t.Fatal(err)
 	}
 	roots := p.director.opts.Roots
-	for _, id := range []regions.RosterID{{}, r.ID} {
+	for _, id := range []core.RosterID{{}, r.ID} {
 		question, token := challenge.Question{Region: "eu", Roster: id}.Sign(p.director.Identity())
 		answer, err := challenge.NewRespondent("eu", roots).Respond(token, p.agent, p.now)
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Storage quotas, which limit the damage that a stolen certificate key can do.
@@ -50,8 +50,8 @@ type recordKey struct {
 type record struct {
 	signer         subject
 	epoch, version uint64
-	raw            []byte          // original envelope; nil once expired, and for digests and pod loads
-	status         *regions.Status // set for a STATUS record
+	raw            []byte       // original envelope; nil once expired, and for digests and pod loads
+	status         *core.Status // set for a STATUS record
 	override       *override.Override
 	received       time.Time
 	//  receivedDirect is when the record last arrived directly from its publisher without having been
@@ -76,10 +76,10 @@ type store struct {
 	records    map[recordKey]*record
 	usage      map[subject]*usage
 	certs      map[fleet.KeyID]*fleet.Cert
-	dirty      bool                                       // the statuses differ from snap
-	frozen     bool                                       // snap is frozen during a merge
-	observeAge func(recordKey, regions.ID, time.Duration) // called with a status's age when it is replaced
-	snap       regions.Snapshot
+	dirty      bool                                          // the statuses differ from snap
+	frozen     bool                                          // snap is frozen during a merge
+	observeAge func(recordKey, core.RegionID, time.Duration) // called with a status's age when it is replaced
+	snap       core.Snapshot
 
 	overrideCache       []override.Override // cached result of overrides
 	overrideCacheExpiry time.Time           // cache expiry; zero if invalidated
@@ -277,17 +277,17 @@ func (s *store) freezeSnapshot(held bool) {
 }
 
 // snapshot returns an immutable view of all statuses.
-func (s *store) snapshot() regions.Snapshot {
+func (s *store) snapshot() core.Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.dirty && !s.frozen {
-		reports := make([]regions.Report, 0, len(s.records))
+		reports := make([]core.Report, 0, len(s.records))
 		for _, r := range s.records {
 			if r.status != nil {
-				reports = append(reports, regions.Report{Status: r.status, Heard: r.received, Said: r.receivedDirect})
+				reports = append(reports, core.Report{Status: r.status, Heard: r.received, Said: r.receivedDirect})
 			}
 		}
-		s.snap, s.dirty = regions.NewSnapshot(reports), false
+		s.snap, s.dirty = core.NewSnapshot(reports), false
 	}
 	return s.snap
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // withLedger gives a member a ledger.
@@ -101,7 +101,7 @@ func TestUsageCrossesLinks(t *testing.T) {
 		ledgers[i].Admit(time.Now(), o.Name, quota.Limits{ConcurrentStreams: 1}, quota.Size{Choices: 1}) // before Run, so peers must ask for it
 		l.start(o)
 	}
-	regionstest.Eventually(t, within, func() bool {
+	rhumbtest.Eventually(t, within, func() bool {
 		return ledgers[0].Stats().Counters == 3 && ledgers[1].Stats().Counters == 3 && ledgers[2].Stats().Counters == 3
 	}, "each agent has the counts of the other two")
 }

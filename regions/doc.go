@@ -1,15 +1,5 @@
-// Package regions defines the types that agents, gossip, directors, the DNS
-// server and the simulator share: regions, pods, requests, load and clients. It
-// imports only the standard library, does no I/O and reads no clock.
-//
-// Quantities that affect routing are integers with the unit in their type
-// ([Micros], [MilliSlots], [Permille]), so that every machine computes exactly
-// the same result.
-//
-// # Layout
-//
-// The subpackages implement the agent, the daemon in front of a region's
-// inference servers (pods).
+// Package regions has no code. Its subpackages implement the agent, the daemon
+// in front of a region's inference servers (pods).
 //
 //   - agent assembles and runs the rest. Its subpackages find pods (discovery),
 //     check them (probe), read their metrics (signals) and compute demand (scale).
@@ -24,13 +14,13 @@
 //   - engines knows how inference servers differ, and detects them (inventory).
 //   - tenants meters, limits and records usage. The types and counters that
 //     directors share are in internal/billing, and API keys in internal/access.
-//   - transport holds the HTTP and gRPC plumbing, and formats the scanners and
-//     editors of bodies.
+//
+// The HTTP and gRPC plumbing is in internal/transport, and the scanners and
+// editors of bodies are in internal/formats.
 //
 // # Reading order
 //
-//  1. pod.go, request.go and status.go define the main types. residency.go
-//     defines the geographies in which a request can be kept.
+//  1. internal/core defines the main types.
 //  2. agent/wiring.go creates the components and connects their callbacks.
 //     agent/lifecycle.go runs them, and agent/reload.go applies a new config.
 //  3. A request passes through gateway, proxy, placement/place and pool.

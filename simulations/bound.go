@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // ops lists the comparison operators, longest first for prefix matching.
@@ -113,11 +113,11 @@ func parsePermille(text string, _ reflect.StructTag) (any, error) {
 	if math.Abs(x*1000-thousandths) > 1e-6 {
 		return nil, fmt.Errorf("%q must be a multiple of 0.001", text)
 	}
-	return regions.Permille(thousandths), nil
+	return core.Permille(thousandths), nil
 }
 
 func formatPermille(value any, _ reflect.StructTag) string {
-	return strconv.FormatFloat(float64(value.(regions.Permille))/1000, 'f', -1, 64)
+	return strconv.FormatFloat(float64(value.(core.Permille))/1000, 'f', -1, 64)
 }
 
 // Bound is a constraint on a measure, such as "<1.5s", "<=0.01", "0" or ">=0.3".

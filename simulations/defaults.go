@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
 
@@ -53,7 +53,7 @@ func DefaultDrill() *Drill {
 }
 
 // defaultModel is used by regions that list no models.
-const defaultModel regions.ModelName = "llama"
+const defaultModel core.ModelName = "llama"
 
 // worldPlaces returns all countries, weighted by population.
 func worldPlaces() ([]Place, error) {
@@ -230,7 +230,7 @@ func (l *Load) fill(has given) {
 	fillLengths(has.below("answer"), &l.Answer, Lengths{Median: 150, Sigma: 0.8})
 	// A system prompt of 2,000 tokens holds a few pages of instructions and tool definitions.
 	set(has, "shared.tokens", &l.Shared.Tokens, 2000)
-	set(has, "streams", &l.Streams, regions.Whole)
+	set(has, "streams", &l.Streams, core.Whole)
 }
 
 func fillLengths(has given, l *Lengths, defaults Lengths) {

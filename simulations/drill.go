@@ -3,7 +3,7 @@ package simulations
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Drill is a failure scenario with all defaults applied. Load one with [Parse], or start from
@@ -62,7 +62,7 @@ type Provider struct {
 
 // Region describes a region's location, pods and agents.
 type Region struct {
-	Name regions.ID `yaml:"name"`
+	Name core.RegionID `yaml:"name"`
 	// At is a cloud region's code ("aws/eu-west-1"), a country's ("IE"), or
 	// "latitude,longitude" in degrees; see [Drill.Locate].
 	At     string  `yaml:"at"`
@@ -79,8 +79,8 @@ type Region struct {
 
 // Model is one model's pods in one region.
 type Model struct {
-	Name regions.ModelName `yaml:"name"`
-	Pods int               `yaml:"pods"`
+	Name core.ModelName `yaml:"name"`
+	Pods int            `yaml:"pods"`
 	// Slots is the number of sequences that a pod runs concurrently.
 	Slots int `yaml:"slots"`
 	// GPU names the pods' performance profile, one of [GPUs].
@@ -109,10 +109,10 @@ type Autoscale struct {
 	Min int `yaml:"min"`
 	Max int `yaml:"max"`
 	// Target is the desired ratio of demand to slots, in thousandths.
-	Target regions.Permille `yaml:"target"`
+	Target core.Permille `yaml:"target"`
 	// Failover is the desired ratio of load to slots after the loss of any one region, in thousandths.
 	// Zero scales on demand alone.
-	Failover regions.Permille `yaml:"failover"`
+	Failover core.Permille `yaml:"failover"`
 	// Start is the time from scale-up until a pod serves, covering node, image, weights and
 	// warm-up.
 	Start time.Duration `yaml:"start"`
@@ -134,7 +134,7 @@ type Network struct {
 	// Jitter is the median last-mile RTT.
 	Jitter time.Duration `yaml:"jitter"`
 	// Loss is the packet loss rate, in thousandths.
-	Loss regions.Permille `yaml:"loss"`
+	Loss core.Permille `yaml:"loss"`
 }
 
 // Clients describes the client population.
@@ -177,7 +177,7 @@ type Resolver struct {
 	// empty.
 	Kind string `yaml:"kind"`
 	// Share is the fraction of clients that use this class, in thousandths.
-	Share regions.Permille `yaml:"share"`
+	Share core.Permille `yaml:"share"`
 	// Clients is the number of client networks that share a cache. Zero means that all share one.
 	Clients int `yaml:"clients"`
 	// ECS makes the resolver send the client's /24 and cache answers by scope.
@@ -216,15 +216,15 @@ type SDK struct {
 
 // Load is a stream of requests for one model.
 type Load struct {
-	Model regions.ModelName `yaml:"model"`
+	Model core.ModelName `yaml:"model"`
 	// Geography, if not empty, makes the clients use a name that is bound to the regions with this label.
 	Geography string `yaml:"geography"`
 	// Priority is "high", "low", or "normal" if empty. A drill's measures of requests leave out those of low priority.
 	Priority string `yaml:"priority"`
 	// Rate is the total requests per second. Alternatively, Fill is the mean fraction of all
 	// slots in use, in thousandths. A trace with neither is replayed at its original speed.
-	Rate float64          `yaml:"rate"`
-	Fill regions.Permille `yaml:"fill"`
+	Rate float64       `yaml:"rate"`
+	Fill core.Permille `yaml:"fill"`
 	// Shape is "constant", "diurnal" or "trace". A diurnal load follows local time, with a
 	// peak-to-mean ratio of Peak. Trace names a file of recorded requests, in a format that package
 	// engine/trace reads.
@@ -239,7 +239,7 @@ type Load struct {
 	// Shared describes common prompt prefixes, which pods can cache.
 	Shared Shared `yaml:"shared"`
 	// Streams is the fraction of requests with a streamed response, in thousandths.
-	Streams regions.Permille `yaml:"streams"`
+	Streams core.Permille `yaml:"streams"`
 }
 
 // Shared describes prompt prefixes that requests have in common. They come before each request's

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // bound is a Bound with its YAML key and unit.
@@ -73,9 +73,9 @@ type Expectation struct {
 	From time.Duration `yaml:"from"` // by request arrival time
 	To   time.Duration `yaml:"to"`   // 0 means the end of the drill
 	// Region restricts Overshoot, Served and Turns to one region.
-	Region regions.ID `yaml:"region"`
+	Region core.RegionID `yaml:"region"`
 	// Model restricts the bounds to one model's requests. Overshoot still covers all models.
-	Model regions.ModelName `yaml:"model"`
+	Model core.ModelName `yaml:"model"`
 
 	TTFTp50 Bound `yaml:"ttft_p50" unit:"seconds"` // includes DNS, connecting and retries
 	TTFTp99 Bound `yaml:"ttft_p99" unit:"seconds"`

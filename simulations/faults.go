@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Takes lists the required (Needs) and optional (May) keys of a kind of fault, besides "at" and "do".
@@ -70,7 +70,7 @@ func (f *Fault) String() string {
 		if key == "at" || key == "do" || key == "for" || field.IsZero() && !(key == "resolver" && f.Do == LoseResolver) {
 			continue
 		}
-		if share, ok := field.Interface().(regions.Permille); ok {
+		if share, ok := field.Interface().(core.Permille); ok {
 			words = append(words, key, formatPermille(share, ""))
 			continue
 		}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestTraceKeepsItsRateUnlessOneIsStated(t *testing.T) {
@@ -34,7 +34,7 @@ want: [{ttft_p99: <2s}, {model: large, ttft_p99: <2s}, {model: small, ttft_p99: 
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := NewRecorder(d, []regions.ID{"eu"})
+	r := NewRecorder(d, []core.RegionID{"eu"})
 	for range 200 {
 		r.Request(Request{Arrived: time.Minute, First: time.Second, Model: "large"})
 	}

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // codec has the syntax of the types in a drill.
@@ -18,8 +18,8 @@ var codec = strict.Codec{
 	NilLists:  true,
 	NeedsKeys: true,
 	Texts: map[reflect.Type]strict.Text{
-		reflect.TypeFor[float64]():          {Like: "a number, like 0.5", Parse: parseNumber, Format: func(value any, _ reflect.StructTag) string { return fmt.Sprint(value) }},
-		reflect.TypeFor[regions.Permille](): {Like: "a fraction, like 0.7 or 70%", Parse: parsePermille, Format: formatPermille},
+		reflect.TypeFor[float64]():       {Like: "a number, like 0.5", Parse: parseNumber, Format: func(value any, _ reflect.StructTag) string { return fmt.Sprint(value) }},
+		reflect.TypeFor[core.Permille](): {Like: "a fraction, like 0.7 or 70%", Parse: parsePermille, Format: formatPermille},
 		reflect.TypeFor[Bound](): {
 			Like:   `a bound, like "<1.5s" for durations, "<=1%" or ">=0.3" for fractions, 0 or "<=3" for counts`,
 			Parse:  func(text string, tag reflect.StructTag) (any, error) { return parseBound(text, tag.Get("unit")) },
@@ -94,7 +94,7 @@ func (d *Drill) YAML() ([]byte, error) { return codec.Encode(*d) }
 
 // Locate resolves the name of one of the drill's regions, or anything that [places.Lookup]
 // accepts.
-func (d *Drill) Locate(at string) (regions.Location, error) {
+func (d *Drill) Locate(at string) (core.Location, error) {
 	i := slices.IndexFunc(d.World.Regions, func(r Region) bool { return string(r.Name) == at })
 	if i >= 0 {
 		at = d.World.Regions[i].At

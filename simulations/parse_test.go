@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestDefaultDrill(t *testing.T) {
@@ -92,7 +92,7 @@ func TestShortFile(t *testing.T) {
 	if d.Name != "short" || d.Load[0].Model != "m" || d.Load[0].Fill != 0 || len(d.World.Directors) != 1 || d.World.Regions[0].Models[0] != (Model{Name: "m", Pods: 4, Slots: 32, GPU: "h100x2-70b"}) {
 		t.Errorf("%+v", d)
 	}
-	if at, err := d.Locate("a"); err != nil || at == (regions.Location{}) {
+	if at, err := d.Locate("a"); err != nil || at == (core.Location{}) {
 		t.Errorf("a is at %v, %v", at, err)
 	}
 	roundTrip(t, d)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/histogram"
 )
 
@@ -33,11 +33,11 @@ type Request struct {
 	// Sent is the number of pods that the request was sent to.
 	Sent int
 	// Model may be empty unless an expectation names it.
-	Model regions.ModelName
+	Model core.ModelName
 	// Load and Place are the request's load and its client's location. Conversation is the same for all turns of one, and
 	// otherwise 0. Only virtual time sets them.
 	Load         *Load
-	Place        regions.CellID
+	Place        core.CellID
 	Conversation uint64
 }
 
@@ -66,13 +66,13 @@ type Request struct {
 // A bound fails if there is no data to measure it.
 type Recorder struct {
 	drill   *Drill
-	ids     []regions.ID
+	ids     []core.RegionID
 	seconds []second
 	events  []Event
 	// ttft holds one lazily allocated histogram per second.
 	ttft []*histogram.Histogram
 	// models holds the requests of each model that an expectation names.
-	models map[regions.ModelName]*Recorder
+	models map[core.ModelName]*Recorder
 }
 
 // second holds the counters for one second of a run.
@@ -85,9 +85,9 @@ type second struct {
 }
 
 // NewRecorder returns a recorder for one run of d. Region indexes in later calls refer to ids.
-func NewRecorder(d *Drill, ids []regions.ID) *Recorder {
+func NewRecorder(d *Drill, ids []core.RegionID) *Recorder {
 	r := newRecorder(d, ids)
-	r.models = map[regions.ModelName]*Recorder{}
+	r.models = map[core.ModelName]*Recorder{}
 	for _, e := range d.Want {
 		if e.Model != "" && r.models[e.Model] == nil {
 			r.models[e.Model] = newRecorder(d, ids)
@@ -96,7 +96,7 @@ func NewRecorder(d *Drill, ids []regions.ID) *Recorder {
 	return r
 }
 
-func newRecorder(d *Drill, ids []regions.ID) *Recorder {
+func newRecorder(d *Drill, ids []core.RegionID) *Recorder {
 	n := int((d.For + time.Second - 1) / time.Second)
 	r := &Recorder{drill: d, ids: slices.Clone(ids), seconds: make([]second, n), ttft: make([]*histogram.Histogram, n)}
 	served, samples, loads := make([]int, n*len(ids)), make([]int, n*len(ids)), make([]float64, 2*n*len(ids))

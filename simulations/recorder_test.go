@@ -10,7 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // play feeds one second of requests and load samples to a recorder.
@@ -50,7 +50,7 @@ func run(t *testing.T, e Expectation, plays ...play) Check {
 	if err := d.Check(); err != nil {
 		t.Fatal(err)
 	}
-	r := NewRecorder(d, []regions.ID{"eu", "us"})
+	r := NewRecorder(d, []core.RegionID{"eu", "us"})
 	for second := range 60 {
 		for _, p := range plays {
 			p(r, second)
@@ -162,7 +162,7 @@ func TestResult(t *testing.T) {
 	d.For, d.Warm, d.Seed = 3*time.Second, time.Second, 7
 	d.Want = []Expectation{{From: time.Second, To: 2 * time.Second, Region: "us", TTFTp99: Bound{"<", 1.5}, Served: Bound{">=", 0.5}}}
 	make1 := func() *Result {
-		r := NewRecorder(d, []regions.ID{"eu", "us"})
+		r := NewRecorder(d, []core.RegionID{"eu", "us"})
 		r.Event(2*time.Second, "second %d", 2)
 		r.Event(0, "first")
 		r.Load(500*time.Millisecond, 1, 8, 16)
@@ -212,7 +212,7 @@ func TestVerdict(t *testing.T) {
 }
 
 func TestRecordingDoesNotAllocate(t *testing.T) {
-	r := NewRecorder(DefaultDrill(), []regions.ID{"eu", "us", "ap"})
+	r := NewRecorder(DefaultDrill(), []core.RegionID{"eu", "us", "ap"})
 	q := Request{Arrived: time.Second, First: time.Second, Sent: 1, Away: true}
 	if n := testing.AllocsPerRun(1000, func() { r.Request(q); r.Load(time.Second, 1, 2, 3) }); n > 0.01 {
 		t.Errorf("%g allocations a request", n)
@@ -220,7 +220,7 @@ func TestRecordingDoesNotAllocate(t *testing.T) {
 }
 
 func BenchmarkRequest(b *testing.B) {
-	r := NewRecorder(DefaultDrill(), []regions.ID{"eu", "us", "ap"})
+	r := NewRecorder(DefaultDrill(), []core.RegionID{"eu", "us", "ap"})
 	for i := range b.N {
 		r.Request(Request{Arrived: time.Duration(i%120) * time.Second, First: time.Duration(i&0xff) * time.Millisecond, Region: i % 3, Sent: 1, Away: i&1 > 0})
 	}
@@ -255,7 +255,7 @@ func TestResultIsOrderIndependent(t *testing.T) {
 			}
 		}), 0, 200).Draw(t, "requests")
 		result := func(requests []Request) *Result {
-			r := NewRecorder(d, []regions.ID{"eu", "us"})
+			r := NewRecorder(d, []core.RegionID{"eu", "us"})
 			for _, q := range requests {
 				r.Request(q)
 			}
@@ -297,7 +297,7 @@ func TestRecoveredTotal(t *testing.T) {
 		if c.fault > 0 {
 			d.Timeline = []Fault{{At: c.fault, Do: LoseRegion, Region: "us"}}
 		}
-		r := NewRecorder(d, []regions.ID{"eu", "us"})
+		r := NewRecorder(d, []core.RegionID{"eu", "us"})
 		p := steady(func(second, i int, q *Request) { q.Failed = i == 0 && second >= 30 && second < c.failed })
 		for second := range 60 {
 			p(r, second)

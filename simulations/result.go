@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Result holds the measurements of one run. Virtual runs of the same drill and policy are
@@ -19,7 +19,7 @@ type Result struct {
 	// Seconds holds per-second statistics, by request arrival time.
 	Seconds []Second `json:"seconds"`
 	// Regions gives the order of the per-region slices in Seconds.
-	Regions []regions.ID `json:"regions"`
+	Regions []core.RegionID `json:"regions"`
 	// Events is a human-readable log of faults and health changes.
 	Events []Event `json:"events"`
 	// Checks holds the outcome of each expectation.
@@ -60,7 +60,7 @@ type Check struct {
 	Value float64 `json:"value"` // measured value
 	Held  bool    `json:"held"`
 	// Model is that of the expectation.
-	Model regions.ModelName `json:"model,omitempty"`
+	Model core.ModelName `json:"model,omitempty"`
 	// Note explains a missing value, such as a window without requests.
 	Note string `json:"note,omitempty"`
 }

@@ -3,7 +3,7 @@ package simulations
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Do is a kind of fault, as named by the key "do" in a timeline.
@@ -48,24 +48,24 @@ type Fault struct {
 	Do  Do            `yaml:"do"`
 	For time.Duration `yaml:"for"` // 0 means until the end of the drill
 
-	Region   regions.ID        `yaml:"region"`
-	Director string            `yaml:"director"`
-	Model    regions.ModelName `yaml:"model"`
+	Region   core.RegionID  `yaml:"region"`
+	Director string         `yaml:"director"`
+	Model    core.ModelName `yaml:"model"`
 	// Pods is the number of pods affected, starting with the first. Zero means all.
 	Pods int `yaml:"pods"`
 	// To is the other side of a partition (a region's or director's name) or of a link, or the number of pods
 	// to scale to.
-	To       string           `yaml:"to"`
-	Resolver int              `yaml:"resolver"` // index into [Clients.Resolvers]
-	Near     string           `yaml:"near"`     // a location, as in [Region.At]
-	By       float64          `yaml:"by"`
-	Share    regions.Permille `yaml:"share"`
-	Mbit     float64          `yaml:"mbit"`
-	Loss     regions.Permille `yaml:"loss"`
-	Delay    time.Duration    `yaml:"delay"`
-	Shift    time.Duration    `yaml:"shift"`
-	Every    time.Duration    `yaml:"every"`
-	Grace    time.Duration    `yaml:"grace"`
+	To       string        `yaml:"to"`
+	Resolver int           `yaml:"resolver"` // index into [Clients.Resolvers]
+	Near     string        `yaml:"near"`     // a location, as in [Region.At]
+	By       float64       `yaml:"by"`
+	Share    core.Permille `yaml:"share"`
+	Mbit     float64       `yaml:"mbit"`
+	Loss     core.Permille `yaml:"loss"`
+	Delay    time.Duration `yaml:"delay"`
+	Shift    time.Duration `yaml:"shift"`
+	Every    time.Duration `yaml:"every"`
+	Grace    time.Duration `yaml:"grace"`
 }
 
 // FirstFault returns the start of the first fault after the warm-up, or the end of the drill if there

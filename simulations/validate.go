@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
 
@@ -111,7 +111,7 @@ func (c *checker) providers() {
 }
 
 func (c *checker) geographies(path string, labels []string) {
-	if err := regions.CheckGeographies(labels); err != nil {
+	if err := core.CheckGeographies(labels); err != nil {
 		what, remedy, _ := strings.Cut(err.Error(), "; ")
 		c.fail(path, what, remedy)
 	}
@@ -201,14 +201,14 @@ func (c *checker) clients() {
 		}
 	}
 	c.between("clients.prefixes", clients.Prefixes, 1, maxPrefixes)
-	total := regions.Permille(0)
+	total := core.Permille(0)
 	if c.items("clients.resolvers", len(clients.Resolvers)) {
 		for i, r := range clients.Resolvers {
 			c.resolver(fmt.Sprintf("clients.resolvers[%d]", i), r)
 			total += r.Share
 		}
 	}
-	c.require(total == regions.Whole, "clients.resolvers", "shares add up to "+formatPermille(total, ""), "make them add up to 1")
+	c.require(total == core.Whole, "clients.resolvers", "shares add up to "+formatPermille(total, ""), "make them add up to 1")
 	sdk := clients.SDK
 	c.oneOf("clients.sdk.by", sdk.By, []string{"dns", "redirect", "route", "connect"})
 	if sdk.Name != "" {
@@ -272,7 +272,7 @@ func (c *checker) lengths(path string, l Lengths) {
 }
 
 // model checks that the region serves the model. An empty region means any region.
-func (c *checker) model(path string, name regions.ModelName, region regions.ID) {
+func (c *checker) model(path string, name core.ModelName, region core.RegionID) {
 	var known []string
 	for _, r := range c.drill.World.Regions {
 		for _, m := range r.Models {
@@ -312,6 +312,6 @@ func (c *checker) duration(path string, d time.Duration) {
 	c.require(d >= 0 && d <= maxFor, path, fmt.Sprintf("is %s", d), "use a duration from 0s to 24h")
 }
 
-func (c *checker) fraction(path string, share regions.Permille) {
-	c.require(share >= 0 && share <= regions.Whole, path, "is "+formatPermille(share, ""), "use a fraction from 0 to 1")
+func (c *checker) fraction(path string, share core.Permille) {
+	c.require(share >= 0 && share <= core.Whole, path, "is "+formatPermille(share, ""), "use a fraction from 0 to 1")
 }

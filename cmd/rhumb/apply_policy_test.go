@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestApplyKeepsWhatACommandHasTightened(t *testing.T) {
@@ -68,5 +68,5 @@ func (s storeSuite) awaitStatus(status int, token string) {
 	s.t.Helper()
 	client := s.clientOn(s.first())
 	defer client.CloseIdleConnections()
-	regionstest.Eventually(s.t, 10*time.Second, func() bool { return s.tryToken(client, token).status == status }, "the token gets "+http.StatusText(status))
+	rhumbtest.Eventually(s.t, 10*time.Second, func() bool { return s.tryToken(client, token).status == status }, "the token gets "+http.StatusText(status))
 }

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // chatHandler returns a handler that passes requests on to a new chatBackend.
@@ -72,7 +72,7 @@ func TestCommandsShowALeftOutBackendWithoutItsPassword(t *testing.T) {
 	}
 	leftOut := regexp.MustCompile(regexp.QuoteMeta(server) + `/b .*401 Unauthorized`)
 	for _, command := range [][]string{{"status"}, {"check", "backends"}} {
-		regionstest.Eventually(t, waitTimeout, func() bool { return leftOut.MatchString(output(append(command, "--admin", s.Dashboard)...)) }, command[0])
+		rhumbtest.Eventually(t, waitTimeout, func() bool { return leftOut.MatchString(output(append(command, "--admin", s.Dashboard)...)) }, command[0])
 	}
 	file := filepath.Join(t.TempDir(), "serve.yaml")
 	for _, backends := range []string{`["` + good + `"]`, `"` + good + `"`, `[{"` + good + `": 1}]`} {
@@ -111,7 +111,7 @@ func TestServeAsksForARetryWhileABackendLoads(t *testing.T) {
 	s, _ := startServe(t, "--backend", loading.URL, "--backend", other.URL, "--backend", down.URL)
 	await := func(method, path, body string, want int) {
 		t.Helper()
-		regionstest.Eventually(t, waitTimeout, func() bool { return statusOfRequest(t.Context(), method, s.URL+path, body) == want }, method+" "+path+" "+body)
+		rhumbtest.Eventually(t, waitTimeout, func() bool { return statusOfRequest(t.Context(), method, s.URL+path, body) == want }, method+" "+path+" "+body)
 	}
 	await(http.MethodPost, "/v1/chat/completions", `{"model":"m"}`, http.StatusServiceUnavailable)
 	await(http.MethodGet, "/v1/models/m", "", http.StatusServiceUnavailable)

@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // changeKeysAndRoutes runs the commands on a joined machine whose gateway serves llama. Each returns only once its
@@ -54,7 +54,7 @@ func changeKeysAndRoutes(t *testing.T, gateway string) {
 	run("retire model llama", exitFailed, "strand the clients of the route chat")
 	run("keys create typos --region ue --geography eu --model chat,lama", exitOK,
 		`warning: no region has the model "lama"; did you mean llama? warning: there is no region "ue" warning: no region has the geography "eu" created`)
-	regionstest.Eventually(t, waitTimeout, func() bool {
+	rhumbtest.Eventually(t, waitTimeout, func() bool {
 		var list backends.List
 		getAdmin(t, backends.Path, &list)
 		return len(list.Warnings) == 0

@@ -9,7 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
-	"github.com/rhumb-lb/rhumb/internal/access/checkpass"
+	"github.com/rhumb-lb/rhumb/gossip/checkpass"
 )
 
 func TestOperatorsChecksNeedNoKeyAndCountNowhere(t *testing.T) {

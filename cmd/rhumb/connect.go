@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/connect"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/localonly"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
@@ -92,7 +92,7 @@ func (f *connectFlags) run(cmd *cobra.Command, target string) error {
 		log.Warn("requests fail until a director gives a route", "error", err)
 	}
 	debug.FreeOSMemory() // an idle proxy would keep the garbage of its start for minutes
-	if err := show(cmd, connected{URL: localURL(addr), Regions: append([]regions.ID{}, ranked...)}); err != nil {
+	if err := show(cmd, connected{URL: localURL(addr), Regions: append([]core.RegionID{}, ranked...)}); err != nil {
 		return errors.Join(err, server.Close())
 	}
 	select {
@@ -117,8 +117,8 @@ func (f *connectFlags) shutDown(server *http.Server, p *connect.Proxy) error {
 
 // connected is the output of rhumb connect.
 type connected struct {
-	URL     string       `json:"url"`
-	Regions []regions.ID `json:"regions"`
+	URL     string          `json:"url"`
+	Regions []core.RegionID `json:"regions"`
 }
 
 // String returns the text form.

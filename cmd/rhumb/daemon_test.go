@@ -18,8 +18,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
@@ -102,7 +102,7 @@ func startAgent(t *testing.T) *testAgent {
 			t.Errorf("the agent exited with %d:\n%s", code, s.log)
 		}
 	})
-	regionstest.Eventually(t, waitTimeout, func() bool {
+	rhumbtest.Eventually(t, waitTimeout, func() bool {
 		status, err := s.request("", "/v2/health/ready", "")
 		return err == nil && status == http.StatusOK
 	}, "the agent is ready")
@@ -137,7 +137,7 @@ func (s *testAgent) hangup(what string) {
 	if err := syscall.Kill(os.Getpid(), syscall.SIGHUP); err != nil {
 		s.t.Fatal(err)
 	}
-	regionstest.Eventually(s.t, waitTimeout, func() bool { return s.log.count(what) > before }, "the log contains "+what)
+	rhumbtest.Eventually(s.t, waitTimeout, func() bool { return s.log.count(what) > before }, "the log contains "+what)
 }
 
 const (
@@ -192,7 +192,7 @@ func TestAgentReloads(t *testing.T) {
 		before := done.Load()
 		last = token(fmt.Sprintf("key-%d", n))
 		s.hangup(taken)
-		regionstest.Eventually(t, waitTimeout, func() bool { return done.Load() >= before+3 || failed.Load() > 0 }, "requests go on")
+		rhumbtest.Eventually(t, waitTimeout, func() bool { return done.Load() >= before+3 || failed.Load() > 0 }, "requests go on")
 	}
 	good := s.text()
 	s.Write("agent.yaml", good+"log: {level: debug}\nzzz: 1\n")
@@ -219,7 +219,7 @@ func TestAgentReloads(t *testing.T) {
 	after := token("after")
 	s.hangup(taken)
 	for size, want := range map[int]int{1: http.StatusOK, 3 << 10: http.StatusRequestEntityTooLarge} {
-		regionstest.Eventually(t, waitTimeout, func() bool {
+		rhumbtest.Eventually(t, waitTimeout, func() bool {
 			status, err := s.request(after, generate, fmt.Sprintf(`{"text_input":%q}`, strings.Repeat("x", size)))
 			return err == nil && status == want
 		}, fmt.Sprintf("a body of %d bytes is answered with %d, by the environment's limit of 2 KiB", size, want))
@@ -232,7 +232,7 @@ func TestAgentReloads(t *testing.T) {
 	if status, err := s.request("", "/v2/health/live", ""); err != nil || status != http.StatusOK {
 		t.Errorf("health: %d, %v", status, err)
 	}
-	regionstest.Eventually(t, waitTimeout, func() bool { return s.log.count("level=DEBUG") > 0 }, "the log's level has changed")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return s.log.count("level=DEBUG") > 0 }, "the log's level has changed")
 }
 
 // text reads the configuration file.

@@ -18,7 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/telemetry"
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 	"github.com/rhumb-lb/rhumb/simulations/demo/live"
 	"github.com/rhumb-lb/rhumb/simulations/demo/world"
@@ -215,7 +215,7 @@ func demoImpairment(at *layout.Layout) *cobra.Command {
 			if percent < 0 || percent > 100 {
 				return badInput{fmt.Errorf("--loss %d: must be 0 to 100 percent", percent)}
 			}
-			o.Loss = regions.Permille(percent * 10)
+			o.Loss = core.Permille(percent * 10)
 			return sendDemoAction(cmd, *at, o)
 		},
 	}

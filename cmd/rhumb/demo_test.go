@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
@@ -23,7 +23,7 @@ func TestDemoCommands(t *testing.T) {
 	done := make(chan int, 1)
 	go func() { done <- run(ctx, at, &out, &errs) }()
 
-	regionstest.Eventually(t, 30*time.Second, func() bool {
+	rhumbtest.Eventually(t, 30*time.Second, func() bool {
 		code, _, _ := rhumb(t, append(at, "weather", "--delay", "1ms", "--loss", "1")...)
 		return code == exitOK
 	}, "the demo accepts commands")
@@ -35,7 +35,7 @@ func TestDemoCommands(t *testing.T) {
 	}
 	explain := []string{"explain", "81.2.69.1", "llama", "--admin", l.Admin(0).String()}
 	sendsToEurope := regexp.MustCompile(`(?m)^REGION.*\neu-west`).MatchString
-	regionstest.Eventually(t, 30*time.Second, func() bool {
+	rhumbtest.Eventually(t, 30*time.Second, func() bool {
 		_, out, _ := rhumb(t, explain...)
 		return sendsToEurope(out)
 	}, "London is sent to eu-west")
@@ -60,7 +60,7 @@ func drillDown(t *testing.T, l layout.Layout) {
 	t.Helper()
 	admin := " --admin " + l.Admin(0).String()
 	expectOutput(t, "status pods --model mistral"+admin, `(?s)eu-west +eu-west-0 +mistral +serving .* \d+% .*us-east +us-east-0`)
-	regionstest.Eventually(t, waitTimeout, func() bool {
+	rhumbtest.Eventually(t, waitTimeout, func() bool {
 		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+l.Gateway(2).String()+"/v2/models/mistral/generate",
 			strings.NewReader(`{"text_input":"a private prompt","max_tokens":1}`))
 		req.Header.Set("X-Request-Id", "spilled")

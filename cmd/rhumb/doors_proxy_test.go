@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
@@ -72,7 +72,7 @@ func TestProxyDoesNotOpenAKeylessGateway(t *testing.T) {
 			t.Errorf("%q: the proxy's health check gets %d", flags, status)
 		}
 		token := createKey(t, "alice")
-		regionstest.Eventually(t, waitTimeout, func() bool {
+		rhumbtest.Eventually(t, waitTimeout, func() bool {
 			status, _ := getRaw(t, s.URL, "/v1/models", proxiedHeads[0]+"\r\nX-Api-Key: "+token)
 			return status == http.StatusOK
 		}, "a key is served through the proxy")
@@ -88,7 +88,7 @@ func TestProxyDoesNotOpenAKeylessAgent(t *testing.T) {
 			base := "http://" + ports.Gateway(0).String()
 			writeText(t, file, fmt.Sprintf(`{admin: {listen: "%s"}, agent: {listen: ["%s"], linger: 0s, backends: [%s]%s}}`, ports.AgentAdmin(0), ports.Gateway(0), chatBackend(t), auth))
 			background(t, "agent", "-c", file)
-			regionstest.Eventually(t, waitTimeout, func() bool {
+			rhumbtest.Eventually(t, waitTimeout, func() bool {
 				status, _ := getRaw(t, base, "/v1/models", localHead)
 				return status == http.StatusOK
 			}, "a local client is served")

@@ -10,8 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
@@ -73,7 +73,7 @@ func TestRestartDoesNotCloseAnOpenGateway(t *testing.T) {
 	if code, _, errs := rhumb(t, "restart"); code != exitFailed || !strings.Contains(errs, lineToAdd) {
 		t.Errorf("restart: exit %d, %s", code, errs)
 	}
-	regionstest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, r.URL, "") == http.StatusUnauthorized },
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, r.URL, "") == http.StatusUnauthorized },
 		"the old process closes on its reload")
 	token := createKey(t, "alice")
 	r.restart()
@@ -169,5 +169,5 @@ func TestAgentKeepsUsageOrRefuses(t *testing.T) {
 	t.Setenv("RHUMB_AGENT_USAGE_FILE", "off")
 	expectOutput(t, "check config --print "+file, `file: "off"`)
 	output, _ := background(t, "agent", "-c", file)
-	regionstest.Eventually(t, waitTimeout, func() bool { return output.count("agent started") > 0 }, "it starts without a state directory")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return output.count("agent started") > 0 }, "it starts without a state directory")
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func newDrain() *cobra.Command {
@@ -167,9 +167,9 @@ func awaitEmpty(ctx context.Context, cmd *cobra.Command, c *adminclient.Client, 
 			ends = drainEstimate(status, time.Now()) + busyModels(status, all)
 			err = c.Get(ctx, overridesPath, &active)
 		}
-		if ramp := active.Weighed(regions.ID(region)); err == nil && ramp != nil && ramp.Do == override.Drain { // a gradual drain (--over) is still in progress
+		if ramp := active.Weighed(core.RegionID(region)); err == nil && ramp != nil && ramp.Do == override.Drain { // a gradual drain (--over) is still in progress
 			expired = time.Now().Add(time.Duration(plan.TTL * float64(time.Millisecond)))
-		} else if err == nil && active.Drained(regions.ID(region)) == nil {
+		} else if err == nil && active.Drained(core.RegionID(region)) == nil {
 			return fmt.Errorf("%s is no longer drained: the drain was removed before the region was empty", region)
 		}
 		if err == nil && left == 0 && time.Now().After(expired) {

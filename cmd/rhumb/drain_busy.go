@@ -7,8 +7,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // busyModels lists a region's models with requests, and those of them and their adapters that no open region has pods for.
@@ -22,15 +22,15 @@ func busyModels(drained *adminapi.Region, all []adminapi.Region) string {
 			}
 		}
 	}
-	var busy, lastCopies []regions.ModelName
+	var busy, lastCopies []core.ModelName
 	for _, m := range drained.Models {
 		if m.InFlight+m.Queued > 0 {
-			busy = append(busy, regions.ModelName(m.Name))
+			busy = append(busy, core.ModelName(m.Name))
 		}
 	}
 	for _, m := range drained.Models {
-		if slices.Contains(busy, regions.ModelName(cmp.Or(m.Follows, m.Name))) && !elsewhere[m.Name] {
-			lastCopies = append(lastCopies, regions.ModelName(m.Name))
+		if slices.Contains(busy, core.ModelName(cmp.Or(m.Follows, m.Name))) && !elsewhere[m.Name] {
+			lastCopies = append(lastCopies, core.ModelName(m.Name))
 		}
 	}
 	switch {

@@ -15,9 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // copyFileRules saves the rules in the members' files among the fleet's changes, where they outlast any machine.
@@ -62,7 +62,7 @@ func rulesOfRegions(all []scaffold.Region, changes []changeset.Change) (map[stri
 			return nil, err
 		}
 		isGenerated := func(r scaffold.Region) bool {
-			return r.Name == c.Name && slices.Equal(rules.OnlyModels, strict.Names[regions.ModelName](r.Models))
+			return r.Name == c.Name && slices.Equal(rules.OnlyModels, strict.Names[core.ModelName](r.Models))
 		}
 		if slices.ContainsFunc(all, isGenerated) {
 			rules.OnlyModels = nil

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 )
 
@@ -48,7 +48,7 @@ func (c *comparison) hostBig() {
 	})})
 	c.providers = []provider.Config{{
 		Name: "acme", URL: "http://" + c.single.addr.String() + ":9100/v1", Credential: "operator", Concurrency: 1,
-		Models: map[regions.ModelName]string{"big": hosted.model},
+		Models: map[core.ModelName]string{"big": hosted.model},
 	}}
 }
 
@@ -227,7 +227,7 @@ func TestBoundKeyGainsNoRemoteName(t *testing.T) {
 			}
 			for _, r := range []callResult{
 				c.call(near, call.on("", "home"), 0, "Rhumb-Max-Wait", "1"),
-				c.call(near, call.on("", "all"), 0, regions.GeographyHeader, "mars"),
+				c.call(near, call.on("", "all"), 0, core.GeographyHeader, "mars"),
 			} {
 				if r.status == http.StatusOK && regexp.MustCompile("big|chat").MatchString(r.body+r.ran) {
 					c.t.Errorf("%s with a restriction: %s", call.path, r.body)

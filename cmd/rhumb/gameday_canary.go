@@ -15,8 +15,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/drill/rehearsal"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
 )
 
@@ -73,7 +73,7 @@ func (x *canary) newSender(fleetCert string) (func(context.Context) gameday.Answ
 			return gameday.Answer{Err: err}
 		}
 		defer func() { _ = res.Body.Close() }()
-		a.Region = regions.ID(res.Header.Get("Rhumb-Region"))
+		a.Region = core.RegionID(res.Header.Get("Rhumb-Region"))
 		n, err := io.ReadFull(res.Body, make([]byte, 1))
 		if errors.Is(err, io.EOF) {
 			err = nil // empty body

@@ -18,10 +18,10 @@ import (
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
 )
@@ -181,11 +181,11 @@ func (f *realFleet) findOverride(ctx context.Context, o gameday.Order) (*overrid
 
 // Look implements gameday.Fleet.
 func (f *realFleet) Look(ctx context.Context) (gameday.Sight, error) {
-	out := gameday.Sight{Loads: map[regions.ID]gameday.Load{}, Sent: map[regions.ID]float64{}}
+	out := gameday.Sight{Loads: map[core.RegionID]gameday.Load{}, Sent: map[core.RegionID]float64{}}
 	all, err := f.c.Regions(ctx)
 	for _, r := range all {
 		requests, slots := regionLoad(&r)
-		out.Loads[regions.ID(r.ID)] = gameday.Load{Load: float64(requests), Slots: slots}
+		out.Loads[core.RegionID(r.ID)] = gameday.Load{Load: float64(requests), Slots: slots}
 	}
 	var s override.Standing
 	if err == nil {
@@ -206,7 +206,7 @@ func (f *realFleet) Look(ctx context.Context) (gameday.Sight, error) {
 		err = f.c.Get(ctx, "/api/v1/answers", &predicted)
 	}
 	for id, part := range predicted.Sent() {
-		out.Sent[regions.ID(id)] = part
+		out.Sent[core.RegionID(id)] = part
 	}
 	return out, err
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
@@ -44,7 +44,7 @@ func background(t *testing.T, args ...string) (output *logBuffer, wait func() in
 func joinThrough(t *testing.T, inviter []string, flags ...string) (stdout string) {
 	t.Helper()
 	output, wait := background(t, append(inviter, "--listen", "127.0.0.1:0")...)
-	regionstest.Eventually(t, waitTimeout, func() bool { return output.count("Waiting at") > 0 }, "the invitation is printed")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return output.count("Waiting at") > 0 }, "the invitation is printed")
 	invitation := regexp.MustCompile(`rhumb join (\S+)`).FindStringSubmatch(output.String())[1]
 	code, stdout, stderr := rhumb(t, append([]string{"join", invitation}, flags...)...)
 	if code != exitOK || wait() != exitOK {
@@ -109,20 +109,20 @@ func TestJoinRunRenewRevoke(t *testing.T) {
 		}
 		return ids
 	}
-	regionstest.Eventually(t, waitTimeout, func() bool { return len(strings.Fields(keyIDs())) == 2 }, "both members report their keys")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return len(strings.Fields(keyIDs())) == 2 }, "both members report their keys")
 	old := strings.Fields(keyIDs())
 	mustRun(t, "rhumb invite eu", "invite")
 	if got := joinThrough(t, []string{"invite", "ns1"}); !strings.Contains(got, "loads the changes") {
 		t.Errorf("the second join printed %s", got)
 	}
-	regionstest.Eventually(t, waitTimeout, func() bool {
+	rhumbtest.Eventually(t, waitTimeout, func() bool {
 		ids := keyIDs()
 		return len(strings.Fields(ids)) == 2 && !strings.Contains(ids, old[0]) && !strings.Contains(ids, old[1])
 	}, "both daemons switch to new keys without a restart")
 
 	mustRun(t, "certificates  2", "keygen", "revoke", "eu")
 	mustRun(t, "", "gossip", "revoke", filepath.Join("fleet", "keys", "revoked.pem"))
-	regionstest.Eventually(t, waitTimeout, func() bool {
+	rhumbtest.Eventually(t, waitTimeout, func() bool {
 		var all []adminapi.Region
 		getAdmin(t, "/api/v1/regions", &all)
 		return len(all) == 0

@@ -21,9 +21,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func newKeygen() *cobra.Command {
@@ -194,7 +194,7 @@ func parseGrant(endpoints []string, slots int) (fleet.Grant, error) {
 		if err != nil {
 			return g, fmt.Errorf("--endpoint %s: %w", s, err)
 		}
-		e, err := regions.ParseEndpoint(url, addrs...)
+		e, err := core.ParseEndpoint(url, addrs...)
 		if err != nil {
 			return g, fmt.Errorf("--endpoint %s: %w", s, err)
 		}

@@ -17,7 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestKeygen(t *testing.T) {
@@ -147,7 +147,7 @@ func TestKeygenKey(t *testing.T) {
 
 	r := loadKeyring(t, f)
 	k, ok := r.Check(first)
-	if !ok || k.ID != "team-a" || k.Rate != 0.5 || k.Burst != 10 || k.Class != regions.ClassHigh || !k.Allows("llama") || k.Allows("mistral") {
+	if !ok || k.ID != "team-a" || k.Rate != 0.5 || k.Burst != 10 || k.Class != core.ClassHigh || !k.Allows("llama") || k.Allows("mistral") {
 		t.Errorf("the token of team-a is %+v, %v", k, ok)
 	}
 	if k, ok := r.Check(second.Token); !ok || k.ID != "team-b" || k.Rate != 0 || !k.Allows("mistral") {

@@ -17,8 +17,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // keyFlags holds the flags that describe a new API key.
@@ -40,7 +40,7 @@ func (f *keyFlags) add(flags *pflag.FlagSet) {
 	addLimitFlags(flags, userLimits, &f.key.UserLimits)
 	flags.Func("team", "`name` of the team whose limits the key shares, or none", f.setTeam)
 	flags.StringVar(&f.expires, "expires", "never", "`time` from which the key is refused: "+expirySyntax)
-	flags.StringVar(&f.priority, "priority", regions.ClassNormal.String(), "default and highest priority `class` of the key's requests: high, normal or low")
+	flags.StringVar(&f.priority, "priority", core.ClassNormal.String(), "default and highest priority `class` of the key's requests: high, normal or low")
 }
 
 // setTeam refuses an empty name, which an unset variable would give, because it would free the key from a budget.
@@ -68,9 +68,9 @@ func (f *keyFlags) setUserFrom(source string) error {
 // parse returns the key that the flags describe, which has no hash yet.
 func (f *keyFlags) parse(id string, now time.Time) (k keyring.Key, err error) {
 	k = f.key
-	k.ID, k.Models, k.Regions = id, strict.Names[regions.ModelName](f.models), strict.Names[regions.ID](f.regions)
+	k.ID, k.Models, k.Regions = id, strict.Names[core.ModelName](f.models), strict.Names[core.RegionID](f.regions)
 	var ok bool
-	if k.Class, ok = regions.ParseClass(f.priority); !ok {
+	if k.Class, ok = core.ParseClass(f.priority); !ok {
 		return k, fmt.Errorf("--priority %s: want high, normal or low", f.priority)
 	}
 	if k.Expires, err = parseExpiry(f.expires, now); err != nil {

@@ -25,8 +25,8 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 var (
@@ -234,7 +234,7 @@ func (s *exampleSite) write(name string, content []byte) (path string) {
 
 func (s *exampleSite) expectOnlyKey(gateway, token, after string) {
 	s.t.Helper()
-	regionstest.Eventually(s.t, waitTimeout, func() bool { return s.chat(gateway, token) == http.StatusOK }, "the key works after "+after)
+	rhumbtest.Eventually(s.t, waitTimeout, func() bool { return s.chat(gateway, token) == http.StatusOK }, "the key works after "+after)
 	if status := s.chat(gateway, "stranger"); status != http.StatusUnauthorized {
 		s.t.Errorf("a stranger gets %d after %s", status, after)
 	}

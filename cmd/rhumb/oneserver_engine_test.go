@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
@@ -163,17 +163,17 @@ type unlikePods []*unlikePod
 
 func (unlikePods) Report(*slog.Logger, *discovery.Metrics) {}
 func (unlikePods) LetSleep()                               {}
-func (unlikePods) LeftOut() map[regions.PodID]string       { return nil }
+func (unlikePods) LeftOut() map[core.PodID]string          { return nil }
 
-func (all unlikePods) Run(ctx context.Context, emit func([]regions.Pod)) error {
+func (all unlikePods) Run(ctx context.Context, emit func([]core.Pod)) error {
 	emitted := -1
 	for range wakeup.Every(ctx, time.Second/2) {
-		var found []regions.Pod
+		var found []core.Pod
 		for _, p := range all {
 			if !p.gone.Load() {
 				at := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), p.port)
-				models := []regions.PodModel{{Name: regions.AnyModel, Slots: unlikePodSlots}}
-				found = append(found, regions.Pod{ID: regions.PodID(fmt.Sprint("pod-", p.port)), HTTP: at, Models: models})
+				models := []core.PodModel{{Name: core.AnyModel, Slots: unlikePodSlots}}
+				found = append(found, core.Pod{ID: core.PodID(fmt.Sprint("pod-", p.port)), HTTP: at, Models: models})
 			}
 		}
 		if len(found) != emitted {

@@ -26,13 +26,13 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/connect"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // This file runs the gateway and the fleet of TestFleetEqualsOneServer, and sends their clients' requests.
@@ -104,9 +104,9 @@ func (c *comparison) adapt(options any) {
 	o.Providers = c.providers
 	o.Sources = []discovery.Source{own}
 	if c.state == podsAtZero && slices.Contains(own, c.victim) {
-		o.Models = []agent.Model{{Name: regions.ModelName(c.victim.model)}}
+		o.Models = []agent.Model{{Name: core.ModelName(c.victim.model)}}
 		for _, adapter := range c.victim.names()[1:] {
-			o.Models = append(o.Models, agent.Model{Name: regions.ModelName(adapter), Base: o.Models[0].Name})
+			o.Models = append(o.Models, agent.Model{Name: core.ModelName(adapter), Base: o.Models[0].Name})
 		}
 	}
 }
@@ -163,7 +163,7 @@ func (c *comparison) open(settings []string) {
 	c.t.Cleanup(beside.Close)
 	c.serveAt(c.single, netip.MustParseAddrPort(defaultConnectAddr).Port(), gateway.NewServer(beside, gateway.DefaultHeadLimits(), slog.New(slog.DiscardHandler)))
 	<-time.After(2 * time.Second)
-	regionstest.Eventually(c.t, time.Minute, func() bool {
+	rhumbtest.Eventually(c.t, time.Minute, func() bool {
 		<-time.After(time.Second)
 		return c.call(entrance{url: redirectorURL}, clientCall{path: "/v1/models/unknown"}, 0).status == http.StatusNotFound
 	}, "the new director knows the whole fleet")

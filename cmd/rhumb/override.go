@@ -19,7 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const overridesPath = "/api/v1/overrides"
@@ -179,7 +179,7 @@ func (s *overrideResult) String() string {
 // ofRegion returns a parser that sets o.Region from the first argument.
 func ofRegion(o override.Override) func([]string) (override.Override, error) {
 	return func(args []string) (override.Override, error) {
-		o.Region = regions.ID(args[0])
+		o.Region = core.RegionID(args[0])
 		return o, o.Region.Validate()
 	}
 }
@@ -197,8 +197,8 @@ override.`, cobra.ExactArgs(2),
 			if percent > 0 && percent < 1 && !strings.HasSuffix(args[1], "%") {
 				return override.Override{}, fmt.Errorf("weight %s is ambiguous: write %s%% or %g%%", args[1], args[1], percent*100)
 			}
-			o := override.Override{Do: override.Weight, Weight: regions.Permille(percent*10 + 0.5)}
-			if o.Weight == regions.Whole {
+			o := override.Override{Do: override.Weight, Weight: core.Permille(percent*10 + 0.5)}
+			if o.Weight == core.Whole {
 				o.Weight, o.Lifts = 0, true
 			}
 			return ofRegion(o)(args)
@@ -229,9 +229,9 @@ func parsePinTarget(name string) override.Override {
 	if p, err := netip.ParsePrefix(name); err == nil {
 		o.Clients = p.Masked()
 	} else if a, err := netip.ParseAddr(name); err == nil {
-		o.Clients = regions.Unit(a)
+		o.Clients = core.Unit(a)
 	} else {
-		o.Model = regions.ModelName(name)
+		o.Model = core.ModelName(name)
 	}
 	return o
 }

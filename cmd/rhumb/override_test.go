@@ -18,7 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/configtest"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
@@ -51,7 +51,7 @@ func startDirector(t *testing.T, f *configtest.Files, at netip.Addr) (end func()
 		}
 	}
 	t.Cleanup(end)
-	regionstest.Eventually(t, waitTimeout, func() bool { return log.count("director started") > 0 }, "the director runs")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return log.count("director started") > 0 }, "the director runs")
 	return end
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func newPrices() *cobra.Command {
@@ -56,7 +56,7 @@ terminal asks before it applies that. It is safe to repeat.`,
 			if !flags.Changed("cached") {
 				price.Cached = price.Input
 			}
-			item.Model = regions.ModelName(args[0])
+			item.Model = core.ModelName(args[0])
 			if flags.Changed("since") {
 				return past.correct(ctx, s, item, price)
 			}
@@ -94,7 +94,7 @@ func newPricesRemove(f *changeFlags) *cobra.Command {
 		Long:    "Remove a price. Keys under a budget cannot use a model that has none.",
 		Example: "  rhumb prices remove llama",
 		RunE: f.withRecords(func(ctx context.Context, s store, args []string) error {
-			item.Model = regions.ModelName(args[0])
+			item.Model = core.ModelName(args[0])
 			receipt, err := access.RemovePrice(ctx, s, item)
 			if err != nil {
 				return err

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestOnlyTheAdminTokenReadsWhatMayQuoteAPrompt(t *testing.T) {
@@ -55,9 +55,9 @@ func TestOnlyTheAdminTokenReadsWhatMayQuoteAPrompt(t *testing.T) {
 		failOn(t, res.Body.Close())
 	}
 	for _, path := range []string{"/api/v1/requests", "/api/v1/backends"} {
-		regionstest.Eventually(t, waitTimeout, func() bool { return strings.Contains(read(adminSecret, path), "cannot read "+prompt) }, "the admin reads the error at "+path)
+		rhumbtest.Eventually(t, waitTimeout, func() bool { return strings.Contains(read(adminSecret, path), "cannot read "+prompt) }, "the admin reads the error at "+path)
 	}
-	regionstest.Eventually(t, waitTimeout, func() bool { return strings.Contains(read(readSecret, overviewPath), "500 Internal") }, "the overview has the provider's status")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return strings.Contains(read(readSecret, overviewPath), "500 Internal") }, "the overview has the provider's status")
 
 	var api struct{ Paths map[string]any }
 	failOn(t, json.Unmarshal([]byte(read(readSecret, "/api/v1/openapi.json")), &api))

@@ -18,8 +18,8 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func newRequests() *cobra.Command {
@@ -110,7 +110,7 @@ func getForModel(ctx context.Context, c *adminclient.Client, path string, params
 		if err != nil {
 			return err
 		}
-		params.Set("model", string(table.Canonical(regions.ModelName(params.Get("model")))))
+		params.Set("model", string(table.Canonical(core.ModelName(params.Get("model")))))
 	}
 	return c.Get(ctx, path+"?"+params.Encode(), out)
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // namedBackend returns the URL of a backend whose responses have its name as their ID.
@@ -56,7 +56,7 @@ func TestRestartKeepsConversationsOnTheirPods(t *testing.T) {
 	token := createKey(t, "agents")
 	r.start()
 	var homes []string
-	regionstest.Eventually(t, waitTimeout, func() bool {
+	rhumbtest.Eventually(t, waitTimeout, func() bool {
 		homes = append(homes, r.sendTurn(token, len(homes), 1))
 		return len(homes) >= 8 && slices.Contains(homes, "a") && slices.Contains(homes, "b")
 	}, "both backends have conversations")

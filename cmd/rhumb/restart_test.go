@@ -23,10 +23,10 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // httpSender returns a function that sends one request. HTTP/1.1 never repeats a POST. HTTP/2 repeats only one that a GOAWAY
@@ -183,7 +183,7 @@ func TestRestartOverlap(t *testing.T) {
 
 	// The streams outlast even the stop of the new process, and are still billed and counted.
 	failOn(t, syscall.Kill(result.New.PID, syscall.SIGTERM))
-	regionstest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, r.URL, leaked) == 0 }, "the port closes")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, r.URL, leaked) == 0 }, "the port closes")
 	finish()
 	finishMonthly()
 	r.awaitExit()
@@ -218,7 +218,7 @@ func TestFailedRestartLeavesTheOldProcess(t *testing.T) {
 		}
 		expectChat(t, r.URL, token, http.StatusOK)
 	}
-	regionstest.Eventually(t, waitTimeout, func() bool { return recordedUsage(t)["team"] == int64(len(faults)) }, "the old process writes its records")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return recordedUsage(t)["team"] == int64(len(faults)) }, "the old process writes its records")
 	r.configure(good)
 	if result := r.restart(); result.Old.PID != r.first.Process.Pid {
 		t.Errorf("replaced process %d, want the first", result.Old.PID)
@@ -277,7 +277,7 @@ func TestStartDuringDrainTakesOverTheState(t *testing.T) {
 	finish := backend.stream(t, r.URL, long)
 	failOn(t, r.first.Process.Signal(syscall.SIGTERM))
 	explained := regexp.MustCompile(`requests=1 .*m on .*rhumb restart`)
-	regionstest.Eventually(t, waitTimeout, func() bool { return explained.MatchString(r.logged()) }, "the log explains the wait")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return explained.MatchString(r.logged()) }, "the log explains the wait")
 
 	s, stop := startServe(t, "--backend", backend.url)
 	expectChat(t, s.URL, team, http.StatusOK)

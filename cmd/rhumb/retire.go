@@ -19,8 +19,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/text/shell"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func newRetire() *cobra.Command {
@@ -201,7 +201,7 @@ func (r *retirement) retireModel(name string) error {
 	if _, err := access.CheckReleases(r.cmd.Context(), r.client.Get); err != nil {
 		return err
 	}
-	name, err := r.resolveModel(regions.ModelName(name))
+	name, err := r.resolveModel(core.ModelName(name))
 	if err != nil {
 		return err
 	}
@@ -215,7 +215,7 @@ func (r *retirement) retireModel(name string) error {
 	if !described || slices.ContainsFunc(r.seen.Models, func(m adminapi.Traffic) bool { return m.Model == name }) {
 		var result *overrideResult
 		err := adminclient.RetryConflicts(r.cmd.Context(), r.wait, func() (err error) {
-			result, err = r.submit(r.cmd, r.client, override.Override{Do: override.Pin, Model: regions.ModelName(name), Region: override.Retired})
+			result, err = r.submit(r.cmd, r.client, override.Override{Do: override.Pin, Model: core.ModelName(name), Region: override.Retired})
 			return err
 		})
 		if err != nil {
@@ -237,7 +237,7 @@ func (r *retirement) retireModel(name string) error {
 
 // resolveModel returns the model or alias that a name means. Unless forced, it refuses a model to which one of the
 // operators' routes sends requests.
-func (r *retirement) resolveModel(model regions.ModelName) (string, error) {
+func (r *retirement) resolveModel(model core.ModelName) (string, error) {
 	table, err := access.ReadNames(r.cmd.Context(), r.client.Get)
 	if err != nil {
 		return "", err
@@ -265,10 +265,10 @@ func (r *retirement) restoreModel(name string) error {
 	if err := r.client.Get(r.cmd.Context(), overridesPath, &active); err != nil {
 		return err
 	}
-	if pin := active.Pinned(regions.ModelName(name)); pin == nil || !pin.Retires() {
+	if pin := active.Pinned(core.ModelName(name)); pin == nil || !pin.Retires() {
 		return badInput{fmt.Errorf("the model %s is not retired; see rhumb overrides", name)}
 	}
-	if _, err := r.submit(r.cmd, r.client, override.Override{Do: override.Pin, Model: regions.ModelName(name), Lifts: true}); err != nil {
+	if _, err := r.submit(r.cmd, r.client, override.Override{Do: override.Pin, Model: core.ModelName(name), Lifts: true}); err != nil {
 		return err
 	}
 	r.out.done("ended its retirement")

@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func newRetireRegion() *cobra.Command {
@@ -32,7 +32,7 @@ the others would be overloaded. Needs the fleet's key, and is safe to rerun.`, r
 }
 
 func (r *retirement) retireRegion(name string) error {
-	id := regions.ID(name)
+	id := core.RegionID(name)
 	if err := id.Validate(); err != nil {
 		return badInput{err}
 	}
@@ -101,7 +101,7 @@ func (r *retirement) empty(region *adminapi.Region, all []adminapi.Region) error
 	if sole := soleModels(region, all); len(sole) > 0 && !r.force {
 		return fmt.Errorf("no other region in service has pods for %s; add pods, retire the model first, or use --force", strings.Join(sole, ", "))
 	}
-	if _, err := r.submit(r.cmd, r.client, override.Override{Do: override.Drain, Region: regions.ID(region.ID)}); err != nil {
+	if _, err := r.submit(r.cmd, r.client, override.Override{Do: override.Drain, Region: core.RegionID(region.ID)}); err != nil {
 		return err
 	}
 	r.out.done("drained it")
@@ -134,7 +134,7 @@ func soleModels(region *adminapi.Region, all []adminapi.Region) (names []string)
 }
 
 // endOverrides removes the drain, weight and pins of a region, which would otherwise apply to a new one of its name.
-func (r *retirement) endOverrides(id regions.ID) error {
+func (r *retirement) endOverrides(id core.RegionID) error {
 	for { // ending the drain uncovers the overrides that it had priority over
 		var active override.Standing
 		if err := r.client.Get(r.cmd.Context(), overridesPath, &active); err != nil {

@@ -22,8 +22,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
@@ -88,7 +88,7 @@ func TestRetire(t *testing.T) {
 	}
 	await := func(what string, want func(status string) bool) {
 		t.Helper()
-		regionstest.Eventually(t, waitTimeout, func() bool {
+		rhumbtest.Eventually(t, waitTimeout, func() bool {
 			_, status, _ := rhumb(t, "status")
 			return want(strings.Join(strings.Fields(status), " "))
 		}, what)
@@ -171,7 +171,7 @@ func TestRetirementAsksEveryNameServer(t *testing.T) {
 		running.Go(func() { _ = s.Run(t.Context()) })
 		t.Cleanup(running.Wait)
 	}
-	regionstest.Eventually(t, waitTimeout, func() bool {
+	rhumbtest.Eventually(t, waitTimeout, func() bool {
 		return slices.Equal(r.unconfirmed([]string{"ns4.z.test."}), []string{"ns2 (still lists it)", "ns3 (no answer)"})
 	}, "only ns1 confirms the retirement")
 
@@ -186,7 +186,7 @@ func TestRetirementAsksEveryNameServer(t *testing.T) {
 	}
 	r.client = client
 	r.seen.Director = "ns3"
-	regionstest.Eventually(t, waitTimeout, func() bool {
+	rhumbtest.Eventually(t, waitTimeout, func() bool {
 		return slices.Equal(r.unconfirmed([]string{"ns4.z.test."}), []string{"ns2 (still lists it)"})
 	}, "ns3 confirms through its admin API")
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // splitUnits holds the values of --split-by.
@@ -82,14 +82,14 @@ NAME is one of its models, which then serves them all.`,
 }
 
 func (f *routeFlags) parse(name string, targets []string) (names.Route, error) {
-	r := names.Route{Name: regions.ModelName(name), Host: f.host, Fallback: regions.ModelName(f.fallback), SameModel: f.sameModel}
+	r := names.Route{Name: core.ModelName(name), Host: f.host, Fallback: core.ModelName(f.fallback), SameModel: f.sameModel}
 	unit := slices.Index(splitUnits, f.splitBy)
 	switch label := cmp.Or(f.host, r.Name.Label()); {
 	case unit < 0:
 		return r, fmt.Errorf("--split-by %s: want conversation, request or key", f.splitBy)
 	case f.fallbackWait <= 0 || f.fallbackWait > time.Hour:
 		return r, fmt.Errorf("--fallback-wait %s: want more than 0 and at most 1h", f.fallbackWait)
-	case regions.ID(label).Validate() != nil || regions.ReservedLabel(label) != "":
+	case core.RegionID(label).Validate() != nil || core.ReservedLabel(label) != "":
 		return r, fmt.Errorf("the DNS label %q is invalid or reserved; choose another with --host", label)
 	}
 	if r.SplitBy = names.Unit(unit); r.Fallback != "" {
@@ -108,7 +108,7 @@ func (f *routeFlags) parse(name string, targets []string) (names.Route, error) {
 func parseTarget(text string, needsWeight bool) (t names.Target, err error) {
 	model, weight, weighted := strings.Cut(text, "=")
 	model, version, versioned := strings.Cut(model, "/versions/")
-	t.Model, t.Weight = regions.ModelName(model), 1
+	t.Model, t.Weight = core.ModelName(model), 1
 	if weighted || needsWeight {
 		if t.Weight, err = strconv.Atoi(strings.TrimSuffix(weight, "%")); err != nil {
 			return t, fmt.Errorf("the target %q needs a whole number as its weight, like %s=10", text, model)
@@ -190,7 +190,7 @@ func checkTargets(ctx context.Context, s store, r *names.Route, force bool) erro
 }
 
 // usedModels returns the models to which a route sends requests.
-func usedModels(r *names.Route) (used []regions.ModelName) {
+func usedModels(r *names.Route) (used []core.ModelName) {
 	for _, t := range r.Targets {
 		if t.Weight > 0 {
 			used = append(used, t.Model)
@@ -212,7 +212,7 @@ func removeRoute(ctx context.Context, s store, args []string) error {
 	if err != nil {
 		return err
 	}
-	receipt.Warnings = append(receipt.Warnings, access.CheckRoutePrices(ctx, s, regions.ModelName(args[0]))...)
+	receipt.Warnings = append(receipt.Warnings, access.CheckRoutePrices(ctx, s, core.ModelName(args[0]))...)
 	return s.report("removed the route "+args[0], receipt)
 }
 

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // serverOfModel starts an inference server with one entry in its model list, and returns it as a static pod.
@@ -55,7 +55,7 @@ func wantServed(t *testing.T, text string, want ...string) {
 	}()
 	var got []string
 	defer func() { t.Logf("the pods are %q", got) }()
-	regionstest.Eventually(t, 30*time.Second, func() bool {
+	rhumbtest.Eventually(t, 30*time.Second, func() bool {
 		var list podList
 		_, out, _ := rhumb(t, "status", "pods", "-o", "json")
 		_ = json.Unmarshal([]byte(out), &list)

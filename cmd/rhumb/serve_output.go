@@ -24,9 +24,9 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/text/shell"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
@@ -113,10 +113,10 @@ func announce(ctx context.Context, cmd *cobra.Command, a *agent.Agent, secure *t
 
 // serving is the output of rhumb serve.
 type serving struct {
-	URL       string            `json:"url"`
-	Model     regions.ModelName `json:"model"`
-	Example   string            `json:"example"`
-	Dashboard string            `json:"dashboard"`
+	URL       string         `json:"url"`
+	Model     core.ModelName `json:"model"`
+	Example   string         `json:"example"`
+	Dashboard string         `json:"dashboard"`
 
 	TokenFile string `json:"token_file,omitempty"` // set if the link lacks the generated token
 
@@ -159,9 +159,9 @@ func (s serving) String() string {
 
 // exampleRequest returns a shell command that sends a request to model. The model's name comes from a
 // backend and is not trusted, so it is escaped and quoted.
-func exampleRequest(base string, model regions.ModelName, frontend regions.Frontend) string {
+func exampleRequest(base string, model core.ModelName, frontend core.Frontend) string {
 	path, body := "/v2/models/"+url.PathEscape(string(model))+"/generate", `{"text_input":"Hello","max_tokens":32}`
-	if frontend == regions.OpenAI {
+	if frontend == core.OpenAI {
 		name, _ := json.Marshal(model) // strings always marshal
 		path, body = "/v1/chat/completions", `{"model":`+string(name)+`,"messages":[{"role":"user","content":"Hello"}],"max_tokens":32}`
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // serveFromFile starts rhumb serve with a configuration file. edit adds settings to the section agent, and applies them.
@@ -53,7 +53,7 @@ func TestQueueLimitsReloadLive(t *testing.T) {
 	t.Setenv(home.Variable, t.TempDir())
 	backend := newHoldingBackend(t)
 	s, edit := serveFromFile(t, "discovery: [{type: static, pods: [{name: p, openai: "+strings.TrimPrefix(backend.url, "http://")+"}]}], models: [{name: m, slots: 1}], listen: [127.0.0.1:8400]")
-	regionstest.Eventually(t, waitTimeout, func() bool { return strings.Contains(fetchText(t, s.Dashboard+"/api/v1/pods"), `"slots":1,`) }, "the backend has one slot")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return strings.Contains(fetchText(t, s.Dashboard+"/api/v1/pods"), `"slots":1,`) }, "the backend has one slot")
 	defer backend.stream(t, s.URL, "")()
 	for limits, reason := range map[string]string{"queue_wait: 10ms": "queue-timeout", "queue: 0": "queue-full"} {
 		edit("limits: {" + limits + "}")
@@ -72,7 +72,7 @@ func TestBalancingReloadsLive(t *testing.T) {
 	for range 10 {
 		expectChat(t, s.URL, "", http.StatusOK)
 	}
-	regionstest.Eventually(t, waitTimeout, func() bool {
+	rhumbtest.Eventually(t, waitTimeout, func() bool {
 		return strings.Count(fetchText(t, s.Dashboard+"/api/v1/pods"), `"served":5,`) == 2
 	}, "the backends take turns")
 }

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 )
@@ -110,7 +110,7 @@ func TestServePrintsAWorkingRequest(t *testing.T) {
 
 func TestServeQuotesModelNames(t *testing.T) {
 	const name = "it's \"$(echo x)\" `echo y` \\\n\x1b"
-	example := exampleRequest("http://[::1]:1", name, regions.OpenAI)
+	example := exampleRequest("http://[::1]:1", name, core.OpenAI)
 	_, body := curlArgs(t, example)
 	var got struct{ Model string }
 	if err := json.Unmarshal([]byte(body), &got); err != nil || got.Model != name || strings.Contains(example, "\x1b") {

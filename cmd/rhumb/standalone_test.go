@@ -18,7 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
@@ -94,7 +94,7 @@ func createKey(t *testing.T, args ...string) (token string) {
 
 func expectOutput(t *testing.T, args, pattern string) {
 	t.Helper()
-	regionstest.Eventually(t, waitTimeout, func() bool {
+	rhumbtest.Eventually(t, waitTimeout, func() bool {
 		_, out, errs := rhumb(t, strings.Fields(args)...)
 		return regexp.MustCompile(pattern).MatchString(out + errs)
 	}, "rhumb "+args+" prints "+pattern)
@@ -141,7 +141,7 @@ func TestServeLimitsKeysAndKeepsUsage(t *testing.T) {
 
 	s, _ = startServe(t, "--backend", backend)
 	expectOutput(t, "usage --since 2000-01-01", `alice +m +1 +400 +0 +600`)
-	regionstest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, s.URL, token) == 429 }, "the limit applies")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, s.URL, token) == 429 }, "the limit applies")
 	expectOutput(t, "status limits", `alice +- +- +- +1000 of 1000 \(100%\) +[1-9]`)
 	expectOutput(t, "status errors", `refused: limit-daily-tokens \(429\) +m +local`)
 }
@@ -159,7 +159,7 @@ func TestServeFollowsTheKeysFile(t *testing.T) {
 	}
 	await := func(token string, want int, what string) {
 		t.Helper()
-		regionstest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, s.URL, token) == want }, what)
+		rhumbtest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, s.URL, token) == want }, what)
 	}
 	await("", 200, "no key is needed at first")
 	token := createKey(t, "alice")
@@ -214,11 +214,11 @@ agent:
 	t.Cleanup(agent.Wait)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	agent.Go(func() { run(t.Context(), []string{"agent", "-c", file}, io.Discard, t.Output()) })
-	regionstest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, at.GatewayURL(0), token) == 200 }, "the key works")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, at.GatewayURL(0), token) == 200 }, "the key works")
 	if status := chatStatus(t, http.DefaultClient, at.GatewayURL(0), "wrong"); status != 401 {
 		t.Errorf("wrong key: %d", status)
 	}
-	regionstest.Eventually(t, waitTimeout, func() bool {
+	rhumbtest.Eventually(t, waitTimeout, func() bool {
 		var o adminapi.Overview
 		err := json.Unmarshal([]byte(fetchText(t, "http://"+at.AgentAdmin(0).String()+"/api/v1/overview")), &o)
 		return err == nil && o.Standalone && len(o.Models) == 1 && len(o.Attention) == 0

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // formatRegions returns the table of regions and the notes below it. It removes the aliases and followers from all, because they
@@ -184,7 +184,7 @@ func shownState(r *adminapi.Region) string {
 }
 
 // silentShare is adminapi.Model.Failing while the pods are silent.
-const silentShare = float64(evict.SilentShare) / float64(regions.Whole)
+const silentShare = float64(evict.SilentShare) / float64(core.Whole)
 
 // problemOf returns what is wrong with a model in a ready region, or "".
 func problemOf(m *adminapi.Model) string {

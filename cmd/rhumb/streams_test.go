@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // brokenPipe returns the writing end of a pipe whose reader is "blocked" or "closed".
@@ -74,7 +74,7 @@ func expectCleanExit(t *testing.T, cmd *exec.Cmd) {
 func (s *testAgent) expectService() {
 	s.t.Helper()
 	for range 20 {
-		regionstest.Eventually(s.t, waitTimeout, func() bool {
+		rhumbtest.Eventually(s.t, waitTimeout, func() bool {
 			status, err := s.request("", "/v2/models/llama/generate", `{"text_input":"a","max_tokens":1}`)
 			return err == nil && status == http.StatusOK
 		}, "a request is served")
@@ -94,7 +94,7 @@ func (s *testAgent) hasDroppedLines() bool {
 }
 
 func TestBrokenLogReaderStopsNothing(t *testing.T) {
-	bin := regionstest.Binary(t)
+	bin := rhumbtest.Binary(t)
 	for _, reader := range []string{"blocked", "closed"} {
 		t.Run(reader+"/agent", func(t *testing.T) {
 			s := prepareAgent(t)
@@ -106,7 +106,7 @@ func TestBrokenLogReaderStopsNothing(t *testing.T) {
 			cmd := startProcess(t, bin, brokenPipe(t, reader), "agent", "-c", s.Write("open.yaml", open))
 			s.expectService()
 			if reader == "closed" {
-				regionstest.Eventually(t, waitTimeout, s.hasDroppedLines, "dropped lines are counted")
+				rhumbtest.Eventually(t, waitTimeout, s.hasDroppedLines, "dropped lines are counted")
 			}
 			expectCleanExit(t, cmd)
 		})

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
@@ -147,14 +147,14 @@ func TestAStopReleasesThePortBeforeTheLastRequest(t *testing.T) {
 	r.systemd.expect("READY=1")
 	next := r.restart().New.PID
 	r.systemd.expect("WATCHDOG_USEC=0", "FDSTORE=1", "WATCHDOG=1")
-	regionstest.Eventually(t, waitTimeout, func() bool {
+	rhumbtest.Eventually(t, waitTimeout, func() bool {
 		return statusOfRequest(t.Context(), http.MethodGet, "http://"+address+"/v2/health/ready", "") == http.StatusOK
 	}, "the gateway is ready")
 	finish := backend.stream(t, "http://"+address, "")
 
 	failOn(t, syscall.Kill(next, syscall.SIGTERM))
 	r.systemd.expect("FDSTOREREMOVE=1", "WATCHDOG=1", "WATCHDOG=1")
-	regionstest.Eventually(t, waitTimeout, func() bool { return isRefused(t, address) }, "the port is released")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return isRefused(t, address) }, "the port is released")
 	finish()
 	r.systemd.expect("WATCHDOG_USEC=0")
 }

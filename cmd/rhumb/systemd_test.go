@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // fakeSystemd receives a service's notices, and has its descriptor store.
@@ -70,7 +70,7 @@ func (s *fakeSystemd) environ() []string {
 func (s *fakeSystemd) expect(fields ...string) (skipped []string) {
 	s.t.Helper()
 	for _, want := range fields {
-		regionstest.Eventually(s.t, waitTimeout, func() bool {
+		rhumbtest.Eventually(s.t, waitTimeout, func() bool {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			i := slices.Index(s.fields, want)

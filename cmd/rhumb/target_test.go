@@ -13,7 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access/changefile"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
@@ -49,7 +49,7 @@ agent:
   auth: {mode: keys, keys_file: keys.yaml, pepper_file: pepper}
 `)
 	background(t, "agent", "-c", file, "--require-keys")
-	regionstest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, at.GatewayURL(0), token) == 200 }, "it serves")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return chatStatus(t, http.DefaultClient, at.GatewayURL(0), token) == 200 }, "it serves")
 	return at.GatewayURL(0)
 }
 
@@ -248,7 +248,7 @@ func TestServeReloadsBackendsAndDrains(t *testing.T) {
 	}()
 	<-arrived
 	go stop()
-	regionstest.Eventually(t, waitTimeout, func() bool { return modelStatus(t, s.URL, "", "slow") == 0 }, "it takes no new requests")
+	rhumbtest.Eventually(t, waitTimeout, func() bool { return modelStatus(t, s.URL, "", "slow") == 0 }, "it takes no new requests")
 	close(finish)
 	if got := <-status; got != 200 {
 		t.Errorf("the running request got %d", got)

@@ -10,13 +10,13 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // View is a director's routing under one configuration.
 type View struct {
 	Table  *director.Table
-	Locate func(netip.Addr) regions.Client
+	Locate func(netip.Addr) core.Client
 	// Names are the routed names, relative to the zone; "" is the apex.
 	Names map[string]Name
 }
@@ -24,12 +24,12 @@ type View struct {
 // Name is the service that a DNS name maps to.
 type Name struct {
 	Host  string // the host whose rules apply, if any
-	Model regions.ModelName
+	Model core.ModelName
 }
 
 // Place is a cell with its population and a sample address.
 type Place struct {
-	Cell   regions.CellID
+	Cell   core.CellID
 	People int64
 	Addr   netip.Addr
 }
@@ -40,8 +40,8 @@ type Move struct {
 	// Part is the affected fraction of the population, from 0 to 1.
 	Part float64
 	// Cell, From and To describe the largest rerouted group. They are empty if the name would be removed.
-	Cell     regions.CellID
-	From, To regions.ID
+	Cell     core.CellID
+	From, To core.RegionID
 }
 
 // Gone reports whether the name would have no answer.
@@ -91,7 +91,7 @@ func compare(current, proposed *View, before, after Name, places []Place) (m Mov
 		}
 		all += p.People
 		is := shares(proposed, after, p.Addr)
-		left, from, to := 0, regions.ID(""), regions.ID("")
+		left, from, to := 0, core.RegionID(""), core.RegionID("")
 		for _, id := range slices.Sorted(maps.Keys(was)) {
 			if less := was[id] - is[id]; less > 0 {
 				left += less
@@ -118,16 +118,16 @@ func compare(current, proposed *View, before, after Name, places []Place) (m Mov
 const buckets = 256
 
 // shares returns the buckets per region for addr's cell, or nil if no region serves the name.
-func shares(v *View, n Name, addr netip.Addr) map[regions.ID]int {
+func shares(v *View, n Name, addr netip.Addr) map[core.RegionID]int {
 	table := v.Table.At(n.Host)
 	split, ok := table.Split(n.Model, v.Locate(addr).Cell)
 	if !ok {
 		return nil
 	}
 	if split.Wide { // the common case
-		return map[regions.ID]int{table.Regions[split.Draw[0]].ID: buckets}
+		return map[core.RegionID]int{table.Regions[split.Draw[0]].ID: buckets}
 	}
-	out := map[regions.ID]int{}
+	out := map[core.RegionID]int{}
 	for _, r := range split.Draw {
 		out[table.Regions[r].ID]++
 	}

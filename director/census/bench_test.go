@@ -7,16 +7,16 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // BenchmarkSurvey measures one survey of a hundred regions with full tables. One update in twenty changes an RTT,
 // and three in four networks are in the region's country.
 func BenchmarkSurvey(b *testing.B) {
-	countries := mapBy(func(a netip.Addr) (regions.CellID, bool) {
+	countries := mapBy(func(a netip.Addr) (core.CellID, bool) {
 		n := a.As4()[0]
-		return regions.CellID([]byte{'A' + n/16, 'A' + n%16}), false
+		return core.CellID([]byte{'A' + n/16, 'A' + n%16}), false
 	})
 	for _, news := range []int{200, 2000} {
 		b.Run(fmt.Sprint(news), func(b *testing.B) {
@@ -26,16 +26,16 @@ func BenchmarkSurvey(b *testing.B) {
 			pages := make([]clients.Page, 100)
 			for i := range pages {
 				names = append(names, fmt.Sprint("r", i))
-				pages[i] = clients.Page{Cursor: clients.Cursor{Epoch: 1}, Models: []regions.ModelName{"llama", "mistral"}}
+				pages[i] = clients.Page{Cursor: clients.Cursor{Epoch: 1}, Models: []core.ModelName{"llama", "mistral"}}
 				for range maxBlocks {
 					country := i
 					if r.IntN(4) == 0 {
 						country = r.IntN(250)
 					}
-					unit := netip.PrefixFrom(netip.AddrFrom4([4]byte{byte(country), byte(r.Uint32()), byte(r.Uint32())}), regions.UnitBits4)
-					pages[i].Blocks = append(pages[i].Blocks, clients.Block{Prefix: unit, Loads: []int64{64_000, 32_000}, RTT: regions.Micros(5_000 + r.IntN(200_000))})
+					unit := netip.PrefixFrom(netip.AddrFrom4([4]byte{byte(country), byte(r.Uint32()), byte(r.Uint32())}), core.UnitBits4)
+					pages[i].Blocks = append(pages[i].Blocks, clients.Block{Prefix: unit, Loads: []int64{64_000, 32_000}, RTT: core.Micros(5_000 + r.IntN(200_000))})
 				}
-				c.Take(now, names[i], regions.ID(names[i]), pages[i])
+				c.Take(now, names[i], core.RegionID(names[i]), pages[i])
 			}
 			c.Survey(now, names, countries, earth)
 			round := 0
@@ -45,9 +45,9 @@ func BenchmarkSurvey(b *testing.B) {
 					at := round * news % (maxBlocks - news)
 					p.Blocks = p.Blocks[at : at+news]
 					for range news / 20 {
-						p.Blocks[r.IntN(news)].RTT = regions.Micros(5_000 + r.IntN(200_000))
+						p.Blocks[r.IntN(news)].RTT = core.Micros(5_000 + r.IntN(200_000))
 					}
-					c.Take(now, names[i], regions.ID(names[i]), p)
+					c.Take(now, names[i], core.RegionID(names[i]), p)
 				}
 				round++
 				if r := c.Survey(now, names, countries, earth); len(r.Reaches) < 1000 {
@@ -60,18 +60,18 @@ func BenchmarkSurvey(b *testing.B) {
 
 // randomLatencyModel generates countries of thirty towns, and regions close enough that no network is mislocated.
 func randomLatencyModel(r *rand.Rand) Earth {
-	somewhere := func() regions.Location { return regions.Location{Lat: r.Int32N(18e6), Lon: r.Int32N(18e6)} }
-	cells, places := make([]regions.Cell, 250), make([]latency.Place, 100)
+	somewhere := func() core.Location { return core.Location{Lat: r.Int32N(18e6), Lon: r.Int32N(18e6)} }
+	cells, places := make([]core.Cell, 250), make([]latency.Place, 100)
 	for n := range byte(len(cells)) {
-		cells[n] = regions.Cell{ID: regions.CellID([]byte{'A' + n/16, 'A' + n%16}), Location: somewhere(), Known: true}
+		cells[n] = core.Cell{ID: core.CellID([]byte{'A' + n/16, 'A' + n%16}), Location: somewhere(), Known: true}
 		for range 30 {
-			cells[n].Towns = append(cells[n].Towns, regions.Town{At: somewhere(), Share: 33})
+			cells[n].Towns = append(cells[n].Towns, core.Town{At: somewhere(), Share: 33})
 		}
 	}
 	for i := range places {
-		places[i] = latency.Place{ID: regions.ID(fmt.Sprint("r", i)), Location: somewhere()}
+		places[i] = latency.Place{ID: core.RegionID(fmt.Sprint("r", i)), Location: somewhere()}
 	}
-	return allOpen{latency.Estimates(cells, places, nil).Among(func(regions.ID) bool { return true }), places}
+	return allOpen{latency.Estimates(cells, places, nil).Among(func(core.RegionID) bool { return true }), places}
 }
 
 type allOpen struct {
@@ -79,7 +79,7 @@ type allOpen struct {
 	places []latency.Place
 }
 
-func (e allOpen) Open() (out []regions.ID) {
+func (e allOpen) Open() (out []core.RegionID) {
 	for _, p := range e.places {
 		out = append(out, p.ID)
 	}

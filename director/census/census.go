@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -38,14 +38,14 @@ const (
 type Result struct {
 	// Arrivals are decayed request counts by model and cell. It is nil if any agent's data is stale, because the
 	// counts would be biased.
-	Arrivals map[regions.ModelName]map[regions.CellID]int64
+	Arrivals map[core.ModelName]map[core.CellID]int64
 	// Came holds the same counts as Arrivals, by model and by the region that received the requests.
-	Came map[regions.ModelName]map[regions.ID]int64
+	Came map[core.ModelName]map[core.RegionID]int64
 	// Uses holds request counts like Arrivals, but in thousandths and with a limit for each client prefix. Stale data
 	// does not void it, because only the proportions within a cell matter.
-	Uses map[regions.ModelName]map[regions.CellID]int64
+	Uses map[core.ModelName]map[core.CellID]int64
 	// Reaches are the cell-to-region RTTs, sorted by cell and region.
-	Reaches []regions.Reach
+	Reaches []core.Reach
 	// Unread lists the agents whose data is missing or stale.
 	Unread []string
 	// Misplaced lists networks whose RTT contradicts their GeoIP location.
@@ -56,7 +56,7 @@ type Result struct {
 
 // Map maps addresses to cells. It must be immutable and comparable: a replacement is detected with ==.
 type Map interface {
-	Cell(addr netip.Addr) regions.CellID
+	Cell(addr netip.Addr) core.CellID
 }
 
 // Census aggregates the agents' client tables. It does no I/O and reads no clock.
@@ -70,7 +70,7 @@ type Census struct {
 	paths    interner[pair, pathStats]
 	sources  interner[source, requestCounts]
 	// units counts the individually tracked client prefixes in each cell.
-	units     map[regions.CellID]int
+	units     map[core.CellID]int
 	stale     []uint32 // paths whose medians must be recomputed
 	sums      uint32   // number of calls to Sum
 	misplaced map[netip.Prefix]Misplaced
@@ -78,19 +78,19 @@ type Census struct {
 	tracked map[netip.Prefix]*trackedNetwork
 	// closed holds the last time that each region was seen not to accept all its nearest clients. It lists only regions
 	// that have accepted them all at some time.
-	closed     map[regions.ID]time.Time
+	closed     map[core.RegionID]time.Time
 	scanCursor int // last network examined by Nearer
 }
 
 // pair identifies a path from a cell to a region.
 type pair struct {
-	cell   regions.CellID
-	region regions.ID
+	cell   core.CellID
+	region core.RegionID
 }
 
 // source identifies a model's requests over one cell-to-region path.
 type source struct {
-	model regions.ModelName
+	model core.ModelName
 	path  uint32
 }
 
@@ -102,14 +102,14 @@ type requestCounts struct {
 
 // site is a network's location.
 type site struct {
-	cell regions.CellID
+	cell core.CellID
 	// seen is set for networks that are routed elsewhere to measure an RTT (exploration prefixes). It is the number of
 	// the last call to Sum that saw requests from the network.
 	seen uint32
 }
 
 type agent struct {
-	region regions.ID
+	region core.RegionID
 	cursor clients.Cursor
 	read   time.Time
 	blocks []block
@@ -119,7 +119,7 @@ type agent struct {
 // networkKey identifies an address block, or all of a country's addresses that an agent does not track separately.
 type networkKey struct {
 	prefix  netip.Prefix
-	country regions.CellID
+	country core.CellID
 }
 
 // block holds one agent's statistics for one network. network and path index the interners of [Census].
@@ -129,7 +129,7 @@ type block struct {
 	// prefix: one that directors may send to another region to measure the RTT.
 	unit, scout bool
 	at          time.Time
-	rtt         regions.Micros
+	rtt         core.Micros
 	loads       []load // nil when idle
 }
 
@@ -142,8 +142,8 @@ type load struct {
 // New returns an empty Census.
 func New() *Census {
 	return &Census{
-		agents: map[string]*agent{}, units: map[regions.CellID]int{}, misplaced: map[netip.Prefix]Misplaced{},
-		tracked: map[netip.Prefix]*trackedNetwork{}, closed: map[regions.ID]time.Time{},
+		agents: map[string]*agent{}, units: map[core.CellID]int{}, misplaced: map[netip.Prefix]Misplaced{},
+		tracked: map[netip.Prefix]*trackedNetwork{}, closed: map[core.RegionID]time.Time{},
 	}
 }
 
@@ -156,7 +156,7 @@ func (c *Census) Cursor(name string) clients.Cursor {
 }
 
 // Take merges one page of an agent's table.
-func (c *Census) Take(now time.Time, name string, region regions.ID, p clients.Page) {
+func (c *Census) Take(now time.Time, name string, region core.RegionID, p clients.Page) {
 	a := c.agents[name]
 	if a == nil || a.cursor.Epoch != p.Epoch {
 		if a != nil {
@@ -191,7 +191,7 @@ func (c *Census) Take(now time.Time, name string, region regions.ID, p clients.P
 func (c *Census) addBlock(a *agent, at networkKey) int {
 	b := block{network: c.networks.acquire(at), unit: clients.IsUnit(at.prefix)}
 	if b.unit {
-		b.scout, _ = regions.Scout(at.prefix)
+		b.scout, _ = core.Scout(at.prefix)
 	}
 	if n := &c.networks.rows[b.network]; n.refs == 1 {
 		n.value.cell = c.locate(at)
@@ -238,7 +238,7 @@ func (c *Census) count(b *block, more int) {
 }
 
 // setLoads replaces a block's per-model counts. It reuses entries, since the models rarely change.
-func (c *Census) setLoads(b *block, models []regions.ModelName, reported []int64) {
+func (c *Census) setLoads(b *block, models []core.ModelName, reported []int64) {
 	if b.loads == nil {
 		b.loads = []load{}
 	}
@@ -277,11 +277,11 @@ func (c *Census) invalidate(b *block) {
 	}
 }
 
-func (c *Census) locate(at networkKey) regions.CellID {
+func (c *Census) locate(at networkKey) core.CellID {
 	if at.prefix.Bits() > 0 && c.by != nil {
 		return c.by.Cell(at.prefix.Addr())
 	}
-	return cmp.Or(at.country, regions.UnknownCell)
+	return cmp.Or(at.country, core.UnknownCell)
 }
 
 // setMap looks up the cell of every network again if the map has changed.

@@ -16,9 +16,9 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -26,21 +26,21 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 var noon = time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // rule is a map defined by a function that also reports operator overrides.
-type rule func(netip.Addr) (regions.CellID, bool)
+type rule func(netip.Addr) (core.CellID, bool)
 
-func (r *rule) Cell(a netip.Addr) regions.CellID         { cell, _ := (*r)(a); return cell }
-func (r *rule) Home(a netip.Addr) (regions.CellID, bool) { return (*r)(a) }
+func (r *rule) Cell(a netip.Addr) core.CellID         { cell, _ := (*r)(a); return cell }
+func (r *rule) Home(a netip.Addr) (core.CellID, bool) { return (*r)(a) }
 
 // home has 10.1.0.0/16 in one cell, 10.2.0.0/16 in another, and so on. An operator has placed 10.1.9.0/24.
-var home = mapBy(func(a netip.Addr) (regions.CellID, bool) {
-	return regions.CellID(fmt.Sprint("c", a.As4()[1])), a.As4()[2] == 9
+var home = mapBy(func(a netip.Addr) (core.CellID, bool) {
+	return core.CellID(fmt.Sprint("c", a.As4()[1])), a.As4()[2] == 9
 })
 
 func mapBy(r rule) *rule { return &r }
 
 // page returns prefixes with equal request counts for llama, in thousandths.
-func page(load int64, rtt regions.Micros, units ...string) clients.Page {
-	p := clients.Page{Cursor: clients.Cursor{Epoch: 1, Version: 7}, Models: []regions.ModelName{"llama"}}
+func page(load int64, rtt core.Micros, units ...string) clients.Page {
+	p := clients.Page{Cursor: clients.Cursor{Epoch: 1, Version: 7}, Models: []core.ModelName{"llama"}}
 	for _, u := range units {
 		p.Blocks = append(p.Blocks, clients.Block{Prefix: netip.MustParsePrefix(u), Loads: []int64{load}, RTT: rtt})
 	}
@@ -73,10 +73,10 @@ func TestSum(t *testing.T) {
 	}
 	c.Take(noon, "us/a", "us", page(64_000, 90_000, "10.1.0.0/24"))
 	want := Result{
-		Arrivals: map[regions.ModelName]map[regions.CellID]int64{"llama": {"c1": 4 * 64, "c2": 64, "c3": 64, "DE": 64, regions.UnknownCell: 64}},
-		Came:     map[regions.ModelName]map[regions.ID]int64{"llama": {"eu": 7 * 64, "us": 64}},
-		Uses:     map[regions.ModelName]map[regions.CellID]int64{"llama": {"c1": 4 * maxPrefixUse, "c2": maxPrefixUse, "c3": 64_000, "DE": 64_000, regions.UnknownCell: 64_000}},
-		Reaches:  []regions.Reach{{Cell: "c1", Region: "eu", RTT: 20_000, Blocks: 2}, {Cell: "c2", Region: "eu", RTT: 20_000, Blocks: 1}},
+		Arrivals: map[core.ModelName]map[core.CellID]int64{"llama": {"c1": 4 * 64, "c2": 64, "c3": 64, "DE": 64, core.UnknownCell: 64}},
+		Came:     map[core.ModelName]map[core.RegionID]int64{"llama": {"eu": 7 * 64, "us": 64}},
+		Uses:     map[core.ModelName]map[core.CellID]int64{"llama": {"c1": 4 * maxPrefixUse, "c2": maxPrefixUse, "c3": 64_000, "DE": 64_000, core.UnknownCell: 64_000}},
+		Reaches:  []core.Reach{{Cell: "c1", Region: "eu", RTT: 20_000, Blocks: 2}, {Cell: "c2", Region: "eu", RTT: 20_000, Blocks: 1}},
 	}
 	if r := c.Sum(noon, both, home); !reflect.DeepEqual(r, want) {
 		t.Errorf("sum %+v\nwant %+v", r, want)
@@ -116,7 +116,7 @@ func TestSum(t *testing.T) {
 func TestLowRTTIsNotMissing(t *testing.T) {
 	c := New()
 	c.Take(noon, "eu/a", "eu", page(64_000, 1_000, "10.1.0.0/24", "10.1.1.0/24", "10.1.2.0/24"))
-	want := []regions.Reach{{Cell: "c1", Region: "eu", RTT: 1_000, Blocks: 2}}
+	want := []core.Reach{{Cell: "c1", Region: "eu", RTT: 1_000, Blocks: 2}}
 	if r := c.Sum(noon, []string{"eu/a"}, home); !reflect.DeepEqual(r.Reaches, want) {
 		t.Errorf("%+v, want %+v", r.Reaches, want)
 	}
@@ -148,11 +148,11 @@ func TestIdleNetworkRTTRetention(t *testing.T) {
 // region. Any second measurement corroborates that, except 66 ms, which rules it out.
 type flat struct{}
 
-func (flat) Least(cell regions.CellID, _ regions.ID) regions.Micros {
-	return map[regions.CellID]regions.Micros{"c1": 60_000, "c2": 9_000}[cell]
+func (flat) Least(cell core.CellID, _ core.RegionID) core.Micros {
+	return map[core.CellID]core.Micros{"c1": 60_000, "c2": 9_000}[cell]
 }
 
-func (flat) Beside(cell regions.CellID, trips []regions.Reach) (region regions.ID, agreed bool) {
+func (flat) Beside(cell core.CellID, trips []core.Reach) (region core.RegionID, agreed bool) {
 	for _, t := range trips {
 		if t.RTT == 66_000 {
 			return "", false
@@ -169,7 +169,7 @@ func TestMisplaced(t *testing.T) {
 	const one = "10.1.0.0/24"
 	const second, minute = time.Second, time.Minute
 	type step struct {
-		eu, us regions.Micros // RTT from then on; -1 removes it
+		eu, us core.Micros // RTT from then on; -1 removes it
 		want   string
 	}
 	for name, steps := range map[string]map[time.Duration]step{
@@ -185,10 +185,10 @@ func TestMisplaced(t *testing.T) {
 		"another region opens beside it": {0: {eu: 170_000, us: 5_000, want: "us"}, minute: {eu: 3_000, us: 20_000, want: "us moved"}, 5 * minute: {want: "us moved"}, 6 * minute: {want: "eu moved"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, now := New(), map[regions.ID]regions.Micros{}
+			c, now := New(), map[core.RegionID]core.Micros{}
 			for at := time.Duration(0); at <= 1500*minute; at += 10 * second {
 				step, randomPage := steps[at]
-				for id, rtt := range map[regions.ID]regions.Micros{"eu": step.eu, "us": step.us} {
+				for id, rtt := range map[core.RegionID]core.Micros{"eu": step.eu, "us": step.us} {
 					if rtt != 0 {
 						now[id] = rtt
 					}
@@ -219,7 +219,7 @@ func TestRelocationLimits(t *testing.T) {
 	}
 	c.Take(noon, "eu/a", "eu", page(64_000, 170_000, units...))
 	c.Take(noon, "us/a", "us", page(64_000, 5_000, units...))
-	far := mapBy(func(a netip.Addr) (regions.CellID, bool) {
+	far := mapBy(func(a netip.Addr) (core.CellID, bool) {
 		if cell, declared := home.Home(a); cell != "c21" {
 			return cell, declared
 		}
@@ -269,7 +269,7 @@ func TestReader(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() { done <- r.Run(ctx) }()
-	regionstest.Eventually(t, time.Minute, func() bool { r.mu.Lock(); defer r.mu.Unlock(); return r.census.Cursor("eu/a").Version == 200 }, "the table is read")
+	rhumbtest.Eventually(t, time.Minute, func() bool { r.mu.Lock(); defer r.mu.Unlock(); return r.census.Cursor("eu/a").Version == 200 }, "the table is read")
 	stop()
 	if err := <-done; err != nil {
 		t.Error(err)

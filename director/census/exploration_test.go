@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // TestExplorationRepresentsCell checks that a few of c1's 256 networks represent the cell only if exploration sent them,
@@ -23,19 +23,19 @@ func TestExplorationRepresentsCell(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name  string
-		rtt   regions.Micros
+		rtt   core.Micros
 		came  []string
 		later []string // a minute after
 		after time.Duration
-		want  regions.Reach
+		want  core.Reach
 	}{
-		{"nobody", 0, nil, nil, 0, regions.Reach{}},
-		{"some networks arrive without exploration", 9_000, others[:60], nil, 0, regions.Reach{RTT: 9_000, Blocks: 32, Others: 128}},
-		{"exploration prefixes arrive", 9_000, scouts, nil, 0, regions.Reach{RTT: 9_000, Blocks: 256, Tried: true}},
-		{"exploration prefixes, then other networks", 9_000, scouts, others[:100], 0, regions.Reach{RTT: 9_000, Blocks: 256, Tried: true}},
-		{"exploration prefixes without an RTT", 0, scouts, nil, 0, regions.Reach{Tried: true}},
-		{"only one prefix's resolver sends a client subnet", 9_000, scouts[:1], nil, 0, regions.Reach{}},
-		{"no more than that one", 9_000, scouts[:1], nil, 2 * time.Hour, regions.Reach{Tried: true}},
+		{"nobody", 0, nil, nil, 0, core.Reach{}},
+		{"some networks arrive without exploration", 9_000, others[:60], nil, 0, core.Reach{RTT: 9_000, Blocks: 32, Others: 128}},
+		{"exploration prefixes arrive", 9_000, scouts, nil, 0, core.Reach{RTT: 9_000, Blocks: 256, Tried: true}},
+		{"exploration prefixes, then other networks", 9_000, scouts, others[:100], 0, core.Reach{RTT: 9_000, Blocks: 256, Tried: true}},
+		{"exploration prefixes without an RTT", 0, scouts, nil, 0, core.Reach{Tried: true}},
+		{"only one prefix's resolver sends a client subnet", 9_000, scouts[:1], nil, 0, core.Reach{}},
+		{"no more than that one", 9_000, scouts[:1], nil, 2 * time.Hour, core.Reach{Tried: true}},
 	} {
 		census, there := New(), []string{"eu/a", "us/a"}
 		now := noon
@@ -45,7 +45,7 @@ func TestExplorationRepresentsCell(t *testing.T) {
 		now = now.Add(time.Minute + c.after)
 		census.Take(now, "eu/a", "eu", page(64_000, 50_000, all...))
 		census.Take(now, "us/a", "us", page(64_000, c.rtt, append(c.came, c.later...)...))
-		var got regions.Reach
+		var got core.Reach
 		for _, r := range census.Sum(now, there, home).Reaches {
 			if r.Region == "us" {
 				got = r
@@ -60,6 +60,6 @@ func TestExplorationRepresentsCell(t *testing.T) {
 }
 
 func isScout(unit netip.Prefix) bool {
-	scout, _ := regions.Scout(unit)
+	scout, _ := core.Scout(unit)
 	return scout
 }

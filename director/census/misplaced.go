@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -22,29 +22,29 @@ const (
 	maxMoved = 256
 )
 
-// Corrected is a [Map] with measured corrections applied. [regions.CellID.Home] maps a corrected
+// Corrected is a [Map] with measured corrections applied. [core.CellID.Home] maps a corrected
 // cell back to the original one.
 type Corrected interface {
 	Map
 	// Home returns an address's cell before corrections, and whether an operator override set it.
-	Home(addr netip.Addr) (cell regions.CellID, declared bool)
+	Home(addr netip.Addr) (cell core.CellID, declared bool)
 }
 
 // Limits checks network locations against physical limits on RTT.
 type Limits interface {
 	// Least returns the lowest physically possible RTT from a cell to a region.
-	Least(cell regions.CellID, region regions.ID) regions.Micros
+	Least(cell core.CellID, region core.RegionID) core.Micros
 	// Beside returns the region nearest to a network whose RTTs rule out its cell, and whether a second region
 	// corroborates that.
-	Beside(cell regions.CellID, trips []regions.Reach) (region regions.ID, agreed bool)
+	Beside(cell core.CellID, trips []core.Reach) (region core.RegionID, agreed bool)
 }
 
 // Misplaced is a network whose RTT to a region is impossibly low for its GeoIP location.
 type Misplaced struct {
-	Network netip.Prefix   `json:"Network"`
-	Cell    regions.CellID `json:"Cell"`   // according to the GeoIP map
-	Region  regions.ID     `json:"Region"` // the region it is close to
-	RTT     regions.Micros `json:"RTT"`    // latest RTT to Region
+	Network netip.Prefix  `json:"Network"`
+	Cell    core.CellID   `json:"Cell"`   // according to the GeoIP map
+	Region  core.RegionID `json:"Region"` // the region it is close to
+	RTT     core.Micros   `json:"RTT"`    // latest RTT to Region
 	// Moved is set if the network is routed as if it were located at Region.
 	Moved bool `json:"Moved"`
 	// Since is when measurements began to consistently call for a change: for relocating the network if Moved is false,
@@ -60,7 +60,7 @@ type Misplaced struct {
 // keep it there.
 func (c *Census) Misplaced(now time.Time, by Corrected, model Limits) []Misplaced {
 	c.setMap(by)
-	moved := map[regions.ID]int{}
+	moved := map[core.RegionID]int{}
 	for _, x := range c.misplaced {
 		if x.Moved {
 			moved[x.Region]++
@@ -110,7 +110,7 @@ func (c *Census) suspects(model Limits) []netip.Prefix {
 	for network := range c.misplaced {
 		out[network] = true
 	}
-	least := make([]regions.Micros, len(c.paths.rows))
+	least := make([]core.Micros, len(c.paths.rows))
 	for i := range least {
 		if w := &c.paths.rows[i]; w.refs > 0 {
 			least[i] = model.Least(w.key.cell.Home(), w.key.region)
@@ -127,7 +127,7 @@ func (c *Census) suspects(model Limits) []netip.Prefix {
 }
 
 // trips returns a network's RTT to each region.
-func (c *Census) trips(network netip.Prefix) (out []regions.Reach) {
+func (c *Census) trips(network netip.Prefix) (out []core.Reach) {
 	for _, a := range c.agents {
 		if i, has := a.at[networkKey{prefix: network}]; has && a.blocks[i].rtt > 0 {
 			out = withTrip(out, a.region, a.blocks[i].rtt)

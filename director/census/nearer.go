@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -30,23 +30,23 @@ const (
 // region has a lower RTT or as a trial: a temporary reroute to measure the RTT.
 type Nearer struct {
 	Network netip.Prefix
-	Cell    regions.CellID // according to the GeoIP map
-	Region  regions.ID     // region measured to be nearer, if any
-	Trial   regions.ID     // region it is temporarily sent to for measurement, if any
+	Cell    core.CellID   // according to the GeoIP map
+	Region  core.RegionID // region measured to be nearer, if any
+	Trial   core.RegionID // region it is temporarily sent to for measurement, if any
 }
 
 // To returns the region that the network is routed to.
-func (n *Nearer) To() regions.ID { return cmp.Or(n.Trial, n.Region) }
+func (n *Nearer) To() core.RegionID { return cmp.Or(n.Trial, n.Region) }
 
 // Distances selects regions for a network from its measured RTTs.
 type Distances interface {
 	// Own returns a cell's default regions.
-	Own(cell regions.CellID) []regions.ID
+	Own(cell core.CellID) []core.RegionID
 	// Nearer returns a region nearer to the network than its cell's default, or "". The last argument is the
 	// previous result.
-	Nearer(cell regions.CellID, trips []regions.Reach, was regions.ID) regions.ID
+	Nearer(cell core.CellID, trips []core.Reach, was core.RegionID) core.RegionID
 	// Promising returns an untried region that may be nearer than all measured ones, or "".
-	Promising(cell regions.CellID, trips []regions.Reach, tried func(regions.ID) bool) regions.ID
+	Promising(cell core.CellID, trips []core.Reach, tried func(core.RegionID) bool) core.RegionID
 }
 
 // Nearer returns, sorted by address, the networks measured to be nearer to another region and those on trial. It
@@ -54,7 +54,7 @@ type Distances interface {
 // accept all their nearest clients.
 //
 // Directors need not coordinate: each reads the results of all trials from the agents.
-func (c *Census) Nearer(now time.Time, by Corrected, model Distances, open []regions.ID) []Nearer {
+func (c *Census) Nearer(now time.Time, by Corrected, model Distances, open []core.RegionID) []Nearer {
 	c.setMap(by)
 	steady := c.steady(now, open)
 	trials := c.expire(now, by, steady)
@@ -80,18 +80,18 @@ func (c *Census) Nearer(now time.Time, by Corrected, model Distances, open []reg
 
 // steady returns a function that reports whether a region has been open (accepting all its nearest
 // clients) for at least [reopenDelay], or without a break since it first opened.
-func (c *Census) steady(now time.Time, open []regions.ID) func(regions.ID) bool {
+func (c *Census) steady(now time.Time, open []core.RegionID) func(core.RegionID) bool {
 	for region := range c.closed {
 		if !slices.Contains(open, region) {
 			c.closed[region] = now
 		}
 	}
-	out := map[regions.ID]bool{}
+	out := map[core.RegionID]bool{}
 	for _, region := range open {
 		last := c.closed[region]
 		c.closed[region], out[region] = last, now.Sub(last) >= reopenDelay
 	}
-	return func(region regions.ID) bool { return out[region] }
+	return func(region core.RegionID) bool { return out[region] }
 }
 
 // nearer lists the tracked networks that are currently rerouted.
@@ -107,14 +107,14 @@ func (c *Census) nearer() []Nearer {
 }
 
 // movable returns a network's original cell and whether it is neither overridden nor relocated.
-func (c *Census) movable(network netip.Prefix, by Corrected) (regions.CellID, bool) {
+func (c *Census) movable(network netip.Prefix, by Corrected) (core.CellID, bool) {
 	cell, declared := by.Home(network.Addr())
 	return cell, !declared && !c.misplaced[network].Moved
 }
 
 // expire drops outdated state and returns the number of running trials per cell.
-func (c *Census) expire(now time.Time, by Corrected, steady func(regions.ID) bool) map[regions.CellID]int {
-	trials := map[regions.CellID]int{}
+func (c *Census) expire(now time.Time, by Corrected, steady func(core.RegionID) bool) map[core.CellID]int {
+	trials := map[core.CellID]int{}
 	for network, f := range c.tracked {
 		f.expire(now, steady)
 		if cell, free := c.movable(network, by); !free || cell != f.cell || now.Sub(f.seen) > rttRetention || f.idle() {
@@ -169,10 +169,10 @@ func (c *Census) scan(now time.Time) []scannedNetwork {
 }
 
 // withTrip merges an RTT into trips, which is sorted by region, keeping the minimum.
-func withTrip(trips []regions.Reach, region regions.ID, rtt regions.Micros) []regions.Reach {
-	i, has := slices.BinarySearchFunc(trips, region, func(t regions.Reach, id regions.ID) int { return cmp.Compare(t.Region, id) })
+func withTrip(trips []core.Reach, region core.RegionID, rtt core.Micros) []core.Reach {
+	i, has := slices.BinarySearchFunc(trips, region, func(t core.Reach, id core.RegionID) int { return cmp.Compare(t.Region, id) })
 	if !has {
-		return slices.Insert(trips, i, regions.Reach{Region: region, RTT: rtt})
+		return slices.Insert(trips, i, core.Reach{Region: region, RTT: rtt})
 	}
 	if rtt > 0 && (trips[i].RTT == 0 || rtt < trips[i].RTT) {
 		trips[i].RTT = rtt

@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Nearer treats eu as the default. Networks over 50 ms from it may be nearer to us.
-func (flat) Nearer(_ regions.CellID, trips []regions.Reach, was regions.ID) regions.ID {
+func (flat) Nearer(_ core.CellID, trips []core.Reach, was core.RegionID) core.RegionID {
 	switch {
 	case len(trips) < 2:
 		return was
@@ -21,19 +21,19 @@ func (flat) Nearer(_ regions.CellID, trips []regions.Reach, was regions.ID) regi
 	return ""
 }
 
-func (flat) Promising(_ regions.CellID, trips []regions.Reach, tried func(regions.ID) bool) regions.ID {
+func (flat) Promising(_ core.CellID, trips []core.Reach, tried func(core.RegionID) bool) core.RegionID {
 	if len(trips) == 1 && trips[0].RTT > 50_000 && !tried("us") {
 		return "us"
 	}
 	return ""
 }
 
-func (flat) Own(regions.CellID) []regions.ID { return []regions.ID{"eu"} }
-func (flat) Open() []regions.ID              { return []regions.ID{"eu", "us"} }
+func (flat) Own(core.CellID) []core.RegionID { return []core.RegionID{"eu"} }
+func (flat) Open() []core.RegionID           { return []core.RegionID{"eu", "us"} }
 
 // TestTrials reports a network's requests each minute and checks its routing.
 func TestTrials(t *testing.T) {
-	type trips = map[regions.ID]regions.Micros
+	type trips = map[core.RegionID]core.Micros
 	type step struct {
 		comes trips // from then on, if it is not nil
 		want  string
@@ -82,7 +82,7 @@ func TestTrialShareIsBounded(t *testing.T) {
 	t.Parallel()
 	const cells, each = 100, 200
 	c := New()
-	come := func(region regions.ID, rtt regions.Micros, network string) {
+	come := func(region core.RegionID, rtt core.Micros, network string) {
 		c.Take(noon, string(region)+network[:5], region, page(64_000, rtt, network))
 	}
 	for i := range cells * each {
@@ -91,7 +91,7 @@ func TestTrialShareIsBounded(t *testing.T) {
 	var r Result
 	for range 80 {
 		r.Nearer = c.Nearer(noon, home, flat{}, flat{}.Open())
-		trials := map[regions.CellID]int{}
+		trials := map[core.CellID]int{}
 		for _, x := range r.Nearer {
 			if x.Trial == "" {
 				continue

@@ -3,8 +3,8 @@ package census
 import (
 	"net/netip"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Memory is the per-network state persisted across restarts. It must be saved because agents stop measuring a
@@ -13,20 +13,20 @@ type Memory struct {
 	// Misplaced lists the relocated networks.
 	Misplaced []Misplaced `json:"Misplaced"`
 	// Nearer lists the networks that have a lower RTT to another region than to their country's
-	// default. Each key is a cell ID built by [regions.CellNearer].
-	Nearer map[regions.CellID][]netip.Prefix `json:"Nearer"`
+	// default. Each key is a cell ID built by [core.CellNearer].
+	Nearer map[core.CellID][]netip.Prefix `json:"Nearer"`
 }
 
 // Memory returns the part of r to persist.
 func (r *Result) Memory() Memory {
-	m := Memory{Nearer: map[regions.CellID][]netip.Prefix{}}
+	m := Memory{Nearer: map[core.CellID][]netip.Prefix{}}
 	for _, x := range r.Misplaced {
 		if x.Moved {
 			m.Misplaced = append(m.Misplaced, x)
 		}
 	}
 	for _, x := range r.Nearer {
-		if id := regions.CellNearer(x.Cell, x.Region); x.Region != "" {
+		if id := core.CellNearer(x.Cell, x.Region); x.Region != "" {
 			m.Nearer[id] = append(m.Nearer[id], x.Network)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/director/internal/polling"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -30,7 +30,7 @@ const (
 // Agent identifies an agent to poll.
 type Agent struct {
 	Name   string
-	Region regions.ID
+	Region core.RegionID
 }
 
 // Options configures a [Reader]. All fields are required.

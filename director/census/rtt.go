@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // pathStats holds RTT statistics between a cell's client prefixes and a region.
@@ -21,26 +21,26 @@ type pathStats struct {
 	// exploration prefixes only. scouts is the number of exploration prefixes.
 	overall, exploration medianRTT
 	scouts               int
-	published            regions.Reach // result of the last Sum; Blocks is 0 if there was none
-	since                time.Time     // start of exploration, or zero
+	published            core.Reach // result of the last Sum; Blocks is 0 if there was none
+	since                time.Time  // start of exploration, or zero
 }
 
 // rttSample is one agent's RTT to one network.
 type rttSample struct {
 	network uint32
 	scout   bool
-	rtt     regions.Micros
+	rtt     core.Micros
 }
 
 // medianRTT is a median and its sample count.
 type medianRTT struct {
 	count int
-	rtt   regions.Micros
+	rtt   core.Micros
 }
 
 // medianOf finds the median by bisecting the value range. For thousands of samples of any
 // distribution, this is four times faster than sorting.
-func medianOf(all []regions.Micros) medianRTT {
+func medianOf(all []core.Micros) medianRTT {
 	if len(all) == 0 {
 		return medianRTT{}
 	}
@@ -94,7 +94,7 @@ func (w *pathStats) measure() {
 		})
 		w.samples = slices.CompactFunc(w.samples, func(a, b rttSample) bool { return a.network == b.network })
 	}
-	trips, explored := make([]regions.Micros, 0, len(w.samples)), []regions.Micros(nil)
+	trips, explored := make([]core.Micros, 0, len(w.samples)), []core.Micros(nil)
 	for _, l := range w.samples {
 		if l.scout {
 			w.scouts++
@@ -111,7 +111,7 @@ func (w *pathStats) measure() {
 }
 
 // reaches returns each path's median RTT, sorted. scouts is the number of active exploration prefixes per cell.
-func (c *Census) reaches(now time.Time, scouts map[regions.CellID]int) (out []regions.Reach) {
+func (c *Census) reaches(now time.Time, scouts map[core.CellID]int) (out []core.Reach) {
 	for i := range c.paths.rows {
 		if c.paths.rows[i].refs == gone {
 			continue
@@ -125,7 +125,7 @@ func (c *Census) reaches(now time.Time, scouts map[regions.CellID]int) (out []re
 			out = append(out, r)
 		}
 	}
-	slices.SortFunc(out, func(a, b regions.Reach) int {
+	slices.SortFunc(out, func(a, b core.Reach) int {
 		return cmp.Or(cmp.Compare(a.Cell, b.Cell), cmp.Compare(a.Region, b.Region))
 	})
 	return out
@@ -133,11 +133,11 @@ func (c *Census) reaches(now time.Time, scouts map[regions.CellID]int) (out []re
 
 // publish updates w.published, given the number of networks in the cell. The previously published RTT is kept if the
 // new one is within 10% or 2 ms of it, because each change alters the plan.
-func (w *pathStats) publish(cell regions.CellID, units int) {
+func (w *pathStats) publish(cell core.CellID, units int) {
 	was := w.published.RTT
-	w.published = regions.Reach{}
+	w.published = core.Reach{}
 	few := w.overall.count < minBlocks && (cell.Country() || w.overall.count < units)
-	if few || w.overall.count == 0 || cell == regions.UnknownCell {
+	if few || w.overall.count == 0 || cell == core.UnknownCell {
 		return
 	}
 	rtt, represented := w.overall.rtt, w.overall.count
@@ -147,7 +147,7 @@ func (w *pathStats) publish(cell regions.CellID, units int) {
 	if was > 0 && max(was-rtt, rtt-was) <= max(was/10, 2000) {
 		rtt = was
 	}
-	w.published = regions.Reach{RTT: rtt, Blocks: weight(represented), Others: weight(units - represented)}
+	w.published = core.Reach{RTT: rtt, Blocks: weight(represented), Others: weight(units - represented)}
 }
 
 // weight rounds n down to a power of two, so that small changes do not alter the plan.

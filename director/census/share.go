@@ -5,21 +5,21 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Elsewhere returns, per model, the fraction of recent requests that came from the prefix and did
 // not go to the given region. This is the load that pinning the prefix would add to that region.
 // Aggregated blocks are prorated by address count.
-func (r *Reader) Elsewhere(from netip.Prefix, than regions.ID) map[regions.ModelName]float64 {
+func (r *Reader) Elsewhere(from netip.Prefix, than core.RegionID) map[core.ModelName]float64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.census.elsewhere(r.opts.Now(), from, than)
 }
 
-func (c *Census) elsewhere(now time.Time, from netip.Prefix, than regions.ID) map[regions.ModelName]float64 {
-	all, out := map[regions.ModelName]float64{}, map[regions.ModelName]float64{}
+func (c *Census) elsewhere(now time.Time, from netip.Prefix, than core.RegionID) map[core.ModelName]float64 {
+	all, out := map[core.ModelName]float64{}, map[core.ModelName]float64{}
 	for _, a := range c.agents {
 		for i := range a.blocks {
 			b := &a.blocks[i]

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // TestElsewhere: of 100 requests 60 came to eu, 20 of these from a wide network, and 40 to us.
@@ -15,7 +15,7 @@ func TestElsewhere(t *testing.T) {
 	c.Take(noon.Add(-clients.HalfLife), "us/a", "us", page(80_000, 0, "10.1.0.0/24"))
 	for _, tt := range []struct {
 		from string
-		than regions.ID
+		than core.RegionID
 		want float64
 	}{
 		{"0.0.0.0/0", "ap", 1},

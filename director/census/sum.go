@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Earth is the latency model used to evaluate individual networks.
@@ -13,7 +13,7 @@ type Earth interface {
 	Limits
 	Distances
 	// Open returns the regions that accept all their nearest clients.
-	Open() []regions.ID
+	Open() []core.RegionID
 }
 
 // Survey returns the complete statistics: the results of [Census.Sum], [Census.Misplaced] and [Census.Nearer].
@@ -28,7 +28,7 @@ func (c *Census) Survey(now time.Time, live []string, by Corrected, model Earth)
 // their clients move to the others.
 func (c *Census) Sum(now time.Time, live []string, by Map) Result {
 	c.setMap(by)
-	r := Result{Arrivals: map[regions.ModelName]map[regions.CellID]int64{}, Came: map[regions.ModelName]map[regions.ID]int64{}}
+	r := Result{Arrivals: map[core.ModelName]map[core.CellID]int64{}, Came: map[core.ModelName]map[core.RegionID]int64{}}
 	for _, name := range live {
 		a := c.agents[name]
 		if a == nil || now.Sub(a.read) > maxReadAge {
@@ -40,7 +40,7 @@ func (c *Census) Sum(now time.Time, live []string, by Map) Result {
 		c.sources.rows[i].value = requestCounts{}
 	}
 	c.sums++
-	scouts := map[regions.CellID]int{}
+	scouts := map[core.CellID]int{}
 	for name, a := range c.agents {
 		here := slices.Contains(live, name)
 		if c.decay(now, a, here, scouts); len(a.blocks) == 0 && !here {
@@ -60,7 +60,7 @@ func (c *Census) Sum(now time.Time, live []string, by Map) Result {
 
 // decay accumulates an agent's decayed counts and drops expired blocks, including all idle blocks of a departed
 // agent. It counts active exploration prefixes per cell in scouts.
-func (c *Census) decay(now time.Time, a *agent, live bool, scouts map[regions.CellID]int) {
+func (c *Census) decay(now time.Time, a *agent, live bool, scouts map[core.CellID]int) {
 	var at time.Time // read time for which the decay factor is cached
 	by := 0.0
 	for i := len(a.blocks) - 1; i >= 0; i-- { // backwards, because removal moves the last block
@@ -107,7 +107,7 @@ func (c *Census) addLoads(b *block, by float64) (sum int64) {
 
 // gather totals requests by cell and by region.
 func (c *Census) gather(to *Result) {
-	to.Uses = map[regions.ModelName]map[regions.CellID]int64{}
+	to.Uses = map[core.ModelName]map[core.CellID]int64{}
 	for i := range c.sources.rows {
 		s := &c.sources.rows[i]
 		if s.refs == gone {
@@ -115,8 +115,8 @@ func (c *Census) gather(to *Result) {
 		}
 		at := c.paths.rows[s.key.path].key
 		if to.Arrivals[s.key.model] == nil {
-			to.Arrivals[s.key.model], to.Came[s.key.model] = map[regions.CellID]int64{}, map[regions.ID]int64{}
-			to.Uses[s.key.model] = map[regions.CellID]int64{}
+			to.Arrivals[s.key.model], to.Came[s.key.model] = map[core.CellID]int64{}, map[core.RegionID]int64{}
+			to.Uses[s.key.model] = map[core.CellID]int64{}
 		}
 		to.Arrivals[s.key.model][at.cell] += s.value.requests
 		to.Came[s.key.model][at.region] += s.value.requests
@@ -127,7 +127,7 @@ func (c *Census) gather(to *Result) {
 }
 
 // round converts thousandths to whole requests.
-func round[K comparable](counts map[regions.ModelName]map[K]int64) {
+func round[K comparable](counts map[core.ModelName]map[K]int64) {
 	for _, all := range counts {
 		for key, n := range all {
 			all[key] = (n + 500) / 1000

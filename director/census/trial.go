@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -25,8 +25,8 @@ const (
 
 // trackedNetwork is a network's routing and trial state, which outlives agent restarts.
 type trackedNetwork struct {
-	cell          regions.CellID
-	nearer, trial regions.ID
+	cell          core.CellID
+	nearer, trial core.RegionID
 	tried         []trialStart // recent trials, oldest first
 	seen          time.Time    // last request; zero if none since startup
 	missed        time.Time    // when its requests stopped reaching the nearer region although that was open
@@ -35,24 +35,24 @@ type trackedNetwork struct {
 }
 
 type trialStart struct {
-	region regions.ID
+	region core.RegionID
 	at     time.Time
 }
 
 // observation is what the regions report about one network.
 type observation struct {
-	trips    []regions.Reach // lowest RTT per region; 0 if unmeasured
-	activeAt []regions.ID    // regions now receiving its requests
+	trips    []core.Reach    // lowest RTT per region; 0 if unmeasured
+	activeAt []core.RegionID // regions now receiving its requests
 }
 
-func (s *observation) at(region regions.ID) bool { return slices.Contains(s.activeAt, region) }
+func (s *observation) at(region core.RegionID) bool { return slices.Contains(s.activeAt, region) }
 
-func (s *observation) has(region regions.ID) bool {
-	return slices.ContainsFunc(s.trips, func(t regions.Reach) bool { return t.Region == region })
+func (s *observation) has(region core.RegionID) bool {
+	return slices.ContainsFunc(s.trips, func(t core.Reach) bool { return t.Region == region })
 }
 
 // expire ends a timed-out trial. A trial whose region became unavailable does not count as an attempt.
-func (f *trackedNetwork) expire(now time.Time, steady func(regions.ID) bool) {
+func (f *trackedNetwork) expire(now time.Time, steady func(core.RegionID) bool) {
 	if f.seen.IsZero() {
 		f.seen, f.checked, f.recheckAfter = now, now, rttRetention
 	}
@@ -71,7 +71,7 @@ func (f *trackedNetwork) expire(now time.Time, steady func(regions.ID) bool) {
 // A network stays assigned to a nearer region only while its requests arrive there. Some networks cannot be steered
 // individually by DNS, yet a failover gives them an RTT to another region. Their load must be planned for the region
 // that it really goes to.
-func (f *trackedNetwork) evaluate(now time.Time, s *observation, model Distances, steady func(regions.ID) bool) (next regions.ID) {
+func (f *trackedNetwork) evaluate(now time.Time, s *observation, model Distances, steady func(core.RegionID) bool) (next core.RegionID) {
 	if f.seen = now; s.at(f.trial) {
 		f.trial = ""
 	}
@@ -89,7 +89,7 @@ func (f *trackedNetwork) evaluate(now time.Time, s *observation, model Distances
 	case now.Sub(f.missed) >= trialFor:
 		f.nearer = ""
 	}
-	closed := func(region regions.ID) bool {
+	closed := func(region core.RegionID) bool {
 		return !steady(region) || slices.ContainsFunc(f.tried, func(v trialStart) bool { return v.region == region })
 	}
 	switch {
@@ -102,12 +102,12 @@ func (f *trackedNetwork) evaluate(now time.Time, s *observation, model Distances
 	case best != f.nearer && !closed(best):
 		return best
 	}
-	return model.Promising(f.cell, s.trips, func(region regions.ID) bool {
+	return model.Promising(f.cell, s.trips, func(region core.RegionID) bool {
 		return closed(region) || s.has(region) || slices.Contains(own, region)
 	})
 }
 
-func (f *trackedNetwork) startTrial(now time.Time, region regions.ID) {
+func (f *trackedNetwork) startTrial(now time.Time, region core.RegionID) {
 	f.trial, f.tried = region, append(f.tried, trialStart{region, now})
 	if now.Sub(f.checked) >= f.recheckAfter {
 		f.checked, f.recheckAfter = now, min(4*f.recheckAfter, maxRecheck)

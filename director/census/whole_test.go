@@ -12,20 +12,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // whole is a non-incremental reference implementation of [Census].
 type whole struct {
 	agents map[string]*teller
-	said   map[pair]regions.Micros
+	said   map[pair]core.Micros
 	since  map[pair]time.Time
 }
 
 type teller struct {
-	region regions.ID
+	region core.RegionID
 	epoch  uint64
 	read   time.Time
 	blocks map[networkKey]*saying
@@ -33,11 +33,11 @@ type teller struct {
 
 type saying struct {
 	at    time.Time
-	rtt   regions.Micros
-	loads map[regions.ModelName]int64 // nil when idle
+	rtt   core.Micros
+	loads map[core.ModelName]int64 // nil when idle
 }
 
-func (w *whole) take(now time.Time, name string, region regions.ID, p clients.Page) {
+func (w *whole) take(now time.Time, name string, region core.RegionID, p clients.Page) {
 	a := w.agents[name]
 	if a == nil || a.epoch != p.Epoch {
 		a = &teller{region: region, epoch: p.Epoch, blocks: map[networkKey]*saying{}}
@@ -45,7 +45,7 @@ func (w *whole) take(now time.Time, name string, region regions.ID, p clients.Pa
 	}
 	a.read = now
 	for _, b := range p.Blocks {
-		x := &saying{now, b.RTT, map[regions.ModelName]int64{}}
+		x := &saying{now, b.RTT, map[core.ModelName]int64{}}
 		for i, n := range b.Loads {
 			if n > 0 {
 				x.loads[p.Models[i]] = n
@@ -57,16 +57,16 @@ func (w *whole) take(now time.Time, name string, region regions.ID, p clients.Pa
 
 // tally holds the intermediate results of a sum.
 type tally struct {
-	rtts   map[pair]map[netip.Prefix]regions.Micros // the shortest to each network; 0 where there is none
-	came   map[pair]int                             // networks, by agent
-	units  map[regions.CellID]map[netip.Prefix]bool
-	active map[regions.CellID]map[netip.Prefix]bool // exploration prefixes
+	rtts   map[pair]map[netip.Prefix]core.Micros // the shortest to each network; 0 where there is none
+	came   map[pair]int                          // networks, by agent
+	units  map[core.CellID]map[netip.Prefix]bool
+	active map[core.CellID]map[netip.Prefix]bool // exploration prefixes
 }
 
 func (w *whole) sum(now time.Time, there []string, by Map) Result {
-	r := Result{Arrivals: map[regions.ModelName]map[regions.CellID]int64{}, Came: map[regions.ModelName]map[regions.ID]int64{}}
-	r.Uses = map[regions.ModelName]map[regions.CellID]int64{}
-	t := tally{map[pair]map[netip.Prefix]regions.Micros{}, map[pair]int{}, map[regions.CellID]map[netip.Prefix]bool{}, map[regions.CellID]map[netip.Prefix]bool{}}
+	r := Result{Arrivals: map[core.ModelName]map[core.CellID]int64{}, Came: map[core.ModelName]map[core.RegionID]int64{}}
+	r.Uses = map[core.ModelName]map[core.CellID]int64{}
+	t := tally{map[pair]map[netip.Prefix]core.Micros{}, map[pair]int{}, map[core.CellID]map[netip.Prefix]bool{}, map[core.CellID]map[netip.Prefix]bool{}}
 	for _, name := range there {
 		if a := w.agents[name]; a == nil || now.Sub(a.read) > maxReadAge {
 			r.Unread = append(r.Unread, name)
@@ -75,7 +75,7 @@ func (w *whole) sum(now time.Time, there []string, by Map) Result {
 	for name, a := range w.agents {
 		here := slices.Contains(there, name)
 		for at, b := range a.blocks {
-			cell := cmp.Or(at.country, regions.UnknownCell)
+			cell := cmp.Or(at.country, core.UnknownCell)
 			if at.prefix.Bits() > 0 {
 				cell = by.Cell(at.prefix.Addr())
 			}
@@ -111,8 +111,8 @@ func (b *saying) add(now time.Time, at pair, network netip.Prefix, here bool, r 
 		n := int64(float64(load) * by)
 		sum += n
 		if r.Arrivals[model] == nil {
-			r.Arrivals[model], r.Came[model] = map[regions.CellID]int64{}, map[regions.ID]int64{}
-			r.Uses[model] = map[regions.CellID]int64{}
+			r.Arrivals[model], r.Came[model] = map[core.CellID]int64{}, map[core.RegionID]int64{}
+			r.Uses[model] = map[core.CellID]int64{}
 		}
 		r.Uses[model][at.cell] += int64(float64(load) * limited)
 		r.Arrivals[model][at.cell] += n
@@ -130,7 +130,7 @@ func (b *saying) add(now time.Time, at pair, network netip.Prefix, here bool, r 
 		return true
 	}
 	if t.rtts[at] == nil {
-		t.rtts[at] = map[netip.Prefix]regions.Micros{}
+		t.rtts[at] = map[netip.Prefix]core.Micros{}
 	}
 	if t.units[at.cell] == nil {
 		t.units[at.cell], t.active[at.cell] = map[netip.Prefix]bool{}, map[netip.Prefix]bool{}
@@ -146,11 +146,11 @@ func (b *saying) add(now time.Time, at pair, network netip.Prefix, here bool, r 
 	return true
 }
 
-func (w *whole) reaches(now time.Time, t *tally) (out []regions.Reach) {
-	said := map[pair]regions.Micros{}
+func (w *whole) reaches(now time.Time, t *tally) (out []core.Reach) {
+	said := map[pair]core.Micros{}
 	maps.DeleteFunc(w.since, func(at pair, _ time.Time) bool { return t.rtts[at] == nil })
 	for at, rtts := range t.rtts {
-		var trips, spoken []regions.Micros
+		var trips, spoken []core.Micros
 		scouts, active, units := 0, len(t.active[at.cell]), len(t.units[at.cell])
 		for network, rtt := range rtts {
 			scout := isScout(network)
@@ -172,9 +172,9 @@ func (w *whole) reaches(now time.Time, t *tally) (out []regions.Reach) {
 			w.since[at], since, sent = now, now, true
 		}
 		tried := sent && (scouts >= minBlocks || now.Sub(since) > explorationTimeout)
-		if len(trips) == 0 || at.cell == regions.UnknownCell || len(trips) < minBlocks && (at.cell.Country() || len(trips) < units) {
+		if len(trips) == 0 || at.cell == core.UnknownCell || len(trips) < minBlocks && (at.cell.Country() || len(trips) < units) {
 			if tried {
-				out = append(out, regions.Reach{Cell: at.cell, Region: at.region, Tried: true})
+				out = append(out, core.Reach{Cell: at.cell, Region: at.region, Tried: true})
 			}
 			continue
 		}
@@ -188,12 +188,12 @@ func (w *whole) reaches(now time.Time, t *tally) (out []regions.Reach) {
 			rtt = was
 		}
 		said[at] = rtt
-		out = append(out, regions.Reach{
+		out = append(out, core.Reach{
 			Cell: at.cell, Region: at.region, RTT: rtt, Blocks: weight(speak), Others: weight(units - speak), Scouts: active >= minBlocks, Tried: tried,
 		})
 	}
 	w.said = said
-	slices.SortFunc(out, func(a, b regions.Reach) int {
+	slices.SortFunc(out, func(a, b core.Reach) int {
 		return cmp.Or(cmp.Compare(a.Cell, b.Cell), cmp.Compare(a.Region, b.Region))
 	})
 	return out
@@ -206,7 +206,7 @@ func TestIncrementalSumMatchesFull(t *testing.T) {
 	t.Parallel()
 	agents := []struct {
 		name   string
-		region regions.ID
+		region core.RegionID
 	}{{"eu/a", "eu"}, {"eu/b", "eu"}, {"us/a", "us"}, {"ap/a", "ap"}}
 	steps := []time.Duration{0, 5 * time.Second, 5 * time.Second, time.Minute, time.Hour, 25 * time.Hour, -time.Second}
 	for seed := range slowtest.Seeds(40) {
@@ -228,8 +228,8 @@ func TestIncrementalSumMatchesFull(t *testing.T) {
 			now = now.Add(steps[r.IntN(20)*r.IntN(20)/57]) // long steps are rare
 			if r.IntN(10) == 0 {
 				kind := []string{"D", "c", "U"}[r.IntN(3)] // countries, or an operator's cells
-				by = mapBy(func(a netip.Addr) (regions.CellID, bool) {
-					return regions.CellID(kind + string('A'+a.As4()[1]+a.As4()[2]>>7)), false
+				by = mapBy(func(a netip.Addr) (core.CellID, bool) {
+					return core.CellID(kind + string('A'+a.As4()[1]+a.As4()[2]>>7)), false
 				})
 			}
 			if got, want := c.Sum(now, there, by), all.sum(now, there, by); !reflect.DeepEqual(got, want) {
@@ -241,7 +241,7 @@ func TestIncrementalSumMatchesFull(t *testing.T) {
 
 // randomPage returns a page of n blocks: client prefixes (a third for exploration), wider blocks and country remainders.
 func randomPage(r *rand.Rand, n int) clients.Page {
-	p := clients.Page{Models: []regions.ModelName{"llama", "mistral", "qwen"}}
+	p := clients.Page{Models: []core.ModelName{"llama", "mistral", "qwen"}}
 	r.Shuffle(len(p.Models), func(i, j int) { p.Models[i], p.Models[j] = p.Models[j], p.Models[i] })
 	for range n {
 		unit := func() netip.Prefix {
@@ -252,7 +252,7 @@ func randomPage(r *rand.Rand, n int) clients.Page {
 		case 0:
 			b.Prefix = clients.Wide(b.Prefix)
 		case 1:
-			b.Prefix, b.Country = netip.MustParsePrefix("0.0.0.0/0"), []regions.CellID{"", "DE", "FR"}[r.IntN(3)]
+			b.Prefix, b.Country = netip.MustParsePrefix("0.0.0.0/0"), []core.CellID{"", "DE", "FR"}[r.IntN(3)]
 		case 2, 3, 4, 5:
 			for !isScout(b.Prefix) {
 				b.Prefix = unit()
@@ -262,7 +262,7 @@ func randomPage(r *rand.Rand, n int) clients.Page {
 			b.Loads = append(b.Loads, r.Int64N(3)*r.Int64N(50_000))
 		}
 		if r.IntN(4) > 0 {
-			b.RTT = regions.Micros(1 + r.IntN(100_000))
+			b.RTT = core.Micros(1 + r.IntN(100_000))
 		}
 		p.Blocks = append(p.Blocks, b)
 	}

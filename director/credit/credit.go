@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 	days = 7
 	// maxPod caps the capacity, one pod's worth, that a region is trusted with before it has done any work. LLM engines
 	// run 256 to 1,024 sequences at once.
-	maxPod regions.MilliSlots = 1024 * 1000
+	maxPod core.MilliSlots = 1024 * 1000
 	// bootstrapPeriod is how long a director without saved state trusts all claims. Limiting every region to one pod's
 	// capacity at first would turn a lost state file into an outage. A minute lets a whole fleet start.
 	bootstrapPeriod = time.Minute
@@ -30,23 +30,23 @@ const (
 
 // Account is a region's work history and trusted capacity for one model.
 type Account struct {
-	Region regions.ID        `json:"Region"`
-	Model  regions.ModelName `json:"Model"`
+	Region core.RegionID  `json:"Region"`
+	Model  core.ModelName `json:"Model"`
 	// Most is the highest capacity that the region proved by its work (see [Account.demonstrated]) on each of the last
 	// seven days, indexed by Unix day modulo 7.
-	Most [days]regions.MilliSlots `json:"Most"`
-	Day  int64                    `json:"Day"` // latest Unix day in Most
+	Most [days]core.MilliSlots `json:"Most"`
+	Day  int64                 `json:"Day"` // latest Unix day in Most
 	// Granted is the trusted capacity, and Risen the time it last increased.
-	Granted regions.MilliSlots `json:"Granted"`
-	Risen   time.Time          `json:"Risen"`
+	Granted core.MilliSlots `json:"Granted"`
+	Risen   time.Time       `json:"Risen"`
 }
 
 // Work is a region's report for one model.
 type Work struct {
-	Claimed  regions.MilliSlots
+	Claimed  core.MilliSlots
 	Pods     int // pods that accept requests
-	InFlight regions.MilliSlots
-	Queued   regions.MilliSlots
+	InFlight core.MilliSlots
+	Queued   core.MilliSlots
 	// Completed is set if the region recently completed a request.
 	Completed bool
 }
@@ -57,7 +57,7 @@ func dayOf(now time.Time) int64 { return now.Unix() / int64(24*time.Hour/time.Se
 // demonstrated returns the capacity that w proves: all of the trusted capacity if the region is reasonably busy
 // with almost no queue, otherwise its in-flight load. Plans leave headroom, so a healthy region is never full,
 // while an overrated one builds a queue.
-func (a *Account) demonstrated(w Work) regions.MilliSlots {
+func (a *Account) demonstrated(w Work) core.MilliSlots {
 	const part = 4 // busy: in flight >= grant/4; almost no queue: queued <= in flight/4
 	if part*w.InFlight >= a.Granted && part*w.Queued <= w.InFlight {
 		return a.Granted
@@ -78,7 +78,7 @@ func (a Account) Next(w Work, now time.Time) Account {
 		most := &a.Most[day%days]
 		*most = max(*most, a.demonstrated(w))
 	}
-	pod := min(w.Claimed/regions.MilliSlots(max(1, w.Pods)), maxPod)
+	pod := min(w.Claimed/core.MilliSlots(max(1, w.Pods)), maxPod)
 	earned := max(pod, 2*slices.Max(a.Most[:]))
 	switch {
 	case earned <= a.Granted || a.Granted < pod:
@@ -90,12 +90,12 @@ func (a Account) Next(w Work, now time.Time) Account {
 }
 
 // Past returns an account whose history justifies granting the given number of slots.
-func Past(id regions.ID, m regions.ModelName, slots regions.MilliSlots, now time.Time) Account {
+func Past(id core.RegionID, m core.ModelName, slots core.MilliSlots, now time.Time) Account {
 	return Account{Region: id, Model: m, Day: dayOf(now)}.grant(slots, now)
 }
 
 // grant trusts the claimed capacity without evidence of work.
-func (a Account) grant(claimed regions.MilliSlots, now time.Time) Account {
+func (a Account) grant(claimed core.MilliSlots, now time.Time) Account {
 	most := &a.Most[a.Day%days]
 	*most = max(*most, (claimed+1)/2)
 	a.Granted, a.Risen = max(a.Granted, claimed), now

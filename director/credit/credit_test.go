@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 var noon = time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -67,8 +67,8 @@ func TestNext(t *testing.T) {
 			now, a := noon, Account{}
 			for i, s := range steps {
 				now = now.Add(s.after)
-				a = a.Next(Work{Claimed: regions.Slots(s.claimed), Pods: s.pods, InFlight: regions.Slots(s.inFlight), Queued: regions.Slots(s.queued), Completed: !s.idle}, now)
-				if a.Granted != regions.Slots(s.want) {
+				a = a.Next(Work{Claimed: core.Slots(s.claimed), Pods: s.pods, InFlight: core.Slots(s.inFlight), Queued: core.Slots(s.queued), Completed: !s.idle}, now)
+				if a.Granted != core.Slots(s.want) {
 					t.Fatalf("step %d: granted %d thousandths, want %d slots", i+1, a.Granted, s.want)
 				}
 			}
@@ -77,18 +77,18 @@ func TestNext(t *testing.T) {
 }
 
 // snapshotOf returns a snapshot with one agent per region.
-func snapshotOf(now time.Time, version uint64, slots map[regions.ID]int, inFlight uint32) regions.Snapshot {
-	var all []regions.Report
+func snapshotOf(now time.Time, version uint64, slots map[core.RegionID]int, inFlight uint32) core.Snapshot {
+	var all []core.Report
 	for id, n := range slots {
-		all = append(all, regions.Report{Heard: now, Status: &regions.Status{
-			Agent: regions.AgentID(id), Region: id, Epoch: 1, Version: version,
-			Models: []regions.ModelStatus{{Name: "llama", Slots: regions.Slots(n), Pods: regions.PodCounts{Ready: uint16(max(1, n/24))}, InFlight: inFlight, Completions: version}},
+		all = append(all, core.Report{Heard: now, Status: &core.Status{
+			Agent: core.AgentID(id), Region: id, Epoch: 1, Version: version,
+			Models: []core.ModelStatus{{Name: "llama", Slots: core.Slots(n), Pods: core.PodCounts{Ready: uint16(max(1, n/24))}, InFlight: inFlight, Completions: version}},
 		}})
 	}
-	return regions.NewSnapshot(all)
+	return core.NewSnapshot(all)
 }
 
-func slotsOf(s regions.Snapshot, id regions.ID) int {
+func slotsOf(s core.Snapshot, id core.RegionID) int {
 	for _, r := range s.Regions() {
 		if r.ID == id {
 			return int(r.Models[0].Slots / 1000)
@@ -101,7 +101,7 @@ func slotsOf(s regions.Snapshot, id regions.ID) int {
 // affects no other region.
 func TestTake(t *testing.T) {
 	l, now := New(nil), noon
-	claims := map[regions.ID]int{"eu-west": 144, "us-east": 144}
+	claims := map[core.RegionID]int{"eu-west": 144, "us-east": 144}
 	first := snapshotOf(now, 1, claims, 80)
 	if got := l.Take(first, now); slotsOf(got, "eu-west") != 144 || !same(got, first) {
 		t.Errorf("eu-west has %d slots, want its 144 in the same snapshot", slotsOf(got, "eu-west"))
@@ -121,7 +121,7 @@ func TestTake(t *testing.T) {
 
 	// Accounts survive a restart, even for a silent region.
 	l = New(l.Accounts())
-	if got := l.Take(snapshotOf(now, 4, map[regions.ID]int{"eu-west": 144}, 0), now); slotsOf(got, "eu-west") != 144 {
+	if got := l.Take(snapshotOf(now, 4, map[core.RegionID]int{"eu-west": 144}, 0), now); slotsOf(got, "eu-west") != 144 {
 		t.Errorf("after a restart eu-west has %d slots", slotsOf(got, "eu-west"))
 	}
 	if got := l.Take(snapshotOf(now, 5, claims, 0), now); slotsOf(got, "ap-northeast") != 24 {
@@ -134,11 +134,11 @@ func TestLedgerIsBounded(t *testing.T) {
 	l := New(nil)
 	for i := range 600 {
 		now := noon.Add(time.Duration(i) * time.Second)
-		s := snapshotOf(now, uint64(i+1), map[regions.ID]int{"eu-west": 24}, 1)
-		name := regions.ModelName(slices.Repeat([]byte{'a'}, i%100+1))
+		s := snapshotOf(now, uint64(i+1), map[core.RegionID]int{"eu-west": 24}, 1)
+		name := core.ModelName(slices.Repeat([]byte{'a'}, i%100+1))
 		status := *s.Reports[0].Status
-		status.Models = []regions.ModelStatus{{Name: name + regions.ModelName(rune('a'+i/100)), Slots: 1000}}
-		l.Take(regions.NewSnapshot([]regions.Report{{Status: &status, Heard: now}}), now)
+		status.Models = []core.ModelStatus{{Name: name + core.ModelName(rune('a'+i/100)), Slots: 1000}}
+		l.Take(core.NewSnapshot([]core.Report{{Status: &status, Heard: now}}), now)
 	}
 	if n := len(l.Accounts()); n > maxModels+1 {
 		t.Errorf("%d accounts of one region", n)

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // pool is one model in one region.
 type pool struct {
-	region regions.ID
-	model  regions.ModelName
+	region core.RegionID
+	model  core.ModelName
 }
 
 // counter tracks one agent's completion count.
@@ -23,16 +23,16 @@ type counter struct {
 // Ledger holds the accounts of all regions. Create it with [New].
 type Ledger struct {
 	accounts map[pool]Account
-	counters map[regions.AgentID]map[regions.ModelName]counter
+	counters map[core.AgentID]map[core.ModelName]counter
 	began    time.Time // time of the first report, from which bootstrapPeriod counts
 	restored bool
 
-	from, to regions.Snapshot // cached input and result of the last Take
+	from, to core.Snapshot // cached input and result of the last Take
 }
 
 // New returns a ledger initialized with saved accounts.
 func New(accounts []Account) *Ledger {
-	l := &Ledger{accounts: map[pool]Account{}, counters: map[regions.AgentID]map[regions.ModelName]counter{}, restored: len(accounts) > 0}
+	l := &Ledger{accounts: map[pool]Account{}, counters: map[core.AgentID]map[core.ModelName]counter{}, restored: len(accounts) > 0}
 	for _, a := range accounts {
 		l.accounts[pool{a.Region, a.Model}] = a
 	}
@@ -52,7 +52,7 @@ func (l *Ledger) Accounts() []Account {
 }
 
 // same compares snapshots by identity, which suffices because they are immutable.
-func same(a, b regions.Snapshot) bool {
+func same(a, b core.Snapshot) bool {
 	return len(a.Reports) == len(b.Reports) && (len(a.Reports) == 0 || &a.Reports[0] == &b.Reports[0])
 }
 
@@ -62,7 +62,7 @@ const maxModels = 256
 
 // retainUnlisted copies unexpired accounts of unlisted models into accounts, so that they survive agent restarts.
 func (l *Ledger) retainUnlisted(accounts map[pool]Account, now time.Time) {
-	listed := map[regions.ID]int{}
+	listed := map[core.RegionID]int{}
 	for p := range accounts {
 		listed[p.region]++
 	}
@@ -76,7 +76,7 @@ func (l *Ledger) retainUnlisted(accounts map[pool]Account, now time.Time) {
 }
 
 // Take updates the accounts from s and returns s with each region's slots capped at its trusted capacity.
-func (l *Ledger) Take(s regions.Snapshot, now time.Time) regions.Snapshot {
+func (l *Ledger) Take(s core.Snapshot, now time.Time) core.Snapshot {
 	if l.to.Reports != nil && same(s, l.from) {
 		return l.to
 	}
@@ -108,12 +108,12 @@ func (l *Ledger) Take(s regions.Snapshot, now time.Time) regions.Snapshot {
 }
 
 // work merges the agents' reports by region and model.
-func (l *Ledger) work(s regions.Snapshot, now time.Time) map[pool]Work {
+func (l *Ledger) work(s core.Snapshot, now time.Time) map[pool]Work {
 	out := map[pool]Work{}
-	counters := make(map[regions.AgentID]map[regions.ModelName]counter, len(s.Reports))
+	counters := make(map[core.AgentID]map[core.ModelName]counter, len(s.Reports))
 	for _, r := range s.Reports {
 		before := l.counters[r.Status.Agent]
-		after := make(map[regions.ModelName]counter, len(r.Status.Models))
+		after := make(map[core.ModelName]counter, len(r.Status.Models))
 		for i := range r.Status.Models {
 			m := &r.Status.Models[i]
 			if m.Follows != "" {
@@ -132,8 +132,8 @@ func (l *Ledger) work(s regions.Snapshot, now time.Time) map[pool]Work {
 			if m.Slots > w.Claimed {
 				w.Claimed, w.Pods = m.Slots, m.Pods.Taking()
 			}
-			w.InFlight += regions.Slots(int(m.InFlight))
-			w.Queued += regions.Slots(int(m.Queued - min(m.Queued, m.LowQueued)))
+			w.InFlight += core.Slots(int(m.InFlight))
+			w.Queued += core.Slots(int(m.Queued - min(m.Queued, m.LowQueued)))
 			w.Completed = w.Completed || !c.risen.IsZero() && now.Sub(c.risen) < completionWindow
 			out[p] = w
 		}
@@ -145,7 +145,7 @@ func (l *Ledger) work(s regions.Snapshot, now time.Time) map[pool]Work {
 
 // cap limits each region's slots to its trusted capacity. It copies the statuses, because other goroutines read
 // them.
-func (l *Ledger) cap(s regions.Snapshot) regions.Snapshot {
+func (l *Ledger) cap(s core.Snapshot) core.Snapshot {
 	reports := slices.Clone(s.Reports)
 	for i := range reports {
 		status := *reports[i].Status
@@ -156,5 +156,5 @@ func (l *Ledger) cap(s regions.Snapshot) regions.Snapshot {
 		}
 		reports[i].Status = &status
 	}
-	return regions.NewSnapshot(reports)
+	return core.NewSnapshot(reports)
 }

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 //go:embed data/centroids.csv
@@ -26,25 +26,25 @@ const unknown = 0
 // embedded database locates the other 99% of IPv4 unicast space.
 const unknownPerMille = 10
 
-var readCentroids = sync.OnceValues(func() ([]regions.Cell, error) { return parseCentroids(centroidRows, townRows) })
+var readCentroids = sync.OnceValues(func() ([]core.Cell, error) { return parseCentroids(centroidRows, townRows) })
 
 // centroids returns a copy of the built-in cells, the unknown cell first.
-func centroids() ([]regions.Cell, error) {
+func centroids() ([]core.Cell, error) {
 	cells, err := readCentroids()
 	return slices.Clone(cells), err
 }
 
 // parseCentroids builds cells from the country and town tables.
-func parseCentroids(countries, towns []byte) ([]regions.Cell, error) {
-	in := map[regions.CellID][]regions.Town{}
-	if err := eachPlace(towns, func(id regions.CellID, at regions.Location, share int64) {
-		in[id] = append(in[id], regions.Town{At: at, Share: regions.Permille(share)})
+func parseCentroids(countries, towns []byte) ([]core.Cell, error) {
+	in := map[core.CellID][]core.Town{}
+	if err := eachPlace(towns, func(id core.CellID, at core.Location, share int64) {
+		in[id] = append(in[id], core.Town{At: at, Share: core.Permille(share)})
 	}); err != nil {
 		return nil, fmt.Errorf("read the embedded table of town locations: %w", err)
 	}
-	cells := []regions.Cell{{ID: regions.UnknownCell}}
-	if err := eachPlace(countries, func(id regions.CellID, at regions.Location, people int64) {
-		cells = append(cells, regions.Cell{ID: id, Known: true, Weight: people, Location: at, Towns: in[id]})
+	cells := []core.Cell{{ID: core.UnknownCell}}
+	if err := eachPlace(countries, func(id core.CellID, at core.Location, people int64) {
+		cells = append(cells, core.Cell{ID: id, Known: true, Weight: people, Location: at, Towns: in[id]})
 		cells[unknown].Weight += people
 	}); err != nil {
 		return nil, fmt.Errorf("read the embedded table of country locations: %w", err)
@@ -55,7 +55,7 @@ func parseCentroids(countries, towns []byte) ([]regions.Cell, error) {
 
 // eachPlace calls take for each CSV row after the header: country code, latitude and longitude in microdegrees,
 // and population.
-func eachPlace(rows []byte, take func(country regions.CellID, at regions.Location, people int64)) error {
+func eachPlace(rows []byte, take func(country core.CellID, at core.Location, people int64)) error {
 	r := csv.NewReader(bytes.NewReader(rows))
 	r.Comment, r.FieldsPerRecord = '#', 4
 	records, err := r.ReadAll()
@@ -75,14 +75,14 @@ func eachPlace(rows []byte, take func(country regions.CellID, at regions.Locatio
 		if !isCountry(rec[0]) || max(lat, -lat) > 90_000_000 || max(lon, -lon) > 180_000_000 || people < 0 {
 			return fmt.Errorf("row %v has an invalid country code, location or population", rec)
 		}
-		take(regions.CellID(rec[0]), regions.Location{Lat: int32(lat), Lon: int32(lon)}, people)
+		take(core.CellID(rec[0]), core.Location{Lat: int32(lat), Lon: int32(lon)}, people)
 	}
 	return nil
 }
 
 // Countries returns the country cells, sorted by code and weighted by population. It does not load the GeoIP
 // database.
-func Countries() ([]regions.Cell, error) {
+func Countries() ([]core.Cell, error) {
 	cells, err := centroids()
 	if err != nil {
 		return nil, err
@@ -94,5 +94,5 @@ func Countries() ([]regions.Cell, error) {
 // unknown cell.
 func HasCountry(code string) bool {
 	cells, err := Countries()
-	return err == nil && slices.ContainsFunc(cells, func(c regions.Cell) bool { return string(c.ID) == code })
+	return err == nil && slices.ContainsFunc(cells, func(c core.Cell) bool { return string(c.ID) == code })
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestCentroidLocations(t *testing.T) {
@@ -12,17 +12,17 @@ func TestCentroidLocations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if cells[unknown].ID != regions.UnknownCell || cells[unknown].Known {
+	if cells[unknown].ID != core.UnknownCell || cells[unknown].Known {
 		t.Fatalf("the first cell is %+v, want the unknown one", cells[unknown])
 	}
 	for _, c := range []struct {
-		id       regions.CellID
+		id       core.CellID
 		lat, lon int32 // whole degrees, give or take two
 	}{
 		{"US", 37, -93}, {"CA", 47, -88}, {"RU", 56, 53}, {"JP", 36, 137}, {"AU", -33, 146},
 		{"NZ", -39, 175}, {"BR", -18, -45}, {"FR", 47, 3}, {"FJ", -18, 178},
 	} {
-		i := slices.IndexFunc(cells, func(have regions.Cell) bool { return have.ID == c.id })
+		i := slices.IndexFunc(cells, func(have core.Cell) bool { return have.ID == c.id })
 		if i < 0 {
 			t.Errorf("%s has no centroid", c.id)
 			continue

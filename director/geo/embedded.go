@@ -12,7 +12,7 @@ import (
 
 	"github.com/oschwald/maxminddb-golang/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 //go:generate go run ./internal/gen
@@ -37,7 +37,7 @@ func Default() (*Map, error) { return readDefault() }
 
 // CountryOf returns a function that looks up the country cell of an address in the embedded database. It suits
 // infrequent lookups: unlike [Default], it builds no tables, and so needs much less time and memory to start.
-func CountryOf() (func(netip.Addr) regions.CellID, error) {
+func CountryOf() (func(netip.Addr) core.CellID, error) {
 	db, err := openDefault()
 	if err != nil {
 		return nil, fmt.Errorf("read the embedded GeoIP database: %w", err)
@@ -47,10 +47,10 @@ func CountryOf() (func(netip.Addr) regions.CellID, error) {
 		return nil, err
 	}
 	countries := newRecordDecoder(newParts(cells, nil)).countries
-	return func(a netip.Addr) regions.CellID {
+	return func(a netip.Addr) core.CellID {
 		var r record
 		if db.Lookup(a.Unmap()).Decode(&r) != nil {
-			return regions.UnknownCell
+			return core.UnknownCell
 		}
 		return cells[countries[r.country()]].ID
 	}, nil

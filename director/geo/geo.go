@@ -15,24 +15,24 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Map maps client prefixes (/24 or /48) to cells. It is immutable, safe for concurrent use, and keeps no reference
 // to the database file.
 type Map struct {
-	databases []Database     // in order of precedence
-	cells     []regions.Cell // indexed by the tables; cells[0] is the unknown cell
+	databases []Database  // in order of precedence
+	cells     []core.Cell // indexed by the tables; cells[0] is the unknown cell
 	// v4 and v6 are the databases with operator overrides and RTT-based corrections ([Move]) applied; base4 and base6
 	// are the databases alone.
 	v4, v6       table
 	base4, base6 table
 	// origin4 and origin6 map a prefix to 1 plus the index of the database that locates it, or to 0.
 	origin4, origin6 table
-	base             []regions.Cell   // cells without overrides
-	parts            []regions.CellID // see [Map.Parts]
+	base             []core.Cell   // cells without overrides
+	parts            []core.CellID // see [Map.Parts]
 	// sorted is cells in order of ID.
-	sorted []regions.Cell
+	sorted []core.Cell
 	// declared4 and declared6 map overridden prefixes to 1. before is the map without moves, or nil if there are
 	// none.
 	declared4, declared6 table
@@ -60,7 +60,7 @@ const MaxFileSize = 1 << 30
 //
 // Subdivisions in wanted ("DE-BY") become cells if the database has them; others do if they are far from their
 // country's centroid.
-func Open(data []byte, wanted ...regions.CellID) (*Map, error) {
+func Open(data []byte, wanted ...core.CellID) (*Map, error) {
 	countries, err := centroids()
 	if err != nil {
 		return nil, err
@@ -84,11 +84,11 @@ func (m *Map) Databases() []Database { return slices.Clone(m.databases) }
 
 // Parts returns the country subdivisions in the databases, sorted and named as in policies: "GB-ENG", "GB-LND". Callers must not
 // modify the slice.
-func (m *Map) Parts() []regions.CellID { return m.parts }
+func (m *Map) Parts() []core.CellID { return m.parts }
 
 // Cells returns a copy of all cells, sorted by ID: countries, subdivisions ("US-CA"), operator-defined cells and
-// [regions.UnknownCell]. Weights are populations.
-func (m *Map) Cells() []regions.Cell { return slices.Clone(m.sorted) }
+// [core.UnknownCell]. Weights are populations.
+func (m *Map) Cells() []core.Cell { return slices.Clone(m.sorted) }
 
 // Digest returns a hash of the cells and the address mapping, independent of the file's encoding.
 func (m *Map) Digest() uint64 {
@@ -115,10 +115,10 @@ func (m *Map) Digest() uint64 {
 
 // Samples returns up to count(cell) IPv4 /24 prefixes per cell, evenly spread over its addresses. Each value of
 // turn selects different ones.
-func (m *Map) Samples(count func(regions.CellID) int, turn int) map[regions.CellID][]netip.Prefix {
+func (m *Map) Samples(count func(core.CellID) int, turn int) map[core.CellID][]netip.Prefix {
 	// The cell's /24 prefixes in total and so far, and its samples so far and in total.
 	type cell struct{ size, passed, given, want uint64 }
-	cells, out := make([]cell, len(m.cells)), map[regions.CellID][]netip.Prefix{}
+	cells, out := make([]cell, len(m.cells)), map[core.CellID][]netip.Prefix{}
 	m.v4.each(func(number uint16, start, end uint64) { cells[number].size += end - start })
 	for number := range cells {
 		c := &cells[number]
@@ -135,9 +135,9 @@ func (m *Map) Samples(count func(regions.CellID) int, turn int) map[regions.Cell
 				break
 			}
 			var addr [4]byte
-			binary.BigEndian.PutUint32(addr[:], uint32(start+at-c.passed)<<(32-regions.UnitBits4))
+			binary.BigEndian.PutUint32(addr[:], uint32(start+at-c.passed)<<(32-core.UnitBits4))
 			id := m.cells[number].ID
-			out[id] = append(out[id], netip.PrefixFrom(netip.AddrFrom4(addr), regions.UnitBits4))
+			out[id] = append(out[id], netip.PrefixFrom(netip.AddrFrom4(addr), core.UnitBits4))
 		}
 		c.passed += end - start
 	})
@@ -150,20 +150,20 @@ func (m *Map) Samples(count func(regions.CellID) int, turn int) map[regions.Cell
 //
 // IPv4 addresses embedded by 6to4, Teredo or NAT64 are not extracted: a relay's address does not locate the
 // client.
-func (m *Map) Locate(addr netip.Addr) regions.Client {
+func (m *Map) Locate(addr netip.Addr) core.Client {
 	cell, unit, bits := m.Find(addr)
 	if !unit.IsValid() {
-		return regions.Client{Cell: regions.UnknownCell}
+		return core.Client{Cell: core.UnknownCell}
 	}
 	scope, err := unit.Addr().Prefix(bits)
 	if err != nil { // unreachable: the table returns valid lengths
 		scope = unit
 	}
-	return regions.Client{Unit: unit, Cell: m.cells[cell].ID, Scope: scope}
+	return core.Client{Unit: unit, Cell: m.cells[cell].ID, Scope: scope}
 }
 
 // Cell returns the cell of an address.
-func (m *Map) Cell(addr netip.Addr) regions.CellID {
+func (m *Map) Cell(addr netip.Addr) core.CellID {
 	cell, _, _ := m.Find(addr)
 	return m.cells[cell].ID
 }
@@ -194,7 +194,7 @@ func (m *Map) Source(addr netip.Addr) string {
 // Find is like [Map.Locate] but returns an index into [Map.Numbered] and the scope length. unit is invalid if addr
 // is.
 func (m *Map) Find(addr netip.Addr) (cell uint16, unit netip.Prefix, scope int) {
-	unit = regions.Unit(addr)
+	unit = core.Unit(addr)
 	if !unit.IsValid() {
 		return unknown, unit, 0
 	}
@@ -239,18 +239,18 @@ func (m *Map) Prefetch(addrs []netip.Addr) {
 }
 
 // Numbered returns the cells as indexed by [Map.Find]. Callers must not modify the slice.
-func (m *Map) Numbered() []regions.Cell { return m.cells }
+func (m *Map) Numbered() []core.Cell { return m.cells }
 
 // number returns the first 24 bits of an IPv4 address or the first 48 of an IPv6 address.
 func number(addr netip.Addr) uint64 {
 	if addr.Is4() {
 		b := addr.As4()
-		return uint64(binary.BigEndian.Uint32(b[:])) >> (32 - regions.UnitBits4)
+		return uint64(binary.BigEndian.Uint32(b[:])) >> (32 - core.UnitBits4)
 	}
 	b := addr.As16()
-	return binary.BigEndian.Uint64(b[:8]) >> (64 - regions.UnitBits6)
+	return binary.BigEndian.Uint64(b[:8]) >> (64 - core.UnitBits6)
 }
 
-func sortCells(cells []regions.Cell) []regions.Cell {
-	return slices.SortedFunc(slices.Values(cells), func(a, b regions.Cell) int { return cmp.Compare(a.ID, b.ID) })
+func sortCells(cells []core.Cell) []core.Cell {
+	return slices.SortedFunc(slices.Values(cells), func(a, b core.Cell) int { return cmp.Compare(a.ID, b.ID) })
 }

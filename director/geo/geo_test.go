@@ -11,7 +11,7 @@ import (
 
 	"github.com/oschwald/maxminddb-golang/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func embedded(tb testing.TB) *Map {
@@ -27,7 +27,7 @@ func TestDefaultLocatesKnownAddresses(t *testing.T) {
 	m := embedded(t)
 	for _, c := range []struct {
 		addr string
-		want regions.CellID
+		want core.CellID
 	}{
 		{"81.2.69.0", "GB"},
 		{"81.2.69.160", "GB"},
@@ -37,13 +37,13 @@ func TestDefaultLocatesKnownAddresses(t *testing.T) {
 		{"2003::1", "DE"},
 		{"240e::1", "CN"},
 		{"2400:2000::1%eth0", "JP"},
-		{"10.1.2.3", regions.UnknownCell},
-		{"127.0.0.1", regions.UnknownCell},
-		{"192.0.2.1", regions.UnknownCell},
-		{"::1", regions.UnknownCell},
-		{"::8.8.8.8", regions.UnknownCell},
-		{"2002:808:808::1", regions.UnknownCell},
-		{"fe80::1", regions.UnknownCell},
+		{"10.1.2.3", core.UnknownCell},
+		{"127.0.0.1", core.UnknownCell},
+		{"192.0.2.1", core.UnknownCell},
+		{"::1", core.UnknownCell},
+		{"::8.8.8.8", core.UnknownCell},
+		{"2002:808:808::1", core.UnknownCell},
+		{"fe80::1", core.UnknownCell},
 	} {
 		addr := netip.MustParseAddr(c.addr)
 		got := m.Locate(addr)
@@ -55,7 +55,7 @@ func TestDefaultLocatesKnownAddresses(t *testing.T) {
 }
 
 func TestInvalidAddressIsUnknown(t *testing.T) {
-	if got, want := embedded(t).Locate(netip.Addr{}), (regions.Client{Cell: regions.UnknownCell}); got != want {
+	if got, want := embedded(t).Locate(netip.Addr{}), (core.Client{Cell: core.UnknownCell}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
@@ -80,12 +80,12 @@ func TestCellsAreSortedAndWeighed(t *testing.T) {
 		if i > 0 && cells[i-1].ID >= c.ID {
 			t.Errorf("cell %s comes after %s", c.ID, cells[i-1].ID)
 		}
-		if c.Known == (c.ID == regions.UnknownCell) {
+		if c.Known == (c.ID == core.UnknownCell) {
 			t.Errorf("cell %s: known is %v", c.ID, c.Known)
 		}
 		people += c.Weight
 	}
-	unknown := cells[slices.IndexFunc(cells, func(c regions.Cell) bool { return c.ID == regions.UnknownCell })]
+	unknown := cells[slices.IndexFunc(cells, func(c core.Cell) bool { return c.ID == core.UnknownCell })]
 	if share := float64(unknown.Weight) / float64(people); share < 0.005 || share > 0.02 {
 		t.Errorf("the unknown cell has %.3f of the weight", share)
 	}
@@ -96,15 +96,15 @@ func TestCellsAreSortedAndWeighed(t *testing.T) {
 }
 
 // checkClient checks the invariants of a lookup.
-func checkClient(tb testing.TB, addr netip.Addr, c regions.Client) {
+func checkClient(tb testing.TB, addr netip.Addr, c core.Client) {
 	tb.Helper()
 	shortest := minScope6
 	if c.Unit.Addr().Is4() {
 		shortest = minScope4
 	}
 	switch {
-	case c.Unit != regions.Unit(addr):
-		tb.Fatalf("the unit of %s is %s, want %s", addr, c.Unit, regions.Unit(addr))
+	case c.Unit != core.Unit(addr):
+		tb.Fatalf("the unit of %s is %s, want %s", addr, c.Unit, core.Unit(addr))
 	case c.Scope.Bits() < shortest || c.Scope.Bits() > c.Unit.Bits():
 		tb.Fatalf("the scope of %s is %s, want /%d to /%d", addr, c.Scope, shortest, c.Unit.Bits())
 	case c.Scope != c.Scope.Masked() || !c.Scope.Contains(c.Unit.Addr()):
@@ -154,7 +154,7 @@ func last(p netip.Prefix) netip.Addr {
 // that all within one scope is in one cell.
 func checkScopes(t *testing.T, m *Map, r *rand.Rand, random func(*rand.Rand) netip.Addr) {
 	t.Helper()
-	seen := map[netip.Prefix]regions.CellID{}
+	seen := map[netip.Prefix]core.CellID{}
 	for range draws {
 		addr := random(r)
 		c := m.Locate(addr)
@@ -207,8 +207,8 @@ func TestScopesUnderRandomOverrides(t *testing.T) {
 		if !seen[p] {
 			seen[p] = true
 			overrides = append(overrides, Override{
-				Prefix: p, Cell: regions.CellID(fmt.Sprintf("cell-%d", len(overrides))),
-				Location: regions.Location{Lat: int32(len(overrides)) + 1},
+				Prefix: p, Cell: core.CellID(fmt.Sprintf("cell-%d", len(overrides))),
+				Location: core.Location{Lat: int32(len(overrides)) + 1},
 			})
 		}
 	}
@@ -236,7 +236,7 @@ func checkLongest(t *testing.T, m *Map, r *rand.Rand, overrides []Override) {
 		addr := within(r, overrides[r.IntN(len(overrides))].Prefix)
 		var best Override
 		for _, o := range overrides {
-			if o.Prefix.Contains(regions.Unit(addr).Addr()) && (!best.Prefix.IsValid() || o.Prefix.Bits() > best.Prefix.Bits()) {
+			if o.Prefix.Contains(core.Unit(addr).Addr()) && (!best.Prefix.IsValid() || o.Prefix.Bits() > best.Prefix.Bits()) {
 				best = o
 			}
 		}
@@ -257,7 +257,7 @@ func TestLocateAgreesWithTheLibrary(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, r := embedded(t), rand.New(rand.NewPCG(5, 6))
-	known := map[regions.CellID]bool{}
+	known := map[core.CellID]bool{}
 	for _, c := range m.Cells() {
 		known[c.ID] = true
 	}
@@ -267,17 +267,17 @@ func TestLocateAgreesWithTheLibrary(t *testing.T) {
 			addr = random6(r)
 		}
 		var rec record
-		unit := regions.Unit(addr)
+		unit := core.Unit(addr)
 		found := db.Lookup(unit.Addr())
 		if err := found.Decode(&rec); err != nil {
 			t.Fatal(err)
 		}
-		want := regions.CellID(rec.Code)
+		want := core.CellID(rec.Code)
 		if !known[want] && found.Prefix().Bits() > unit.Bits() {
 			continue // a later network in the prefix may decide
 		}
 		if !known[want] || slices.ContainsFunc(nonRoutable, func(p string) bool { return netip.MustParsePrefix(p).Contains(addr) }) {
-			want = regions.UnknownCell
+			want = core.UnknownCell
 		}
 		if got := m.Locate(addr).Cell; got != want {
 			t.Fatalf("%s is in %s, the library says %s", addr, got, want)
@@ -337,7 +337,7 @@ func BenchmarkOpen(b *testing.B) {
 // TestSamples checks the number, cell and spread of samples, and that they vary by turn.
 func TestSamples(t *testing.T) {
 	m := embedded(t)
-	count := func(id regions.CellID) int { return map[regions.CellID]int{"US": 200, "DE": 40, "VA": 1 << 20}[id] }
+	count := func(id core.CellID) int { return map[core.CellID]int{"US": 200, "DE": 40, "VA": 1 << 20}[id] }
 	first, next := m.Samples(count, 0), m.Samples(count, 1)
 	if len(first) != 3 || len(first["US"]) != 200 || len(first["DE"]) != 40 || len(first["VA"]) == 0 || len(first["VA"]) > 1000 {
 		t.Fatalf("%d cells, with %d, %d and %d networks", len(first), len(first["US"]), len(first["DE"]), len(first["VA"]))

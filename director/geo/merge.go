@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // File is the name and contents of a database file.
@@ -16,7 +16,7 @@ type File struct {
 
 // Merge is like [Open] for several databases. The first one that locates an address decides its cell, and the
 // embedded database locates the addresses that none of them does.
-func Merge(files []File, wanted ...regions.CellID) (*Map, error) {
+func Merge(files []File, wanted ...core.CellID) (*Map, error) {
 	builtIn, err := Default()
 	if err != nil || len(files) == 0 {
 		return builtIn, err

@@ -10,10 +10,10 @@ import (
 	"github.com/maxmind/mmdbwriter"
 	"github.com/maxmind/mmdbwriter/mmdbtype"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-func checkCells(t *testing.T, m *Map, want map[string]regions.CellID) {
+func checkCells(t *testing.T, m *Map, want map[string]core.CellID) {
 	t.Helper()
 	for addr, cell := range want {
 		if got := m.Cell(netip.MustParseAddr(addr)); got != cell {
@@ -36,7 +36,7 @@ func TestVendorSchemas(t *testing.T) {
 	for _, c := range []struct {
 		name, kind string
 		record     fields
-		want       regions.CellID
+		want       core.CellID
 	}{
 		{"MaxMind", "GeoIP2-City", town("US", "CA", 34, -118), "US-CA"},
 		{"DB-IP", "DBIP-City-Lite", nestedNames("California"), "US-California"},
@@ -58,7 +58,7 @@ func TestVendorSchemas(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				checkCells(t, m, map[string]regions.CellID{netip.MustParsePrefix(network).Addr().String(): c.want})
+				checkCells(t, m, map[string]core.CellID{netip.MustParsePrefix(network).Addr().String(): c.want})
 			})
 		}
 	}
@@ -74,7 +74,7 @@ func TestMergePrefersEarlierFilesAndFallsBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkCells(t, m, map[string]regions.CellID{
+	checkCells(t, m, map[string]core.CellID{
 		"11.0.0.1": "US-CA", "2600:1::1": "US-CA", "11.1.0.1": "MX", "81.2.69.1": "GB", "2003::1": "DE", "8.8.8.8": "US",
 	})
 	for addr, kind := range map[string]string{"11.0.0.1": "first", "11.1.0.1": "GeoLite2-City", "2003::1": embedded(t).Kind()} {
@@ -86,8 +86,8 @@ func TestMergePrefersEarlierFilesAndFallsBack(t *testing.T) {
 		t.Errorf("the first database is %+v, want %+v", got, want)
 	}
 	cells := m.Cells()
-	weight := func(id regions.CellID) int64 {
-		return cells[slices.IndexFunc(cells, func(c regions.Cell) bool { return c.ID == id })].Weight
+	weight := func(id core.CellID) int64 {
+		return cells[slices.IndexFunc(cells, func(c core.Cell) bool { return c.ID == id })].Weight
 	}
 	if weight("US-CA") == 0 || weight("US-CA") > weight("US")/1000 {
 		t.Errorf("one /16 has %d people and the rest of the country %d", weight("US-CA"), weight("US"))
@@ -105,12 +105,12 @@ func TestNonRoutableAddressesNeedAnOverride(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, addr := range []string{"10.1.0.1", "100.64.0.1", "127.0.0.1", "169.254.252.1", "172.31.0.1", "192.168.1.1", "255.0.0.1", "::1", "fd00::1", "fe80::1"} {
-		checkCells(t, m, map[string]regions.CellID{addr: regions.UnknownCell})
+		checkCells(t, m, map[string]core.CellID{addr: core.UnknownCell})
 	}
 	if m, err = m.WithOverrides([]Override{{Prefix: netip.MustParsePrefix("10.1.0.0/16"), Country: "DE"}}); err != nil {
 		t.Fatal(err)
 	}
-	checkCells(t, m, map[string]regions.CellID{"10.1.0.1": "DE", "10.2.0.1": regions.UnknownCell, "172.32.0.1": "NZ", "2001:200::1": "NZ"})
+	checkCells(t, m, map[string]core.CellID{"10.1.0.1": "DE", "10.2.0.1": core.UnknownCell, "172.32.0.1": "NZ", "2001:200::1": "NZ"})
 }
 
 func TestFirstLocatedNetworkDecidesASplitPrefix(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/oschwald/geoip2-golang/v2"
 	"github.com/oschwald/maxminddb-golang/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // maxBuilt is the latest accepted build time of a database, in Unix seconds: the end of the year 9999. A later build
@@ -113,7 +113,7 @@ type recordDecoder struct {
 // networkLocation is a network's cell index and, for subdivisions, its coordinates.
 type networkLocation struct {
 	cell uint16
-	at   regions.Location
+	at   core.Location
 }
 
 func newRecordDecoder(parts *subdivisions) *recordDecoder {

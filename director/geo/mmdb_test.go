@@ -18,7 +18,7 @@ import (
 	"github.com/maxmind/mmdbwriter/mmdbtype"
 	"github.com/oschwald/geoip2-golang/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // flat and nested are the two forms of a record.
@@ -89,7 +89,7 @@ func smallDB(tb testing.TB, opts mmdbwriter.Options, record func(string) mmdbtyp
 
 type place struct {
 	addr  string
-	cell  regions.CellID
+	cell  core.CellID
 	scope string
 }
 

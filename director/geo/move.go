@@ -5,14 +5,14 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Move reassigns a client prefix to another cell, because measured round-trip times contradict its GeoIP location.
 type Move struct {
 	Unit netip.Prefix
-	Cell regions.CellID   // from [regions.CellBeside] or [regions.CellNearer]
-	At   regions.Location // location of Cell
+	Cell core.CellID   // from [core.CellBeside] or [core.CellNearer]
+	At   core.Location // location of Cell
 }
 
 // WithMoves returns a map in which the given moves replace any earlier ones. They must be sorted by
@@ -27,7 +27,7 @@ func (m *Map) WithMoves(moves []Move) *Map {
 	}
 	out := *m
 	out.before, out.cells = m, slices.Clone(m.cells)
-	index := map[regions.CellID]uint16{}
+	index := map[core.CellID]uint16{}
 	var v4, v6 []span
 	for _, x := range moves {
 		home, declared := m.Home(x.Unit.Addr())
@@ -39,7 +39,7 @@ func (m *Map) WithMoves(moves []Move) *Map {
 			at = uint16(len(out.cells))
 			index[x.Cell] = at
 			// The population is unknown, so only observed demand counts for this cell.
-			out.cells = append(out.cells, regions.Cell{ID: x.Cell, Location: x.At, Known: true})
+			out.cells = append(out.cells, core.Cell{ID: x.Cell, Location: x.At, Known: true})
 		}
 		start := number(x.Unit.Addr())
 		if s := (span{start, start + 1, at}); x.Unit.Addr().Is4() {
@@ -57,7 +57,7 @@ func (m *Map) WithMoves(moves []Move) *Map {
 func (m *Map) Moved() int { return m.moved }
 
 // Home returns an address's cell before any moves, and whether an override set it.
-func (m *Map) Home(addr netip.Addr) (cell regions.CellID, declared bool) {
+func (m *Map) Home(addr netip.Addr) (cell core.CellID, declared bool) {
 	if m.before != nil {
 		m = m.before
 	}

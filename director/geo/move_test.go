@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // TestInsertedMatchesOverlay checks that inserted and overlay agree on disjoint spans.
@@ -45,7 +45,7 @@ func TestOverridesBeatRelocations(t *testing.T) {
 		{"2a00:4:1::1", "DE", "2a00:4:1::/48"},
 		{"2b00::1", "lab", "2b00::/20"},
 	})
-	i := slices.IndexFunc(moved.Cells(), func(c regions.Cell) bool { return c.ID == "US@asia" })
+	i := slices.IndexFunc(moved.Cells(), func(c core.Cell) bool { return c.ID == "US@asia" })
 	if c := moved.Cells()[i]; !c.Known || c.Location != osaka || c.Weight != 0 {
 		t.Errorf("cell of moved networks = %+v", c)
 	}

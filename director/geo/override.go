@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Override assigns a prefix to a country or to an operator-defined cell, regardless of the database.
@@ -18,12 +18,12 @@ type Override struct {
 	// Country is a two-letter country code. If it is set, Cell and Location must be empty.
 	Country string
 	// Cell names an operator-defined cell and defaults to the prefix. Overrides that share a cell must agree on
-	// its location. Two-letter names are reserved for countries. [regions.UnknownCell] is equidistant from all
+	// its location. Two-letter names are reserved for countries. [core.UnknownCell] is equidistant from all
 	// regions and takes no Location.
-	Cell regions.CellID
+	Cell core.CellID
 	// Location is the cell's position. It must be non-zero unless the database or an earlier override defines the
 	// cell.
-	Location regions.Location
+	Location core.Location
 	// Weight is the population behind the prefix. Weights of overrides that share a cell are summed.
 	Weight int64
 }
@@ -34,7 +34,7 @@ const maxCellID = 64
 // WithOverrides returns a map of the same database with these overrides, replacing any earlier ones. The longest
 // matching prefix wins. It fails on an invalid override or a duplicate prefix.
 func (m *Map) WithOverrides(overrides []Override) (*Map, error) {
-	b := overrider{cells: slices.Clone(m.base), index: make(map[regions.CellID]uint16), seen: make(map[netip.Prefix]bool)}
+	b := overrider{cells: slices.Clone(m.base), index: make(map[core.CellID]uint16), seen: make(map[netip.Prefix]bool)}
 	for i, c := range b.cells {
 		b.index[c.ID] = uint16(i)
 	}
@@ -62,8 +62,8 @@ func declared(family int, spans []span) table {
 
 // overrider turns overrides into cells and spans.
 type overrider struct {
-	cells  []regions.Cell
-	index  map[regions.CellID]uint16
+	cells  []core.Cell
+	index  map[core.CellID]uint16
 	seen   map[netip.Prefix]bool
 	v4, v6 []span
 }
@@ -81,9 +81,9 @@ func (b *overrider) add(o Override) error {
 	if err != nil {
 		return err
 	}
-	unitBits, spans := regions.UnitBits6, &b.v6
+	unitBits, spans := core.UnitBits6, &b.v6
 	if p.Addr().Is4() {
-		unitBits, spans = regions.UnitBits4, &b.v4
+		unitBits, spans = core.UnitBits4, &b.v4
 	}
 	start := number(p.Addr())
 	*spans = append(*spans, span{start: start, end: start + 1<<(unitBits-p.Bits()), cell: cell})
@@ -101,7 +101,7 @@ func checkPrefix(p netip.Prefix) (netip.Prefix, error) {
 	if p.Masked() != p {
 		return p, fmt.Errorf("the prefix has host bits set; write %s", p.Masked())
 	}
-	if unit := regions.Unit(p.Addr()).Bits(); p.Bits() > unit {
+	if unit := core.Unit(p.Addr()).Bits(); p.Bits() > unit {
 		return p, fmt.Errorf("the prefix is longer than /%d, but clients are routed per /%d; widen it", unit, unit)
 	}
 	return p, nil
@@ -113,10 +113,10 @@ func (b *overrider) cell(o Override, p netip.Prefix) (uint16, error) {
 		return 0, fmt.Errorf("the weight %d is below 0", o.Weight)
 	}
 	if o.Country != "" {
-		if o.Cell != "" || o.Location != (regions.Location{}) || o.Weight != 0 {
+		if o.Cell != "" || o.Location != (core.Location{}) || o.Weight != 0 {
 			return 0, errors.New("country cannot be combined with cell, location or weight; remove those or the country")
 		}
-		i, ok := b.index[regions.CellID(strings.ToUpper(o.Country))]
+		i, ok := b.index[core.CellID(strings.ToUpper(o.Country))]
 		if !ok || !isCountry(o.Country) {
 			return 0, fmt.Errorf("country %q has no known location; use an ISO 3166-1 code, or give a cell with a location", o.Country)
 		}
@@ -124,10 +124,10 @@ func (b *overrider) cell(o Override, p netip.Prefix) (uint16, error) {
 	}
 	id := o.Cell
 	if id == "" {
-		id = regions.CellID(p.String())
+		id = core.CellID(p.String())
 	}
-	if id == regions.UnknownCell {
-		if o.Location != (regions.Location{}) || o.Weight != 0 {
+	if id == core.UnknownCell {
+		if o.Location != (core.Location{}) || o.Weight != 0 {
 			return 0, fmt.Errorf("cell %q is reserved and cannot have a location or weight; remove them", id)
 		}
 		return unknown, nil
@@ -136,11 +136,11 @@ func (b *overrider) cell(o Override, p netip.Prefix) (uint16, error) {
 }
 
 // customCell finds or creates an operator-defined cell.
-func (b *overrider) customCell(id regions.CellID, o Override) (uint16, error) {
+func (b *overrider) customCell(id core.CellID, o Override) (uint16, error) {
 	if err := checkCellID(id); err != nil {
 		return 0, err
 	}
-	if i, ok := b.index[id]; ok && o.Location == (regions.Location{}) && o.Weight == 0 {
+	if i, ok := b.index[id]; ok && o.Location == (core.Location{}) && o.Weight == 0 {
 		return i, nil // already defined
 	}
 	if err := checkLocation(o.Location); err != nil {
@@ -158,12 +158,12 @@ func (b *overrider) customCell(id regions.CellID, o Override) (uint16, error) {
 		return 0, fmt.Errorf("there are more than %d cells; use the same cell for several overrides", math.MaxUint16)
 	}
 	i := uint16(len(b.cells))
-	b.cells = append(b.cells, regions.Cell{ID: id, Location: o.Location, Known: true, Weight: o.Weight})
+	b.cells = append(b.cells, core.Cell{ID: id, Location: o.Location, Known: true, Weight: o.Weight})
 	b.index[id] = i
 	return i, nil
 }
 
-func checkCellID(id regions.CellID) error {
+func checkCellID(id core.CellID) error {
 	if len(id) > maxCellID || strings.ContainsFunc(string(id), func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return fmt.Errorf("cell %q: want at most %d printable ASCII characters without a space", id, maxCellID)
 	}
@@ -176,8 +176,8 @@ func checkCellID(id regions.CellID) error {
 	return nil
 }
 
-func checkLocation(l regions.Location) error {
-	if l == (regions.Location{}) {
+func checkLocation(l core.Location) error {
+	if l == (core.Location{}) {
 		return errors.New("the location is missing; give latitude and longitude, or a country")
 	}
 	if max(l.Lat, -l.Lat) > 90_000_000 || max(l.Lon, -l.Lon) > 180_000_000 {
@@ -186,7 +186,7 @@ func checkLocation(l regions.Location) error {
 	return nil
 }
 
-func degrees(l regions.Location) string {
+func degrees(l core.Location) string {
 	return fmt.Sprintf("%.6f, %.6f", float64(l.Lat)/1e6, float64(l.Lon)/1e6)
 }
 

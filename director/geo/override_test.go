@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 var (
-	berlin = regions.Location{Lat: 52_520_000, Lon: 13_405_000}
-	osaka  = regions.Location{Lat: 34_690_000, Lon: 135_500_000}
+	berlin = core.Location{Lat: 52_520_000, Lon: 13_405_000}
+	osaka  = core.Location{Lat: 34_690_000, Lon: 135_500_000}
 )
 
 func prefix(s string) netip.Prefix { return netip.MustParsePrefix(s) }
@@ -35,7 +35,7 @@ func TestOverridesSplitEnclosingPrefixes(t *testing.T) {
 		{Prefix: prefix("11.65.0.0/24"), Cell: "office", Location: berlin, Weight: 6},
 		{Prefix: prefix("::ffff:11.66.0.0/112"), Location: osaka},
 		{Prefix: prefix("11.128.0.0/10"), Country: "US"},
-		{Prefix: prefix("2a00:4::/48"), Cell: regions.UnknownCell},
+		{Prefix: prefix("2a00:4::/48"), Cell: core.UnknownCell},
 		{Prefix: prefix("2b00::/12"), Cell: "lab", Location: osaka},
 	})
 	if err != nil {
@@ -55,20 +55,20 @@ func TestOverridesSplitEnclosingPrefixes(t *testing.T) {
 		{"2b00::1", "lab", "2b00::/20"},
 	})
 	cells := m.Cells()
-	find := func(id regions.CellID) regions.Cell {
-		i := slices.IndexFunc(cells, func(c regions.Cell) bool { return c.ID == id })
+	find := func(id core.CellID) core.Cell {
+		i := slices.IndexFunc(cells, func(c core.Cell) bool { return c.ID == id })
 		if i < 0 {
 			t.Fatalf("there is no cell %s", id)
 		}
 		return cells[i]
 	}
-	if got, want := find("office"), (regions.Cell{ID: "office", Location: berlin, Known: true, Weight: 11}); !reflect.DeepEqual(got, want) {
+	if got, want := find("office"), (core.Cell{ID: "office", Location: berlin, Known: true, Weight: 11}); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if got := find("11.66.0.0/16"); got.Location != osaka || !got.Known {
 		t.Errorf("got %+v", got)
 	}
-	if len(cells) != len(base.Cells())+3 || !slices.IsSortedFunc(cells, func(a, b regions.Cell) int { return strings.Compare(string(a.ID), string(b.ID)) }) {
+	if len(cells) != len(base.Cells())+3 || !slices.IsSortedFunc(cells, func(a, b core.Cell) int { return strings.Compare(string(a.ID), string(b.ID)) }) {
 		t.Errorf("%d cells, from %d; want three more, in order", len(cells), len(base.Cells()))
 	}
 	if m.Kind() != base.Kind() || !m.Built().Equal(base.Built()) {
@@ -133,7 +133,7 @@ func TestInvalidGeoOverrides(t *testing.T) {
 		{"longer than /24, IPv4-mapped", "longer than /24", with(func(o *Override) { o.Prefix = prefix("::ffff:192.0.2.128/121") })},
 		{"twice", "twice", []Override{good, {Prefix: good.Prefix, Country: "DE"}}},
 		{"twice in two forms", "twice", []Override{good, {Prefix: prefix("::ffff:192.0.2.0/120"), Country: "DE"}}},
-		{"no location", "location is missing", with(func(o *Override) { o.Location = regions.Location{} })},
+		{"no location", "location is missing", with(func(o *Override) { o.Location = core.Location{} })},
 		{"latitude out of range", "out of range", with(func(o *Override) { o.Location.Lat = 91_000_000 })},
 		{"longitude out of range", "out of range", with(func(o *Override) { o.Location.Lon = -181_000_000 })},
 		{"a country and a cell", "cannot be combined", with(func(o *Override) { o.Country = "DE" })},
@@ -141,9 +141,9 @@ func TestInvalidGeoOverrides(t *testing.T) {
 		{"a cell as a country", "no known location", []Override{good, {Prefix: prefix("198.51.100.0/24"), Country: "office"}}},
 		{"a cell like a country", "two letters", with(func(o *Override) { o.Cell = "de" })},
 		{"a cell with a space", "printable", with(func(o *Override) { o.Cell = "the office" })},
-		{"a long cell", "at most 64", with(func(o *Override) { o.Cell = regions.CellID(strings.Repeat("x", 65)) })},
+		{"a long cell", "at most 64", with(func(o *Override) { o.Cell = core.CellID(strings.Repeat("x", 65)) })},
 		{"a cell with two locations", "already at 52.520000, 13.405000", []Override{good, {Prefix: prefix("198.51.100.0/24"), Cell: "office", Location: osaka}}},
-		{"a location for the unknown cell", "cannot have a location", with(func(o *Override) { o.Cell = regions.UnknownCell })},
+		{"a location for the unknown cell", "cannot have a location", with(func(o *Override) { o.Cell = core.UnknownCell })},
 		{"a weight below 0", "below 0", with(func(o *Override) { o.Weight = -1 })},
 	} {
 		_, err := small(t).WithOverrides(c.overrides)

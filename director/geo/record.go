@@ -8,7 +8,7 @@ import (
 
 	"github.com/oschwald/maxminddb-golang/v2/mmdbdata"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // record holds the fields that locate a network, in the schemas of all supported vendors. A database sets only
@@ -63,7 +63,7 @@ func (r *record) country() string {
 // subdivision returns the state, county and coordinates. state is empty if the state or the coordinates are
 // missing. Coordinates without a state are of no use: city databases then give an arbitrary point in the middle
 // of the country.
-func (r *record) subdivision() (state, county string, at regions.Location) {
+func (r *record) subdivision() (state, county string, at core.Location) {
 	state, county = cmp.Or(r.State, string(r.RegionCode), string(r.Region)), r.County
 	if n := len(r.Subdivisions); n > 0 {
 		state, county = r.Subdivisions[0].id(), ""
@@ -75,7 +75,7 @@ func (r *record) subdivision() (state, county string, at regions.Location) {
 	if !lat.within(90) || !lon.within(180) || lat.degrees == 0 && lon.degrees == 0 { // 0, 0 means unknown
 		return "", "", at
 	}
-	return state, county, regions.Location{Lat: int32(lat.degrees * 1e6), Lon: int32(lon.degrees * 1e6)}
+	return state, county, core.Location{Lat: int32(lat.degrees * 1e6), Lon: int32(lon.degrees * 1e6)}
 }
 
 // text is a string field that is left empty if a database uses its key for another type.

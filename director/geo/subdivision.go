@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // minSubdivisionDistance is how far, in metres, a subdivision must be from its country's centroid to become a
@@ -19,7 +19,7 @@ const minSubdivisionDistance = 300_000
 // subdivision collects the networks of one state, province or county while the databases are read.
 type subdivision struct {
 	country uint16
-	id      regions.CellID
+	id      core.CellID
 	wanted  bool // becomes a cell regardless of distance
 	v4, v6  offsetSum
 }
@@ -29,13 +29,13 @@ type offsetSum struct{ weight, north, east int64 }
 
 // location returns the mean position of the subdivision's networks. It prefers IPv4 networks, because their size
 // says more about their number of users.
-func (x *subdivision) location(centroid regions.Location) regions.Location {
+func (x *subdivision) location(centroid core.Location) core.Location {
 	sum := x.v4
 	if sum.weight == 0 {
 		sum = x.v6
 	}
 	weight := max(1, sum.weight)
-	return regions.Location{
+	return core.Location{
 		Lat: centroid.Lat + int32(sum.north/weight),
 		Lon: int32(wrapLongitude(int64(centroid.Lon) + sum.east/weight)),
 	}
@@ -50,19 +50,19 @@ type subdivisionKey struct {
 // subdivisions collects the subdivisions of all countries. Their indices come after those of the
 // countries.
 type subdivisions struct {
-	cells   []regions.Cell // the countries, and the unknown cell
+	cells   []core.Cell // the countries, and the unknown cell
 	all     []subdivision
 	numbers map[subdivisionKey]uint16
-	byID    map[regions.CellID]uint16
+	byID    map[core.CellID]uint16
 
-	wanted []regions.CellID        // subdivisions that must become cells
-	seen   map[regions.CellID]bool // every subdivision in the database, named as in policies
+	wanted []core.CellID        // subdivisions that must become cells
+	seen   map[core.CellID]bool // every subdivision in the database, named as in policies
 }
 
-func newParts(cells []regions.Cell, wanted []regions.CellID) *subdivisions {
+func newParts(cells []core.Cell, wanted []core.CellID) *subdivisions {
 	return &subdivisions{
-		cells: cells, numbers: map[subdivisionKey]uint16{}, byID: map[regions.CellID]uint16{},
-		wanted: wanted, seen: map[regions.CellID]bool{},
+		cells: cells, numbers: map[subdivisionKey]uint16{}, byID: map[core.CellID]uint16{},
+		wanted: wanted, seen: map[core.CellID]bool{},
 	}
 }
 
@@ -74,14 +74,14 @@ func (p *subdivisions) number(x subdivisionKey) uint16 {
 		return n
 	}
 	within := p.cells[x.country].ID + "-"
-	id := within + regions.CellID(printable(x.state))
+	id := within + core.CellID(printable(x.state))
 	p.seen[id] = true
 	wanted := slices.Contains(p.wanted, id)
 	if x.county != "" {
-		county := within + regions.CellID(printable(x.county))
+		county := within + core.CellID(printable(x.county))
 		p.seen[county] = true
 		if slices.Contains(p.wanted, county) {
-			id, wanted = id+"/"+regions.CellID(printable(x.county)), true
+			id, wanted = id+"/"+core.CellID(printable(x.county)), true
 		}
 	}
 	n, ok := p.byID[id]
@@ -110,12 +110,12 @@ func printable(name string) string {
 
 // addNetwork adds a network at a location to the position of its subdivision. An IPv4 network is weighted by its
 // addresses. An IPv6 network is weighted by its /48 prefixes, up to 256, since large blocks are mostly unused.
-func (p *subdivisions) addNetwork(cell uint16, at regions.Location, network netip.Prefix) {
+func (p *subdivisions) addNetwork(cell uint16, at core.Location, network netip.Prefix) {
 	if int(cell) < len(p.cells) {
 		return // a whole country, whose position is its centroid
 	}
 	x := &p.all[int(cell)-len(p.cells)]
-	sum, weight := &x.v6, int64(1)<<min(8, max(0, regions.UnitBits6-network.Bits()))
+	sum, weight := &x.v6, int64(1)<<min(8, max(0, core.UnitBits6-network.Bits()))
 	if network.Addr().Is4() {
 		sum, weight = &x.v4, 1<<(32-network.Bits())
 	}
@@ -140,7 +140,7 @@ func wrapLongitude(microdegrees int64) int64 {
 // buildCells returns the countries plus the distant or wanted subdivisions, and a mapping from the indices that
 // [subdivisions.number] returned to indices in the result. Each country's population is divided in proportion to
 // the prefixes in the table v4.
-func (p *subdivisions) buildCells(v4 table) (cells []regions.Cell, to []uint16) {
+func (p *subdivisions) buildCells(v4 table) (cells []core.Cell, to []uint16) {
 	prefixes := make([]int64, len(p.cells)+len(p.all))
 	v4.each(func(cell uint16, start, end uint64) { prefixes[cell] += int64(end - start) })
 	for i, x := range p.all { // a country's count includes its subdivisions
@@ -160,7 +160,7 @@ func (p *subdivisions) buildCells(v4 table) (cells []regions.Cell, to []uint16) 
 		people := home.Weight * prefixes[len(p.cells)+i] / max(1, prefixes[x.country])
 		cells[x.country].Weight -= people
 		to = append(to, uint16(len(cells)))
-		cells = append(cells, regions.Cell{ID: x.id, Location: at, Known: true, Weight: people})
+		cells = append(cells, core.Cell{ID: x.id, Location: at, Known: true, Weight: people})
 	}
 	return cells, to
 }

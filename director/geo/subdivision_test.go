@@ -9,7 +9,7 @@ import (
 	"github.com/maxmind/mmdbwriter"
 	"github.com/maxmind/mmdbwriter/mmdbtype"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 var cityType = mmdbwriter.Options{
@@ -62,8 +62,8 @@ func TestDistantSubdivisions(t *testing.T) {
 				{"2a00::1", "US-CA", "2a00::/20"},
 			})
 			cells := m.Cells()
-			find := func(id regions.CellID) regions.Cell {
-				i := slices.IndexFunc(cells, func(c regions.Cell) bool { return c.ID == id })
+			find := func(id core.CellID) core.Cell {
+				i := slices.IndexFunc(cells, func(c core.Cell) bool { return c.ID == id })
 				return cells[max(0, i)]
 			}
 			// Two thirds of California's addresses are in the south.
@@ -74,7 +74,7 @@ func TestDistantSubdivisions(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			people := embedded[slices.IndexFunc(embedded, func(c regions.Cell) bool { return c.ID == "US" })].Weight
+			people := embedded[slices.IndexFunc(embedded, func(c core.Cell) bool { return c.ID == "US" })].Weight
 			if got := find("US").Weight + find("US-CA").Weight + find("US-NY").Weight; got != people {
 				t.Errorf("%d people live in the United States and its states, want %d", got, people)
 			}
@@ -101,15 +101,15 @@ func TestRequestedSubdivisions(t *testing.T) {
 		entry{"12.0.0.0/16", london}, entry{"12.1.0.0/16", town("GB", "ENG", 52.5, -1.9)}, entry{"2a00::/32", town("GB", "SCT", 55.9, -3.2)},
 	)
 	for _, c := range []struct {
-		wanted []regions.CellID
+		wanted []core.CellID
 		want   []place
 	}{
 		{nil, []place{{"11.0.0.1", "DE", "11.0.0.0/15"}, {"12.0.0.1", "GB", "12.0.0.0/15"}, {"2a00::1", "GB-SCT", "2a00::/32"}}},
-		{[]regions.CellID{"DE-BY", "GB-LND", "GB-SCT", "DE-ATLANTIS"}, []place{
+		{[]core.CellID{"DE-BY", "GB-LND", "GB-SCT", "DE-ATLANTIS"}, []place{
 			{"11.0.0.1", "DE-BY", "11.0.0.0/16"}, {"11.1.0.1", "DE", "11.1.0.0/16"},
 			{"12.0.0.1", "GB-ENG/LND", "12.0.0.0/16"}, {"12.1.0.1", "GB", "12.1.0.0/16"}, {"2a00::1", "GB-SCT", "2a00::/32"},
 		}},
-		{[]regions.CellID{"GB-ENG"}, []place{{"12.0.0.1", "GB-ENG", "12.0.0.0/15"}}},
+		{[]core.CellID{"GB-ENG"}, []place{{"12.0.0.1", "GB-ENG", "12.0.0.0/15"}}},
 	} {
 		m, err := Open(data, c.wanted...)
 		if err != nil {

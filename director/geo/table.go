@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // table is a step function from units (client prefixes as integers) to cells. The first step starts at 0 and
@@ -50,9 +50,9 @@ func (t table) indexed() table {
 
 func newTable(family int) table {
 	if family == 4 {
-		return table{bits: regions.UnitBits4, min: minScope4}
+		return table{bits: core.UnitBits4, min: minScope4}
 	}
-	return table{bits: regions.UnitBits6, min: minScope6}
+	return table{bits: core.UnitBits6, min: minScope6}
 }
 
 // emptyTable returns a table in which every unit is in the unknown cell.
@@ -62,7 +62,7 @@ func emptyTable(family int) table {
 	return t
 }
 
-func (t *table) isIPv4() bool { return t.bits == regions.UnitBits4 }
+func (t *table) isIPv4() bool { return t.bits == core.UnitBits4 }
 
 // locatesAny reports whether any unit is outside the unknown cell.
 func (t *table) locatesAny() bool { return len(t.steps) > 1 || t.steps[0].cell() != unknown }
@@ -177,7 +177,7 @@ func (f *filler) add(p netip.Prefix, cell uint16) error {
 	if p.Bits() < f.bits {
 		size <<= f.bits - p.Bits()
 	}
-	if p.Bits() > f.bits && regions.Unit(p.Addr()).Addr() != p.Addr() && start < f.next {
+	if p.Bits() > f.bits && core.Unit(p.Addr()).Addr() != p.Addr() && start < f.next {
 		if f.steps[len(f.steps)-1].cell() == unknown {
 			f.step(start, cell)
 		}

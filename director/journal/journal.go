@@ -13,10 +13,10 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Plan records the inputs of one plan.
@@ -26,8 +26,8 @@ type Plan struct {
 	Table uint64
 	// In holds the inputs. [Plan.Again] rebuilds In.Latency from Trips and Reaches.
 	In      director.Inputs
-	Trips   []regions.Trip
-	Reaches []regions.Reach
+	Trips   []core.Trip
+	Reaches []core.Reach
 }
 
 // Again recomputes the routing table from the recorded inputs, and reports whether it is the one that was served. It may
@@ -42,13 +42,13 @@ func (p *Plan) Again() (t *director.Table, isSame bool) {
 
 // Decision records a decision whose ID was returned to a client.
 type Decision struct {
-	ID     string            `json:"ID"`
-	At     time.Time         `json:"At"`
-	Table  uint64            `json:"Table"` // table hash
-	Host   string            `json:"Host"`  // the host whose rules applied, if any
-	Model  regions.ModelName `json:"Model"` // [regions.Apex] if the request named no model
-	Client regions.Client    `json:"Client"`
-	Region regions.ID        `json:"Region"`
+	ID     string         `json:"ID"`
+	At     time.Time      `json:"At"`
+	Table  uint64         `json:"Table"` // table hash
+	Host   string         `json:"Host"`  // the host whose rules applied, if any
+	Model  core.ModelName `json:"Model"` // [core.Apex] if the request named no model
+	Client core.Client    `json:"Client"`
+	Region core.RegionID  `json:"Region"`
 }
 
 const (

@@ -18,9 +18,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/journal"
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
@@ -82,8 +82,8 @@ func replayPlans(t *testing.T, d *simulations.Drill) (scouts int) {
 	t.Helper()
 	type told struct {
 		id, order string
-		model     regions.ModelName
-		client    regions.Client
+		model     core.ModelName
+		client    core.Client
 	}
 	var (
 		journals []*journal.Journal
@@ -96,7 +96,7 @@ func replayPlans(t *testing.T, d *simulations.Drill) (scouts int) {
 		all = append(all, map[uint64][]told{})
 	}
 	tables = make([]*director.Table, len(journals))
-	decide := func(t *director.Table, m regions.ModelName, c regions.Client) (id, order string) {
+	decide := func(t *director.Table, m core.ModelName, c core.Client) (id, order string) {
 		x, _ := director.Decide(t, m, c)
 		if strings.Contains(x.Candidates[0].Reason, "possibly the nearest") {
 			scouts++
@@ -170,12 +170,12 @@ func replayPlans(t *testing.T, d *simulations.Drill) (scouts int) {
 // plan returns a plan with one region at the given longitude.
 func plan(at time.Time, lon int32) journal.Plan {
 	in := director.Inputs{
-		Snapshot: regions.NewSnapshot([]regions.Report{{Heard: at, Status: &regions.Status{
-			Agent: "eu/a", Region: "eu", Location: regions.Location{Lon: lon},
-			Endpoints: []regions.Endpoint{{Scheme: "http", Host: "eu.test", Port: 80, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(lon)})}}},
-			Models:    []regions.ModelStatus{{Name: "llama", Slots: regions.Slots(8), Pods: regions.PodCounts{Ready: 1}}},
+		Snapshot: core.NewSnapshot([]core.Report{{Heard: at, Status: &core.Status{
+			Agent: "eu/a", Region: "eu", Location: core.Location{Lon: lon},
+			Endpoints: []core.Endpoint{{Scheme: "http", Host: "eu.test", Port: 80, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(lon)})}}},
+			Models:    []core.ModelStatus{{Name: "llama", Slots: core.Slots(8), Pods: core.PodCounts{Ready: 1}}},
 		}}}),
-		Cells: []regions.Cell{{ID: "GB", Known: true}, {ID: regions.UnknownCell}}, TTL: 20 * time.Second,
+		Cells: []core.Cell{{ID: "GB", Known: true}, {ID: core.UnknownCell}}, TTL: 20 * time.Second,
 	}
 	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), nil)
 	in.Verdicts = director.Judge(in, at)
@@ -195,7 +195,7 @@ func TestJournalRotation(t *testing.T) {
 		p := plan(at, int32(n%200))
 		id := fmt.Sprintf("%016x", n)
 		j.Planned(p)
-		j.Told(journal.Decision{ID: id, At: at, Table: p.Table, Model: "llama", Client: regions.Client{Cell: "GB"}, Region: "eu"})
+		j.Told(journal.Decision{ID: id, At: at, Table: p.Table, Model: "llama", Client: core.Client{Cell: "GB"}, Region: "eu"})
 		if _, _, err := j.Find(id); err != nil { // forces a flush
 			t.Fatal(err)
 		}

@@ -13,7 +13,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // entryRef locates an entry in a file.
@@ -139,7 +139,7 @@ func (r *reader) plan(want func(entry) bool) (Plan, error) {
 		return Plan{}, err
 	}
 	p := Plan{Made: found.at, Table: found.key, In: text.Inputs, Trips: text.Trips, Reaches: text.Reaches}
-	p.In.Snapshot = regions.NewSnapshot(text.Snapshot)
+	p.In.Snapshot = core.NewSnapshot(text.Snapshot)
 	for s := range r.each(cellsEntry) {
 		if s.key == text.Cells {
 			return p, s.content(&p.In.Cells)

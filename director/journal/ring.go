@@ -15,8 +15,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // magic starts each journal file and guards against overwriting unrelated files.
@@ -166,11 +166,11 @@ func (r *ring) rotateIfFull() error {
 type storedPlan struct {
 	director.Inputs
 
-	Latency  *struct{}        `json:"Latency,omitempty"`
-	Snapshot []regions.Report `json:"Snapshot"`
-	Cells    uint64           `json:"Cells"` // hash of the cell table
-	Trips    []regions.Trip   `json:"Trips"`
-	Reaches  []regions.Reach  `json:"Reaches"`
+	Latency  *struct{}     `json:"Latency,omitempty"`
+	Snapshot []core.Report `json:"Snapshot"`
+	Cells    uint64        `json:"Cells"` // hash of the cell table
+	Trips    []core.Trip   `json:"Trips"`
+	Reaches  []core.Reach  `json:"Reaches"`
 }
 
 func (r *ring) plan(p *Plan) error {

@@ -1,6 +1,6 @@
 package latency
 
-import "github.com/rhumb-lb/rhumb/regions"
+import "github.com/rhumb-lb/rhumb/internal/core"
 
 const (
 	// priorBlocks is the minimum weight, in address blocks, that the distance estimate gets when it
@@ -11,12 +11,12 @@ const (
 	// maxAboveEstimate caps how far a measurement can exceed the estimate; more indicates queueing or a false report.
 	// The cap is generous: a tenth of real region pairs are 53 ms or more above their estimate, and a client's last
 	// mile can add as much again.
-	maxAboveEstimate regions.Micros = 200_000
+	maxAboveEstimate core.Micros = 200_000
 	// maxBelowEstimate caps how far one region's measurement can lower the estimated RTT from a country. It is large
 	// enough for a fast last mile plus a route among the fastest 10%. It limits how much nearer a lying region can
 	// appear where cables take long detours, since the estimate is then far above the distance-based limit of
 	// [plausibleFloor].
-	maxBelowEstimate regions.Micros = 45_000
+	maxBelowEstimate core.Micros = 45_000
 	// extent is the radius in metres around a country's centroid that contains 99% of clients.
 	extent = 2_500_000
 	// minFarCountries is the number of distant countries needed to test whether a region's RTTs are plausible. With
@@ -28,7 +28,7 @@ const (
 // raised to this limit. Of 2,321 real region pairs, a tenth have an RTT below 1.35 times Floor and none is below 1.17
 // times. The limit of 1.33 times therefore affects at most a tenth of honest measurements, and raises those by at most
 // 14%.
-func plausibleFloor(metres int64) regions.Micros { return Floor(metres) * 4 / 3 }
+func plausibleFloor(metres int64) core.Micros { return Floor(metres) * 4 / 3 }
 
 // Reached applies measured client-to-region RTTs. Call it before the matrix is read.
 //
@@ -37,11 +37,11 @@ func plausibleFloor(metres int64) regions.Micros { return Floor(metres) * 4 / 3 
 // cell they are accepted if most of its blocks agree, within the limits set by other regions' measurements.
 //
 // A region with mostly impossible RTTs is behind a proxy or lying, and is ignored entirely; see [Matrix.Refused].
-func (m *Matrix) Reached(reaches []regions.Reach) {
+func (m *Matrix) Reached(reaches []core.Reach) {
 	all := m.samples(reaches)
 	m.refuse(all)
 	twins := m.compareTwins(all)
-	floors := make([]regions.Micros, len(m.at)*len(m.at)) // lazily computed Floor between regions
+	floors := make([]core.Micros, len(m.at)*len(m.at)) // lazily computed Floor between regions
 	for k := range all {
 		s := &all[k]
 		if !m.isUsable(s) {
@@ -55,13 +55,13 @@ func (m *Matrix) Reached(reaches []regions.Reach) {
 		default:
 			rtt = min(p.rtt, max(rtt, m.triangleBound(all, k, floors)))
 		}
-		n, others := regions.Micros(min(s.Blocks+s.twinBlocks, maxBlocks)), regions.Micros(min(max(0, s.Others-s.twinBlocks), maxBlocks))
+		n, others := core.Micros(min(s.Blocks+s.twinBlocks, maxBlocks)), core.Micros(min(max(0, s.Others-s.twinBlocks), maxBlocks))
 		if rtt > p.rtt && s.Cell.Nearer() == "" { // cells of rerouted networks have no unmeasured members
 			others = max(others, priorBlocks)
 		}
 		p.rtt = (p.rtt*others + min(rtt, p.rtt+maxAboveEstimate)*n) / (others + n)
 		m.rows[s.cell][s.place] = p.rtt
-		p.confidence += (regions.Whole - p.confidence) * regions.Permille(n) / regions.Permille(others+n)
+		p.confidence += (core.Whole - p.confidence) * core.Permille(n) / core.Permille(others+n)
 	}
 	for _, t := range twins {
 		m.equateMeasured(t)
@@ -72,7 +72,7 @@ func (m *Matrix) Reached(reaches []regions.Reach) {
 
 // sample is a measured RTT of a cell with a known location.
 type sample struct {
-	*regions.Reach
+	*core.Reach
 	cell, place  int // indices
 	pathEstimate     // from cell to region
 	country      bool
@@ -85,7 +85,7 @@ func (m *Matrix) isUsable(s *sample) bool {
 }
 
 // samples returns the measurements that apply to the matrix.
-func (m *Matrix) samples(reaches []regions.Reach) []sample {
+func (m *Matrix) samples(reaches []core.Reach) []sample {
 	out := make([]sample, 0, len(reaches))
 	for k := range reaches {
 		r := &reaches[k]
@@ -129,13 +129,13 @@ func (m *Matrix) refuse(all []sample) {
 }
 
 // Refused reports whether a region's client RTTs are ignored because most are implausibly low.
-func (m *Matrix) Refused(region regions.ID) bool {
+func (m *Matrix) Refused(region core.RegionID) bool {
 	j, placed := m.places[region]
 	return placed && m.refused != nil && m.refused[j]
 }
 
 // Least returns the lowest physically possible RTT from anywhere in a country to a region, or 0 if unknown.
-func (m *Matrix) Least(country regions.CellID, region regions.ID) regions.Micros {
+func (m *Matrix) Least(country core.CellID, region core.RegionID) core.Micros {
 	i, known := m.cells[country]
 	j, placed := m.places[region]
 	if !known || !placed || !country.Country() || !m.of[i].Known {
@@ -145,12 +145,12 @@ func (m *Matrix) Least(country regions.CellID, region regions.ID) regions.Micros
 }
 
 // least returns the lowest possible RTT from a country whose centroid is at the given distance.
-func least(metres int64) regions.Micros { return Floor(max(0, metres-extent)) }
+func least(metres int64) core.Micros { return Floor(max(0, metres-extent)) }
 
 // triangleBound returns the lower bound on all[k] that the triangle inequality gives: a cell's RTTs to two regions sum
 // to at least the [Floor] between those regions. A cell's samples must be adjacent in all. If two samples violate the
 // inequality, only the one that is further below its distance estimate is raised.
-func (m *Matrix) triangleBound(all []sample, k int, floors []regions.Micros) (shortest regions.Micros) {
+func (m *Matrix) triangleBound(all []sample, k int, floors []core.Micros) (shortest core.Micros) {
 	s := &all[k]
 	first, last := k, k+1
 	for first > 0 && all[first-1].cell == s.cell {

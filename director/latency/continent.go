@@ -1,6 +1,6 @@
 package latency
 
-import "github.com/rhumb-lb/rhumb/regions"
+import "github.com/rhumb-lb/rhumb/internal/core"
 
 // continent is an area with similar cable routes. Asia is split in three because traffic across it detours through
 // Singapore.
@@ -21,7 +21,7 @@ const (
 // paces is the RTT in microseconds per 10 km of great circle between two continents; ideal fibre is 100. Pacific
 // cables are nearly straight, while the southern continents connect through the north. TestContinentFactorsMatchFit derives
 // the values from RTTs between 50 Azure regions (early 2026, CC BY 4.0).
-var paces = [continents][]regions.Micros{
+var paces = [continents][]core.Micros{
 	northAmerica:  {171},
 	southAmerica:  {162, 165},
 	europe:        {156, 187, 186},
@@ -33,11 +33,11 @@ var paces = [continents][]regions.Micros{
 }
 
 // pace returns the entry of paces for two continents in either order.
-func pace(a, b continent) regions.Micros { return paces[max(a, b)][min(a, b)] }
+func pace(a, b continent) core.Micros { return paces[max(a, b)][min(a, b)] }
 
 // continentOf returns the continent of a location, using borders at whole degrees. Rough borders suffice, because the
 // continent selects only the RTT per kilometre, so two nearby points get a low RTT even if a border separates them.
-func continentOf(at regions.Location) continent {
+func continentOf(at core.Location) continent {
 	lat, lon := at.Lat/1_000_000, at.Lon/1_000_000
 	switch {
 	case lon < -30 && (lat > 12 || lat > 6 && lon < -77): // down to Panama

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestContinents(t *testing.T) {
-	for want, towns := range map[continent]map[string]regions.Location{
+	for want, towns := range map[continent]map[string]core.Location{
 		northAmerica:  {"Honolulu": at(21.3, -157.9), "Panama": at(9, -79.5), "Halifax": at(44.6, -63.6)},
 		southAmerica:  {"Caracas": at(10.5, -66.9), "Quito": at(-0.2, -78.5), "Recife": at(-8, -34.9)},
 		europe:        {"Reykjavik": at(64.1, -21.9), "Valletta": at(35.9, 14.5), "Novosibirsk": at(55, 82.9)},
@@ -30,12 +30,12 @@ func TestContinents(t *testing.T) {
 
 // fit computes paces as total RTT over total distance. A prior of 20,000 km at worldPace keeps a few short paths
 // from dominating.
-func fit(places []Place, rtt map[[2]regions.ID]regions.Micros) (out [continents][]regions.Micros) {
+func fit(places []Place, rtt map[[2]core.RegionID]core.Micros) (out [continents][]core.Micros) {
 	const before = 20_000_000
 	var took, metres [continents][continents]float64
 	for _, a := range places {
 		for _, b := range places {
-			if is := rtt[[2]regions.ID{a.ID, b.ID}]; is > 0 {
+			if is := rtt[[2]core.RegionID{a.ID, b.ID}]; is > 0 {
 				x, y := continentOf(a.Location), continentOf(b.Location)
 				took[max(x, y)][min(x, y)] += float64(is - fixedOverhead)
 				metres[max(x, y)][min(x, y)] += float64(Distance(a.Location, b.Location))
@@ -44,7 +44,7 @@ func fit(places []Place, rtt map[[2]regions.ID]regions.Micros) (out [continents]
 	}
 	for x := range out {
 		for y := range x + 1 {
-			out[x] = append(out[x], regions.Micros(math.Round((took[x][y]*tenKm+float64(worldPace)*before)/(metres[x][y]+before))))
+			out[x] = append(out[x], core.Micros(math.Round((took[x][y]*tenKm+float64(worldPace)*before)/(metres[x][y]+before))))
 		}
 	}
 	return out
@@ -61,7 +61,7 @@ func TestContinentFactorsMatchFit(t *testing.T) {
 	for _, a := range places {
 		blind := fit(slices.DeleteFunc(slices.Clone(places), func(p Place) bool { return Distance(a.Location, p.Location) < 500_000 }), rtt)
 		for _, b := range places {
-			if is := float64(rtt[[2]regions.ID{a.ID, b.ID}]); is > 0 {
+			if is := float64(rtt[[2]core.RegionID{a.ID, b.ID}]); is > 0 {
 				x, y := continentOf(a.Location), continentOf(b.Location)
 				by := is - float64(fixedOverhead) - float64(Distance(a.Location, b.Location))*float64(blind[max(x, y)][min(x, y)])/tenKm
 				wrong, sum, squares, left = append(wrong, by/1000), sum+is, squares+is*is, left+by*by

@@ -6,33 +6,33 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // haversine is the independent answer: floating point, and another formula.
-func haversine(a, b regions.Location) float64 {
+func haversine(a, b core.Location) float64 {
 	rad := func(v int32) float64 { return float64(v) / 1e6 * math.Pi / 180 }
 	sLat, sLon := math.Sin((rad(b.Lat)-rad(a.Lat))/2), math.Sin((rad(b.Lon)-rad(a.Lon))/2)
 	h := sLat*sLat + math.Cos(rad(a.Lat))*math.Cos(rad(b.Lat))*sLon*sLon
 	return 2 * 6_371_009 * math.Atan2(math.Sqrt(h), math.Sqrt(max(0, 1-h)))
 }
 
-var location = rapid.Custom(func(t *rapid.T) regions.Location {
-	return regions.Location{
+var location = rapid.Custom(func(t *rapid.T) core.Location {
+	return core.Location{
 		Lat: rapid.Int32Range(-90_000_000, 90_000_000).Draw(t, "lat"),
 		Lon: rapid.Int32Range(-180_000_000, 180_000_000).Draw(t, "lon"),
 	}
 })
 
-func at(lat, lon float64) regions.Location {
-	return regions.Location{Lat: int32(math.Round(lat * 1e6)), Lon: int32(math.Round(lon * 1e6))}
+func at(lat, lon float64) core.Location {
+	return core.Location{Lat: int32(math.Round(lat * 1e6)), Lon: int32(math.Round(lon * 1e6))}
 }
 
 func TestDistanceOfKnownPlaces(t *testing.T) {
 	halfway := int64(math.Round(math.Pi * 6_371_009))
 	for _, c := range []struct {
 		name string
-		a, b regions.Location
+		a, b core.Location
 		want int64
 	}{
 		{"itself", at(51.5, -0.12), at(51.5, -0.12), 0},
@@ -121,8 +121,8 @@ func TestRootIsTheFloor(t *testing.T) {
 func TestEstimateGolden(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		a, b regions.Location
-		want regions.Micros
+		a, b core.Location
+		want core.Micros
 	}{
 		{"one place", at(50, 8), at(50, 8), 23_400},
 		{"London to New York", at(51.5074, -0.1278), at(40.7128, -74.0060), 110_296},
@@ -152,10 +152,10 @@ func TestUnknownLocationUsesMeanRTT(t *testing.T) {
 }
 
 func TestMatrixMatchesPrior(t *testing.T) {
-	cells := []regions.Cell{
+	cells := []core.Cell{
 		{ID: "DE", Location: at(51, 10), Known: true},
 		{ID: "JP", Location: at(35, 137), Known: true},
-		{ID: regions.UnknownCell},
+		{ID: core.UnknownCell},
 	}
 	places := []Place{{"eu-west", at(53, -6)}, {"ap-northeast", at(35.6, 139.7)}, {"us-east", at(39, -77)}}
 	m := Estimates(cells, places, nil)
@@ -176,9 +176,9 @@ func TestMatrixMatchesPrior(t *testing.T) {
 }
 
 func TestUnknownCellIsEquallyFarFromAll(t *testing.T) {
-	unknown := regions.Cell{ID: regions.UnknownCell, Location: at(1, 1)}
-	m := Estimates([]regions.Cell{unknown}, []Place{{"a", at(53, -6)}, {"b", at(-33, 151)}}, nil)
-	for _, p := range []regions.ID{"a", "b", "c"} {
+	unknown := core.Cell{ID: core.UnknownCell, Location: at(1, 1)}
+	m := Estimates([]core.Cell{unknown}, []Place{{"a", at(53, -6)}, {"b", at(-33, 151)}}, nil)
+	for _, p := range []core.RegionID{"a", "b", "c"} {
 		if rtt, confidence := m.RTT(unknown, p, at(2, 2)); rtt != Nowhere || confidence != OfNothing {
 			t.Errorf("region %s is at %d µs with confidence %d, want %d with %d", p, rtt, confidence, Nowhere, OfNothing)
 		}
@@ -186,14 +186,14 @@ func TestUnknownCellIsEquallyFarFromAll(t *testing.T) {
 }
 
 func TestMatrixFallsBackToThePrior(t *testing.T) {
-	cell := regions.Cell{ID: "DE", Location: at(51, 10), Known: true}
-	m := Estimates([]regions.Cell{cell}, []Place{{"a", at(53, -6)}}, nil)
-	stranger := regions.Cell{ID: "FR", Location: at(47, 2), Known: true}
+	cell := core.Cell{ID: "DE", Location: at(51, 10), Known: true}
+	m := Estimates([]core.Cell{cell}, []Place{{"a", at(53, -6)}}, nil)
+	stranger := core.Cell{ID: "FR", Location: at(47, 2), Known: true}
 	for _, c := range []struct {
 		name   string
-		cell   regions.Cell
-		region regions.ID
-		at     regions.Location
+		cell   core.Cell
+		region core.RegionID
+		at     core.Location
 	}{
 		{"a region that moved", cell, "a", at(40, -70)},
 		{"a new region", cell, "b", at(40, -70)},
@@ -207,13 +207,13 @@ func TestMatrixFallsBackToThePrior(t *testing.T) {
 }
 
 func BenchmarkEstimates(b *testing.B) {
-	cells := make([]regions.Cell, 2500)
+	cells := make([]core.Cell, 2500)
 	for i := range cells {
-		cells[i] = regions.Cell{ID: regions.CellID(rune('a' + i)), Location: at(float64(i%180-90), float64(i%360-180)), Known: true}
+		cells[i] = core.Cell{ID: core.CellID(rune('a' + i)), Location: at(float64(i%180-90), float64(i%360-180)), Known: true}
 	}
 	places := make([]Place, 100)
 	for i := range places {
-		places[i] = Place{regions.ID(rune('a' + i)), at(float64(i-50), float64(i*3-150))}
+		places[i] = Place{core.RegionID(rune('a' + i)), at(float64(i-50), float64(i*3-150))}
 	}
 	b.Run("new", func(b *testing.B) {
 		for b.Loop() {

@@ -3,17 +3,17 @@ package latency
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Place is a region's location.
 type Place struct {
-	ID       regions.ID
-	Location regions.Location
+	ID       core.RegionID
+	Location core.Location
 }
 
 // Places returns the locations of a snapshot's regions.
-func Places(s regions.Snapshot) []Place {
+func Places(s core.Snapshot) []Place {
 	places := make([]Place, 0, len(s.Reports))
 	for _, r := range s.Regions() {
 		places = append(places, Place{ID: r.ID, Location: r.Location})
@@ -25,37 +25,37 @@ func Places(s regions.Snapshot) []Place {
 // it is read-only afterwards.
 type Matrix struct {
 	geometry
-	pairs []pair             // by cell, then region; followed by the region-to-region rows
-	rows  [][]regions.Micros // the RTTs of pairs, for bulk access
+	pairs []pair          // by cell, then region; followed by the region-to-region rows
+	rows  [][]core.Micros // the RTTs of pairs, for bulk access
 	// refused marks, by index, the regions whose client RTTs are ignored.
 	refused []bool
-	bounds  [][]regions.Micros // indexed like rows
+	bounds  [][]core.Micros // indexed like rows
 }
 
 // geometry is the part of a Matrix that does not depend on measurements.
 type geometry struct {
-	cells  map[regions.CellID]int
-	places map[regions.ID]int
-	ids    []regions.ID // ids, at and spots are indexed by region
-	at     []regions.Location
+	cells  map[core.CellID]int
+	places map[core.RegionID]int
+	ids    []core.RegionID // ids, at and spots are indexed by region
+	at     []core.Location
 	spots  []spot
-	twins  [][]int        // see twins.go
-	of     []regions.Cell // this field, paths and towns are indexed by cell and exclude [regions.CellAt] cells
+	twins  [][]int     // see twins.go
+	of     []core.Cell // this field, paths and towns are indexed by cell and exclude [core.CellAt] cells
 	paths  [][]pathEstimate
 	towns  [][]town
 }
 
 type pair struct {
-	rtt        regions.Micros
-	confidence regions.Permille
+	rtt        core.Micros
+	confidence core.Permille
 }
 
 // Estimates builds a matrix from distances, corrected by region-to-region RTTs. Cells of unknown location get
-// [Nowhere]. The matrix includes a [regions.CellAt] cell for each region. Of duplicate IDs the last wins.
-func Estimates(cells []regions.Cell, places []Place, trips []regions.Trip) *Matrix {
+// [Nowhere]. The matrix includes a [core.CellAt] cell for each region. Of duplicate IDs the last wins.
+func Estimates(cells []core.Cell, places []Place, trips []core.Trip) *Matrix {
 	m := &Matrix{geometry: geometry{
-		cells:  make(map[regions.CellID]int, len(cells)+len(places)),
-		places: make(map[regions.ID]int, len(places)),
+		cells:  make(map[core.CellID]int, len(cells)+len(places)),
+		places: make(map[core.RegionID]int, len(places)),
 		of:     cells,
 		paths:  make([][]pathEstimate, len(cells)),
 		towns:  make([][]town, len(cells)),
@@ -70,13 +70,13 @@ func Estimates(cells []regions.Cell, places []Place, trips []regions.Trip) *Matr
 		m.paths[i], m.towns[i] = cellPaths(c, m.spots)
 	}
 	for j, p := range places {
-		m.cells[regions.CellAt(p.ID)] = len(cells) + j
+		m.cells[core.CellAt(p.ID)] = len(cells) + j
 	}
 	return m.Renewed(trips)
 }
 
 // Renewed is like [Estimates] with new region-to-region RTTs, but reuses m's distances, which dominate the cost.
-func (m *Matrix) Renewed(trips []regions.Trip) *Matrix {
+func (m *Matrix) Renewed(trips []core.Trip) *Matrix {
 	n := len(m.at)
 	out := &Matrix{geometry: m.geometry, pairs: make([]pair, 0, (len(m.of)+n)*n)}
 	mesh := newMesh(m.places, m.spots, trips)
@@ -99,8 +99,8 @@ func (m *Matrix) Renewed(trips []regions.Trip) *Matrix {
 
 func (m *Matrix) fillRows() {
 	n := len(m.at)
-	all := make([]regions.Micros, len(m.of)*n)
-	m.rows = make([][]regions.Micros, len(m.of))
+	all := make([]core.Micros, len(m.of)*n)
+	m.rows = make([][]core.Micros, len(m.of))
 	for i := range all {
 		all[i] = m.pairs[i].rtt
 	}
@@ -111,7 +111,7 @@ func (m *Matrix) fillRows() {
 
 // Rows returns all RTTs by cell and region, or nil if the matrix was built for different cells, regions or
 // locations. Callers must not modify the result.
-func (m *Matrix) Rows(cells []regions.Cell, places []regions.ID, at []regions.Location) [][]regions.Micros {
+func (m *Matrix) Rows(cells []core.Cell, places []core.RegionID, at []core.Location) [][]core.Micros {
 	if len(cells) != len(m.of) || len(cells) == 0 || &cells[0] != &m.of[0] || !slices.Equal(at, m.at) {
 		return nil
 	}
@@ -125,7 +125,7 @@ func (m *Matrix) Rows(cells []regions.Cell, places []regions.ID, at []regions.Lo
 
 // RTT returns the RTT between a cell and a region, and its confidence. It falls back to [Prior] if either is
 // missing or the region has moved.
-func (m *Matrix) RTT(cell regions.Cell, region regions.ID, at regions.Location) (regions.Micros, regions.Permille) {
+func (m *Matrix) RTT(cell core.Cell, region core.RegionID, at core.Location) (core.Micros, core.Permille) {
 	i, known := m.cells[cell.ID]
 	j, placed := m.places[region]
 	if !known || !placed || m.at[j] != at {
@@ -136,10 +136,10 @@ func (m *Matrix) RTT(cell regions.Cell, region regions.ID, at regions.Location) 
 }
 
 // At returns a region's location, if known.
-func (m *Matrix) At(region regions.ID) (regions.Location, bool) {
+func (m *Matrix) At(region core.RegionID) (core.Location, bool) {
 	j, placed := m.places[region]
 	if !placed {
-		return regions.Location{}, false
+		return core.Location{}, false
 	}
 	return m.at[j], true
 }

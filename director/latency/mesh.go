@@ -3,7 +3,7 @@ package latency
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Region-to-region RTTs also correct estimates for nearby clients, which share the same cables. In fleets of 3 to
@@ -17,23 +17,23 @@ const (
 	// neighbours is the number of nearby regions searched for a measurement.
 	neighbours = 3
 	// maxCorrection bounds how far a measurement, or a lying region, can shift an estimate.
-	maxCorrection regions.Micros = 100_000
+	maxCorrection core.Micros = 100_000
 )
 
 // mesh holds region-to-region measurements.
 type mesh struct {
 	points   []spot
-	measured []pair           // n by n; confidence 0 means unmeasured
-	residual []regions.Micros // measured minus estimated RTT
+	measured []pair        // n by n; confidence 0 means unmeasured
+	residual []core.Micros // measured minus estimated RTT
 }
 
 // newMesh keeps measurements that are physically possible and at least as confident as an estimate. Impossible or
 // contradictory RTTs indicate a mislocated or lying region.
-func newMesh(places map[regions.ID]int, points []spot, trips []regions.Trip) *mesh {
+func newMesh(places map[core.RegionID]int, points []spot, trips []core.Trip) *mesh {
 	n := len(points)
-	m := &mesh{points: points, measured: make([]pair, n*n), residual: make([]regions.Micros, n*n)}
+	m := &mesh{points: points, measured: make([]pair, n*n), residual: make([]core.Micros, n*n)}
 	for i := range points {
-		m.measured[i*n+i] = pair{0, regions.Whole} // a region needs no correction to itself
+		m.measured[i*n+i] = pair{0, core.Whole} // a region needs no correction to itself
 	}
 	for _, t := range trips {
 		i, known := places[t.A]
@@ -42,7 +42,7 @@ func newMesh(places map[regions.ID]int, points []spot, trips []regions.Trip) *me
 			continue
 		}
 		path := points[i].to(points[j])
-		p := pair{t.RTT, regions.Whole - t.Error}
+		p := pair{t.RTT, core.Whole - t.Error}
 		if t.RTT < Floor(path.metres) || p.confidence < OfEstimate {
 			continue
 		}
@@ -96,7 +96,7 @@ func (m *mesh) from(paths []pathEstimate, pairs []pair) []pair {
 		for _, x := range around[:found] {
 			if measured := m.measured[x.region*n+j]; measured.confidence > 0 {
 				p := &pairs[first+j]
-				p.rtt = max(p.rtt+m.residual[x.region*n+j]*halfWeightDistance/regions.Micros(halfWeightDistance+x.metres), Floor(paths[j].metres))
+				p.rtt = max(p.rtt+m.residual[x.region*n+j]*halfWeightDistance/core.Micros(halfWeightDistance+x.metres), Floor(paths[j].metres))
 				break
 			}
 		}

@@ -1,10 +1,10 @@
 package latency
 
-import "github.com/rhumb-lb/rhumb/regions"
+import "github.com/rhumb-lb/rhumb/internal/core"
 
 // minSeparation is how much the expected RTTs from two locations must differ for a region's measurement to tell
 // them apart. One in ten RTTs across four clouds exceeds its estimate by this much.
-const minSeparation regions.Micros = 53_000
+const minSeparation core.Micros = 53_000
 
 // Beside returns the nearest region whose RTT to a network is impossibly low for the network's country. It returns
 // "" if there is none or another region's measurement rules it out.
@@ -12,8 +12,8 @@ const minSeparation regions.Micros = 53_000
 // agreed is set if a second region corroborates the result: its RTT is also impossibly low, or clearly fits the new
 // location better than the country. A region that reports false RTTs can therefore attract only networks whose links
 // are so slow that, to a second region, they appear to be on another continent.
-func (m *Matrix) Beside(country regions.CellID, trips []regions.Reach) (region regions.ID, agreed bool) {
-	var near *regions.Reach
+func (m *Matrix) Beside(country core.CellID, trips []core.Reach) (region core.RegionID, agreed bool) {
+	var near *core.Reach
 	for i := range trips {
 		t := &trips[i]
 		if !m.Refused(t.Region) && t.RTT < m.Least(country, t.Region) && (near == nil || t.RTT < near.RTT) {

@@ -5,16 +5,16 @@ import (
 	"math"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
 	// tieMargin is the RTT difference within which regions, such as two in one city, both count as a cell's
 	// default.
-	tieMargin regions.Micros = 2_000
+	tieMargin core.Micros = 2_000
 	// scatter is the typical variation of last-mile RTTs. If a network's measured RTT differs by this much from the RTT
 	// expected for a town, the likelihood that the network is in that town is halved.
-	scatter regions.Micros = 10_000
+	scatter core.Micros = 10_000
 	// odds sets the threshold for a trial (rerouting a network to measure its RTT): the chance of finding a nearer
 	// region must exceed 1/odds. Such a low chance is enough because the cost is small: a failed trial sends the
 	// network to a farther region for ten requests plus one connection lifetime, whereas a successful one lowers its
@@ -24,31 +24,31 @@ const (
 
 // margin returns the improvement over rtt needed to switch regions. It is 5 ms plus 10%, because the RTTs of devices in
 // one network differ by a few milliseconds, and backbone RTTs vary by up to 10%.
-func margin(rtt regions.Micros) regions.Micros { return 5_000 + rtt/10 }
+func margin(rtt core.Micros) core.Micros { return 5_000 + rtt/10 }
 
 // trip is a network's RTT to the region with index place.
 type trip struct {
 	place int
-	rtt   regions.Micros
+	rtt   core.Micros
 }
 
 // Choice selects regions for individual networks from a subset of a matrix's regions.
 type Choice struct {
 	*Matrix
-	among []int          // sorted region indices
-	own   [][]regions.ID // default regions per cell
+	among []int             // sorted region indices
+	own   [][]core.RegionID // default regions per cell
 }
 
 // Among returns a Choice restricted to the wanted regions.
-func (m *Matrix) Among(wanted func(regions.ID) bool) *Choice {
-	out := &Choice{Matrix: m, own: make([][]regions.ID, len(m.rows))}
+func (m *Matrix) Among(wanted func(core.RegionID) bool) *Choice {
+	out := &Choice{Matrix: m, own: make([][]core.RegionID, len(m.rows))}
 	for j, id := range m.ids {
 		if wanted(id) {
 			out.among = append(out.among, j)
 		}
 	}
 	for i, row := range m.rows {
-		least := regions.Micros(math.MaxInt64)
+		least := core.Micros(math.MaxInt64)
 		for _, j := range out.among {
 			least = min(least, row[j])
 		}
@@ -62,7 +62,7 @@ func (m *Matrix) Among(wanted func(regions.ID) bool) *Choice {
 }
 
 // Own returns a cell's default regions, ignoring load. Callers must not modify the slice.
-func (m *Choice) Own(cell regions.CellID) []regions.ID {
+func (m *Choice) Own(cell core.CellID) []core.RegionID {
 	if i, known := m.cells[cell]; known && i < len(m.own) {
 		return m.own[i]
 	}
@@ -70,7 +70,7 @@ func (m *Choice) Own(cell regions.CellID) []regions.ID {
 }
 
 // place returns a region's index, or -1 if it is not a candidate or its measurements are ignored.
-func (m *Choice) place(region regions.ID) int {
+func (m *Choice) place(region core.RegionID) int {
 	j, placed := m.places[region]
 	if _, among := slices.BinarySearch(m.among, j); !placed || !among || m.Refused(region) {
 		return -1
@@ -92,7 +92,7 @@ func (m *Choice) first(t *town) int {
 // One region's report is not enough to move a network. The default or current region must supply a reference RTT,
 // which limits the towns in which the network can be. Other regions' RTTs are raised to the minimum possible from
 // those towns. A lying region thus gains only networks that could plausibly be near it.
-func (m *Choice) Nearer(country regions.CellID, measured []regions.Reach, was regions.ID) regions.ID {
+func (m *Choice) Nearer(country core.CellID, measured []core.Reach, was core.RegionID) core.RegionID {
 	i, trips := m.plausibleRTTs(country, measured)
 	has := m.place(was)
 	if has < 0 {
@@ -127,7 +127,7 @@ func (m *Choice) Nearer(country regions.CellID, measured []regions.Reach, was re
 
 // Promising returns an untried region that a network in a large country is likely to be nearer to, or "". It
 // infers likely towns from RTTs: 65 ms to Virginia suggests California, not New York.
-func (m *Choice) Promising(country regions.CellID, measured []regions.Reach, tried func(regions.ID) bool) regions.ID {
+func (m *Choice) Promising(country core.CellID, measured []core.Reach, tried func(core.RegionID) bool) core.RegionID {
 	i, trips := m.plausibleRTTs(country, measured)
 	if len(trips) == 0 || len(m.towns[i]) < 2 {
 		return ""
@@ -154,11 +154,11 @@ func (m *Choice) Promising(country regions.CellID, measured []regions.Reach, tri
 // Toward returns the assumed location of a country's networks that are nearer to region: the largest town for
 // which it is the nearest region, or else the town closest to it. It returns false for an unknown country or
 // region.
-func (m *Matrix) Toward(country regions.CellID, region regions.ID) (regions.Location, bool) {
+func (m *Matrix) Toward(country core.CellID, region core.RegionID) (core.Location, bool) {
 	i, known := m.cells[country]
 	j, placed := m.places[region]
 	if !known || !placed || !country.Country() {
-		return regions.Location{}, false
+		return core.Location{}, false
 	}
 	rank := func(t town) int {
 		if t.nearest == j {
@@ -171,7 +171,7 @@ func (m *Matrix) Toward(country regions.CellID, region regions.ID) (regions.Loca
 
 // plausibleRTTs returns a country's index and the measurements that are possible from it, lowest first. It
 // returns none for other kinds of cell.
-func (m *Choice) plausibleRTTs(country regions.CellID, measured []regions.Reach) (cell int, trips []trip) {
+func (m *Choice) plausibleRTTs(country core.CellID, measured []core.Reach) (cell int, trips []trip) {
 	cell, known := m.cells[country]
 	if !known || !country.Country() {
 		return 0, nil
@@ -195,7 +195,7 @@ func (m *Choice) isDefault(cell, place int) bool {
 // lowestPossible returns the lowest RTT to place from any town that is consistent with the reference RTT and,
 // within estimation error, could be nearer to place. The result is capped just above the reference, which suffices
 // for comparison.
-func (m *Choice) lowestPossible(cell int, reference trip, place int) regions.Micros {
+func (m *Choice) lowestPossible(cell int, reference trip, place int) core.Micros {
 	shortest := reference.rtt + 1
 	for k := range m.towns[cell] {
 		if t := &m.towns[cell][k]; t.least(reference.place) <= reference.rtt && t.paths[place].backbone-t.paths[reference.place].backbone <= maxOverestimate {
@@ -206,8 +206,8 @@ func (m *Choice) lowestPossible(cell int, reference trip, place int) regions.Mic
 }
 
 // least returns the lowest plausible RTT from the town's area to a region.
-func (t *town) least(place int) regions.Micros {
-	return plausibleFloor(max(0, t.paths[place].metres-regions.TownRadius))
+func (t *town) least(place int) core.Micros {
+	return plausibleFloor(max(0, t.paths[place].metres-core.TownRadius))
 }
 
 // likelihood returns the relative likelihood that a network with these RTTs is in t: population times a Cauchy density
@@ -225,7 +225,7 @@ func (t *town) likelihood(trips []trip) int64 {
 	return int64(t.Share) << 48 / int64(off)
 }
 
-// preferMeasured raises RTTs so that each [regions.CellNearer] cell is nearest to the region that it names. That region
+// preferMeasured raises RTTs so that each [core.CellNearer] cell is nearest to the region that it names. That region
 // was measured to be nearer, so it must win over the other regions' estimates, which rest on a guessed location and
 // omit any slow last mile that the measurement includes. Every other region gets at least the named region's RTT plus a
 // sixteenth of its own RTT, which preserves the order among those regions.

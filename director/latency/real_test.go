@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // data names a folder with azure-regions.csv (region,name,lat,lon) and azure-rtt.csv
@@ -21,7 +21,7 @@ import (
 var data = flag.String("data", "", "take places and round trips from this `folder`")
 
 // measured reads the folder: places, and the round trips between them.
-func measured(tb testing.TB) (places []Place, rtt map[[2]regions.ID]regions.Micros) {
+func measured(tb testing.TB) (places []Place, rtt map[[2]core.RegionID]core.Micros) {
 	tb.Helper()
 	if *data == "" {
 		tb.Skip("needs -data; see simulations/MEASUREMENTS.md")
@@ -45,12 +45,12 @@ func measured(tb testing.TB) (places []Place, rtt map[[2]regions.ID]regions.Micr
 		}
 		return v
 	}
-	rtt = map[[2]regions.ID]regions.Micros{}
+	rtt = map[[2]core.RegionID]core.Micros{}
 	for _, r := range read("azure-rtt.csv") {
-		rtt[[2]regions.ID{regions.ID(r[0]), regions.ID(r[1])}] = regions.MicrosOf(time.Duration(number(r[2]) * float64(time.Millisecond)))
+		rtt[[2]core.RegionID{core.RegionID(r[0]), core.RegionID(r[1])}] = core.MicrosOf(time.Duration(number(r[2]) * float64(time.Millisecond)))
 	}
 	for _, r := range read("azure-regions.csv") {
-		places = append(places, Place{regions.ID(r[0]), at(number(r[2]), number(r[3]))})
+		places = append(places, Place{core.RegionID(r[0]), at(number(r[2]), number(r[3]))})
 	}
 	return places, rtt
 }
@@ -65,19 +65,19 @@ func BenchmarkMeshCorrection(b *testing.B) {
 			for seed := range uint64(200) {
 				rng := rand.New(rand.NewPCG(seed, 0))
 				rng.Shuffle(len(places), func(i, j int) { places[i], places[j] = places[j], places[i] })
-				var trips []regions.Trip
+				var trips []core.Trip
 				for i, a := range places[:size] {
 					for _, z := range places[:i] {
-						if is := rtt[[2]regions.ID{a.ID, z.ID}]; is > 0 {
-							trips = append(trips, regions.Trip{A: min(a.ID, z.ID), B: max(a.ID, z.ID), RTT: is, Error: 30})
+						if is := rtt[[2]core.RegionID{a.ID, z.ID}]; is > 0 {
+							trips = append(trips, core.Trip{A: min(a.ID, z.ID), B: max(a.ID, z.ID), RTT: is, Error: 30})
 						}
 					}
 				}
-				var cells []regions.Cell
+				var cells []core.Cell
 				for _, p := range places[size:] {
-					cells = append(cells, regions.Cell{ID: regions.CellID(p.ID), Location: p.Location, Known: true})
+					cells = append(cells, core.Cell{ID: core.CellID(p.ID), Location: p.Location, Known: true})
 				}
-				for way, known := range [][]regions.Trip{nil, trips} {
+				for way, known := range [][]core.Trip{nil, trips} {
 					m := Estimates(cells, places[:size], known)
 					for _, c := range cells {
 						by[way].add(m, c, places[:size], rtt)
@@ -94,16 +94,16 @@ func BenchmarkMeshCorrection(b *testing.B) {
 // worth accumulates routing errors.
 type worth struct {
 	clients int
-	far     [2]int            // suboptimally routed clients: first choice and failover
-	loss    [2]regions.Micros // their total extra RTT
-	wrong   []regions.Micros  // estimation errors relative to the first choice
+	far     [2]int         // suboptimally routed clients: first choice and failover
+	loss    [2]core.Micros // their total extra RTT
+	wrong   []core.Micros  // estimation errors relative to the first choice
 }
 
-func (w *worth) add(m *Matrix, c regions.Cell, places []Place, rtt map[[2]regions.ID]regions.Micros) {
-	type way struct{ is, found regions.Micros }
+func (w *worth) add(m *Matrix, c core.Cell, places []Place, rtt map[[2]core.RegionID]core.Micros) {
+	type way struct{ is, found core.Micros }
 	var all []way
 	for _, p := range places {
-		if is := rtt[[2]regions.ID{regions.ID(c.ID), p.ID}]; is > 0 {
+		if is := rtt[[2]core.RegionID{core.RegionID(c.ID), p.ID}]; is > 0 {
 			found, _ := m.RTT(c, p.ID, p.Location)
 			all = append(all, way{is, found})
 		}

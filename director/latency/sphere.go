@@ -3,13 +3,13 @@ package latency
 import (
 	"math"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Distance returns the great-circle distance in metres on a sphere of the Earth's mean radius. It uses integers,
 // so it is machine-independent, symmetric, zero for equal points and accurate to a metre on that sphere. Ignoring
 // the Earth's flattening causes up to 0.6% error.
-func Distance(a, b regions.Location) int64 { return distance(vectorOf(a), vectorOf(b)) }
+func Distance(a, b core.Location) int64 { return distance(vectorOf(a), vectorOf(b)) }
 
 // Angles are in units of 1/1024 microdegree (about 0.11 mm of arc). Sines and coordinates are fixed-point with 30
 // fractional bits.
@@ -30,7 +30,7 @@ const (
 // vector is a place as a unit vector from the Earth's centre.
 type vector struct{ x, y, z int64 }
 
-func vectorOf(l regions.Location) vector {
+func vectorOf(l core.Location) vector {
 	sinLat, cosLat := sincos(int64(l.Lat))
 	sinLon, cosLon := sincos(int64(l.Lon))
 	return vector{times(cosLat, cosLon), times(cosLat, sinLon), sinLat}

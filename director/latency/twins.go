@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Twins are regions in one place, such as two clusters in one cloud region. A cell gets the same RTT for them unless they clearly
@@ -48,7 +48,7 @@ type twinRTTs struct {
 	twins []int
 	// alike are the regions that are as near as the nearest one that was measured. behind is, for each of twins, how much farther it is.
 	alike  []int
-	behind []regions.Micros
+	behind []core.Micros
 }
 
 // compareTwins compares the usable samples of twins, and must run before they are applied. Twins that are alike have divided the
@@ -70,7 +70,7 @@ func (m *Matrix) compareTwins(all []sample) (out []twinRTTs) {
 
 func (m *Matrix) compareSamples(twins []int, measured []*sample) twinRTTs {
 	nearest := slices.MinFunc(measured, func(a, b *sample) int { return cmp.Compare(a.RTT, b.RTT) })
-	out := twinRTTs{cell: nearest.cell, twins: twins, behind: make([]regions.Micros, len(twins))}
+	out := twinRTTs{cell: nearest.cell, twins: twins, behind: make([]core.Micros, len(twins))}
 	estimates := m.rows[out.cell]
 	for i, j := range twins {
 		k := slices.IndexFunc(measured, func(s *sample) bool { return s.place == j })
@@ -97,9 +97,9 @@ func (m *Matrix) compareSamples(twins []int, measured []*sample) twinRTTs {
 }
 
 // isClearlyFarther reports whether a exceeds b by the margin, plus two standard errors: the medians are of different networks.
-func isClearlyFarther(a, b *regions.Reach) bool {
+func isClearlyFarther(a, b *core.Reach) bool {
 	excess := min(a.RTT-b.RTT-margin(b.RTT), maxAboveEstimate)
-	inA, inB := regions.Micros(min(a.Blocks, maxBlocks)), regions.Micros(min(b.Blocks, maxBlocks))
+	inA, inB := core.Micros(min(a.Blocks, maxBlocks)), core.Micros(min(b.Blocks, maxBlocks))
 	return excess > 0 && excess*excess*inA*inB > 4*scatter*scatter*(inA+inB)
 }
 

@@ -3,24 +3,24 @@ package latency
 import (
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestTwinsHaveOneRTTUnlessTheyClearlyDiffer(t *testing.T) {
-	cells := []regions.Cell{{ID: "GB", Location: at(52, -1), Known: true}}
-	trip := func(rtt regions.Micros) []regions.Trip { return []regions.Trip{{A: "a", B: "b", RTT: rtt, Error: 40}} }
-	reaches := func(a, b regions.Micros, blocks int, scouts bool) []regions.Reach {
-		out := []regions.Reach{{Cell: "GB", Region: "a", RTT: a, Blocks: blocks, Others: blocks, Scouts: scouts}}
+	cells := []core.Cell{{ID: "GB", Location: at(52, -1), Known: true}}
+	trip := func(rtt core.Micros) []core.Trip { return []core.Trip{{A: "a", B: "b", RTT: rtt, Error: 40}} }
+	reaches := func(a, b core.Micros, blocks int, scouts bool) []core.Reach {
+		out := []core.Reach{{Cell: "GB", Region: "a", RTT: a, Blocks: blocks, Others: blocks, Scouts: scouts}}
 		if b > 0 {
-			out = append(out, regions.Reach{Cell: "GB", Region: "b", RTT: b, Blocks: blocks, Others: blocks, Scouts: scouts})
+			out = append(out, core.Reach{Cell: "GB", Region: "b", RTT: b, Blocks: blocks, Others: blocks, Scouts: scouts})
 		}
 		return out
 	}
 	dublin := at(53.35, -6.26)
 	for name, c := range map[string]struct {
-		b       regions.Location
-		trips   []regions.Trip
-		reaches []regions.Reach
+		b       core.Location
+		trips   []core.Trip
+		reaches []core.Reach
 		nearest string
 	}{
 		"a short trip between them":    {dublin, trip(300), nil, "ab"},
@@ -52,12 +52,12 @@ func TestTwinsHaveOneRTTUnlessTheyClearlyDiffer(t *testing.T) {
 }
 
 func TestTwinsAreMeasuredAsWellAsOneRegion(t *testing.T) {
-	cells := []regions.Cell{{ID: "GB", Location: at(52, -1), Known: true}}
+	cells := []core.Cell{{ID: "GB", Location: at(52, -1), Known: true}}
 	dublin := at(53.35, -6.26)
 	one := Estimates(cells, []Place{{"a", dublin}}, nil)
-	one.Reached([]regions.Reach{{Cell: "GB", Region: "a", RTT: 80_000, Blocks: 128}})
+	one.Reached([]core.Reach{{Cell: "GB", Region: "a", RTT: 80_000, Blocks: 128}})
 	twins := Estimates(cells, []Place{{"a", dublin}, {"b", dublin}}, nil)
-	twins.Reached([]regions.Reach{
+	twins.Reached([]core.Reach{
 		{Cell: "GB", Region: "a", RTT: 80_000, Blocks: 64, Others: 64}, {Cell: "GB", Region: "b", RTT: 80_000, Blocks: 64, Others: 64},
 	})
 	if got, want := twins.rows[0][0], one.rows[0][0]; got != want {

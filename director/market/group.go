@@ -4,14 +4,14 @@ import (
 	"math"
 	"math/bits"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // clients is the part of a cell's demand that was initially assigned to one region, its home.
 type clients struct {
 	cell   int32
-	home   int32          // region index
-	cost   regions.Micros // if a policy gives the cell several homes, the highest of their costs; otherwise -1
+	home   int32       // region index
+	cost   core.Micros // if a policy gives the cell several homes, the highest of their costs; otherwise -1
 	amount int64
 }
 
@@ -33,7 +33,7 @@ type choice struct {
 const (
 	// maxCost caps a cost, in microseconds, at about three days. That is enough for hundreds of the 1000 s penalties by
 	// which a routing policy orders regions, and small enough that hundreds of costs can be summed without overflow.
-	maxCost regions.Micros = 1 << 38
+	maxCost core.Micros = 1 << 38
 
 	// unit is the fixed-point value of a cost of one microsecond. The fractional bits hold tie-breakers, which sum to
 	// less than one unit even around a cycle of hundreds of regions.
@@ -45,13 +45,13 @@ const (
 
 // proximityBonus breaks ties among equivalent regions in favor of the nearer, in 16 ms steps. It is below
 // stayBonus.
-func proximityBonus(by regions.Micros) int64 { return min(15, int64(by)>>14) << 2 }
+func proximityBonus(by core.Micros) int64 { return min(15, int64(by)>>14) << 2 }
 
 // homeBonus returns stayBonus plus a small per-cell offset, so that cells with equal costs always move in the same
 // order.
 func (w *clients) homeBonus() int64 { return stayBonus + int64(w.cell&3) }
 
-func (w *clients) homeCost(costs []regions.Micros) regions.Micros {
+func (w *clients) homeCost(costs []core.Micros) core.Micros {
 	if w.cost < 0 {
 		return min(costs[w.home], maxCost)
 	}

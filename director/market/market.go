@@ -7,16 +7,16 @@ package market
 import (
 	"math"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Split is an assignment of cell demand to regions. [Split.Clear] updates Parts and Load.
 type Split[S ~int64] struct {
-	Parts [][]Part[S]        // by cell; initially the preferred assignment
-	Cost  [][]regions.Micros // by cell and region
-	Load  []S                // by region, the sum of its parts
-	Most  []S                // by region: the load limit
-	Open  []bool             // by region: may receive demand
+	Parts [][]Part[S]     // by cell; initially the preferred assignment
+	Cost  [][]core.Micros // by cell and region
+	Load  []S             // by region, the sum of its parts
+	Most  []S             // by region: the load limit
+	Open  []bool          // by region: may receive demand
 }
 
 // Part is the amount of a cell's demand assigned to a region.
@@ -108,7 +108,7 @@ func (s *Split[S]) groups(rooms []int64) (all []clients, order []int32, stay [][
 	stay = make([][]Part[S], len(s.Parts))
 	ones := make([]Part[S], len(s.Parts)) // most cells have one part
 	for c, parts := range s.Parts {
-		home := regions.Micros(-1)
+		home := core.Micros(-1)
 		if stay[c] = ones[c : c : c+1]; len(parts) > 1 {
 			stay[c] = make([]Part[S], 0, len(parts))
 			for _, p := range parts {

@@ -7,31 +7,31 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-const ms = regions.Micros(1000)
+const ms = core.Micros(1000)
 
 // TestClear: three regions, of which the second is the nearest of all and has room for six.
 func TestClear(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		home [][]int64
-		cost [][]regions.Micros
+		cost [][]core.Micros
 		most []int64
 		open []bool
 		want string
 	}{
-		{"the cell with the smallest detour moves", [][]int64{{0, 4, 0}, {0, 6, 0}}, [][]regions.Micros{{20 * ms, 10 * ms, 90 * ms}, {50 * ms, 10 * ms, 90 * ms}}, []int64{10, 6, 10}, nil, "[[4 0 0] [0 6 0]]"},
-		{"no more than need be", [][]int64{{0, 9, 0}}, [][]regions.Micros{{20 * ms, 10 * ms, 90 * ms}}, []int64{10, 6, 10}, nil, "[[3 6 0]]"},
-		{"one makes room for another", [][]int64{{0, 10, 0}, {5, 0, 0}}, [][]regions.Micros{{20 * ms, 10 * ms, 99 * ms}, {10 * ms, 90 * ms, 20 * ms}}, []int64{5, 6, 10}, nil, "[[4 6 0] [1 0 4]]"},
-		{"never to a region without capacity", [][]int64{{0, 10, 0}, {5, 0, 0}}, [][]regions.Micros{{20 * ms, 10 * ms, 99 * ms}, {10 * ms, 90 * ms, 20 * ms}}, []int64{7, 6, 10}, []bool{true, true, false}, "[[2 8 0] [5 0 0]]"},
-		{"among equivalent regions the nearer wins", [][]int64{{3, 3, 0}, {3, 3, 0}}, [][]regions.Micros{{10 * ms, 90 * ms, 99 * ms}, {90 * ms, 10 * ms, 99 * ms}}, []int64{8, 4, 10}, nil, "[[5 1 0] [3 3 0]]"},
-		{"all are full, and clients everywhere", [][]int64{{3, 3, 3}}, [][]regions.Micros{{20 * ms, 10 * ms, 90 * ms}}, []int64{1, 2, 1}, nil, "[[3 3 3]]"},
-		{"no region has capacity", [][]int64{{0, 9, 0}}, [][]regions.Micros{{20 * ms, 10 * ms, 90 * ms}}, []int64{0, 0, 0}, nil, "[[0 9 0]]"},
-		{"the home has no capacity and the others too little", [][]int64{{0, 9, 0}}, [][]regions.Micros{{20 * ms, 10 * ms, 90 * ms}}, []int64{3, 0, 3}, nil, "[[6 0 3]]"},
-		{"one home has no capacity and the other is full", [][]int64{{1, 2, 0}}, [][]regions.Micros{{10 * ms, 10 * ms, 90 * ms}}, []int64{0, 1, 0}, nil, "[[0 3 0]]"},
-		{"all are full", [][]int64{{0, 9, 0}}, [][]regions.Micros{{20 * ms, 10 * ms, 90 * ms}}, []int64{1, 2, 1}, nil, "[[1 7 1]]"},
+		{"the cell with the smallest detour moves", [][]int64{{0, 4, 0}, {0, 6, 0}}, [][]core.Micros{{20 * ms, 10 * ms, 90 * ms}, {50 * ms, 10 * ms, 90 * ms}}, []int64{10, 6, 10}, nil, "[[4 0 0] [0 6 0]]"},
+		{"no more than need be", [][]int64{{0, 9, 0}}, [][]core.Micros{{20 * ms, 10 * ms, 90 * ms}}, []int64{10, 6, 10}, nil, "[[3 6 0]]"},
+		{"one makes room for another", [][]int64{{0, 10, 0}, {5, 0, 0}}, [][]core.Micros{{20 * ms, 10 * ms, 99 * ms}, {10 * ms, 90 * ms, 20 * ms}}, []int64{5, 6, 10}, nil, "[[4 6 0] [1 0 4]]"},
+		{"never to a region without capacity", [][]int64{{0, 10, 0}, {5, 0, 0}}, [][]core.Micros{{20 * ms, 10 * ms, 99 * ms}, {10 * ms, 90 * ms, 20 * ms}}, []int64{7, 6, 10}, []bool{true, true, false}, "[[2 8 0] [5 0 0]]"},
+		{"among equivalent regions the nearer wins", [][]int64{{3, 3, 0}, {3, 3, 0}}, [][]core.Micros{{10 * ms, 90 * ms, 99 * ms}, {90 * ms, 10 * ms, 99 * ms}}, []int64{8, 4, 10}, nil, "[[5 1 0] [3 3 0]]"},
+		{"all are full, and clients everywhere", [][]int64{{3, 3, 3}}, [][]core.Micros{{20 * ms, 10 * ms, 90 * ms}}, []int64{1, 2, 1}, nil, "[[3 3 3]]"},
+		{"no region has capacity", [][]int64{{0, 9, 0}}, [][]core.Micros{{20 * ms, 10 * ms, 90 * ms}}, []int64{0, 0, 0}, nil, "[[0 9 0]]"},
+		{"the home has no capacity and the others too little", [][]int64{{0, 9, 0}}, [][]core.Micros{{20 * ms, 10 * ms, 90 * ms}}, []int64{3, 0, 3}, nil, "[[6 0 3]]"},
+		{"one home has no capacity and the other is full", [][]int64{{1, 2, 0}}, [][]core.Micros{{10 * ms, 10 * ms, 90 * ms}}, []int64{0, 1, 0}, nil, "[[0 3 0]]"},
+		{"all are full", [][]int64{{0, 9, 0}}, [][]core.Micros{{20 * ms, 10 * ms, 90 * ms}}, []int64{1, 2, 1}, nil, "[[1 7 1]]"},
 	} {
 		s := splitOf(tt.home, tt.cost, tt.most)
 		if tt.open != nil {
@@ -47,12 +47,12 @@ func TestClear(t *testing.T) {
 // TestClearFillsTheLast checks that demand from one cell can reach every region with capacity.
 func TestClearFillsTheLast(t *testing.T) {
 	for _, n := range []int{9, 10, 16, 17, 40, 64, 100} {
-		home, cost, most := make([]int64, n), make([]regions.Micros, n), make([]int64, n)
+		home, cost, most := make([]int64, n), make([]core.Micros, n), make([]int64, n)
 		for r := range n {
-			cost[r], most[r] = regions.Micros(r+1)*ms, 10
+			cost[r], most[r] = core.Micros(r+1)*ms, 10
 		}
 		home[0] = int64(10 * n)
-		s := splitOf([][]int64{home}, [][]regions.Micros{cost}, most)
+		s := splitOf([][]int64{home}, [][]core.Micros{cost}, most)
 		s.Clear()
 		if !slices.Equal(s.Load, most) {
 			t.Errorf("%d regions have %v, want 10 each", n, s.Load)
@@ -65,11 +65,11 @@ func TestTiesAreStable(t *testing.T) {
 	g := rand.New(rand.NewPCG(1, 2))
 	for range 20_000 {
 		cells, n := 1+g.IntN(8), 2+g.IntN(5)
-		home, cost, most := make([][]int64, cells), make([][]regions.Micros, cells), make([]int64, n)
+		home, cost, most := make([][]int64, cells), make([][]core.Micros, cells), make([]int64, n)
 		for c := range home {
-			home[c], cost[c] = make([]int64, n), make([]regions.Micros, n)
+			home[c], cost[c] = make([]int64, n), make([]core.Micros, n)
 			for r := range cost[c] {
-				cost[c][r] = regions.Micros(1 + g.IntN(3))
+				cost[c][r] = core.Micros(1 + g.IntN(3))
 			}
 			amount := int64(1 + g.IntN(4))
 			home[c][slices.Index(cost[c], slices.Min(cost[c]))] = amount
@@ -89,7 +89,7 @@ func TestTiesAreStable(t *testing.T) {
 	}
 }
 
-func splitOf(home [][]int64, cost [][]regions.Micros, most []int64) *Split[int64] {
+func splitOf(home [][]int64, cost [][]core.Micros, most []int64) *Split[int64] {
 	s := &Split[int64]{Parts: make([][]Part[int64], len(home)), Cost: cost, Load: make([]int64, len(most)), Most: most, Open: make([]bool, len(most))}
 	for r := range s.Open {
 		s.Open[r] = true
@@ -149,12 +149,12 @@ func TestTies(t *testing.T) {
 	g := rand.New(rand.NewPCG(1, 2))
 	for range 20_000 {
 		cells, n := 1+g.IntN(8), 1+g.IntN(6)
-		home, cost, most := make([][]int64, cells), make([][]regions.Micros, cells), make([]int64, n)
+		home, cost, most := make([][]int64, cells), make([][]core.Micros, cells), make([]int64, n)
 		all := int64(0)
 		for c := range home {
-			home[c], cost[c] = make([]int64, n), make([]regions.Micros, n)
+			home[c], cost[c] = make([]int64, n), make([]core.Micros, n)
 			for r := range cost[c] {
-				cost[c][r] = regions.Micros(1 + g.IntN(3))
+				cost[c][r] = core.Micros(1 + g.IntN(3))
 			}
 			amount := int64(1 + g.IntN(4))
 			home[c][slices.Index(cost[c], slices.Min(cost[c]))] = amount
@@ -181,7 +181,7 @@ func TestTies(t *testing.T) {
 	}
 }
 
-func totalCost(all [][]Part[int64], cost [][]regions.Micros) (sum float64) {
+func totalCost(all [][]Part[int64], cost [][]core.Micros) (sum float64) {
 	for c, parts := range all {
 		for _, p := range parts {
 			sum += float64(p.Amount) * float64(cost[c][p.Region])
@@ -191,13 +191,13 @@ func totalCost(all [][]Part[int64], cost [][]regions.Micros) (sum float64) {
 }
 
 func dualValue(t *tree, home [][]int64, most []int64) (sum float64) {
-	price := make([]regions.Micros, len(most))
+	price := make([]core.Micros, len(most))
 	for at, r := range t.regions {
-		price[r] = regions.Micros((t.price[at] + unit/2) / unit) // strip the tie-breakers
+		price[r] = core.Micros((t.price[at] + unit/2) / unit) // strip the tie-breakers
 		sum -= float64(price[r]) * float64(most[r])
 	}
 	for c, row := range t.costs {
-		best := regions.Micros(math.MaxInt64)
+		best := core.Micros(math.MaxInt64)
 		for _, r := range t.regions { // the other regions have no capacity
 			best = min(best, row[r]+price[r])
 		}
@@ -207,7 +207,7 @@ func dualValue(t *tree, home [][]int64, most []int64) (sum float64) {
 }
 
 // plane generates a planar problem at the given utilization, with all demand at its nearest region.
-func plane(g *rand.Rand, cells, n int, fill float64) (home [][]int64, cost [][]regions.Micros, most []int64) {
+func plane(g *rand.Rand, cells, n int, fill float64) (home [][]int64, cost [][]core.Micros, most []int64) {
 	type point struct{ x, y float64 }
 	at := func() point { return point{g.Float64() * 200, g.Float64() * 100} } // RTT in ms
 	places, total := make([]point, n), 0.0
@@ -222,9 +222,9 @@ func plane(g *rand.Rand, cells, n int, fill float64) (home [][]int64, cost [][]r
 		sum += weights[c]
 	}
 	for c := range cells {
-		here, row, all := at(), make([]regions.Micros, n), make([]int64, n)
+		here, row, all := at(), make([]core.Micros, n), make([]int64, n)
 		for r, p := range places {
-			row[r] = regions.Micros(5000 + 1000*math.Hypot(here.x-p.x, here.y-p.y))
+			row[r] = core.Micros(5000 + 1000*math.Hypot(here.x-p.x, here.y-p.y))
 		}
 		all[slices.Index(row, slices.Min(row))] = int64(fill * total * weights[c] / sum)
 		home, cost = append(home, all), append(cost, row)

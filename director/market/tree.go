@@ -4,21 +4,21 @@ import (
 	"math"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // tree is the simplex basis: a spanning tree in which demand groups and regions alternate, joined by the arcs that
 // may carry flow. The root is a zero-cost slack group that absorbs unused capacity.
 type tree struct {
-	costs   [][]regions.Micros // by cell and region
-	regions []int32            // region index of each node; only regions with capacity have one
-	nodeOf  []int32            // node of each region, or -1
-	room    []int64            // by node: capacity
-	left    []int64            // by node: capacity left under the initial assignment
-	price   []int64            // by node: marginal cost of one more unit
-	nodes   []regionNode       // plus a sentinel parent of the root
-	clients []clients          // by group
-	groups  []group            // the last is the root
+	costs   [][]core.Micros // by cell and region
+	regions []int32         // region index of each node; only regions with capacity have one
+	nodeOf  []int32         // node of each region, or -1
+	room    []int64         // by node: capacity
+	left    []int64         // by node: capacity left under the initial assignment
+	price   []int64         // by node: marginal cost of one more unit
+	nodes   []regionNode    // plus a sentinel parent of the root
+	clients []clients       // by group
+	groups  []group         // the last is the root
 	// bound holds, by group, a lower bound on cost plus price at the regions that are not its candidates, as of the
 	// time when the candidates were chosen.
 	bound   []int64
@@ -35,7 +35,7 @@ type regionNode struct {
 	seen        int32 // visit mark for commonAncestor
 }
 
-func newTree(costs [][]regions.Micros, rooms []int64) *tree {
+func newTree(costs [][]core.Micros, rooms []int64) *tree {
 	t := &tree{costs: costs, nodeOf: make([]int32, len(rooms))}
 	for r, room := range rooms {
 		t.nodeOf[r] = -1

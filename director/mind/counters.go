@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // decayingCounter counts decisions by model and cell with exponential decay. Its size is bounded by models ×
@@ -21,21 +21,21 @@ type decayingCounter struct {
 }
 
 // counts holds decayed decision counts by model and cell, in thousandths.
-type counts map[regions.ModelName]map[regions.CellID]int64
+type counts map[core.ModelName]map[core.CellID]int64
 
 // countScale is the fixed-point value of one decision.
 const countScale = 1000
 
 type source struct {
-	model regions.ModelName
-	cell  regions.CellID
+	model core.ModelName
+	cell  core.CellID
 }
 
 // retired marks a removed counter. It is so negative that no addition makes it positive.
 const retired = math.MinInt64 / 2
 
 // add increments a counter. times must be positive.
-func (t *decayingCounter) add(m regions.ModelName, c regions.CellID, times int64) {
+func (t *decayingCounter) add(m core.ModelName, c core.CellID, times int64) {
 	key := source{m, c}
 	for {
 		x, ok := t.fresh.Load(key)
@@ -70,7 +70,7 @@ func (t *decayingCounter) decay(passed time.Duration) {
 		for c, n := range cells {
 			cells[c] = int64(float64(n) * by)
 		}
-		maps.DeleteFunc(cells, func(_ regions.CellID, n int64) bool { return n == 0 })
+		maps.DeleteFunc(cells, func(_ core.CellID, n int64) bool { return n == 0 })
 		if len(cells) == 0 {
 			delete(t.counts, m)
 		}
@@ -87,15 +87,15 @@ func decayFactor(passed time.Duration) float64 {
 	return math.Exp2(-max(0, passed).Seconds() / halfLife.Seconds())
 }
 
-func (x counts) add(m regions.ModelName, c regions.CellID, n int64) {
+func (x counts) add(m core.ModelName, c core.CellID, n int64) {
 	if x[m] == nil {
-		x[m] = map[regions.CellID]int64{}
+		x[m] = map[core.CellID]int64{}
 	}
 	x[m][c] += n
 }
 
 // sum returns a model's count over all cells.
-func (x counts) sum(m regions.ModelName) (sum int64) {
+func (x counts) sum(m core.ModelName) (sum int64) {
 	for _, n := range x[m] {
 		sum += n
 	}
@@ -117,7 +117,7 @@ func (x counts) total() (sum int64) {
 func (x counts) scaled(by float64) counts {
 	out := make(counts, len(x))
 	for m, cells := range x {
-		out[m] = make(map[regions.CellID]int64, len(cells))
+		out[m] = make(map[core.CellID]int64, len(cells))
 		for c, n := range cells {
 			out[m][c] = int64(float64(n) * by)
 		}

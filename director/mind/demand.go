@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // minArrivals is the number of recent requests at which agent counts alone determine demand: with 100 requests, a
@@ -22,7 +22,7 @@ type demand struct {
 	others  map[string]peerCounts // by director
 	decayed time.Time
 
-	mix  map[regions.ModelName]int64
+	mix  map[core.ModelName]int64
 	seen map[arrivalKey]uint64
 }
 
@@ -33,30 +33,30 @@ type peerCounts struct {
 }
 
 type arrivalKey struct {
-	agent regions.AgentID
+	agent core.AgentID
 	epoch uint64
-	model regions.ModelName
+	model core.ModelName
 }
 
 func newDemand() *demand {
 	return &demand{
 		decided: decayingCounter{counts: counts{}},
 		others:  map[string]peerCounts{},
-		mix:     map[regions.ModelName]int64{},
+		mix:     map[core.ModelName]int64{},
 		seen:    map[arrivalKey]uint64{},
 	}
 }
 
 // arrivalWeight returns countScale, less the part of a model's load that has low priority. A job must not
 // move other clients.
-func arrivalWeight(m *regions.ModelStatus) int64 {
+func arrivalWeight(m *core.ModelStatus) int64 {
 	all := int64(m.InFlight) + int64(m.Queued)
 	low := min(all, int64(m.LowInFlight)+int64(m.LowQueued))
 	return countScale - countScale*low/max(1, all)
 }
 
 // countArrivals adds the requests reported since the last call to the model mix.
-func (d *demand) countArrivals(s regions.Snapshot) {
+func (d *demand) countArrivals(s core.Snapshot) {
 	seen := make(map[arrivalKey]uint64, len(d.seen))
 	for _, r := range s.Reports {
 		for _, m := range r.Status.Models {
@@ -71,7 +71,7 @@ func (d *demand) countArrivals(s regions.Snapshot) {
 }
 
 // estimate returns the planner's demand input, decayed to now.
-func (d *demand) estimate(now time.Time, arrivals map[regions.ModelName]map[regions.CellID]int64, hosts []director.Host) director.Demand {
+func (d *demand) estimate(now time.Time, arrivals map[core.ModelName]map[core.CellID]int64, hosts []director.Host) director.Demand {
 	if passed := now.Sub(d.decayed); passed > 0 {
 		if !d.decayed.IsZero() {
 			d.decay(passed)
@@ -90,11 +90,11 @@ func (d *demand) estimate(now time.Time, arrivals map[regions.ModelName]map[regi
 			}
 		}
 	}
-	out := director.Demand{Cells: map[regions.ModelName]map[regions.CellID]int64{}, Mix: map[regions.ModelName]int64{}, Hosts: map[string]int64{}}
+	out := director.Demand{Cells: map[core.ModelName]map[core.CellID]int64{}, Mix: map[core.ModelName]int64{}, Hosts: map[string]int64{}}
 	for i := range hosts {
 		h := &hosts[i]
 		asked := all.sum(h.Model)
-		if h.Model == regions.Apex {
+		if h.Model == core.Apex {
 			asked = all.total()
 		}
 		if asked > 0 { // counts decay separately, so rounding can push the share above 100%
@@ -105,7 +105,7 @@ func (d *demand) estimate(now time.Time, arrivals map[regions.ModelName]map[regi
 		d.attributeApexLookups(all)
 	}
 	for m, cells := range all {
-		out.Cells[m] = make(map[regions.CellID]int64, len(cells))
+		out.Cells[m] = make(map[core.CellID]int64, len(cells))
 		for c, n := range cells {
 			out.Cells[m][c] = n / countScale
 		}
@@ -128,7 +128,7 @@ func (d *demand) attributeApexLookups(all counts) {
 	}
 	for m, n := range d.mix {
 		share := float64(n) / float64(max(1, requests))
-		for cell, lookups := range all[regions.Apex] {
+		for cell, lookups := range all[core.Apex] {
 			all.add(m, cell, int64(float64(lookups)*share))
 		}
 	}
@@ -139,7 +139,7 @@ const million = 1_000_000
 
 // blend adds query counts (decided) to the agents' request counts (arrivals). The further the arrivals fall short
 // of minArrivals, the more the query counts weigh.
-func blend(arrivals, decided map[regions.CellID]int64) map[regions.CellID]int64 {
+func blend(arrivals, decided map[core.CellID]int64) map[core.CellID]int64 {
 	var sum int64
 	for _, n := range arrivals {
 		sum += n
@@ -167,8 +167,8 @@ func (d *demand) restore(state director.Demand) {
 
 // setMix replaces the model mix. The mix is each model's request count. All directors observe the same requests, so a
 // peer's mix is copied instead of being added to the local one.
-func (d *demand) setMix(mix map[regions.ModelName]int64) {
-	d.mix = make(map[regions.ModelName]int64, len(mix))
+func (d *demand) setMix(mix map[core.ModelName]int64) {
+	d.mix = make(map[core.ModelName]int64, len(mix))
 	maps.Copy(d.mix, mix)
 }
 
@@ -177,5 +177,5 @@ func (d *demand) decay(passed time.Duration) {
 	for m, n := range d.mix {
 		d.mix[m] = int64(float64(n) * decayFactor(passed))
 	}
-	maps.DeleteFunc(d.mix, func(_ regions.ModelName, n int64) bool { return n == 0 })
+	maps.DeleteFunc(d.mix, func(_ core.ModelName, n int64) bool { return n == 0 })
 }

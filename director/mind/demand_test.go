@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // near allows for rounding in decay.
@@ -67,36 +67,36 @@ func TestDemandDecaysInSmallSteps(t *testing.T) {
 	}
 }
 
-func arrivals(agent regions.AgentID, epoch uint64, counts map[regions.ModelName]uint64) regions.Report {
-	s := &regions.Status{Agent: agent, Region: regions.ID(agent), Epoch: epoch}
+func arrivals(agent core.AgentID, epoch uint64, counts map[core.ModelName]uint64) core.Report {
+	s := &core.Status{Agent: agent, Region: core.RegionID(agent), Epoch: epoch}
 	for m, n := range counts {
-		s.Models = append(s.Models, regions.ModelStatus{Name: m, Arrivals: n})
+		s.Models = append(s.Models, core.ModelStatus{Name: m, Arrivals: n})
 	}
-	return regions.Report{Status: s}
+	return core.Report{Status: s}
 }
 
 func TestArrivalsByEpoch(t *testing.T) {
-	type counts = map[regions.ModelName]uint64
+	type counts = map[core.ModelName]uint64
 	d := newDemand()
 	for i, step := range []struct {
-		heard []regions.Report
-		want  map[regions.ModelName]int64 // cumulative, without decay
+		heard []core.Report
+		want  map[core.ModelName]int64 // cumulative, without decay
 	}{
-		{[]regions.Report{arrivals("eu", 1, counts{"llama": 1000})}, nil}, // the first report is only a baseline
-		{[]regions.Report{arrivals("eu", 1, counts{"llama": 1010})}, map[regions.ModelName]int64{"llama": 10}},
-		{[]regions.Report{arrivals("eu", 1, counts{"llama": 1010})}, map[regions.ModelName]int64{"llama": 10}},
-		{[]regions.Report{arrivals("eu", 1, counts{"llama": 1015}), arrivals("us", 7, counts{"llama": 3, "mistral": 2})}, map[regions.ModelName]int64{"llama": 15}},
-		{[]regions.Report{arrivals("eu", 1, counts{"llama": 1015}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[regions.ModelName]int64{"llama": 16, "mistral": 7}},
+		{[]core.Report{arrivals("eu", 1, counts{"llama": 1000})}, nil}, // the first report is only a baseline
+		{[]core.Report{arrivals("eu", 1, counts{"llama": 1010})}, map[core.ModelName]int64{"llama": 10}},
+		{[]core.Report{arrivals("eu", 1, counts{"llama": 1010})}, map[core.ModelName]int64{"llama": 10}},
+		{[]core.Report{arrivals("eu", 1, counts{"llama": 1015}), arrivals("us", 7, counts{"llama": 3, "mistral": 2})}, map[core.ModelName]int64{"llama": 15}},
+		{[]core.Report{arrivals("eu", 1, counts{"llama": 1015}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[core.ModelName]int64{"llama": 16, "mistral": 7}},
 		// The agent restarts and counts from zero.
-		{[]regions.Report{arrivals("eu", 2, counts{"llama": 4}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[regions.ModelName]int64{"llama": 16, "mistral": 7}},
-		{[]regions.Report{arrivals("eu", 2, counts{"llama": 6}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[regions.ModelName]int64{"llama": 18, "mistral": 7}},
+		{[]core.Report{arrivals("eu", 2, counts{"llama": 4}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[core.ModelName]int64{"llama": 16, "mistral": 7}},
+		{[]core.Report{arrivals("eu", 2, counts{"llama": 6}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[core.ModelName]int64{"llama": 18, "mistral": 7}},
 		// After the agent is dropped, its next report is a new baseline.
-		{[]regions.Report{arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[regions.ModelName]int64{"llama": 18, "mistral": 7}},
-		{[]regions.Report{arrivals("eu", 2, counts{"llama": 600}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[regions.ModelName]int64{"llama": 18, "mistral": 7}},
+		{[]core.Report{arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[core.ModelName]int64{"llama": 18, "mistral": 7}},
+		{[]core.Report{arrivals("eu", 2, counts{"llama": 600}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[core.ModelName]int64{"llama": 18, "mistral": 7}},
 		// A decreasing counter adds no demand.
-		{[]regions.Report{arrivals("eu", 2, counts{"llama": 5}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[regions.ModelName]int64{"llama": 18, "mistral": 7}},
+		{[]core.Report{arrivals("eu", 2, counts{"llama": 5}), arrivals("us", 7, counts{"llama": 4, "mistral": 9})}, map[core.ModelName]int64{"llama": 18, "mistral": 7}},
 	} {
-		d.countArrivals(regions.NewSnapshot(step.heard))
+		d.countArrivals(core.NewSnapshot(step.heard))
 		got := d.estimate(epoch, nil, nil).Mix
 		if !maps.Equal(got, step.want) {
 			t.Errorf("step %d: %v, want %v", i, got, step.want)
@@ -114,7 +114,7 @@ func TestHostileArrivals(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		for range rapid.IntRange(1, 20).Draw(t, "reports") {
 			n := rapid.Uint64().Draw(t, "arrivals")
-			d.countArrivals(regions.NewSnapshot([]regions.Report{arrivals("eu", 1, map[regions.ModelName]uint64{"llama": n})}))
+			d.countArrivals(core.NewSnapshot([]core.Report{arrivals("eu", 1, map[core.ModelName]uint64{"llama": n})}))
 			now = now.Add(time.Second)
 			if got := d.estimate(now, nil, nil).Mix["llama"]; got < 0 {
 				t.Fatalf("%d arrivals", got)
@@ -171,9 +171,9 @@ func TestDemandSources(t *testing.T) {
 		for range 3 * step.others { // peers send cumulative counts
 			d.others["ns2"] = peerCounts{other, epoch}
 		}
-		var arrivals map[regions.ModelName]map[regions.CellID]int64
+		var arrivals map[core.ModelName]map[core.CellID]int64
 		if step.gb > 0 {
-			arrivals = map[regions.ModelName]map[regions.CellID]int64{"llama": {"GB": step.gb, "JP": step.jp}}
+			arrivals = map[core.ModelName]map[core.CellID]int64{"llama": {"GB": step.gb, "JP": step.jp}}
 		}
 		cells := d.estimate(epoch, arrivals, nil).Cells["llama"]
 		if got := math.Round(100 * float64(cells["GB"]) / float64(cells["GB"]+cells["JP"])); got != step.want {
@@ -190,8 +190,8 @@ func TestDemandSources(t *testing.T) {
 
 func TestApexLookupsCountOnlyWithoutRequestCounts(t *testing.T) {
 	d := newDemand()
-	d.setMix(map[regions.ModelName]int64{"llama": 3000, "mistral": 1000})
-	d.decided.add(regions.Apex, "JP", 100)
+	d.setMix(map[core.ModelName]int64{"llama": 3000, "mistral": 1000})
+	d.decided.add(core.Apex, "JP", 100)
 	if got := d.estimate(epoch, nil, nil).Cells; got["llama"]["JP"] != 75 || got["mistral"]["JP"] != 25 {
 		t.Errorf("without the agents' counts: %v", got)
 	}

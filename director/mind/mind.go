@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -52,7 +52,7 @@ type Settings struct {
 	// Name is the director's name.
 	Name string
 	// Cells are sorted by ID and hold at least the unknown cell.
-	Cells []regions.Cell
+	Cells []core.Cell
 	// TTL is the maximum TTL of answers.
 	TTL time.Duration
 	// Hold is the hold-down time: how long a region takes only overflow traffic after it recovers from its first
@@ -90,14 +90,14 @@ const peerViewTTL = 3 * PlanEvery
 // Measured holds the fleet's measurements, which take precedence over estimates.
 type Measured struct {
 	// Trips are region-to-region RTTs, and Reaches are cell-to-region RTTs.
-	Trips   []regions.Trip
-	Reaches []regions.Reach
+	Trips   []core.Trip
+	Reaches []core.Reach
 	// Arrivals are the agents' request counts by model and cell.
-	Arrivals map[regions.ModelName]map[regions.CellID]int64
+	Arrivals map[core.ModelName]map[core.CellID]int64
 	// Came holds the same counts as Arrivals, by model and by the region that received the requests.
-	Came map[regions.ModelName]map[regions.ID]int64
+	Came map[core.ModelName]map[core.RegionID]int64
 	// Uses is [census.Result.Uses].
-	Uses map[regions.ModelName]map[regions.CellID]int64
+	Uses map[core.ModelName]map[core.CellID]int64
 }
 
 // New returns a controller that resumes from the given planner state.
@@ -151,7 +151,7 @@ func (m *Mind) Heard(now time.Time, state director.Shared) {
 }
 
 // Decided counts routing decisions as demand. It is safe for concurrent use.
-func (m *Mind) Decided(model regions.ModelName, cell regions.CellID, times int64) {
+func (m *Mind) Decided(model core.ModelName, cell core.CellID, times int64) {
 	m.demand.decided.add(model, cell, times)
 }
 
@@ -162,7 +162,7 @@ func (m *Mind) Demand(now time.Time) director.Demand {
 
 // Step evaluates health and replans if a plan is due or an urgent input changed. It reports whether it planned.
 // Call it every [JudgeEvery] and whenever an input changes.
-func (m *Mind) Step(now time.Time, snapshot regions.Snapshot, probes []director.Probe, overrides []override.Override) (Change, bool) {
+func (m *Mind) Step(now time.Time, snapshot core.Snapshot, probes []director.Probe, overrides []override.Override) (Change, bool) {
 	orders := override.Stand(overrides, now)
 	frozen := orders.Frozen() != nil
 	m.held = frozen && m.plannedUnfrozen
@@ -200,7 +200,7 @@ func (m *Mind) recentPeerViews(now time.Time) []director.Sight {
 }
 
 // Distances returns the current RTT matrix for a snapshot's regions.
-func (m *Mind) Distances(snapshot regions.Snapshot) *latency.Matrix {
+func (m *Mind) Distances(snapshot core.Snapshot) *latency.Matrix {
 	places := latency.Places(snapshot)
 	if m.matrix == nil || !slices.Equal(places, m.places) {
 		m.matrix, m.places, m.matrixStale = latency.Estimates(m.set.Cells, places, nil), places, true
@@ -212,7 +212,7 @@ func (m *Mind) Distances(snapshot regions.Snapshot) *latency.Matrix {
 	return m.matrix
 }
 
-func (m *Mind) inputs(snapshot regions.Snapshot, probes []director.Probe) director.Inputs {
+func (m *Mind) inputs(snapshot core.Snapshot, probes []director.Probe) director.Inputs {
 	return director.Inputs{
 		Snapshot: snapshot, Probes: probes, Cells: m.set.Cells,
 		Latency: m.Distances(snapshot), Control: m.control, TTL: m.set.TTL, Hold: m.set.Hold, Hosts: m.set.Hosts,
@@ -240,7 +240,7 @@ func replanKey(in director.Inputs, orders []override.Override) string {
 			if m.Pods.Taking() > 0 {
 				b.WriteByte('+')
 			}
-			if m.Failing == regions.Whole || m.Crashed {
+			if m.Failing == core.Whole || m.Crashed {
 				b.WriteByte('!')
 			}
 			b.WriteByte(';')
@@ -251,7 +251,7 @@ func replanKey(in director.Inputs, orders []override.Override) string {
 }
 
 func changes(before, after director.Control) []VerdictChange {
-	was := map[regions.ID]director.State{}
+	was := map[core.RegionID]director.State{}
 	for _, v := range before.Verdicts {
 		was[v.Region] = v.State
 	}

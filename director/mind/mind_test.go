@@ -14,7 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -23,40 +23,40 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 var (
-	dublin   = regions.Location{Lat: 53_350_000, Lon: -6_260_000}
-	virginia = regions.Location{Lat: 38_940_000, Lon: -77_450_000}
+	dublin   = core.Location{Lat: 53_350_000, Lon: -6_260_000}
+	virginia = core.Location{Lat: 38_940_000, Lon: -77_450_000}
 )
 
 // fixture is a controller and two regions that serve one model.
 type fixture struct {
 	*Mind
 	now       time.Time
-	statuses  map[regions.ID]*regions.Report
+	statuses  map[core.RegionID]*core.Report
 	found     Findings
 	overrides []override.Override
 }
 
-func cellsOf(ids ...regions.CellID) Settings {
+func cellsOf(ids ...core.CellID) Settings {
 	s := Settings{TTL: 20 * time.Second, Hold: director.DefaultHold}
-	for _, id := range append(ids, regions.UnknownCell) {
-		c := regions.Cell{ID: id, Weight: 1}
-		if id != regions.UnknownCell {
+	for _, id := range append(ids, core.UnknownCell) {
+		c := core.Cell{ID: id, Weight: 1}
+		if id != core.UnknownCell {
 			c.Known, c.Location = true, dublin
 		}
 		s.Cells = append(s.Cells, c)
 	}
-	slices.SortFunc(s.Cells, func(a, b regions.Cell) int { return strings.Compare(string(a.ID), string(b.ID)) })
+	slices.SortFunc(s.Cells, func(a, b core.Cell) int { return strings.Compare(string(a.ID), string(b.ID)) })
 	return s
 }
 
 func newFixture() *fixture {
-	s := &fixture{Mind: New(cellsOf("IE"), director.Control{}), now: epoch, statuses: map[regions.ID]*regions.Report{}, found: Findings{}}
-	for i, id := range []regions.ID{"eu", "us"} {
-		s.statuses[id] = &regions.Report{Heard: s.now, Status: &regions.Status{
-			Agent: regions.AgentID(id), Region: id, Epoch: 1, Version: 1, Location: []regions.Location{dublin, virginia}[i],
-			Endpoints: []regions.Endpoint{{Scheme: "https", Host: string(id), Port: 443, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})}}},
-			Models: []regions.ModelStatus{{
-				Name: "llama", Slots: regions.Slots(24), SlotsSource: regions.SlotsConfigured, Pods: regions.PodCounts{Ready: 3},
+	s := &fixture{Mind: New(cellsOf("IE"), director.Control{}), now: epoch, statuses: map[core.RegionID]*core.Report{}, found: Findings{}}
+	for i, id := range []core.RegionID{"eu", "us"} {
+		s.statuses[id] = &core.Report{Heard: s.now, Status: &core.Status{
+			Agent: core.AgentID(id), Region: id, Epoch: 1, Version: 1, Location: []core.Location{dublin, virginia}[i],
+			Endpoints: []core.Endpoint{{Scheme: "https", Host: string(id), Port: 443, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})}}},
+			Models: []core.ModelStatus{{
+				Name: "llama", Slots: core.Slots(24), SlotsSource: core.SlotsConfigured, Pods: core.PodCounts{Ready: 3},
 			}},
 		}}
 	}
@@ -64,24 +64,24 @@ func newFixture() *fixture {
 }
 
 // receive delivers a fresh status from a region.
-func (s *fixture) receive(id regions.ID, change func(*regions.Status)) {
+func (s *fixture) receive(id core.RegionID, change func(*core.Status)) {
 	status := *s.statuses[id].Status
 	status.Models = slices.Clone(status.Models)
 	status.Version++
 	if change != nil {
 		change(&status)
 	}
-	s.statuses[id] = &regions.Report{Status: &status, Heard: s.now}
+	s.statuses[id] = &core.Report{Status: &status, Heard: s.now}
 }
 
 func (s *fixture) step() (Change, bool) {
-	return s.Step(s.now, regions.NewSnapshot([]regions.Report{*s.statuses["eu"], *s.statuses["us"]}), s.found.Probes(), s.overrides)
+	return s.Step(s.now, core.NewSnapshot([]core.Report{*s.statuses["eu"], *s.statuses["us"]}), s.found.Probes(), s.overrides)
 }
 
 // TestStepsOverTime checks which steps produce a plan.
 func TestStepsOverTime(t *testing.T) {
 	s := newFixture()
-	both := func(change func(*regions.Status)) func() {
+	both := func(change func(*core.Status)) func() {
 		return func() { s.receive("us", nil); s.receive("eu", change) }
 	}
 	none := func() {}
@@ -94,12 +94,12 @@ func TestStepsOverTime(t *testing.T) {
 		{"the first", 0, none, "urgent eu:unknown→ready us:unknown→ready"},
 		{"at once again", 0, none, ""},
 		{"soon", JudgeEvery, both(nil), ""},
-		{"load waits", JudgeEvery, both(func(s *regions.Status) { s.Models[0].InFlight = 24 }), ""},
+		{"load waits", JudgeEvery, both(func(s *core.Status) { s.Models[0].InFlight = 24 }), ""},
 		{"for its time", PlanEvery - 2*JudgeEvery, none, "planned"},
-		{"the last pod goes", JudgeEvery, both(func(s *regions.Status) { s.Models[0].Pods = regions.PodCounts{Gone: 3} }), "urgent"},
-		{"the pods return", JudgeEvery, both(func(s *regions.Status) { s.Models[0].Pods = regions.PodCounts{Ready: 3} }), "urgent"},
-		{"a drain", JudgeEvery, both(func(s *regions.Status) { s.Draining = true }), "urgent eu:ready→draining"},
-		{"its end", JudgeEvery, both(func(s *regions.Status) { s.Draining = false }), "urgent eu:draining→ready"},
+		{"the last pod goes", JudgeEvery, both(func(s *core.Status) { s.Models[0].Pods = core.PodCounts{Gone: 3} }), "urgent"},
+		{"the pods return", JudgeEvery, both(func(s *core.Status) { s.Models[0].Pods = core.PodCounts{Ready: 3} }), "urgent"},
+		{"a drain", JudgeEvery, both(func(s *core.Status) { s.Draining = true }), "urgent eu:ready→draining"},
+		{"its end", JudgeEvery, both(func(s *core.Status) { s.Draining = false }), "urgent eu:draining→ready"},
 		{"one probe fails", JudgeEvery, func() { s.found.Of("eu").Record(s.now, false) }, ""},
 		{"another", JudgeEvery, func() { s.found.Of("eu").Record(s.now, false) }, "urgent eu:ready→degraded"},
 		{"the status also goes stale", director.StaleAfter, func() { s.receive("us", nil) }, "urgent eu:degraded→lost"},
@@ -150,14 +150,14 @@ func TestControllersAreDeterministic(t *testing.T) {
 		for range 600 {
 			s.now = s.now.Add(JudgeEvery)
 			for range random.IntN(50) {
-				s.Decided("llama", []regions.CellID{"IE", regions.UnknownCell}[random.IntN(2)], 1)
+				s.Decided("llama", []core.CellID{"IE", core.UnknownCell}[random.IntN(2)], 1)
 			}
-			for _, id := range []regions.ID{"eu", "us"} {
+			for _, id := range []core.RegionID{"eu", "us"} {
 				if random.IntN(4) == 0 {
 					s.found.Of(id).Record(s.now, random.IntN(3) > 0)
 				}
 				if random.IntN(6) == 0 {
-					s.receive(id, func(st *regions.Status) {
+					s.receive(id, func(st *core.Status) {
 						m := &st.Models[0]
 						m.InFlight, m.Queued, m.Arrivals = random.Uint32N(25), random.Uint32N(9), m.Arrivals+uint64(random.IntN(30))
 					})
@@ -182,8 +182,8 @@ func TestControllersAreDeterministic(t *testing.T) {
 // TestPlanUsesMeasurements checks that the next plan uses measured RTTs and demand.
 func TestPlanUsesMeasurements(t *testing.T) {
 	s := newFixture()
-	client := regions.Client{Unit: netip.MustParsePrefix("192.0.2.0/24"), Cell: "IE"}
-	goes := func() regions.ID {
+	client := core.Client{Unit: netip.MustParsePrefix("192.0.2.0/24"), Cell: "IE"}
+	goes := func() core.RegionID {
 		s.now = s.now.Add(PlanEvery)
 		s.receive("eu", nil)
 		s.receive("us", nil)
@@ -204,8 +204,8 @@ func TestPlanUsesMeasurements(t *testing.T) {
 		t.Errorf("by the map the client goes to %s", got)
 	}
 	s.Measured(Measured{
-		Reaches:  []regions.Reach{{Cell: "IE", Region: "eu", RTT: 150_000, Blocks: 100}, {Cell: "IE", Region: "us", RTT: 60_000, Blocks: 100}},
-		Arrivals: map[regions.ModelName]map[regions.CellID]int64{"llama": {"IE": 300}},
+		Reaches:  []core.Reach{{Cell: "IE", Region: "eu", RTT: 150_000, Blocks: 100}, {Cell: "IE", Region: "us", RTT: 60_000, Blocks: 100}},
+		Arrivals: map[core.ModelName]map[core.CellID]int64{"llama": {"IE": 300}},
 	})
 	if got := goes(); got != "us" {
 		t.Errorf("measured the client goes to %s", got)
@@ -220,17 +220,17 @@ func TestPlanUsesMeasurements(t *testing.T) {
 // controller started during it.
 func TestFreezeIgnoresNewRTTs(t *testing.T) {
 	s := newFixture()
-	near := func(id regions.ID) {
-		far := map[regions.ID]regions.ID{"eu": "us", "us": "eu"}[id]
-		s.Measured(Measured{Reaches: []regions.Reach{{Cell: "IE", Region: id, RTT: 60_000, Blocks: 100}, {Cell: "IE", Region: far, RTT: 150_000, Blocks: 100}}})
+	near := func(id core.RegionID) {
+		far := map[core.RegionID]core.RegionID{"eu": "us", "us": "eu"}[id]
+		s.Measured(Measured{Reaches: []core.Reach{{Cell: "IE", Region: id, RTT: 60_000, Blocks: 100}, {Cell: "IE", Region: far, RTT: 150_000, Blocks: 100}}})
 	}
-	want := func(when string, to regions.ID) {
+	want := func(when string, to core.RegionID) {
 		t.Helper()
 		s.now = s.now.Add(PlanEvery)
 		s.receive("eu", nil)
 		s.receive("us", nil)
 		c, _ := s.step()
-		if d, _ := director.Decide(c.Table, "llama", regions.Client{Unit: netip.MustParsePrefix("192.0.2.0/24"), Cell: "IE"}); d.Candidates[0].Region != to {
+		if d, _ := director.Decide(c.Table, "llama", core.Client{Unit: netip.MustParsePrefix("192.0.2.0/24"), Cell: "IE"}); d.Candidates[0].Region != to {
 			t.Errorf("%s: the client goes to %s, want %s", when, d.Candidates[0].Region, to)
 		}
 	}
@@ -277,7 +277,7 @@ func TestHoldDownRequiresUnanimousLoss(t *testing.T) {
 				t.Fatal("it is not lost")
 			}
 			if c.overrides {
-				s.Heard(s.now, director.Shared{By: "ns2", Steady: []regions.ID{"eu", "us"}})
+				s.Heard(s.now, director.Shared{By: "ns2", Steady: []core.RegionID{"eu", "us"}})
 			}
 			s.now = s.now.Add(max(time.Second, c.before))
 			s.receive("eu", nil)

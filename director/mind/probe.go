@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -51,10 +51,10 @@ func (r Reply) Counts(age time.Duration) bool {
 }
 
 // Findings holds the probe results of each region. Create it with make.
-type Findings map[regions.ID]*Finding
+type Findings map[core.RegionID]*Finding
 
 // Of returns a region's entry, creating it if needed.
-func (f Findings) Of(id regions.ID) *Finding {
+func (f Findings) Of(id core.RegionID) *Finding {
 	if f[id] == nil {
 		f[id] = &Finding{Probe: director.Probe{Region: id}}
 	}
@@ -62,9 +62,9 @@ func (f Findings) Of(id regions.ID) *Finding {
 }
 
 // Keep removes the entries of regions that are not in all.
-func (f Findings) Keep(all []regions.Region) {
-	maps.DeleteFunc(f, func(id regions.ID, _ *Finding) bool {
-		return !slices.ContainsFunc(all, func(r regions.Region) bool { return r.ID == id })
+func (f Findings) Keep(all []core.Region) {
+	maps.DeleteFunc(f, func(id core.RegionID, _ *Finding) bool {
+		return !slices.ContainsFunc(all, func(r core.Region) bool { return r.ID == id })
 	})
 }
 

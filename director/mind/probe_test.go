@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // TestConsecutiveProbeCounts checks consecutive counts, and that late results of earlier probes are ignored.
@@ -53,10 +53,10 @@ func TestBlackHoleDetectionTime(t *testing.T) {
 
 func TestProbeResultsRemovedWithRegion(t *testing.T) {
 	found := Findings{}
-	for _, id := range []regions.ID{"us", "eu", "ap"} {
+	for _, id := range []core.RegionID{"us", "eu", "ap"} {
 		found.Of(id).Record(epoch, true)
 	}
-	found.Keep([]regions.Region{{ID: "us"}, {ID: "ap"}, {ID: "new"}})
+	found.Keep([]core.Region{{ID: "us"}, {ID: "ap"}, {ID: "new"}})
 	want := []director.Probe{{Region: "ap", Answered: 1, Ever: true}, {Region: "us", Answered: 1, Ever: true}}
 	if got := found.Probes(); !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // This file decides when a director's probe of a region needs more than a plain request on an open connection.
@@ -20,7 +20,7 @@ const (
 	signEvery = 10 * time.Second
 
 	// overdueAfter is the age at which a status should have been replaced by gossip, allowing for jitter.
-	overdueAfter = regions.StatusEvery + 100*time.Millisecond
+	overdueAfter = core.StatusEvery + 100*time.Millisecond
 )
 
 // NeedsConnection reports whether a request must open a new connection, given when the held one was dialed. The
@@ -29,12 +29,12 @@ func NeedsConnection(dialed, now time.Time) bool { return now.Sub(dialed) >= hol
 
 // NeedsStatus reports whether a probe must ask for the region's signed statuses. It need not while every live agent
 // delivers its own on time. signed is when the last such probe began, or zero if a probe has failed since.
-func NeedsStatus(s regions.Snapshot, r *regions.Region, signed, now time.Time) bool {
+func NeedsStatus(s core.Snapshot, r *core.Region, signed, now time.Time) bool {
 	if now.Sub(signed) >= signEvery || now.Sub(r.Said) >= overdueAfter {
 		return true
 	}
 	live := s.Agents(r.ID, r.Heard)
-	return slices.ContainsFunc(s.Reports, func(x regions.Report) bool {
+	return slices.ContainsFunc(s.Reports, func(x core.Report) bool {
 		return now.Sub(x.Said) >= overdueAfter && slices.Contains(live, x.Status.Agent)
 	})
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/update"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // texts queries a director for TXT records.
@@ -53,7 +53,7 @@ func TestChallenges(t *testing.T) {
 	o.UpdateKeys, o.Gossip = keys, m.gossip("ns2", fleet.Request{Role: fleet.RoleDirector, Name: "ns2"})
 	two := m.director(o)
 	m.agent("eu-west", dublin, serves("llama", 24, 2))
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		return len(one.directors()) == 1 && len(two.directors()) == 1 && one.Ready() == nil && two.Ready() == nil
 	}, "the directors see each other, and answer")
 
@@ -137,13 +137,13 @@ func TestMembersPresentOnlyTheirOwnChallenges(t *testing.T) {
 	for host, member := range map[string]interface {
 		PresentChallenges(context.Context, []gossip.DNSChallenge) error
 	}{"eu-west.region.inference.test": eu, "route.inference.test": d} {
-		regionstest.Eventually(t, waitLimit, func() bool { return member.PresentChallenges(t.Context(), proof(host)) == nil }, "the director accepts "+host)
+		rhumbtest.Eventually(t, waitLimit, func() bool { return member.PresentChallenges(t.Context(), proof(host)) == nil }, "the director accepts "+host)
 		if got := texts(t, d, "_acme-challenge."+host); !slices.Equal(got, []string{value}) {
 			t.Errorf("the challenge of %s has the values %v", host, got)
 		}
 	}
 	for _, host := range []string{"us-east.region.inference.test", "us-east.route.inference.test", "region.inference.test"} {
-		regionstest.Eventually(t, waitLimit, func() bool {
+		rhumbtest.Eventually(t, waitLimit, func() bool {
 			return strings.Contains(fmt.Sprint(eu.PresentChallenges(t.Context(), proof(host))), "may not serve")
 		}, "the director refuses "+host)
 		if got := texts(t, d, "_acme-challenge."+host); len(got) > 0 {
@@ -168,7 +168,7 @@ func TestChallengesFollowGeographiesAndRevocations(t *testing.T) {
 		proof := gossip.DNSChallenge{Name: "_acme-challenge." + host + ".inference.test", Value: strings.Repeat("a", 43)}
 		return d.handleChallenges(&from, "us-east/a", []gossip.DNSChallenge{proof}, time.Now())
 	}
-	regionstest.Eventually(t, waitLimit, func() bool { return present("chat.any", "us") == nil }, "the director accepts an unbound name")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return present("chat.any", "us") == nil }, "the director accepts an unbound name")
 	if err := present("chat.eu", "us"); err == nil {
 		t.Error("a region outside the geography proved a bound name")
 	}

@@ -26,9 +26,9 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // balancerZone is a [dnsserver.Answerer] that gives every name the same addresses, with a TTL of one second.
@@ -87,13 +87,13 @@ func TestEndpointByName(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := m.director(o)
-	eu := m.agentAt("eu-west", dublin, &regions.Endpoint{Scheme: "http", Host: "lb.test", Port: 80}, serves("llama", 24, 2))
+	eu := m.agentAt("eu-west", dublin, &core.Endpoint{Scheme: "http", Host: "lb.test", Port: 80}, serves("llama", 24, 2))
 	backend.Store(new(eu.server.Listener.Addr().String()))
 
 	waitForAnswer := func(want string) {
 		t.Helper()
 		for _, name := range []string{"inference.test", "llama.inference.test", "eu-west.region.inference.test"} {
-			regionstest.Eventually(t, waitLimit, func() bool {
+			rhumbtest.Eventually(t, waitLimit, func() bool {
 				if d.Ready() != nil {
 					return false
 				}
@@ -103,7 +103,7 @@ func TestEndpointByName(t *testing.T) {
 		}
 	}
 	waitForAnswer("127.0.0.22")
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		_, text := get(t, d.adminURL()+"/api/v1/regions")
 		return strings.Contains(text, `"down"`) && strings.Contains(text, dead)
 	}, "the admin API shows the dead address")
@@ -153,18 +153,18 @@ func TestRegionWithoutWorkingAddress(t *testing.T) {
 					}
 					return pipeTo(http.StatusOK), nil
 				}
-				snapshot := func() regions.Snapshot {
-					report := func(id regions.ID, url string) regions.Report {
-						return regions.Report{Heard: time.Now(), Status: &regions.Status{Agent: regions.AgentID(id), Region: id, Endpoints: regionAt(t, id, url).Endpoints}}
+				snapshot := func() core.Snapshot {
+					report := func(id core.RegionID, url string) core.Report {
+						return core.Report{Heard: time.Now(), Status: &core.Status{Agent: core.AgentID(id), Region: id, Endpoints: regionAt(t, id, url).Endpoints}}
 					}
-					return regions.NewSnapshot([]regions.Report{report("eu", "http://[2001:db8::1]:80"), report("us", "http://192.0.2.1:80")})
+					return core.NewSnapshot([]core.Report{report("eu", "http://[2001:db8::1]:80"), report("us", "http://192.0.2.1:80")})
 				}
 				p, _ := newProber(newMembers(t), dial, func() {})
 				p.addresses = addresses.New(addresses.Options{
 					Snapshot: snapshot, Check: p.client.Check, Changed: func() {}, Now: time.Now, Log: p.log, Registry: prometheus.NewRegistry(),
 				})
 				go func() { _ = p.addresses.Run(t.Context()) }()
-				go func() { _ = p.run(t.Context(), func() []regions.Region { return snapshot().Regions() }) }()
+				go func() { _ = p.run(t.Context(), func() []core.Region { return snapshot().Regions() }) }()
 				advanceTime(3*time.Second + phase)
 				broken.Store(true)
 				advanceTime(3 * time.Second)
@@ -187,7 +187,7 @@ func TestUnknownRegionInRules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := three(t, director.Host{Label: "llama", Model: "llama"}, director.Host{Label: "eu", Model: "llama", Only: []regions.ID{"eu-wets"}}, director.Host{Label: "fo", Model: "llama", Policy: tree})
+	r := three(t, director.Host{Label: "llama", Model: "llama"}, director.Host{Label: "eu", Model: "llama", Only: []core.RegionID{"eu-wets"}}, director.Host{Label: "fo", Model: "llama", Policy: tree})
 	var log strings.Builder
 	n := &Node{
 		opts: Options{Now: func() time.Time { return r.now }}, loop: r.planLoop, answerer: r.answers(),

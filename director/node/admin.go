@@ -17,13 +17,13 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
-func ms(m regions.Micros) float64        { return float64(m) / 1000 }
-func slots(m regions.MilliSlots) float64 { return float64(m) / 1000 }
-func degrees(d int32) float64            { return float64(d) / 1e6 }
+func ms(m core.Micros) float64        { return float64(m) / 1000 }
+func slots(m core.MilliSlots) float64 { return float64(m) / 1000 }
+func degrees(d int32) float64         { return float64(d) / 1e6 }
 
 // isKeyless reports whether the fleet serves clients without keys. While no agent reports, what the director has stored decides.
 func (n *Node) isKeyless() bool {
@@ -32,7 +32,7 @@ func (n *Node) isKeyless() bool {
 		changes, _ := n.gossip.ChangeSet()
 		return changes.Len() == 0 && n.totals.IsEmpty()
 	}
-	return !slices.ContainsFunc(reports, func(r regions.Report) bool { return !r.Status.Access.Open })
+	return !slices.ContainsFunc(reports, func(r core.Report) bool { return !r.Status.Access.Open })
 }
 
 func (n *Node) adminMux() *admin.Mux {
@@ -103,13 +103,13 @@ func (n *Node) Ready() error {
 }
 
 // adminRegions describes the regions, each with the models that entries selects.
-func (n *Node) adminRegions(entries func(*routingState, *regions.Region) []regions.ModelStatus) []adminapi.Region {
+func (n *Node) adminRegions(entries func(*routingState, *core.Region) []core.ModelStatus) []adminapi.Region {
 	now, w, snapshot := n.opts.Now(), n.loop.state.Load(), n.snapshot()
 	out, members := []adminapi.Region{}, n.gossip.Members()
 	for _, r := range snapshot.Regions() {
 		a := adminapi.Region{
 			ID: string(r.ID), Lat: degrees(r.Location.Lat), Lon: degrees(r.Location.Lon),
-			StatusAge: ms(regions.MicrosOf(max(0, now.Sub(r.Heard)))), Heard: statusSource(&r, members, now),
+			StatusAge: ms(core.MicrosOf(max(0, now.Sub(r.Heard)))), Heard: statusSource(&r, members, now),
 			Models: w.describeModels(r.ID, entries(w, &r)), LastingDrain: r.LastingDrain,
 		}
 		if p := w.table.Place(r.ID); p != nil {
@@ -125,7 +125,7 @@ func (n *Node) adminRegions(entries func(*routingState, *regions.Region) []regio
 		}
 		if coming, drains := w.drainArrivalWindow(r.ID, now); drains {
 			if left, known := preflight.Empties(r.Models, coming); known {
-				in := ms(regions.MicrosOf(left))
+				in := ms(core.MicrosOf(left))
 				a.Empty = &in
 			}
 		}
@@ -135,7 +135,7 @@ func (n *Node) adminRegions(entries func(*routingState, *regions.Region) []regio
 	return out
 }
 
-func modelToAPI(m *regions.ModelStatus, planned director.Supply) adminapi.Model {
+func modelToAPI(m *core.ModelStatus, planned director.Supply) adminapi.Model {
 	out := adminapi.Model{
 		Name: string(m.Name), Pods: m.Pods.Taking(), Slots: slots(m.Slots), InFlight: m.InFlight, Queued: m.Queued, Wait: ms(m.Wait), TTFT: ms(m.TTFT),
 		Failing: fraction(m.Failing), Slowdown: ms(planned.Slowdown), Follows: string(m.Follows), Caches: overview.Caches(m),
@@ -164,7 +164,7 @@ func modelToAPI(m *regions.ModelStatus, planned director.Supply) adminapi.Model 
 
 // drainArrivalWindow returns how long clients may still arrive at a drained region, because the drain is gradual or
 // resolvers have cached answers. It returns false if the region is not drained.
-func (w *routingState) drainArrivalWindow(id regions.ID, now time.Time) (time.Duration, bool) {
+func (w *routingState) drainArrivalWindow(id core.RegionID, now time.Time) (time.Duration, bool) {
 	o := w.table.Orders.Drained(id)
 	if o == nil {
 		o = w.table.Orders.Weighed(id)
@@ -191,7 +191,7 @@ func (n *Node) adminClients() adminapi.Clients {
 		}
 	}
 	for _, x := range known.Misplaced {
-		moved := n.geography().Cell(x.Network.Addr()) == regions.CellBeside(x.Cell, x.Region)
+		moved := n.geography().Cell(x.Network.Addr()) == core.CellBeside(x.Cell, x.Region)
 		out.Misplaced = append(out.Misplaced, adminapi.Misplaced{Network: x.Network, Cell: string(x.Cell), Region: string(x.Region), RTT: ms(x.RTT), Moved: moved})
 	}
 	for _, r := range known.Reaches {
@@ -223,7 +223,7 @@ func countRerouted(known *census.Result, by census.Map) map[string]adminapi.Rero
 }
 
 // statusSource returns how a region's status currently reaches this director.
-func statusSource(r *regions.Region, members []gossip.Member, now time.Time) string {
+func statusSource(r *core.Region, members []gossip.Member, now time.Time) string {
 	switch {
 	case now.Sub(r.Heard) >= director.StaleAfter:
 		return "not"
@@ -238,13 +238,13 @@ func statusSource(r *regions.Region, members []gossip.Member, now time.Time) str
 
 func (n *Node) adminPlan() adminapi.Plan {
 	w := n.loop.state.Load()
-	byModel := map[regions.ModelName]string{}
+	byModel := map[core.ModelName]string{}
 	for _, label := range slices.Sorted(maps.Keys(w.labels.byLabel)) {
 		if m := w.labels.byLabel[label]; byModel[m] == "" {
 			byModel[m] = label
 		}
 	}
-	out := adminapi.Plan{Table: fmt.Sprintf("%016x", w.table.Hash), Made: w.table.Made, TTL: ms(regions.MicrosOf(w.table.TTL)), Services: []adminapi.Service{}}
+	out := adminapi.Plan{Table: fmt.Sprintf("%016x", w.table.Hash), Made: w.table.Made, TTL: ms(core.MicrosOf(w.table.TTL)), Services: []adminapi.Service{}}
 	for _, m := range w.models() {
 		s := w.service(m)
 		out.Services = append(out.Services, adminapi.Service{

@@ -16,8 +16,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/journal"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // volatile is what differs from run to run in the admin API's answers.
@@ -100,7 +100,7 @@ func TestAdminAPI(t *testing.T) {
 				}
 			})
 			// Retry, because a status can be late on a busy machine.
-			regionstest.Eventually(t, waitLimit, func() bool {
+			rhumbtest.Eventually(t, waitLimit, func() bool {
 				status, got = d.call(t, c.call)
 				if strings.HasPrefix(want, "[") || strings.HasPrefix(want, "{") {
 					return status == c.status && got == want
@@ -131,7 +131,7 @@ func TestReplay(t *testing.T) {
 	m.agent("eu-west", dublin, serves("llama", 24, 2))
 	explain := "/api/v1/explain?client=81.2.69.160&model=llama"
 	var told adminapi.Explanation
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		res, text := get(t, d.adminURL()+explain)
 		return res.StatusCode == http.StatusOK && json.Unmarshal([]byte(text), &told) == nil && told.Candidates[0].State == "ready"
 	}, "it decides")
@@ -156,7 +156,7 @@ func TestReplay(t *testing.T) {
 	}
 	plan.Table, plan.Made = plan.Table+1, plan.Made.Add(time.Second)
 	d.journal.Planned(plan)
-	for id, model := range map[string]regions.ModelName{"00000000000000aa": "llama", "00000000000000bb": "unplanned"} {
+	for id, model := range map[string]core.ModelName{"00000000000000aa": "llama", "00000000000000bb": "unplanned"} {
 		d.journal.Told(journal.Decision{ID: id, At: plan.Made, Table: plan.Table, Model: model, Client: decision.Client, Region: "us-east"})
 		var got adminapi.Explanation
 		_, text := get(t, d.adminURL()+"/api/v1/decisions/"+id)
@@ -188,10 +188,10 @@ func TestExplainResolver(t *testing.T) {
 	d := m.director(o)
 	m.agent("eu-west", dublin, serves("llama", 24, 2))
 	m.agent("us-east", virginia, serves("llama", 24, 2))
-	regionstest.Eventually(t, waitLimit, func() bool { return d.Ready() == nil && len(d.Table().Regions) == 2 }, "the director answers")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return d.Ready() == nil && len(d.Table().Regions) == 2 }, "the director answers")
 	const explain = "/api/v1/explain?client=127.0.0.1&host=chat&resolver=true"
 	var e adminapi.Explanation
-	regionstest.Eventually(t, waitLimit, func() bool { // the rotation may advance between the two requests
+	rhumbtest.Eventually(t, waitLimit, func() bool { // the rotation may advance between the two requests
 		told, err := d.ask(dnstest.Query{Name: "_why.chat.inference.test", Type: "TXT"})
 		_, text := get(t, d.adminURL()+explain)
 		return err == nil && json.Unmarshal([]byte(text), &e) == nil && e.Turn != nil &&
@@ -218,7 +218,7 @@ func TestAdminPlan(t *testing.T) {
 		`{"model":"llama","label":"llama","regions":[{"region":"eu-west","capacity":24,"load":2,"planned":`,
 		`{"model":"mistral","label":"mistral","regions":[{"region":"us-east","capacity":16,"load":0,"planned":`,
 	}
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		_, text := d.call(t, "/api/v1/plan")
 		for _, part := range want {
 			if !strings.Contains(text, part) {

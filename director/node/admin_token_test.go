@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestGeneratedTokenIsRequiredOnceAnAgentHasKeys(t *testing.T) {
@@ -17,15 +17,15 @@ func TestGeneratedTokenIsRequiredOnceAnAgentHasKeys(t *testing.T) {
 	d := m.director(o)
 	await := func(path string, want int, what string) {
 		t.Helper()
-		regionstest.Eventually(t, 30*time.Second, func() bool {
+		rhumbtest.Eventually(t, 30*time.Second, func() bool {
 			res, _ := get(t, d.adminURL()+path)
 			return res.StatusCode == want
 		}, what)
 	}
 	await("/api/v1/regions", http.StatusOK, "a new director has nothing to hide")
-	a := m.agent("eu-west", regions.Location{}, serves("llama", 8, 0))
+	a := m.agent("eu-west", core.Location{}, serves("llama", 8, 0))
 	await("/api/v1/usage", http.StatusUnauthorized, "an agent that requires keys closes the API")
 	await("/metrics", http.StatusOK, "the metrics stay open")
-	a.publish(t, func(s *regions.Status) { s.Access = regions.Access{Changes: 1, Keys: 1, Routes: 1, Open: true} })
+	a.publish(t, func(s *core.Status) { s.Access = core.Access{Changes: 1, Keys: 1, Routes: 1, Open: true} })
 	await("/api/v1/regions", http.StatusOK, "a fleet without keys needs no token")
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // firstSync is how long a director that has no region status yet withholds answers, so that resolvers try another
@@ -104,7 +104,7 @@ func (a *answerer) Lookup(name string, client dnsserver.Client) (*dnsserver.Answ
 // applies.
 func (w *routingState) locatesByResolver(host string, client dnsserver.Client) (scope int, ok bool) {
 	addr := client.Prefix.Addr()
-	if client.Sender || w.geo.Cell(addr) != regions.UnknownCell || w.geo.Cell(client.Source) == regions.UnknownCell {
+	if client.Sender || w.geo.Cell(addr) != core.UnknownCell || w.geo.Cell(client.Source) == core.UnknownCell {
 		return 0, false
 	}
 	where := w.geo.Locate(addr)
@@ -113,10 +113,10 @@ func (w *routingState) locatesByResolver(host string, client dnsserver.Client) (
 }
 
 // demandCounter counts a cell's routing decisions as demand.
-type demandCounter func(model regions.ModelName, cell regions.CellID, times int64)
+type demandCounter func(model core.ModelName, cell core.CellID, times int64)
 
 // count adds decisions to the model's demand and, if host is not empty, to the host's.
-func (d demandCounter) count(host string, m regions.ModelName, cell regions.CellID, times int64) {
+func (d demandCounter) count(host string, m core.ModelName, cell core.CellID, times int64) {
 	d(m, cell, times)
 	if host != "" {
 		d((&director.Host{Label: host}).Key(), cell, times)

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/dnsserver"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // The first IPv4 addresses of the regions of three, in the order of their making.
@@ -33,8 +33,8 @@ func first(a *dnsserver.Answer) string {
 }
 
 func TestLookup(t *testing.T) {
-	r := three(t, director.Host{Label: "chat", Model: "llama"}, director.Host{Label: "api", Model: regions.Apex})
-	r.publishAll(func(s *regions.Status) { s.Models[0].InFlight = 0 }) // load would shorten the TTL
+	r := three(t, director.Host{Label: "chat", Model: "llama"}, director.Host{Label: "api", Model: core.Apex})
+	r.publishAll(func(s *core.Status) { s.Models[0].InFlight = 0 }) // load would shorten the TTL
 	a := r.answers()
 	for _, c := range []struct {
 		name   string // relative to the zone
@@ -114,13 +114,13 @@ func TestAnswersNameFailovers(t *testing.T) {
 	if got := ask(); got != "eu-west us-east ap-northeast" {
 		t.Errorf("three regions: %s", got)
 	}
-	r.region("ap-south", regions.Location{Lat: 19_070_000, Lon: 72_870_000}, serves("llama", 24, 0))
+	r.region("ap-south", core.Location{Lat: 19_070_000, Lon: 72_870_000}, serves("llama", 24, 0))
 	r.after(time.Second)
 	if got := ask(); got != "eu-west us-east ap-south" {
 		t.Errorf("four regions: %s", got)
 	}
-	r.publish("us-east", func(s *regions.Status) {
-		s.Models = []regions.ModelStatus{serves("mistral", 24, 0), {Name: "llama", Slots: regions.Slots(24)}}
+	r.publish("us-east", func(s *core.Status) {
+		s.Models = []core.ModelStatus{serves("mistral", 24, 0), {Name: "llama", Slots: core.Slots(24)}}
 	})
 	r.after(time.Second)
 	if got := ask(); strings.Contains(got, "us-east") {
@@ -198,11 +198,11 @@ func TestBeforeTheFirstSync(t *testing.T) {
 // TestHealthNeverHidesAName checks that a known name has addresses in every health state.
 func TestHealthNeverHidesAName(t *testing.T) {
 	names := []string{"", "llama.", "mistral.", "eu-west.region.", "ap-northeast.route.", "route.", "_why.", "_why.mistral."}
-	drained := func(s *regions.Status) { s.Draining = true }
-	empty := func(s *regions.Status) {
+	drained := func(s *core.Status) { s.Draining = true }
+	empty := func(s *core.Status) {
 		for i := range s.Models {
 			m := &s.Models[i]
-			m.Pods, m.Slots, m.InFlight, m.Queued = regions.PodCounts{Gone: 3}, 0, 0, 0
+			m.Pods, m.Slots, m.InFlight, m.Queued = core.PodCounts{Gone: 3}, 0, 0, 0
 		}
 	}
 	for _, c := range []struct {
@@ -235,7 +235,7 @@ func TestHealthNeverHidesAName(t *testing.T) {
 			r.publish("eu-west", empty)
 			r.probe("ap-northeast", 9, 0)
 			r.now = r.now.Add(time.Second)
-			r.reports["ap-northeast"] = regions.Report{Status: r.reports["ap-northeast"].Status, Heard: r.now.Add(-time.Hour)}
+			r.reports["ap-northeast"] = core.Report{Status: r.reports["ap-northeast"].Status, Heard: r.now.Add(-time.Hour)}
 		}, true},
 	} {
 		t.Run(c.what, func(t *testing.T) {
@@ -269,7 +269,7 @@ func TestHealthNeverHidesAName(t *testing.T) {
 func TestEqualDecisionsShareAnswer(t *testing.T) {
 	r := three(t)
 	a := r.answers()
-	r.decided = func(regions.ModelName, regions.CellID, int64) {} // demand would move the split
+	r.decided = func(core.ModelName, core.CellID, int64) {} // demand would move the split
 	names := []string{"", "llama.", "eu-west.region.", "route."}
 	clients := []netip.Prefix{british, from("81.2.69.1"), japanese, from("2001:db8::1")}
 	look := func() (out []*dnsserver.Answer) {
@@ -302,7 +302,7 @@ func TestEqualDecisionsShareAnswer(t *testing.T) {
 	if a.Generation() != gen {
 		t.Error("another generation of the same table")
 	}
-	r.publishAll(func(s *regions.Status) { s.Draining = s.Region == "eu-west" })
+	r.publishAll(func(s *core.Status) { s.Draining = s.Region == "eu-west" })
 	r.after(mind.PlanEvery)
 	if a.Generation() == gen {
 		t.Error("the generation stays when a region is drained")
@@ -318,7 +318,7 @@ func TestAnswersCachedPerGeneration(t *testing.T) {
 	r := three(t)
 	r.after(mind.PlanEvery)
 	a := r.answers()
-	r.decided = func(regions.ModelName, regions.CellID, int64) {} // demand would change the plan
+	r.decided = func(core.ModelName, core.CellID, int64) {} // demand would change the plan
 	ask := func() *dnsserver.Answer {
 		answer, _, _ := a.Lookup("llama.inference.test.", dnsserver.Client{Prefix: british})
 		return answer
@@ -331,7 +331,7 @@ func TestAnswersCachedPerGeneration(t *testing.T) {
 	if a.Generation() != gen || ask() != before {
 		t.Errorf("generation %d became %d, the answer is the same: %v", gen, a.Generation(), ask() == before)
 	}
-	r.publish("eu-west", func(s *regions.Status) { s.Draining = true })
+	r.publish("eu-west", func(s *core.Status) { s.Draining = true })
 	r.after(mind.JudgeEvery)
 	if a.Generation() == gen || ask() == before {
 		t.Error("a drain left generation or answer as they were")

@@ -2,7 +2,7 @@ package node
 
 import (
 	"github.com/rhumb-lb/rhumb/dnsserver"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 )
 
 // Clients' connections may use only part of the process's file descriptors: half for the redirector and an eighth for

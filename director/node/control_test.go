@@ -7,17 +7,17 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // TestPlannerStateRoundTrip checks that planner state survives encoding.
 func TestPlannerStateRoundTrip(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	said := director.Shared{
-		Plan: 7, By: "ns1", Common: []regions.ModelName{"llama"}, Steady: []regions.ID{"eu-west"},
+		Plan: 7, By: "ns1", Common: []core.ModelName{"llama"}, Steady: []core.RegionID{"eu-west"},
 		Known: []director.Known{{Region: "eu-west", Model: "mistral", Listed: now.Add(-time.Hour)}},
 		Asked: director.Demand{
-			Cells: map[regions.ModelName]map[regions.CellID]int64{"llama": {"GB": 7000}}, Mix: map[regions.ModelName]int64{"llama": 9000}, Hosts: map[string]int64{"chat": 250_000},
+			Cells: map[core.ModelName]map[core.CellID]int64{"llama": {"GB": 7000}}, Mix: map[core.ModelName]int64{"llama": 9000}, Hosts: map[string]int64{"chat": 250_000},
 		},
 	}
 	if heard := encodeAndDecode(t, &said, now); !reflect.DeepEqual(heard, said) {
@@ -28,7 +28,7 @@ func TestPlannerStateRoundTrip(t *testing.T) {
 // TestFrozenUsesReachPeers checks that a frozen apex is shared.
 func TestFrozenUsesReachPeers(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
-	uses := map[regions.ModelName]map[regions.CellID]int64{"llama": {"GB": 7000}}
+	uses := map[core.ModelName]map[core.CellID]int64{"llama": {"GB": 7000}}
 	sent := encodeControl(&director.Shared{Plan: 7, Basis: &director.Basis{Demand: director.Demand{Uses: uses}}}, now, true)
 	control, _ := director.Control{}.Adopt(decodeControl(sent, "ns1"))
 	sent.Basis.Asked.Uses[0].Cell++

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // index assigns consecutive numbers to names.
@@ -32,9 +32,9 @@ func (x *index[T]) number(name T) uint32 {
 
 // nameTables holds the string tables of an encoded planner state.
 type nameTables struct {
-	regions index[regions.ID]
-	models  index[regions.ModelName]
-	cells   index[regions.CellID]
+	regions index[core.RegionID]
+	models  index[core.ModelName]
+	cells   index[core.CellID]
 }
 
 // encodeControl converts planner state to its wire form. It omits the models that regions currently report, which
@@ -89,7 +89,7 @@ func (x *nameTables) demand(d *director.Demand) *wire.Asked {
 }
 
 // cellCounts encodes counts by model and cell. Beyond the limit, it keeps the largest.
-func (x *nameTables) cellCounts(counts map[regions.ModelName]map[regions.CellID]int64, limit int) (out []*wire.Times) {
+func (x *nameTables) cellCounts(counts map[core.ModelName]map[core.CellID]int64, limit int) (out []*wire.Times) {
 	for _, m := range slices.Sorted(maps.Keys(counts)) {
 		for _, cell := range slices.Sorted(maps.Keys(counts[m])) {
 			out = append(out, &wire.Times{Model: x.models.number(m), Cell: x.cells.number(cell), Times: uint64(counts[m][cell])})
@@ -103,24 +103,24 @@ func (x *nameTables) cellCounts(counts map[regions.ModelName]map[regions.CellID]
 }
 
 // decodeCellCounts converts some of c's counts by model and cell from their wire form.
-func decodeCellCounts(c *wire.Control, counts []*wire.Times) map[regions.ModelName]map[regions.CellID]int64 {
-	out := map[regions.ModelName]map[regions.CellID]int64{}
+func decodeCellCounts(c *wire.Control, counts []*wire.Times) map[core.ModelName]map[core.CellID]int64 {
+	out := map[core.ModelName]map[core.CellID]int64{}
 	for _, t := range counts {
-		m := regions.ModelName(c.GetModels()[t.GetModel()])
+		m := core.ModelName(c.GetModels()[t.GetModel()])
 		if out[m] == nil {
-			out[m] = map[regions.CellID]int64{}
+			out[m] = map[core.CellID]int64{}
 		}
-		out[m][regions.CellID(c.GetCells()[t.GetCell()])] = int64(t.GetTimes())
+		out[m][core.CellID(c.GetCells()[t.GetCell()])] = int64(t.GetTimes())
 	}
 	return out
 }
 
 // decodeControl converts a peer's planner state from its wire form.
 func decodeControl(c *wire.Control, by string) director.Shared {
-	region := func(i uint32) regions.ID { return regions.ID(c.GetRegions()[i]) }
-	model := func(i uint32) regions.ModelName { return regions.ModelName(c.GetModels()[i]) }
+	region := func(i uint32) core.RegionID { return core.RegionID(c.GetRegions()[i]) }
+	model := func(i uint32) core.ModelName { return core.ModelName(c.GetModels()[i]) }
 	asked := func(a *wire.Asked) director.Demand {
-		d := director.Demand{Cells: decodeCellCounts(c, a.GetCells()), Mix: map[regions.ModelName]int64{}, Hosts: map[string]int64{}}
+		d := director.Demand{Cells: decodeCellCounts(c, a.GetCells()), Mix: map[core.ModelName]int64{}, Hosts: map[string]int64{}}
 		for _, p := range a.GetHosts() {
 			d.Hosts[p.GetHost()] = int64(p.GetMillionths())
 		}
@@ -147,8 +147,8 @@ func decodeControl(c *wire.Control, by string) director.Shared {
 		for _, f := range b.GetFigures() {
 			s.Basis.Figures = append(s.Basis.Figures, director.Figures{
 				Region: region(f.GetRegion()), Model: model(f.GetModel()),
-				Capacity: regions.MilliSlots(f.GetCapacity()), Load: regions.MilliSlots(f.GetLoad()), Lasting: regions.MilliSlots(f.GetLoad()), Wait: regions.Micros(f.GetWait()),
-				Residence: regions.Micros(f.GetResidence()), Stray: f.GetStray(), Slowdown: regions.Micros(f.GetSlowdown()),
+				Capacity: core.MilliSlots(f.GetCapacity()), Load: core.MilliSlots(f.GetLoad()), Lasting: core.MilliSlots(f.GetLoad()), Wait: core.Micros(f.GetWait()),
+				Residence: core.Micros(f.GetResidence()), Stray: f.GetStray(), Slowdown: core.Micros(f.GetSlowdown()),
 			})
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // nameServers returns ns1 to nsN at 198.51.100.1 to N.
@@ -48,7 +48,7 @@ func amongDirectors(t *testing.T, n int) *rig {
 func (r *rig) reach(seconds int, names string) {
 	for range seconds {
 		r.now = r.now.Add(time.Second)
-		var reached []regions.ID
+		var reached []core.RegionID
 		for id := range r.reports {
 			if !strings.Contains(names, string(id)) {
 				r.probe(id, 9, 0)

@@ -13,8 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 var whole = flag.Bool("whole", false, "cut directors off in every way for every time")
@@ -77,9 +77,9 @@ func newPartitionedFleet(h *halves) *partitionedFleet {
 	for _, name := range []string{"ns1", "ns2", "ns3"} {
 		c.directors = append(c.directors, h.director(name))
 	}
-	h.region("eu-west", dublin, map[regions.ModelName]uint64{"llama": 100})
-	h.region("us-east", virginia, map[regions.ModelName]uint64{"llama": 80, "mistral": 20})
-	h.region("ap-northeast", tokyo, map[regions.ModelName]uint64{"llama": 50})
+	h.region("eu-west", dublin, map[core.ModelName]uint64{"llama": 100})
+	h.region("us-east", virginia, map[core.ModelName]uint64{"llama": 80, "mistral": 20})
+	h.region("ap-northeast", tokyo, map[core.ModelName]uint64{"llama": 50})
 	for name, id := range map[string]**fleet.Identity{"alice": &c.alice, "bob": &c.bob} {
 		var err error
 		if *id, err = h.fleet.Issue(fleet.Request{Role: fleet.RoleOperator, Name: name}, time.Now()); err != nil {
@@ -133,7 +133,7 @@ func (c *partitionedFleet) checkAgreement(when string) {
 			c.t.Errorf("%s %s holds %+v", when, d.loop.set.name, d.gossip.Overrides())
 		}
 		reports := d.gossip.Snapshot().Reports
-		if len(reports) != 3 || slices.ContainsFunc(reports, func(r regions.Report) bool { return r.Age(time.Now()) > time.Second }) {
+		if len(reports) != 3 || slices.ContainsFunc(reports, func(r core.Report) bool { return r.Age(time.Now()) > time.Second }) {
 			c.t.Errorf("%s %s knows %+v", when, d.loop.set.name, reports)
 		}
 		if slices.ContainsFunc(d.gossip.Members(), func(m gossip.Member) bool { return m.State != gossip.MemberAlive }) {

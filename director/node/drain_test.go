@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // A client that has connected when the director stops gets its response, and a silent one cannot delay the stop forever.
@@ -31,7 +31,7 @@ func TestRedirectorDrains(t *testing.T) {
 		}
 		defer conns[i].Close()
 	}
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		accepted := 0
 		for range f.fresh.Range {
 			accepted++
@@ -59,7 +59,7 @@ func TestRedirectorDrains(t *testing.T) {
 
 func TestRedirectorPrefersHTTP1(t *testing.T) {
 	for prefersHTTP2, want := range map[bool]string{false: "http/1.1", true: "h2"} {
-		f := newRedirectServer(nil, regionstest.Certificate(t, 1), prefersHTTP2, slog.New(slog.DiscardHandler))
+		f := newRedirectServer(nil, rhumbtest.Certificate(t, 1), prefersHTTP2, slog.New(slog.DiscardHandler))
 		config, err := f.server.TLSConfig.GetConfigForClient(&tls.ClientHelloInfo{ServerName: "route.example.com"})
 		if err != nil || len(config.NextProtos) != 2 || config.NextProtos[0] != want {
 			t.Errorf("prefer_http2: %v; got %v, %v", prefersHTTP2, config, err)

@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // readyPath is the path of unsigned probes. Agents answer it without an API key, with status 200 if the region has a
@@ -41,7 +41,7 @@ func findExpired(own, region, now time.Time) expiredCert {
 }
 
 // expired returns the certificate whose expiry accounts for a region's silence, if there is one.
-func (p *prober) expired(id regions.ID) expiredCert {
+func (p *prober) expired(id core.RegionID) expiredCert {
 	e := findExpired(p.member.Identity().Cert.NotAfter, p.member.RegionExpiry(id), p.now())
 	if e.at.IsZero() || !p.member.SilencedByExpiry(id) {
 		return expiredCert{}
@@ -51,7 +51,7 @@ func (p *prober) expired(id regions.ID) expiredCert {
 
 // hasExpiredAlone reports whether a region's certificate has expired while this director's is valid. A director whose own has
 // expired hears of no renewal, so it cannot tell the regions apart.
-func (p *prober) hasExpiredAlone(id regions.ID) bool {
+func (p *prober) hasExpiredAlone(id core.RegionID) bool {
 	return !p.expired(id).at.IsZero() && p.member.Identity().Cert.Valid(p.now()) == nil
 }
 
@@ -61,7 +61,7 @@ func (p *prober) hasExpiredAlone(id regions.ID) bool {
 //
 // A region that is forgotten cannot return before a renewal, so it is also kept while it lacks only pods or a current TLS
 // certificate.
-func (p *prober) probeUnsigned(ctx context.Context, r *regions.Region, signed mind.Reply, signedErr error) (ready bool) {
+func (p *prober) probeUnsigned(ctx context.Context, r *core.Region, signed mind.Reply, signedErr error) (ready bool) {
 	if signed == mind.Account || p.expired(r.ID).at.IsZero() {
 		return false
 	}
@@ -87,8 +87,8 @@ func isExpiredTLS(err error) bool {
 
 // describeHealth returns the reason for a region's state, extended by what the health signals do not show: an expired
 // certificate, or a lack of pods.
-func describeHealth(v *director.Verdict, r *regions.Region, e expiredCert, now time.Time) string {
-	hasPods := slices.ContainsFunc(r.Models, func(m regions.ModelStatus) bool { return m.Pods.Taking() > 0 })
+func describeHealth(v *director.Verdict, r *core.Region, e expiredCert, now time.Time) string {
+	hasPods := slices.ContainsFunc(r.Models, func(m core.ModelStatus) bool { return m.Pods.Taking() > 0 })
 	switch {
 	case !e.at.IsZero() && now.Sub(r.Heard) >= director.StaleAfter:
 		return fmt.Sprintf("%s certificate expired at %s: %s", e.holder, e.at.UTC().Format(time.RFC3339), v.Reason)

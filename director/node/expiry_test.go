@@ -17,8 +17,8 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // With an expired certificate, a region passes probes if and only if it says that it is ready.
@@ -100,7 +100,7 @@ func TestDirectorAnswersAfterRestartWithExpiredCertificates(t *testing.T) {
 	d := m.director(o)
 	m.agentAt("eu-west", dublin, &regionAt(t, "eu-west", gateway.URL).Endpoints[0], serves("llama", 8, 0))
 	answers := func() bool { return d.Ready() == nil && d.addr("llama.inference.test", "8.8.8.0/24") == "127.0.0.1" }
-	regionstest.Eventually(t, waitLimit, answers, "the director answers")
+	rhumbtest.Eventually(t, waitLimit, answers, "the director answers")
 	for _, days := range []int{400, 7300} {
 		d.stop()
 		if err := d.end(); err != nil {
@@ -108,7 +108,7 @@ func TestDirectorAnswersAfterRestartWithExpiredCertificates(t *testing.T) {
 		}
 		o.Registry, o.Now = nil, func() time.Time { return time.Now().AddDate(0, 0, days) }
 		d = m.director(o)
-		regionstest.Eventually(t, waitLimit, func() bool {
+		rhumbtest.Eventually(t, waitLimit, func() bool {
 			probes := d.prober.all()
 			return len(probes) == 1 && probes[0].Answered > 0 && answers()
 		}, "the restarted director probes the region and answers")
@@ -121,10 +121,10 @@ func TestDirectorAnswersAfterRestartWithExpiredCertificates(t *testing.T) {
 
 func TestDescribeHealth(t *testing.T) {
 	v, later := &director.Verdict{State: director.Ready, Reason: "reason"}, epoch.Add(time.Hour)
-	serving := &regions.Region{Heard: epoch, Models: []regions.ModelStatus{serves("llama", 8, 0)}}
-	empty := &regions.Region{Heard: later, Models: []regions.ModelStatus{serves("llama", 0, 0)}}
+	serving := &core.Region{Heard: epoch, Models: []core.ModelStatus{serves("llama", 8, 0)}}
+	empty := &core.Region{Heard: later, Models: []core.ModelStatus{serves("llama", 0, 0)}}
 	for _, c := range []struct {
-		region      *regions.Region
+		region      *core.Region
 		own, theirs time.Time
 		want        string
 	}{
@@ -141,7 +141,7 @@ func TestDescribeHealth(t *testing.T) {
 
 func TestHiddenModels(t *testing.T) {
 	zone := dnsserver.Zone{Name: "inference.test", Static: []string{"llama 60 IN A 192.0.2.1", `qwen 60 IN TXT "x"`, "www 60 IN CNAME other.test."}}
-	got := hiddenModels(overridingRecords(&zone), map[string]regions.ModelName{"llama": "Llama", "qwen": "qwen"})
+	got := hiddenModels(overridingRecords(&zone), map[string]core.ModelName{"llama": "Llama", "qwen": "qwen"})
 	if len(got) != 1 || !strings.Contains(got[0], `static A record "llama" replaces the routed answer for model Llama`) {
 		t.Errorf("got %q, want one warning about llama", got)
 	}
@@ -155,11 +155,11 @@ func TestReadiness(t *testing.T) {
 	}
 	r.region("eu-west", dublin, serves("llama", 8, 0))
 	addrs := r.reports["eu-west"].Status.Endpoints[0].Addrs
-	r.publish("eu-west", func(s *regions.Status) { s.Endpoints[0].Addrs = nil })
+	r.publish("eu-west", func(s *core.Status) { s.Endpoints[0].Addrs = nil })
 	if r.after(time.Second); n.Ready() != nil || n.checkReadiness() == nil {
 		t.Errorf("before the endpoint's name is resolved: healthz %v, readyz %v; want only readyz to fail", n.Ready(), n.checkReadiness())
 	}
-	r.publish("eu-west", func(s *regions.Status) { s.Endpoints[0].Addrs = addrs })
+	r.publish("eu-west", func(s *core.Status) { s.Endpoints[0].Addrs = addrs })
 	if r.after(time.Second); n.checkReadiness() != nil {
 		t.Errorf("not ready with an address: %v", n.checkReadiness())
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // adminExplain serves ?client=ADDRESS[&model=NAME][&host=LABEL]. With &at=TIME it uses the journaled plan of that
@@ -28,15 +28,15 @@ func (n *Node) adminExplain(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, admin.Invalid("%w", err)
 	}
-	w, model, label := n.loop.state.Load(), regions.ModelName(q.Get("model")), q.Get("host")
-	if label == "" && model == regions.Apex {
+	w, model, label := n.loop.state.Load(), core.ModelName(q.Get("model")), q.Get("host")
+	if label == "" && model == core.Apex {
 		label = apexLabel
 	}
 	t, known := w.lookupHost(label)
 	switch {
 	case label != "" && !known:
 		return nil, admin.NotFound("no host %q in the zone", label)
-	case model == regions.Apex:
+	case model == core.Apex:
 		model = cmp.Or(w.labels.byLabel[label], t.model)
 	}
 	asked, model := model, w.view.Plan(model)
@@ -80,7 +80,7 @@ func (n *Node) adminExplain(r *http.Request) (any, error) {
 	if !q.Has("at") {
 		n.answerer.recordDecision(w, host, &e.Decision)
 		out.Found = w.geo.Source(client)
-	} else if home := where.Cell.Home(); slices.ContainsFunc(in.Cells, func(c regions.Cell) bool { return c.ID != home && c.ID.Home() == home }) {
+	} else if home := where.Cell.Home(); slices.ContainsFunc(in.Cells, func(c core.Cell) bool { return c.ID != home && c.ID.Home() == home }) {
 		out.Found = "the current GeoIP map. Some networks of " + string(home) + " were routed by measured RTT at that time, and the journal does not record which; replay a decision ID for an exact result"
 	}
 	return out, nil
@@ -131,15 +131,15 @@ func (n *Node) adminPreflight(r *http.Request) (any, error) {
 	now := n.opts.Now()
 	var all []override.Override
 	for _, id := range r.URL.Query()["drain"] {
-		all = append(all, override.Override{Do: override.Drain, Region: regions.ID(id)})
+		all = append(all, override.Override{Do: override.Drain, Region: core.RegionID(id)})
 	}
 	for _, value := range r.URL.Query()["weight"] {
 		id, share, _ := strings.Cut(value, "=")
 		permille, err := strconv.ParseUint(share, 10, 16)
-		if err != nil || permille >= uint64(regions.Whole) {
+		if err != nil || permille >= uint64(core.Whole) {
 			return nil, admin.Invalid("weight: want a region and 0 to 999 thousandths, like us-east=500")
 		}
-		all = append(all, override.Override{Do: override.Weight, Region: regions.ID(id), Weight: regions.Permille(permille)})
+		all = append(all, override.Override{Do: override.Weight, Region: core.RegionID(id), Weight: core.Permille(permille)})
 	}
 	for i := range all {
 		all[i].At, all[i].Expires = override.Next(now, 0), now.Add(time.Hour)
@@ -191,12 +191,12 @@ func explanationToAPI(e *director.Explanation, t *director.Table, in *director.I
 	return out
 }
 
-func fraction(p regions.Permille) float64 { return float64(p) / float64(regions.Whole) }
+func fraction(p core.Permille) float64 { return float64(p) / float64(core.Whole) }
 
 // rttSource returns the source of the plan's RTT between a cell and a region: "clients" if it was measured, "map" if
 // it was estimated from distance, or "nothing" if the cell has no location.
-func rttSource(in *director.Inputs, cell regions.CellID, region regions.ID, t *director.Table) string {
-	c := slices.IndexFunc(in.Cells, func(x regions.Cell) bool { return x.ID == cell })
+func rttSource(in *director.Inputs, cell core.CellID, region core.RegionID, t *director.Table) string {
+	c := slices.IndexFunc(in.Cells, func(x core.Cell) bool { return x.ID == cell })
 	r := slices.IndexFunc(t.Regions, func(x director.Place) bool { return x.ID == region })
 	if c < 0 || r < 0 || !in.Cells[c].Known {
 		return "nothing"

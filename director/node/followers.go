@@ -9,16 +9,16 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // project returns the snapshot to plan with: the statuses, with entries for the followers that need a plan and without
 // the retired models.
-func project(s regions.Snapshot, followers *roster.Index, hosts []director.Host, active []override.Override, known []director.Known) (regions.Snapshot, *roster.View) {
-	var apart, planned []regions.ModelName
+func project(s core.Snapshot, followers *roster.Index, hosts []director.Host, active []override.Override, known []director.Known) (core.Snapshot, *roster.View) {
+	var apart, planned []core.ModelName
 	for i := range hosts {
 		if hosts[i].Ruled() {
 			apart = append(apart, hosts[i].Model)
@@ -37,12 +37,12 @@ func project(s regions.Snapshot, followers *roster.Index, hosts []director.Host,
 }
 
 // service returns the plan that applies to a model, or nil if the fleet has no such model.
-func (w *routingState) service(m regions.ModelName) *director.Service {
+func (w *routingState) service(m core.ModelName) *director.Service {
 	return w.table.Services[w.view.Plan(m)]
 }
 
 // models returns the planned models and the followers that share their plans, in order.
-func (w *routingState) models() []regions.ModelName {
+func (w *routingState) models() []core.ModelName {
 	out := w.table.Models()
 	for name := range w.view.Index().All() {
 		if w.table.Services[name] == nil && w.service(name) != nil {
@@ -54,12 +54,12 @@ func (w *routingState) models() []regions.ModelName {
 }
 
 // allEntries returns a region's entries for all its names.
-func allEntries(w *routingState, r *regions.Region) []regions.ModelStatus {
+func allEntries(w *routingState, r *core.Region) []core.ModelStatus {
 	return w.view.Index().Expand(r)
 }
 
 // plannedEntries returns a region's own entries, and those of its followers that have a plan.
-func plannedEntries(w *routingState, r *regions.Region) []regions.ModelStatus {
+func plannedEntries(w *routingState, r *core.Region) []core.ModelStatus {
 	out := slices.Clone(r.Models)
 	if planned := w.inputs.Snapshot.Region(r.ID); planned != nil {
 		for _, m := range planned.Models {
@@ -72,7 +72,7 @@ func plannedEntries(w *routingState, r *regions.Region) []regions.ModelStatus {
 }
 
 // describeModels returns the API's form of a region's entries, without those of retired models.
-func (w *routingState) describeModels(id regions.ID, entries []regions.ModelStatus) []adminapi.Model {
+func (w *routingState) describeModels(id core.RegionID, entries []core.ModelStatus) []adminapi.Model {
 	out := make([]adminapi.Model, 0, len(entries))
 	for i := range entries {
 		m := &entries[i]
@@ -90,7 +90,7 @@ func (w *routingState) noteSharers(all []adminapi.Finding) {
 		if f.Model == "" || f.Region != "" || f.Severity != adminapi.Critical {
 			continue
 		}
-		if others := w.view.Sharers(regions.ModelName(f.Model)); len(others) > 0 {
+		if others := w.view.Sharers(core.ModelName(f.Model)); len(others) > 0 {
 			f.Detail = strings.TrimSpace(f.Detail + "\nThis also concerns " + mark.List(others) + ".")
 		}
 	}
@@ -101,7 +101,7 @@ func (w *routingState) withSharers(strains []preflight.Strain) []preflight.Strai
 	for i := range strains {
 		s := &strains[i]
 		if others := w.view.Sharers(s.Model); len(others) > 0 {
-			s.Model = regions.ModelName(roster.Summary(slices.Insert(others, 0, s.Model)))
+			s.Model = core.ModelName(roster.Summary(slices.Insert(others, 0, s.Model)))
 		}
 	}
 	return strains

@@ -12,24 +12,24 @@ import (
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // loadAdapters replaces a region's adapters of llama with count for each prefix.
-func (r *rig) loadAdapters(id regions.ID, count int, prefixes ...string) {
+func (r *rig) loadAdapters(id core.RegionID, count int, prefixes ...string) {
 	r.tb.Helper()
 	g := roster.Group{Leader: "llama", Adapters: true}
 	for _, prefix := range prefixes {
 		for i := range count {
-			g.Followers = append(g.Followers, roster.Follower{Name: regions.ModelName(fmt.Sprint(prefix, "-", i))})
+			g.Followers = append(g.Followers, roster.Follower{Name: core.ModelName(fmt.Sprint(prefix, "-", i))})
 		}
 	}
 	list, err := roster.New([]roster.Group{g})
 	if err != nil {
 		r.tb.Fatal(err)
 	}
-	r.publish(id, func(s *regions.Status) { s.Roster = list.ID })
+	r.publish(id, func(s *core.Status) { s.Roster = list.ID })
 	r.rosters.Add(list)
 	r.rosters.Sync(r.snapshot(), r.now)
 }
@@ -44,7 +44,7 @@ func (r *rig) wantAnswer(name, want string) {
 }
 
 func TestThousandsOfNames(t *testing.T) {
-	r := three(t, director.Host{Label: "private", Model: "all-7", Only: []regions.ID{"ap-northeast"}}, director.Host{Label: "law", Model: "us-7"})
+	r := three(t, director.Host{Label: "private", Model: "all-7", Only: []core.RegionID{"ap-northeast"}}, director.Host{Label: "law", Model: "us-7"})
 	r.loadAdapters("eu-west", 1500, "all", "eu")
 	r.loadAdapters("us-east", 1500, "all", "us")
 	r.loadAdapters("ap-northeast", 1500, "all", "ap")
@@ -78,7 +78,7 @@ func TestThousandsOfNames(t *testing.T) {
 		t.Error("a plan for the same names copies the labels")
 	}
 
-	r.publish("eu-west", func(s *regions.Status) { s.Models[0].Pods = regions.PodCounts{Gone: 3} })
+	r.publish("eu-west", func(s *core.Status) { s.Models[0].Pods = core.PodCounts{Gone: 3} })
 	r.after(time.Millisecond)
 	r.wantAnswer("all-1499", atUS)
 }
@@ -132,9 +132,9 @@ func TestReloadKeepsTheNamesOfAdapters(t *testing.T) {
 func TestRetiringAFollower(t *testing.T) {
 	for inUse, wantRefusal := range map[int]bool{1: false, 64: true} {
 		r := three(t)
-		r.publish("eu-west", func(s *regions.Status) {
+		r.publish("eu-west", func(s *core.Status) {
 			for i := range inUse {
-				s.Models = append(s.Models, regions.ModelStatus{Name: regions.ModelName(fmt.Sprintf("used-%02d", i)), Arrivals: 1})
+				s.Models = append(s.Models, core.ModelStatus{Name: core.ModelName(fmt.Sprintf("used-%02d", i)), Arrivals: 1})
 			}
 		})
 		r.loadAdapters("eu-west", 2, "eu")
@@ -149,10 +149,10 @@ func TestApexFollowsRequestsForAdapters(t *testing.T) {
 	r := three(t)
 	r.loadAdapters("ap-northeast", 8, "ap")
 	r.measured = func() mind.Measured {
-		return mind.Measured{Uses: map[regions.ModelName]map[regions.CellID]int64{"ap-3": {"GB": 9000}, "ap-5": {"GB": 9000}, "llama": {"GB": 9000}}}
+		return mind.Measured{Uses: map[core.ModelName]map[core.CellID]int64{"ap-3": {"GB": 9000}, "ap-5": {"GB": 9000}, "llama": {"GB": 9000}}}
 	}
 	r.after(time.Second)
-	d, err := r.answers().Decide("", regions.Apex, british.Addr())
+	d, err := r.answers().Decide("", core.Apex, british.Addr())
 	if err != nil || d.Candidates[0].Region != "ap-northeast" {
 		t.Errorf("got %+v, %v", d, err)
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // accessProblem is a kind of problem with API keys or model routes, as it appears in metrics.
@@ -29,7 +29,7 @@ func (n *Node) accessProblems() map[accessProblem][]string {
 	snapshot, now := n.gossip.Snapshot(), n.opts.Now()
 	set, _ := n.gossip.ChangeSet()
 	live := liveStatuses(snapshot, now)
-	unsaved := agentsWith(live, func(a regions.Access) bool { return a.Unsaved })
+	unsaved := agentsWith(live, func(a core.Access) bool { return a.Unsaved })
 	if n.gossip.ChangesUnsaved() {
 		unsaved = append(unsaved, n.opts.Gossip.Name)
 	}
@@ -49,7 +49,7 @@ func (n *Node) accessWarnings() (all []string) {
 	return all
 }
 
-func liveStatuses(s regions.Snapshot, now time.Time) (live []*regions.Status) {
+func liveStatuses(s core.Snapshot, now time.Time) (live []*core.Status) {
 	for _, r := range s.Reports {
 		if slices.Contains(s.Agents(r.Status.Region, now), r.Status.Agent) {
 			live = append(live, r.Status)
@@ -58,7 +58,7 @@ func liveStatuses(s regions.Snapshot, now time.Time) (live []*regions.Status) {
 	return live
 }
 
-func agentsWith(statuses []*regions.Status, matches func(regions.Access) bool) (names []string) {
+func agentsWith(statuses []*core.Status, matches func(core.Access) bool) (names []string) {
 	for _, s := range statuses {
 		if matches(s.Access) {
 			names = append(names, string(s.Agent))
@@ -76,7 +76,7 @@ func warnOf(members []string, problem string) []string {
 }
 
 // describeSets lists the agents by their hash, most common first, or returns "" if all agree. It skips a hash of 0.
-func describeSets(statuses []*regions.Status, hashOf func(*regions.Status) uint64) string {
+func describeSets(statuses []*core.Status, hashOf func(*core.Status) uint64) string {
 	var hashes []uint64
 	holders := map[uint64][]string{}
 	for _, s := range statuses {
@@ -102,10 +102,10 @@ func describeSets(statuses []*regions.Status, hashOf func(*regions.Status) uint6
 
 // keySetWarnings returns a warning if the live agents do not all accept the same API keys and token issuers. A revoked
 // key then still works in some regions, and a new one cannot spill over to them.
-func keySetWarnings(s regions.Snapshot, now time.Time) []string {
+func keySetWarnings(s core.Snapshot, now time.Time) []string {
 	live := liveStatuses(s, now)
-	sets := describeSets(live, func(s *regions.Status) uint64 { return s.Access.Keys })
-	sets = cmp.Or(sets, describeSets(live, func(s *regions.Status) uint64 { return s.Access.Audiences }))
+	sets := describeSets(live, func(s *core.Status) uint64 { return s.Access.Keys })
+	sets = cmp.Or(sets, describeSets(live, func(s *core.Status) uint64 { return s.Access.Audiences }))
 	if sets == "" {
 		return nil
 	}
@@ -113,8 +113,8 @@ func keySetWarnings(s regions.Snapshot, now time.Time) []string {
 }
 
 // routeWarnings returns a warning if a name may lead to different models, depending on the agent.
-func routeWarnings(live []*regions.Status) []string {
-	sets := describeSets(live, func(s *regions.Status) uint64 { return s.Access.Routes })
+func routeWarnings(live []*core.Status) []string {
+	sets := describeSets(live, func(s *core.Status) uint64 { return s.Access.Routes })
 	if sets == "" {
 		return nil
 	}
@@ -122,11 +122,11 @@ func routeWarnings(live []*regions.Status) []string {
 }
 
 // uncoveredWarnings names the agents that cannot apply the operators' changes, if there are any changes.
-func uncoveredWarnings(live []*regions.Status, set *changeset.Set) []string {
+func uncoveredWarnings(live []*core.Status, set *changeset.Set) []string {
 	if set.Len() == 0 {
 		return nil
 	}
-	return warnOf(agentsWith(live, func(a regions.Access) bool { return a.Unusable > 0 }),
+	return warnOf(agentsWith(live, func(a core.Access) bool { return a.Unusable > 0 }),
 		"cannot read the settings of some keys or routes, and will refuse those keys; upgrade to the operator's release")
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/dnsserver"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestResolverLocatesAPrivateSubnet(t *testing.T) {
@@ -35,7 +35,7 @@ func TestResolverLocatesAPrivateSubnet(t *testing.T) {
 }
 
 func TestNamesOfSeveralLabels(t *testing.T) {
-	a := three(t, director.Host{Label: "chat.v2.us", Only: []regions.ID{"us-east"}}, director.Host{Label: "us"}).answers()
+	a := three(t, director.Host{Label: "chat.v2.us", Only: []core.RegionID{"us-east"}}, director.Host{Label: "us"}).answers()
 	for name, want := range map[string]struct {
 		result dnsserver.Result
 		addr   string

@@ -8,8 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // measured returns the current measurements for the controller.
@@ -25,8 +25,8 @@ func byPlan(m mind.Measured, view *roster.View) mind.Measured {
 	return m
 }
 
-func sumByPlan[K comparable](byName map[regions.ModelName]map[K]int64, view *roster.View) map[regions.ModelName]map[K]int64 {
-	sharers := map[regions.ModelName][]regions.ModelName{}
+func sumByPlan[K comparable](byName map[core.ModelName]map[K]int64, view *roster.View) map[core.ModelName]map[K]int64 {
+	sharers := map[core.ModelName][]core.ModelName{}
 	for name := range byName {
 		if plan := view.Plan(name); plan != name {
 			sharers[plan] = append(sharers[plan], name)
@@ -47,13 +47,13 @@ func sumByPlan[K comparable](byName map[regions.ModelName]map[K]int64, view *ros
 }
 
 // rttsIgnored reports whether plans ignore a region's client RTTs.
-func rttsIgnored(by director.Latency, region regions.ID) bool {
+func rttsIgnored(by director.Latency, region core.RegionID) bool {
 	m, measured := by.(*latency.Matrix)
 	return measured && m.Refused(region)
 }
 
 // rttWarning returns advice for operators if a region's client RTTs are ignored, or "".
-func rttWarning(by director.Latency, region regions.ID) string {
+func rttWarning(by director.Latency, region core.RegionID) string {
 	if !rttsIgnored(by, region) {
 		return ""
 	}

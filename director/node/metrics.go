@@ -9,8 +9,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/whatif"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // metrics are the director's metrics. Their cardinality is bounded, because region and model label values come only
@@ -33,10 +33,10 @@ type metrics struct {
 // riskGauges export what the worst loss of one region would do to each model.
 type riskGauges struct {
 	shortfall, unproven *prometheus.GaugeVec
-	models              []regions.ModelName
+	models              []core.ModelName
 }
 
-func (g *riskGauges) set(t *director.Table, risks map[regions.ModelName]whatif.Risk) {
+func (g *riskGauges) set(t *director.Table, risks map[core.ModelName]whatif.Risk) {
 	if models := t.Models(); !slices.Equal(models, g.models) { // drop the series of removed models
 		g.models = models
 		g.shortfall.Reset()
@@ -116,7 +116,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 				m.verdict.WithLabelValues(string(p.ID), s.String()).Set(indicator(p.Verdict.State == s))
 			}
 			for name, s := range t.Services {
-				if name != regions.Apex {
+				if name != core.Apex {
 					planned.WithLabelValues(string(p.ID), string(name)).Set(float64(s.Supply[i].Planned) / 1000)
 					capacity.WithLabelValues(string(p.ID), string(name)).Set(float64(s.Supply[i].Capacity) / 1000)
 					failing.WithLabelValues(string(p.ID), string(name)).Set(fraction(s.Supply[i].Failing))
@@ -130,7 +130,7 @@ func newMetrics(r *prometheus.Registry) *metrics {
 
 // trackPlaces makes the sweeper delete the DNS counters of regions that have left the plan.
 func (n *Node) trackPlaces(sweeper *metricseries.Sweeper, answers metricseries.Vec) {
-	sweeper.Define("place", func(name string) bool { return n.loop.state.Load().table.Place(regions.ID(name)) != nil })
+	sweeper.Define("place", func(name string) bool { return n.loop.state.Load().table.Place(core.RegionID(name)) != nil })
 	sweeper.Track(answers)
 }
 

@@ -13,10 +13,10 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/node/statefile"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // TestMislocatedNetworkIsRelocated checks that an Oregon network that GeoIP puts in Australia is relocated for
@@ -27,40 +27,40 @@ func TestMislocatedNetworkIsRelocated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	units := earth.Samples(func(id regions.CellID) int { return 40 }, 0)["AU"]
+	units := earth.Samples(func(id core.CellID) int { return 40 }, 0)["AU"]
 	declared, err := earth.WithOverrides([]geo.Override{{Prefix: units[0], Country: "AU"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	truth := map[regions.ID]regions.Micros{"singapore": 170_000, "oregon": 5_000}
+	truth := map[core.RegionID]core.Micros{"singapore": 170_000, "oregon": 5_000}
 	for _, c := range []struct {
 		name string
-		ways map[regions.ID]regions.Micros // the network's RTTs
+		ways map[core.RegionID]core.Micros // the network's RTTs
 		set  func(*settings)
-		last regions.ID
+		last core.RegionID
 	}{
 		{"it is in Oregon", truth, nil, "oregon"},
-		{"Oregon lies", map[regions.ID]regions.Micros{"singapore": 105_000, "oregon": 5_000}, nil, "singapore"},
+		{"Oregon lies", map[core.RegionID]core.Micros{"singapore": 105_000, "oregon": 5_000}, nil, "singapore"},
 		{"the operator has placed it", truth, func(s *settings) { s.geo = declared }, "singapore"},
 		{"correction is off", truth, func(s *settings) { s.correct = false }, "singapore"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := newRig(t).region("singapore", regions.Location{Lat: 1_350_000, Lon: 103_820_000}, serves("llama", 240, 10)).
-				region("oregon", regions.Location{Lat: 45_840_000, Lon: -119_700_000}, serves("llama", 240, 10))
+			r := newRig(t).region("singapore", core.Location{Lat: 1_350_000, Lon: 103_820_000}, serves("llama", 240, 10)).
+				region("oregon", core.Location{Lat: 45_840_000, Lon: -119_700_000}, serves("llama", 240, 10))
 			if c.set != nil {
 				c.set(r.set)
 			}
-			tables, seen := map[regions.ID]*clients.Table{"singapore": clients.New(r.now), "oregon": clients.New(r.now)}, census.New()
+			tables, seen := map[core.RegionID]*clients.Table{"singapore": clients.New(r.now), "oregon": clients.New(r.now)}, census.New()
 			var known *census.Result
 			r.surveyed = func() *census.Result { return known }
-			moves, last := 0, regions.ID("")
+			moves, last := 0, core.RegionID("")
 			for at := time.Duration(0); at < 45*time.Minute; at += census.Every {
 				r.publishAll(nil)
 				r.after(census.Every)
 				w := r.state.Load()
 				for i, unit := range units {
 					d, _ := director.Decide(w.table, "llama", w.geo.Locate(unit.Addr()))
-					to, ways := d.Candidates[0].Region, map[regions.ID]regions.Micros{"singapore": 105_000, "oregon": 190_000}
+					to, ways := d.Candidates[0].Region, map[core.RegionID]core.Micros{"singapore": 105_000, "oregon": 190_000}
 					switch {
 					case i > 0 && to != "singapore":
 						t.Fatalf("after %v %v is sent to %s", at, unit, to)
@@ -130,7 +130,7 @@ func TestRelocationsSurviveRestart(t *testing.T) {
 	o.StateFile = filepath.Join(t.TempDir(), "state")
 	owner := statefile.Owner{Zone: "inference.test.", Member: "ns1", Fleet: o.Gossip.Roots.IDs()}
 	moved := census.Misplaced{Network: netip.MustParsePrefix("81.2.69.0/24"), Cell: "GB", Region: "us-east", RTT: 3_000, Moved: true, Since: time.Now(), Known: time.Now()}
-	known := census.Memory{Misplaced: []census.Misplaced{moved}, Nearer: map[regions.CellID][]netip.Prefix{"GB~us-east": {netip.MustParsePrefix("81.2.71.0/24")}}}
+	known := census.Memory{Misplaced: []census.Misplaced{moved}, Nearer: map[core.CellID][]netip.Prefix{"GB~us-east": {netip.MustParsePrefix("81.2.71.0/24")}}}
 	if err := statefile.Save(o.StateFile, statefile.State{Owner: owner, Memory: known}); err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +142,7 @@ func TestRelocationsSurviveRestart(t *testing.T) {
 		"81.2.71.160": `"cell":"GB~us-east","found":"database`,
 		"81.2.70.160": `"cell":"GB","found":"database`,
 	} {
-		regionstest.Eventually(t, waitLimit, func() bool {
+		rhumbtest.Eventually(t, waitLimit, func() bool {
 			_, text := get(t, d.adminURL()+"/api/v1/explain?model=llama&client="+client)
 			first := `"candidates":[{"region":"eu-west"`
 			if strings.ContainsAny(want, "@~") {

@@ -10,11 +10,11 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/director/node/statefile"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
-// Built-in labels. [regions.ReservedLabel] keeps models and hosts from using them.
+// Built-in labels. [core.ReservedLabel] keeps models and hosts from using them.
 const (
 	regionLabel = answers.RegionLabel
 	routeLabel  = "route" // route.<zone> names the directors' redirector; <region>.route.<zone> names a region
@@ -27,30 +27,30 @@ var reservedLabels = []string{regionLabel, routeLabel, whyLabel}
 
 // labels maps DNS labels to models. A model keeps its label, so a new model never changes the meaning of a name.
 type labels struct {
-	byLabel map[string]regions.ModelName
-	byModel map[regions.ModelName]string
+	byLabel map[string]core.ModelName
+	byModel map[core.ModelName]string
 	// refused holds the reason why a model has no label.
-	refused map[regions.ModelName]string
-	fixed   map[string]bool   // configured labels
-	apex    regions.ModelName // model served at the apex
-	ruled   map[string]bool   // labels that have routing rules
-	places  map[string]int    // regions per A or AAAA answer, if more than one
+	refused map[core.ModelName]string
+	fixed   map[string]bool // configured labels
+	apex    core.ModelName  // model served at the apex
+	ruled   map[string]bool // labels that have routing rules
+	places  map[string]int  // regions per A or AAAA answer, if more than one
 
 	// These fields spare a plan that has the names of the last one any work per name.
 	view    *roster.View
-	planned []regions.ModelName
+	planned []core.ModelName
 	copied  *labelCopy // nil after a change
 }
 
 // labelCopy is an immutable copy of the labels.
 type labelCopy struct {
-	byLabel map[string]regions.ModelName
+	byLabel map[string]core.ModelName
 	learnt  []statefile.Name // learned from agents, sorted
 }
 
 // newLabels combines the configured hosts with the previously learned labels that do not conflict.
 func newLabels(hosts []director.Host, before []statefile.Name) *labels {
-	l := &labels{byLabel: map[string]regions.ModelName{}, byModel: map[regions.ModelName]string{}}
+	l := &labels{byLabel: map[string]core.ModelName{}, byModel: map[core.ModelName]string{}}
 	for _, n := range before {
 		l.byLabel[n.Label], l.byModel[n.Model] = n.Model, n.Label
 	}
@@ -60,12 +60,12 @@ func newLabels(hosts []director.Host, before []statefile.Name) *labels {
 
 // configure replaces the configured labels. It returns the models whose learned label is now configured for something
 // else.
-func (l *labels) configure(hosts []director.Host) (lost []regions.ModelName) {
+func (l *labels) configure(hosts []director.Host) (lost []core.ModelName) {
 	for label := range l.fixed {
 		delete(l.byModel, l.byLabel[label])
 		delete(l.byLabel, label)
 	}
-	l.fixed, l.refused, l.apex = map[string]bool{}, map[regions.ModelName]string{}, regions.Apex
+	l.fixed, l.refused, l.apex = map[string]bool{}, map[core.ModelName]string{}, core.Apex
 	l.view, l.planned, l.copied = nil, nil, nil
 	l.ruled, l.places = map[string]bool{}, map[string]int{}
 	for _, h := range hosts {
@@ -84,7 +84,7 @@ func (l *labels) configure(hosts []director.Host) (lost []regions.ModelName) {
 			lost = append(lost, m)
 		}
 		l.byLabel[h.Label], l.fixed[h.Label] = h.Model, true
-		if h.Model == regions.Apex {
+		if h.Model == core.Apex {
 			continue
 		}
 		if old, ok := l.byModel[h.Model]; ok && old != h.Label && !l.fixed[old] {
@@ -109,7 +109,7 @@ func (l *labels) current() *labelCopy {
 }
 
 // update matches the labels with a plan. It returns the models that were denied a label for the first time.
-func (l *labels) update(s regions.Snapshot, t *director.Table, v *roster.View) (refused []regions.ModelName) {
+func (l *labels) update(s core.Snapshot, t *director.Table, v *roster.View) (refused []core.ModelName) {
 	planned := t.Models()
 	if len(planned) > 0 && v.Equal(l.view) && slices.Equal(planned, l.planned) {
 		return l.learn(s)
@@ -126,7 +126,7 @@ func (l *labels) update(s regions.Snapshot, t *director.Table, v *roster.View) (
 }
 
 // learn assigns a label to each new model in s. It returns the models that were denied one for the first time.
-func (l *labels) learn(s regions.Snapshot) (refused []regions.ModelName) {
+func (l *labels) learn(s core.Snapshot) (refused []core.ModelName) {
 	for _, r := range s.Reports {
 		for _, m := range r.Status.Models {
 			if l.assign(m.Name, m.Host) {
@@ -139,8 +139,8 @@ func (l *labels) learn(s regions.Snapshot) (refused []regions.ModelName) {
 
 // assign gives a new model the label configured on its agents (host), or one derived from its name. It reports whether
 // the model was denied a label for the first time.
-func (l *labels) assign(m regions.ModelName, host string) (refused bool) {
-	if _, ok := l.byModel[m]; ok || m == regions.Apex {
+func (l *labels) assign(m core.ModelName, host string) (refused bool) {
+	if _, ok := l.byModel[m]; ok || m == core.Apex {
 		return false
 	}
 	label := cmp.Or(host, m.Label())
@@ -159,7 +159,7 @@ func (l *labels) assign(m regions.ModelName, host string) (refused bool) {
 
 // forget drops the learned labels and refusals of models that no longer have a plan in t.
 func (l *labels) forget(t *director.Table) {
-	gone := func(m regions.ModelName) bool { return t.Services[l.view.Plan(m)] == nil }
+	gone := func(m core.ModelName) bool { return t.Services[l.view.Plan(m)] == nil }
 	for label, m := range l.byLabel {
 		if !l.fixed[label] && gone(m) {
 			delete(l.byLabel, label)
@@ -167,21 +167,21 @@ func (l *labels) forget(t *director.Table) {
 			l.copied = nil
 		}
 	}
-	maps.DeleteFunc(l.refused, func(m regions.ModelName, _ string) bool { return gone(m) })
+	maps.DeleteFunc(l.refused, func(m core.ModelName, _ string) bool { return gone(m) })
 }
 
 // refuse returns the reason that a label is unavailable, or "".
 func (l *labels) refuse(label string) (why string) {
-	use := regions.ReservedLabel(label)
+	use := core.ReservedLabel(label)
 	other, taken := l.byLabel[label]
 	switch {
-	case label != regions.ModelName(label).Label():
+	case label != core.ModelName(label).Label():
 		return fmt.Sprintf("the host %q configured on its agent is not a DNS label", label)
 	case label == "":
 		return "its name has no letter or digit: configure a host for it"
 	case use != "":
 		return fmt.Sprintf("the label %s is reserved for %s: configure a host for it", label, use)
-	case taken && other == regions.Apex:
+	case taken && other == core.Apex:
 		return fmt.Sprintf("the label %s is a host of the zone: configure another host for it", label)
 	case taken:
 		return fmt.Sprintf("the label %s is already used by model %s: configure a host for one of them", label, other)
@@ -192,8 +192,8 @@ func (l *labels) refuse(label string) (why string) {
 
 // target is what a DNS name resolves to.
 type target struct {
-	model            regions.ModelName // whose plan applies, if region is empty and route is false
-	region           regions.ID
+	model            core.ModelName // whose plan applies, if region is empty and route is false
+	region           core.RegionID
 	route            bool // the directors' redirector
 	why              bool // answer with a TXT record that explains the decision for model
 	emptyNonTerminal bool
@@ -202,7 +202,7 @@ type target struct {
 	srv              bool   // answer with SRV records
 }
 
-func (l *labels) targetFor(label string, m regions.ModelName) target {
+func (l *labels) targetFor(label string, m core.ModelName) target {
 	t := target{model: l.view.Plan(m), places: l.places[label]}
 	if l.ruled[label] {
 		t.host = label
@@ -213,7 +213,7 @@ func (l *labels) targetFor(label string, m regions.ModelName) target {
 // markPrimaryHosts returns hosts with Speaks set on each model's primary host: the host named after the model, or
 // the model's only host.
 func markPrimaryHosts(hosts []director.Host) []director.Host {
-	out, count := slices.Clone(hosts), map[regions.ModelName]int{}
+	out, count := slices.Clone(hosts), map[core.ModelName]int{}
 	for i := range out {
 		if out[i].Label != apexLabel {
 			count[out[i].Model]++
@@ -221,7 +221,7 @@ func markPrimaryHosts(hosts []director.Host) []director.Host {
 	}
 	for i := range out {
 		h := &out[i]
-		h.Speaks = h.Model != regions.Apex && h.Label != apexLabel && (count[h.Model] == 1 || h.Label == h.Model.Label())
+		h.Speaks = h.Model != core.Apex && h.Label != apexLabel && (count[h.Model] == 1 || h.Label == h.Model.Label())
 	}
 	return out
 }

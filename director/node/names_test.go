@@ -8,107 +8,107 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/dnsserver"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // report returns an agent's status; "name@host" sets a model's host.
-func report(agent string, models ...string) regions.Report {
-	s := &regions.Status{Agent: regions.AgentID(agent), Region: regions.ID(strings.SplitN(agent, "/", 2)[0])}
+func report(agent string, models ...string) core.Report {
+	s := &core.Status{Agent: core.AgentID(agent), Region: core.RegionID(strings.SplitN(agent, "/", 2)[0])}
 	for _, m := range models {
 		name, host, _ := strings.Cut(m, "@")
-		s.Models = append(s.Models, regions.ModelStatus{Name: regions.ModelName(name), Host: host})
+		s.Models = append(s.Models, core.ModelStatus{Name: core.ModelName(name), Host: host})
 	}
-	return regions.Report{Status: s}
+	return core.Report{Status: s}
 }
 
 func TestLabels(t *testing.T) {
 	type step struct {
-		heard   []regions.Report
+		heard   []core.Report
 		refused string // the newly refused models, in order
 	}
 	for _, c := range []struct {
 		what  string
 		hosts []director.Host
 		steps []step
-		want  map[string]regions.ModelName
-		why   map[regions.ModelName]string // a part of the reason
+		want  map[string]core.ModelName
+		why   map[core.ModelName]string // a part of the reason
 	}{
 		{
 			what:  "names make labels",
-			steps: []step{{heard: []regions.Report{report("eu/a", "Llama-3.1", "meta/llama_3")}}},
-			want:  map[string]regions.ModelName{"llama-3-1": "Llama-3.1", "meta-llama-3": "meta/llama_3"},
+			steps: []step{{heard: []core.Report{report("eu/a", "Llama-3.1", "meta/llama_3")}}},
+			want:  map[string]core.ModelName{"llama-3-1": "Llama-3.1", "meta-llama-3": "meta/llama_3"},
 		},
 		{
 			what: "an agent's host comes before the name",
 			steps: []step{
-				{heard: []regions.Report{report("eu/a", "llama@chat")}},
+				{heard: []core.Report{report("eu/a", "llama@chat")}},
 			},
-			want: map[string]regions.ModelName{"chat": "llama"},
+			want: map[string]core.ModelName{"chat": "llama"},
 		},
 		{
 			what:  "the director's host comes before the agent's",
-			hosts: []director.Host{{Label: "talk", Model: "llama"}, {Label: "api", Model: regions.Apex}},
-			steps: []step{{heard: []regions.Report{report("eu/a", "llama@chat")}}},
-			want:  map[string]regions.ModelName{"talk": "llama", "api": regions.Apex},
+			hosts: []director.Host{{Label: "talk", Model: "llama"}, {Label: "api", Model: core.Apex}},
+			steps: []step{{heard: []core.Report{report("eu/a", "llama@chat")}}},
+			want:  map[string]core.ModelName{"talk": "llama", "api": core.Apex},
 		},
 		{
 			what:  "two hosts for one model",
 			hosts: []director.Host{{Label: "talk", Model: "llama"}, {Label: "chat", Model: "llama"}},
-			steps: []step{{heard: []regions.Report{report("eu/a", "llama")}}},
-			want:  map[string]regions.ModelName{"talk": "llama", "chat": "llama"},
+			steps: []step{{heard: []core.Report{report("eu/a", "llama")}}},
+			want:  map[string]core.ModelName{"talk": "llama", "chat": "llama"},
 		},
 		{
 			what:  "the zone itself takes no label away",
 			hosts: []director.Host{{Label: "@", Model: "llama"}},
-			steps: []step{{heard: []regions.Report{report("eu/a", "llama")}}},
-			want:  map[string]regions.ModelName{"llama": "llama"},
+			steps: []step{{heard: []core.Report{report("eu/a", "llama")}}},
+			want:  map[string]core.ModelName{"llama": "llama"},
 		},
 		{
 			what: "the first model keeps its label as others come and go",
 			steps: []step{
-				{heard: []regions.Report{report("eu/a", "Llama")}},
-				{heard: []regions.Report{report("ap/a", "llama"), report("eu/a", "Llama")}, refused: "llama"},
-				{heard: []regions.Report{report("ap/a", "llama")}},
-				{heard: []regions.Report{report("ap/a", "llama"), report("us/a", "LLAMA")}, refused: "LLAMA"},
+				{heard: []core.Report{report("eu/a", "Llama")}},
+				{heard: []core.Report{report("ap/a", "llama"), report("eu/a", "Llama")}, refused: "llama"},
+				{heard: []core.Report{report("ap/a", "llama")}},
+				{heard: []core.Report{report("ap/a", "llama"), report("us/a", "LLAMA")}, refused: "LLAMA"},
 			},
-			want: map[string]regions.ModelName{"llama": "Llama"},
-			why:  map[regions.ModelName]string{"llama": "used by model Llama", "LLAMA": "used by model Llama"},
+			want: map[string]core.ModelName{"llama": "Llama"},
+			why:  map[core.ModelName]string{"llama": "used by model Llama", "LLAMA": "used by model Llama"},
 		},
 		{
 			what: "a new host does not rename a model",
 			steps: []step{
-				{heard: []regions.Report{report("eu/a", "llama")}},
-				{heard: []regions.Report{report("eu/a", "llama@chat")}},
+				{heard: []core.Report{report("eu/a", "llama")}},
+				{heard: []core.Report{report("eu/a", "llama@chat")}},
 			},
-			want: map[string]regions.ModelName{"llama": "llama"},
+			want: map[string]core.ModelName{"llama": "llama"},
 		},
 		{
 			what: "a host helps out of a collision",
 			steps: []step{
-				{heard: []regions.Report{report("eu/a", "Llama", "llama")}, refused: "llama"},
-				{heard: []regions.Report{report("eu/a", "Llama", "llama@llama-old")}},
+				{heard: []core.Report{report("eu/a", "Llama", "llama")}, refused: "llama"},
+				{heard: []core.Report{report("eu/a", "Llama", "llama@llama-old")}},
 			},
-			want: map[string]regions.ModelName{"llama": "Llama", "llama-old": "llama"},
-			why:  map[regions.ModelName]string{},
+			want: map[string]core.ModelName{"llama": "Llama", "llama-old": "llama"},
+			why:  map[core.ModelName]string{},
 		},
 		{
 			what: "one region's host is enough",
 			steps: []step{{
-				heard:   []regions.Report{report("ap/a", "route"), report("eu/a", "route@way")},
+				heard:   []core.Report{report("ap/a", "route"), report("eu/a", "route@way")},
 				refused: "route",
 			}},
-			want: map[string]regions.ModelName{"way": "route"},
-			why:  map[regions.ModelName]string{},
+			want: map[string]core.ModelName{"way": "route"},
+			why:  map[core.ModelName]string{},
 		},
 		{
 			what:  "the zone's own labels and hosts",
-			hosts: []director.Host{{Label: "api", Model: regions.Apex}},
+			hosts: []director.Host{{Label: "api", Model: core.Apex}},
 			steps: []step{{
-				heard:   []regions.Report{report("eu/a", "route", "Region", "ns1", "日本", "API", "x@_why", "y@Chat", "z@a.b", "v@ns12", "nsx")},
+				heard:   []core.Report{report("eu/a", "route", "Region", "ns1", "日本", "API", "x@_why", "y@Chat", "z@a.b", "v@ns12", "nsx")},
 				refused: "route Region ns1 日本 API x y z v",
 			}},
-			want: map[string]regions.ModelName{"api": regions.Apex, "nsx": "nsx"},
-			why: map[regions.ModelName]string{
+			want: map[string]core.ModelName{"api": core.Apex, "nsx": "nsx"},
+			why: map[core.ModelName]string{
 				"route": "the names of regions", "Region": "the names of regions", "ns1": "name servers", "日本": "no letter or digit",
 				"API": "a host of the zone", "x": "not a DNS label", "y": `"Chat"`, "z": "not a DNS label", "v": "name servers",
 			},
@@ -116,18 +116,18 @@ func TestLabels(t *testing.T) {
 		{
 			what: "two reasons are logged once",
 			steps: []step{
-				{heard: []regions.Report{report("ap/a", "m@route"), report("eu/a", "m@ns1")}, refused: "m"},
-				{heard: []regions.Report{report("ap/a", "m@route"), report("eu/a", "m@ns1")}},
+				{heard: []core.Report{report("ap/a", "m@route"), report("eu/a", "m@ns1")}, refused: "m"},
+				{heard: []core.Report{report("ap/a", "m@route"), report("eu/a", "m@ns1")}},
 			},
-			want: map[string]regions.ModelName{},
-			why:  map[regions.ModelName]string{"m": "the names of regions"},
+			want: map[string]core.ModelName{},
+			why:  map[core.ModelName]string{"m": "the names of regions"},
 		},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			l := newLabels(c.hosts, nil)
 			for i, s := range c.steps {
 				var told []string
-				for _, m := range l.learn(regions.NewSnapshot(s.heard)) {
+				for _, m := range l.learn(core.NewSnapshot(s.heard)) {
 					told = append(told, string(m))
 				}
 				if got := strings.Join(told, " "); got != s.refused {
@@ -187,11 +187,11 @@ func TestAllServedNames(t *testing.T) {
 // for as long as the table has the model.
 func TestLabelsEndWithTheirModels(t *testing.T) {
 	l := newLabels([]director.Host{{Label: "chat", Model: "gpt"}}, nil)
-	l.learn(regions.NewSnapshot([]regions.Report{{Heard: epoch, Status: &regions.Status{
-		Agent: "eu/1", Region: "eu", Models: []regions.ModelStatus{{Name: "llama"}, {Name: "Llama"}},
+	l.learn(core.NewSnapshot([]core.Report{{Heard: epoch, Status: &core.Status{
+		Agent: "eu/1", Region: "eu", Models: []core.ModelStatus{{Name: "llama"}, {Name: "Llama"}},
 	}}}))
-	has := func(models ...regions.ModelName) *director.Table {
-		out := &director.Table{Services: map[regions.ModelName]*director.Service{}}
+	has := func(models ...core.ModelName) *director.Table {
+		out := &director.Table{Services: map[core.ModelName]*director.Service{}}
 		for _, m := range models {
 			out.Services[m] = &director.Service{}
 		}

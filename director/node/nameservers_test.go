@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // retire gives a director the fleet's first revocation list, with a member and name servers.
@@ -87,11 +87,11 @@ func TestAllDirectorsDropARetiredNameServer(t *testing.T) {
 		}
 	}
 	for _, d := range all {
-		regionstest.Eventually(t, waitLimit, hasAddress(d, true), "the director serves ns3")
+		rhumbtest.Eventually(t, waitLimit, hasAddress(d, true), "the director serves ns3")
 	}
 	m.retire(all[0], m.gossip("ns3", fleet.Request{Role: fleet.RoleDirector, Name: "ns3"}).Identity, "NS3.inference.test.")
 	for _, d := range all {
-		regionstest.Eventually(t, waitLimit, hasAddress(d, false), "the director drops ns3")
+		rhumbtest.Eventually(t, waitLimit, hasAddress(d, false), "the director drops ns3")
 	}
 	if err := all[1].Reload(options[1]); err != nil || !hasAddress(all[1], false)() {
 		t.Errorf("a reload of the old configuration failed or restored ns3: %v", err)
@@ -145,9 +145,9 @@ func TestADirectorServesTheNewAddressOfAnother(t *testing.T) {
 		defer ns1.zoneMu.Unlock()
 		return err == nil && fmt.Sprint(reply.Addrs) == "[127.0.0.9]" && ns1.served.Serial == moved.Zone.Serial
 	}
-	regionstest.Eventually(t, waitLimit, follows, "ns1 serves the new address and serial")
+	rhumbtest.Eventually(t, waitLimit, follows, "ns1 serves the new address and serial")
 	if err := ns1.Reload(stale); err != nil {
 		t.Fatal(err)
 	}
-	regionstest.Eventually(t, waitLimit, follows, "a reload of the old configuration keeps them")
+	rhumbtest.Eventually(t, waitLimit, follows, "a reload of the old configuration keeps them")
 }

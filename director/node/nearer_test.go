@@ -21,9 +21,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 var people = flag.String("people", "", "a `file` of where users live: place,country,lat,lon,users")
@@ -31,9 +31,9 @@ var people = flag.String("people", "", "a `file` of where users live: place,coun
 // network sends one request per polling interval.
 type network struct {
 	unit  netip.Prefix
-	ways  map[regions.ID]regions.Micros // true RTTs
+	ways  map[core.RegionID]core.Micros // true RTTs
 	asks  netip.Addr                    // its own address, or its resolver's
-	at    regions.ID
+	at    core.RegionID
 	moves int
 }
 
@@ -41,14 +41,14 @@ type network struct {
 type users struct {
 	*rig
 	all    []*network
-	tables map[regions.ID]*clients.Table
+	tables map[core.RegionID]*clients.Table
 	census *census.Census
 	found  *census.Result
 	rng    *rand.Rand
 }
 
-func newUsers(tb testing.TB, fleet ...regions.ID) *users {
-	u := &users{rig: newRig(tb), tables: map[regions.ID]*clients.Table{}, census: census.New(), found: &census.Result{}, rng: rand.New(rand.NewPCG(1, 1))}
+func newUsers(tb testing.TB, fleet ...core.RegionID) *users {
+	u := &users{rig: newRig(tb), tables: map[core.RegionID]*clients.Table{}, census: census.New(), found: &census.Result{}, rng: rand.New(rand.NewPCG(1, 1))}
 	for _, id := range fleet {
 		at, err := places.Lookup("aws/" + string(id))
 		if err != nil {
@@ -65,10 +65,10 @@ func newUsers(tb testing.TB, fleet ...regions.ID) *users {
 }
 
 // add adds a network with the given last mile. Its RTTs are 1.4 to 2 times the physical minimum.
-func (u *users) add(unit netip.Prefix, at regions.Location, line regions.Micros) *network {
-	n := &network{unit: unit, asks: unit.Addr(), ways: map[regions.ID]regions.Micros{}}
+func (u *users) add(unit netip.Prefix, at core.Location, line core.Micros) *network {
+	n := &network{unit: unit, asks: unit.Addr(), ways: map[core.RegionID]core.Micros{}}
 	for _, id := range slices.Sorted(maps.Keys(u.reports)) {
-		n.ways[id] = line + latency.Floor(latency.Distance(at, u.reports[id].Status.Location))*regions.Micros(140+u.rng.IntN(60))/100
+		n.ways[id] = line + latency.Floor(latency.Distance(at, u.reports[id].Status.Location))*core.Micros(140+u.rng.IntN(60))/100
 	}
 	u.all = append(u.all, n)
 	return n
@@ -87,7 +87,7 @@ func (u *users) advance(long time.Duration) {
 				n.moves++
 			}
 			n.at = d.Region
-			u.tables[n.at].Arrived(u.now, n.unit.Addr(), "llama", n.ways[n.at]+regions.Micros(u.rng.IntN(10_000)))
+			u.tables[n.at].Arrived(u.now, n.unit.Addr(), "llama", n.ways[n.at]+core.Micros(u.rng.IntN(10_000)))
 		}
 		var there []string
 		for _, id := range slices.Sorted(maps.Keys(u.tables)) {
@@ -104,18 +104,18 @@ func (u *users) advance(long time.Duration) {
 
 const east, west = "us-east-1", "us-west-2"
 
-var newYork, losAngeles = regions.Location{Lat: 40_700_000, Lon: -74_000_000}, regions.Location{Lat: 34_000_000, Lon: -118_200_000}
+var newYork, losAngeles = core.Location{Lat: 40_700_000, Lon: -74_000_000}, core.Location{Lat: 34_000_000, Lon: -118_200_000}
 
 // TestNetworksRerouteWithinCountry checks that US networks in California move to Oregon, also over IPv6, and stay after agents drop
 // their data. In New York only slow links are tried, once.
 func TestNetworksRerouteWithinCountry(t *testing.T) {
 	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	type end struct {
-		at    regions.ID
+		at    core.RegionID
 		moves int
 	}
 	u, want := newUsers(t, east, west, "eu-west-1"), map[*network]end{}
-	for i, unit := range u.set.geo.Samples(func(regions.CellID) int { return 80 }, 0)["US"] {
+	for i, unit := range u.set.geo.Samples(func(core.CellID) int { return 80 }, 0)["US"] {
 		switch i % 8 {
 		case 0:
 			want[u.add(unit, losAngeles, 10_000)] = end{west, 1}
@@ -168,7 +168,7 @@ func TestNetworkReroutingUnderDisruption(t *testing.T) {
 			want(10)
 		},
 		"the country's nearest lacks the model": func(_ *testing.T, u *users, want func(int)) {
-			u.region("ohio", regions.Location{Lat: 40e6, Lon: -83e6})
+			u.region("ohio", core.Location{Lat: 40e6, Lon: -83e6})
 			u.advance(10 * time.Minute)
 			want(10)
 		},
@@ -194,7 +194,7 @@ func TestNetworkReroutingUnderDisruption(t *testing.T) {
 		},
 		"a resolver's clients don't follow its network": func(t *testing.T, u *users, _ func(int)) {
 			u.advance(10 * time.Minute)
-			for sender, region := range map[bool]regions.ID{false: west, true: east} {
+			for sender, region := range map[bool]core.RegionID{false: west, true: east} {
 				client := dnsserver.Client{Prefix: u.all[0].unit, Sender: sender}
 				answer, _, _ := u.answers().Lookup("llama.inference.test.", client)
 				why, _, _ := u.answers().Lookup("_why.llama.inference.test.", client)
@@ -215,8 +215,8 @@ func TestNetworkReroutingUnderDisruption(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			u := newUsers(t, east, west)
-			for i, unit := range u.set.geo.Samples(func(regions.CellID) int { return 40 }, 0)["US"] {
-				u.add(unit, []regions.Location{losAngeles, newYork}[min(1, i/10)], 10_000)
+			for i, unit := range u.set.geo.Samples(func(core.CellID) int { return 40 }, 0)["US"] {
+				u.add(unit, []core.Location{losAngeles, newYork}[min(1, i/10)], 10_000)
 			}
 			story(t, u, func(n int) {
 				t.Helper()
@@ -237,7 +237,7 @@ func BenchmarkNetworkRerouting(b *testing.B) {
 		b.Skip("needs -people; see simulations/MEASUREMENTS.md")
 	}
 	homes := drawHomes(b, 4000)
-	fleet := []regions.ID{
+	fleet := []core.RegionID{
 		"us-east-1", "eu-west-1", "ap-northeast-1", "us-west-2", "ap-southeast-1", "ap-south-1", "sa-east-1", "eu-central-1",
 		"ap-southeast-2", "us-east-2", "ap-east-1", "af-south-1",
 	}
@@ -246,11 +246,11 @@ func BenchmarkNetworkRerouting(b *testing.B) {
 			for _, told := range []int{0, 4, 1} { // one in this many networks is steerable; 0 routes by country only
 				u := newUsers(b, fleet[:size]...)
 				u.set.correct = told > 0
-				units := u.set.geo.Samples(func(id regions.CellID) int { return len(homes[id]) + 1 }, 0)
+				units := u.set.geo.Samples(func(id core.CellID) int { return len(homes[id]) + 1 }, 0)
 				var states []*network
 				for _, id := range slices.Sorted(maps.Keys(units)) {
 					for i, unit := range units[id][1:] {
-						n := u.add(unit, homes[id][i], 3_000+regions.Micros(12_000*u.rng.ExpFloat64()))
+						n := u.add(unit, homes[id][i], 3_000+core.Micros(12_000*u.rng.ExpFloat64()))
 						if told > 0 && i%told > 0 {
 							n.asks = units[id][0].Addr()
 						}
@@ -281,7 +281,7 @@ func detours(all []*network) string {
 }
 
 // drawHomes samples locations weighted by users.
-func drawHomes(tb testing.TB, n int) map[regions.CellID][]regions.Location {
+func drawHomes(tb testing.TB, n int) map[core.CellID][]core.Location {
 	f, err := os.Open(filepath.Clean(*people))
 	if err != nil {
 		tb.Fatal(err)
@@ -302,11 +302,11 @@ func drawHomes(tb testing.TB, n int) map[regions.CellID][]regions.Location {
 	for _, r := range rows[1:] {
 		sums = append(sums, sums[len(sums)-1]+number(r[4]))
 	}
-	out, rng := map[regions.CellID][]regions.Location{}, rand.New(rand.NewPCG(2, 2))
+	out, rng := map[core.CellID][]core.Location{}, rand.New(rand.NewPCG(2, 2))
 	for range n {
 		i, _ := slices.BinarySearch(sums, rng.Float64()*sums[len(sums)-1])
-		id := regions.CellID(rows[i][1])
-		out[id] = append(out[id], regions.Location{Lat: int32(1e6 * number(rows[i][2])), Lon: int32(1e6 * number(rows[i][3]))})
+		id := core.CellID(rows[i][1])
+		out[id] = append(out[id], core.Location{Lat: int32(1e6 * number(rows[i][2])), Lon: int32(1e6 * number(rows[i][3]))})
 	}
 	return out
 }

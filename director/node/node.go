@@ -36,12 +36,12 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/hairpin"
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 )
 
 // Node is the director daemon. Create it with [New] and call [Node.Run] once.
@@ -332,14 +332,14 @@ func (n *Node) Addrs() []netip.AddrPort { return n.dns.Addrs() }
 func (n *Node) Table() *director.Table { return n.loop.state.Load().table }
 
 // Regions returns the latest agent statuses, merged by region.
-func (n *Node) Regions() []regions.Region { return n.gossip.Snapshot().Regions() }
+func (n *Node) Regions() []core.Region { return n.gossip.Snapshot().Regions() }
 
 // servedSnapshot returns the latest statuses, with only the addresses that clients may be given.
-func (n *Node) servedSnapshot() regions.Snapshot { return n.addresses.Apply(n.gossip.Snapshot()) }
+func (n *Node) servedSnapshot() core.Snapshot { return n.addresses.Apply(n.gossip.Snapshot()) }
 
 // OldestStatus returns the region with the oldest status and the age of that status, or zero values if no region has
 // reported.
-func (n *Node) OldestStatus() (id regions.ID, age time.Duration) {
+func (n *Node) OldestStatus() (id core.RegionID, age time.Duration) {
 	now := n.opts.Now()
 	for _, r := range n.Regions() {
 		if a := now.Sub(r.Heard); a > age {

@@ -25,8 +25,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // members is a fleet on loopback whose agents only gossip and answer probes.
@@ -119,28 +119,28 @@ func (r *running) end() error {
 // agent is a region that publishes its status until the test ends.
 type agent struct {
 	*gossip.Node
-	endpoint regions.Endpoint
+	endpoint core.Endpoint
 	server   *fakeEndpoint
 
 	mu     sync.Mutex
-	status regions.Status
-	rows   []*regions.SpillRow
+	status core.Status
+	rows   []*core.SpillRow
 }
 
-func (m *members) agent(id regions.ID, at regions.Location, models ...regions.ModelStatus) *agent {
+func (m *members) agent(id core.RegionID, at core.Location, models ...core.ModelStatus) *agent {
 	m.t.Helper()
 	return m.agentAt(id, at, nil, models...)
 }
 
 // agentAt starts an agent that publishes endpoint or, if that is nil, the address of its own server.
-func (m *members) agentAt(id regions.ID, at regions.Location, endpoint *regions.Endpoint, models ...regions.ModelStatus) *agent {
+func (m *members) agentAt(id core.RegionID, at core.Location, endpoint *core.Endpoint, models ...core.ModelStatus) *agent {
 	m.t.Helper()
 	server := newFakeEndpoint(m.t, http.StatusServiceUnavailable)
 	region := regionAt(m.t, id, server.URL)
 	if endpoint != nil {
 		region.Endpoints[0] = *endpoint
 	}
-	a := &agent{endpoint: region.Endpoints[0], server: server, status: regions.Status{Region: id, Location: at, Endpoints: region.Endpoints, Models: models}}
+	a := &agent{endpoint: region.Endpoints[0], server: server, status: core.Status{Region: id, Location: at, Endpoints: region.Endpoints, Models: models}}
 	o := m.gossip(string(id)+"/a", fleet.Request{
 		Role: fleet.RoleRegion, Name: string(id), Grant: fleet.Grant{Endpoints: region.Endpoints},
 	})
@@ -191,7 +191,7 @@ func (a *agent) heartbeat(ctx context.Context, t *testing.T) {
 }
 
 // publish renews the status, with a change if there is one.
-func (a *agent) publish(t *testing.T, change func(*regions.Status)) {
+func (a *agent) publish(t *testing.T, change func(*core.Status)) {
 	t.Helper()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -204,7 +204,7 @@ func (a *agent) publish(t *testing.T, change func(*regions.Status)) {
 }
 
 // spilledTo gives the targets of the newest row for a model.
-func (a *agent) spilledTo(m regions.ModelName) (targets []regions.ID, heard bool) {
+func (a *agent) spilledTo(m core.ModelName) (targets []core.RegionID, heard bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i := len(a.rows) - 1; i >= 0; i-- {
@@ -269,7 +269,7 @@ func twoRegions(t *testing.T) (m *members, d *running, eu, us *agent) {
 	d = m.director(m.options())
 	eu = m.agent("eu-west", dublin, serves("llama", 24, 2))
 	us = m.agent("us-east", virginia, serves("llama", 24, 0), serves("mistral", 16, 0))
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		table := d.Table()
 		return d.Ready() == nil && len(table.Regions) == 2 && table.Services["mistral"] != nil && len(d.prober.all()) == 2
 	}, "the director sees both regions")
@@ -295,7 +295,7 @@ func TestNewDirectorDeniesNoName(t *testing.T) {
 		}
 		return err == nil && len(reply.Addrs) > 0
 	}
-	regionstest.Eventually(t, waitLimit, answered, "the name is answered")
+	rhumbtest.Eventually(t, waitLimit, answered, "the name is answered")
 }
 
 // TestDirectorLifecycle covers a director's lifecycle: startup, DNS and redirects, a drain, spill
@@ -312,7 +312,7 @@ func TestDirectorLifecycle(t *testing.T) {
 	}
 	eu := m.agent("eu-west", dublin, serves("llama", 24, 2))
 	us := m.agent("us-east", virginia, serves("llama", 24, 0))
-	regionstest.Eventually(t, waitLimit, func() bool { return len(d.Table().Regions) == 2 && d.Ready() == nil }, "both regions are in the table")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return len(d.Table().Regions) == 2 && d.Ready() == nil }, "both regions are in the table")
 
 	// Both regions are on one address: what tells them apart is the port, in TXT
 	// and redirect.
@@ -330,7 +330,7 @@ func TestDirectorLifecycle(t *testing.T) {
 	if got := d.addr("eu-west.region.inference.test", "8.8.8.0/24"); got != "127.0.0.1" {
 		t.Errorf("eu-west is at %q", got)
 	}
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		reply, err := d.ask(dnstest.Query{Name: "gpt.inference.test"})
 		return err == nil && reply.Rcode == "NXDOMAIN"
 	}, "an unknown name is denied")
@@ -346,20 +346,20 @@ func TestDirectorLifecycle(t *testing.T) {
 	}
 	for _, c := range []struct {
 		at   *agent
-		want regions.ID
+		want core.RegionID
 	}{{eu, "us-east"}, {us, "eu-west"}} {
-		regionstest.Eventually(t, waitLimit, func() bool {
+		rhumbtest.Eventually(t, waitLimit, func() bool {
 			targets, heard := c.at.spilledTo("llama")
 			return heard && len(targets) == 1 && targets[0] == c.want
 		}, "spill rows name the other region")
 	}
 
-	eu.publish(t, func(s *regions.Status) { s.Draining = true })
-	regionstest.Eventually(t, waitLimit, func() bool { return strings.Contains(why(), "region=us-east") }, "DNS sends Britain on")
+	eu.publish(t, func(s *core.Status) { s.Draining = true })
+	rhumbtest.Eventually(t, waitLimit, func() bool { return strings.Contains(why(), "region=us-east") }, "DNS sends Britain on")
 	if got, want := to(), us.endpoint.URL()+"/v2/models/llama/generate?x=1"; got != want {
 		t.Errorf("redirected to %s, want %s", got, want)
 	}
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		targets, heard := us.spilledTo("llama")
 		return heard && len(targets) == 0
 	}, "no region spills over to a draining region")
@@ -369,7 +369,7 @@ func TestDirectorLifecycle(t *testing.T) {
 		t.Errorf("ended with %v", err)
 	}
 	awaitClosed(t, d.Addrs()[0].String(), d.listeners[0].Addr().String(), d.private.Addr().String())
-	regionstest.Eventually(t, waitLimit, func() bool { return stateOf(us.Node, "ns1") == gossip.MemberLeft }, "it announced its departure")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return stateOf(us.Node, "ns1") == gossip.MemberLeft }, "it announced its departure")
 }
 
 // awaitClosed waits until the addresses refuse connections. One attempt is not enough: if two goroutines close a
@@ -377,7 +377,7 @@ func TestDirectorLifecycle(t *testing.T) {
 func awaitClosed(t *testing.T, addresses ...string) {
 	t.Helper()
 	for _, address := range addresses {
-		regionstest.Eventually(t, waitLimit, func() bool {
+		rhumbtest.Eventually(t, waitLimit, func() bool {
 			c, err := new(net.Dialer).DialContext(t.Context(), "tcp", address)
 			if err == nil {
 				_ = c.Close()

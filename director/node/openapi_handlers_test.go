@@ -23,9 +23,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // specClient sends requests to a director and validates both bodies against the OpenAPI document that it serves.
@@ -145,9 +145,9 @@ func TestOpenAPIMatchesHandlers(t *testing.T) {
 	d := m.director(o)
 	llama := serves("llama", 24, 2)
 	llama.KV, llama.HasKV, llama.TTFT = 250, true, 80_000
-	m.agent("eu-west", dublin, llama).publish(t, func(s *regions.Status) { s.Spills = []regions.Spill{{Model: "llama", To: "us-east", InFlight: 3}} })
+	m.agent("eu-west", dublin, llama).publish(t, func(s *core.Status) { s.Spills = []core.Spill{{Model: "llama", To: "us-east", InFlight: 3}} })
 	m.agent("us-east", virginia, serves("llama", 24, 0), serves("mistral", 16, 0))
-	regionstest.Eventually(t, waitLimit, func() bool { return d.Ready() == nil && len(d.Table().Regions) == 2 }, "the director knows both regions")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return d.Ready() == nil && len(d.Table().Regions) == 2 }, "the director knows both regions")
 	c := newSpecClient(t, d.adminURL())
 	const ok = http.StatusOK
 
@@ -155,7 +155,7 @@ func TestOpenAPIMatchesHandlers(t *testing.T) {
 	weight := override.Override{Do: override.Weight, Region: "eu-west", Weight: 500, Owner: "alice", Reason: "test", At: override.Next(time.Now(), 0), Expires: time.Now().Add(time.Hour)}
 	c.call("POST /api/v1/overrides", "", adminapi.SignedOverride{Cert: alice.Cert.DER, Record: must(trust.SignOverride(alice, weight)), Force: true}, ok)
 	d.ReloadFailed(errors.New("line 3: unknown key"))
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		overview := decode[adminapi.Overview](c.call("GET /api/v1/overview", "", nil, ok))
 		history := decode[adminapi.History](c.call("GET /api/v1/history?region=eu-west&model=llama", "", nil, ok))
 		if overview.Resilience == nil || len(overview.Overrides) == 0 || len(history.Points) == 0 {
@@ -167,7 +167,7 @@ func TestOpenAPIMatchesHandlers(t *testing.T) {
 	}, "the overview has all its parts")
 
 	decision := decode[adminapi.Explanation](c.call("GET /api/v1/explain?client=81.2.69.160&model=llama&resolver=true", "", nil, ok))
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		res, _ := get(t, d.adminURL()+"/api/v1/decisions/"+decision.ID, "Authorization", "Bearer secret")
 		return res.StatusCode == ok
 	}, "the decision is journaled")

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/mind"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // awaitResponse waits for a response with the given status whose body contains text.
 func awaitResponse(t *testing.T, url string, status int, text string) {
 	t.Helper()
-	regionstest.Eventually(t, 2*time.Minute, func() bool {
+	rhumbtest.Eventually(t, 2*time.Minute, func() bool {
 		res, body := get(t, url)
 		return res.StatusCode == status && strings.Contains(body, text)
 	}, url+" returns "+text)

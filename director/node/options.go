@@ -38,11 +38,11 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
 	"github.com/rhumb-lb/rhumb/internal/net/resolver"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 )
 
 // Options configures a director. Start from [DefaultOptions].
@@ -118,7 +118,7 @@ type Options struct {
 	// Geo maps clients to cells; nil uses the embedded database.
 	Geo *geo.Map
 	// Subdivide returns Geo with cells for some subdivisions, which signed policies name. It is nil for a map that has none.
-	Subdivide func(states []regions.CellID) (*geo.Map, error)
+	Subdivide func(states []core.CellID) (*geo.Map, error)
 	// Correct lets measured RTTs override Geo for individual networks.
 	Correct bool
 	// Gossip connects the director to the fleet. Its Name is the director's.

@@ -14,9 +14,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // adminOverrides returns the active and superseded overrides.
@@ -80,7 +80,7 @@ func (n *Node) tryOverrides(in *director.Inputs, all ...override.Override) (*dir
 func (n *Node) preflight(all []override.Override) adminapi.Preflight {
 	w := n.loop.state.Load()
 	after, check := n.tryOverrides(&w.inputs, all...)
-	trial := lastcopy.Trial{After: after, Hosts: w.inputs.Hosts, Names: w.directory, HasPods: func(id regions.ID, m regions.ModelName) bool {
+	trial := lastcopy.Trial{After: after, Hosts: w.inputs.Hosts, Names: w.directory, HasPods: func(id core.RegionID, m core.ModelName) bool {
 		return roster.HasPods(w.view.Index(), w.inputs.Snapshot.Region(id), m)
 	}}
 	for i := range all {

@@ -17,10 +17,10 @@ import (
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -49,7 +49,7 @@ type dashboardState struct {
 	// whatIfMu is held while planning, so that what-if requests together use at most one CPU. It guards the fields below.
 	whatIfMu    sync.Mutex
 	whatIfState *routingState // the state from which whatIfs were computed
-	whatIfs     map[regions.ID]adminapi.WhatIf
+	whatIfs     map[core.RegionID]adminapi.WhatIf
 }
 
 // mount adds the page and the routes that directors and standalone agents share.
@@ -148,7 +148,7 @@ func (d *dashboardState) reloaded(log *slog.Logger, now time.Time, err error) {
 
 // adminHistory serves ?region=ID&model=NAME.
 func (n *Node) adminHistory(r *http.Request) (any, error) {
-	region, model := regions.ID(r.URL.Query().Get("region")), regions.ModelName(r.URL.Query().Get("model"))
+	region, model := core.RegionID(r.URL.Query().Get("region")), core.ModelName(r.URL.Query().Get("model"))
 	if region == "" || model == "" {
 		return nil, admin.Invalid("want a region and a model, like ?region=eu-west&model=llama")
 	}
@@ -160,7 +160,7 @@ func (n *Node) adminHistory(r *http.Request) (any, error) {
 
 // adminWhatIf serves ?region=ID. Requests for the same region share one result per plan.
 func (n *Node) adminWhatIf(r *http.Request) (any, error) {
-	d, region := &n.dashboard, regions.ID(r.URL.Query().Get("region"))
+	d, region := &n.dashboard, core.RegionID(r.URL.Query().Get("region"))
 	if region == "" {
 		return nil, admin.Invalid("want a region, like ?region=eu-west")
 	}
@@ -174,7 +174,7 @@ func (n *Node) adminWhatIf(r *http.Request) (any, error) {
 		return nil, unknown("region", string(region), regionNames(w.table))
 	}
 	if d.whatIfState != w {
-		d.whatIfState, d.whatIfs = w, map[regions.ID]adminapi.WhatIf{}
+		d.whatIfState, d.whatIfs = w, map[core.RegionID]adminapi.WhatIf{}
 	}
 	if _, cached := d.whatIfs[region]; !cached {
 		d.whatIfs[region] = overview.WhatIf(&w.inputs, n.peaks.figures().loads, w.table.Made, region)

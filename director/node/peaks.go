@@ -17,13 +17,13 @@ import (
 	"github.com/rhumb-lb/rhumb/director/whatif"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requestrecords"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // peakState holds the fleet's measured load and throughput.
@@ -35,7 +35,7 @@ type peakState struct {
 // loadFigures is the result of one sample.
 type loadFigures struct {
 	loads whatif.Loads
-	risks map[regions.ModelName]whatif.Risk
+	risks map[core.ModelName]whatif.Risk
 }
 
 func (p *peakState) figures() loadFigures {
@@ -81,12 +81,12 @@ func (n *Node) samplePeaks(ctx context.Context) bool {
 	for _, o := range w.table.Orders.Holds {
 		book.NoteOverride(now, o.Reason)
 	}
-	figures := loadFigures{book.Loads(), map[regions.ModelName]whatif.Risk{}}
+	figures := loadFigures{book.Loads(), map[core.ModelName]whatif.Risk{}}
 	for _, m := range w.table.Models() {
 		figures.risks[m] = whatif.RiskOf(w.table, &w.inputs, figures.loads, m)
 	}
 	n.peaks.latest.Store(&figures)
-	isPeak := book.NotePeaks(now, func(m regions.ModelName) []peaks.Place { return overview.Places(&w.inputs, m) })
+	isPeak := book.NotePeaks(now, func(m core.ModelName) []peaks.Place { return overview.Places(&w.inputs, m) })
 	return isPeak || len(due) > 0
 }
 
@@ -99,8 +99,8 @@ func (n *Node) readUses(ctx context.Context, period time.Duration) []string {
 
 // latestRequests returns every region's latest records of a model. It leaves out a region of which an agent is missing,
 // because its pods would seem emptier than they were.
-func (n *Node) latestRequests(ctx context.Context, s regions.Snapshot, model regions.ModelName) []usage.Request {
-	lost := map[regions.ID]int{}
+func (n *Node) latestRequests(ctx context.Context, s core.Snapshot, model core.ModelName) []usage.Request {
+	lost := map[core.RegionID]int{}
 	for _, a := range n.usageAgents() {
 		if a.Lost {
 			lost[a.Region]++
@@ -169,7 +169,7 @@ func (n *Node) adminPeaks(r *http.Request) (any, error) {
 		}
 	}
 	for _, m := range out.Models {
-		out.Uses = whatif.WithHosts(out.Uses, w.table, &w.inputs, regions.ModelName(m.Name))
+		out.Uses = whatif.WithHosts(out.Uses, w.table, &w.inputs, core.ModelName(m.Name))
 	}
 	return out, nil
 }

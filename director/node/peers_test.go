@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func parseAddrs(list string) (all []netip.Addr) {
@@ -73,7 +73,7 @@ func TestPeerCount(t *testing.T) {
 	check("alone", one, 0)
 	check("alone under two names", []dnsserver.NameServer{one[0], {Name: "ns2", Addrs: one[0].Addrs}}, 0)
 	check("before any peer is heard", nameServers(3), 2)
-	r.hear(&director.Shared{By: "ns2", Steady: []regions.ID{"eu"}}, epoch)
+	r.hear(&director.Shared{By: "ns2", Steady: []core.RegionID{"eu"}}, epoch)
 	later := epoch.Add(time.Hour)
 	r.update([]gossip.Member{{Name: "ns2", State: gossip.MemberDead}}, later)
 	check("with a silent peer", one, 1)

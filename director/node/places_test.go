@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // gatewaysOnOnePort starts two self-identifying gateways on the same port of two addresses.
@@ -57,8 +57,8 @@ func TestClientsTryTheNextRegion(t *testing.T) {
 	port, doors := gatewaysOnOnePort(t)
 	r := newRig(t, director.Host{Label: "one", Model: "llama"}, director.Host{Label: "two", Model: "llama", Places: 2}).
 		region("eu-west", dublin, serves("llama", 24, 0)).region("us-east", virginia, serves("llama", 24, 0))
-	for id, addr := range map[regions.ID]string{"eu-west": "127.31.0.1", "us-east": "127.31.0.2"} {
-		r.publish(id, func(s *regions.Status) { s.Endpoints[0].Addrs = []netip.Addr{netip.MustParseAddr(addr)} })
+	for id, addr := range map[core.RegionID]string{"eu-west": "127.31.0.1", "us-east": "127.31.0.2"} {
+		r.publish(id, func(s *core.Status) { s.Endpoints[0].Addrs = []netip.Addr{netip.MustParseAddr(addr)} })
 	}
 	at := nameServer(t, r.answers())
 	resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
@@ -100,8 +100,8 @@ func TestClientsTryTheNextRegion(t *testing.T) {
 func TestASharedAddressIsNamedOnce(t *testing.T) {
 	r := newRig(t, director.Host{Label: "four", Model: "llama", Places: 4}).
 		region("eu-west", dublin, serves("llama", 24, 0)).region("us-east", virginia, serves("llama", 24, 0)).region("ap-northeast", tokyo, serves("llama", 24, 0))
-	for _, shared := range []regions.ID{"us-east", "ap-northeast"} {
-		r.publish(shared, func(s *regions.Status) { s.Endpoints[0].Addrs = r.reports["eu-west"].Status.Endpoints[0].Addrs[:1] })
+	for _, shared := range []core.RegionID{"us-east", "ap-northeast"} {
+		r.publish(shared, func(s *core.Status) { s.Endpoints[0].Addrs = r.reports["eu-west"].Status.Endpoints[0].Addrs[:1] })
 	}
 	answer, _, _ := r.answers().Lookup("four.inference.test.", dnsserver.Client{Prefix: british})
 	if first(answer) != "192.0.2.1" || len(answer.Addrs) != 2 { // one of each family
@@ -113,17 +113,17 @@ func TestASharedAddressIsNamedOnce(t *testing.T) {
 func TestExtraRegionsNeedHeadroom(t *testing.T) {
 	r := newRig(t, director.Host{Label: "two", Model: "llama", Places: 2}).
 		region("eu-west", dublin, serves("llama", 24, 0)).region("us-east", virginia, serves("llama", 24, 0)).region("ap-northeast", tokyo, serves("llama", 24, 0))
-	r.decided = func(regions.ModelName, regions.CellID, int64) {} // demand would change the plan
-	r.set.ttl = 5 * time.Second                                   // keeps TTL changes from altering the table
+	r.decided = func(core.ModelName, core.CellID, int64) {} // demand would change the plan
+	r.set.ttl = 5 * time.Second                             // keeps TTL changes from altering the table
 	r.controller = mind.New(r.set.controllerSettings(), director.Control{})
 	a, hash := r.answers(), uint64(0)
 	for _, step := range []struct {
 		load uint32 // in us-east
 		want string
 	}{{0, "192.0.2.2"}, {23, "192.0.2.3"}, {0, "192.0.2.2"}} {
-		r.publishAll(func(s *regions.Status) {
+		r.publishAll(func(s *core.Status) {
 			if s.Region == "us-east" {
-				s.Models = []regions.ModelStatus{serves("llama", 24, step.load)}
+				s.Models = []core.ModelStatus{serves("llama", 24, step.load)}
 			}
 		})
 		r.after(mind.PlanEvery)

@@ -18,9 +18,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // settings is the planning loop's immutable configuration.
@@ -67,7 +67,7 @@ func (s *settings) controllerSettings() mind.Settings {
 // pending, peers, metrics, watchdog and the controller's Decided method.
 type planLoop struct {
 	controller *mind.Mind
-	snapshot   func() regions.Snapshot
+	snapshot   func() core.Snapshot
 	followers  func() *roster.Index
 	synced     func() bool // reports whether enough regions are known to route clients
 	complete   func() bool // reports whether enough regions are known to answer NXDOMAIN for unknown names
@@ -136,7 +136,7 @@ func (l *planLoop) step(now time.Time) {
 	snapshot, view := project(l.snapshot(), l.followers(), l.set.hosts, override.Stand(overrides, now).Holds, l.controller.Control().Known)
 	l.correctMap(snapshot)
 	if w := l.state.Load(); w != nil {
-		w.answers.Asked(func(s answers.Key, cell regions.CellID, times int64) { l.decided.count(s.Host, s.Model, cell, times) })
+		w.answers.Asked(func(s answers.Key, cell core.CellID, times int64) { l.decided.count(s.Host, s.Model, cell, times) })
 		if !w.synced && l.synced() {
 			l.controller.Configure(l.set.controllerSettings()) // forces a plan, so that answers begin now and not up to a second later
 		}
@@ -179,7 +179,7 @@ func (l *planLoop) applySettings(s *settings) {
 }
 
 // correctMap applies the latest RTT-based corrections to the GeoIP map, unless an operator has frozen the plan.
-func (l *planLoop) correctMap(s regions.Snapshot) {
+func (l *planLoop) correctMap(s core.Snapshot) {
 	moves, changed := l.controller.Moves(l.surveyed(), s)
 	if l.moves = moves; !changed || !l.set.correct {
 		return
@@ -191,7 +191,7 @@ func (l *planLoop) correctMap(s regions.Snapshot) {
 }
 
 // publish builds and stores a new routing state.
-func (l *planLoop) publish(s regions.Snapshot, view *roster.View, change *mind.Change, now time.Time) {
+func (l *planLoop) publish(s core.Snapshot, view *roster.View, change *mind.Change, now time.Time) {
 	table := change.Table
 	for _, model := range l.labels.update(s, table, view) {
 		l.log.Warn("model has no DNS name", "model", model, "why", l.labels.refused[model])

@@ -13,8 +13,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // TestPlanUrgencyAndGeneration checks when plans are urgent and when the answer generation changes.
@@ -31,25 +31,25 @@ func TestPlanUrgencyAndGeneration(t *testing.T) {
 	}
 	beat := func(r *rig) { r.publishAll(nil) }
 	load := func(r *rig) {
-		r.publish("ap-northeast", func(s *regions.Status) { s.Models[0].InFlight, s.Models[0].Queued = 24, 36 })
+		r.publish("ap-northeast", func(s *core.Status) { s.Models[0].InFlight, s.Models[0].Queued = 24, 36 })
 	}
 	pods := func(n uint16) func(*rig) {
 		return func(r *rig) {
 			r.publishAll(nil)
-			r.publish("eu-west", func(s *regions.Status) { s.Models[0].Pods = regions.PodCounts{Ready: n, Gone: 3 - n} })
+			r.publish("eu-west", func(s *core.Status) { s.Models[0].Pods = core.PodCounts{Ready: n, Gone: 3 - n} })
 		}
 	}
 	drain := func(on bool) func(*rig) {
 		return func(r *rig) {
 			r.publishAll(nil)
-			r.publish("eu-west", func(s *regions.Status) { s.Draining = on })
+			r.publish("eu-west", func(s *core.Status) { s.Draining = on })
 		}
 	}
 	probe := func(failed, answered int) func(*rig) {
 		return func(r *rig) { r.probe("eu-west", failed, answered) }
 	}
 	silence := func(r *rig) { // of eu-west
-		for _, id := range []regions.ID{"us-east", "ap-northeast"} {
+		for _, id := range []core.RegionID{"us-east", "ap-northeast"} {
 			r.publish(id, nil)
 		}
 	}
@@ -103,14 +103,14 @@ func TestPlanUrgencyAndGeneration(t *testing.T) {
 		{"an endpoint moves", []step{
 			{what: "begin", do: begin, planned: true, urgent: true, newGen: true, verdict: "*", first: atEU},
 			{what: "to another port", after: mind.JudgeEvery, do: func(r *rig) {
-				r.publish("eu-west", func(s *regions.Status) { s.Endpoints[0].Port = 8443 })
+				r.publish("eu-west", func(s *core.Status) { s.Endpoints[0].Port = 8443 })
 			}, planned: true, urgent: true, newGen: true, first: atEU},
 		}},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			r := newRig(t)
 			a := &answerer{zone: canonical("inference.test"), now: func() time.Time { return r.now }, state: &r.state}
-			r.decided = func(regions.ModelName, regions.CellID, int64) {}
+			r.decided = func(core.ModelName, core.CellID, int64) {}
 			gen := uint64(0)
 			for _, s := range c.steps {
 				r.now = r.now.Add(s.after)
@@ -178,7 +178,7 @@ func TestDemandMovesThePlan(t *testing.T) {
 	if got := shareOf(); got < 40 || got > 60 { // of 25 requests it has room for 20
 		t.Errorf("%d of 256 British clients are sent to us-east", got)
 	}
-	r.publishAll(func(s *regions.Status) { s.Models[0].InFlight, s.Models[0].Queued = 0, 0 })
+	r.publishAll(func(s *core.Status) { s.Models[0].InFlight, s.Models[0].Queued = 0, 0 })
 	r.after(time.Hour)
 	if got := shareOf(); got != 0 {
 		t.Errorf("%d of 256 British clients are still sent to us-east after an hour of silence", got)
@@ -211,12 +211,12 @@ func TestPlanLoopTriggers(t *testing.T) {
 		if got := plans(); got != 2 || time.Since(started) != 0 {
 			t.Errorf("%d plans after a probe, %v later", got, time.Since(started))
 		}
-		r.publish("us-east", func(s *regions.Status) { s.Draining = true })
+		r.publish("us-east", func(s *core.Status) { s.Draining = true })
 		heard <- struct{}{}
 		if got := plans(); got != 3 {
 			t.Errorf("%d plans after a status", got)
 		}
-		r.publish("us-east", func(s *regions.Status) { s.Draining = false })
+		r.publish("us-east", func(s *core.Status) { s.Draining = false })
 		<-time.After(mind.JudgeEvery)
 		if got := plans(); got != 4 {
 			t.Errorf("%d plans after JudgeEvery", got)
@@ -237,7 +237,7 @@ func TestIgnoredRTTWarning(t *testing.T) {
 	r, all := three(t), prometheus.NewRegistry()
 	r.metrics = newMetrics(all)
 	r.measured = func() mind.Measured {
-		return mind.Measured{Reaches: []regions.Reach{
+		return mind.Measured{Reaches: []core.Reach{
 			{Cell: "JP", Region: "eu-west", RTT: 800, Blocks: 64}, {Cell: "GB", Region: "eu-west", RTT: 800, Blocks: 32},
 			{Cell: "US", Region: "us-east", RTT: 31_000, Blocks: 64},
 		}}

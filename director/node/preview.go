@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // adminZonePreview predicts the effect of ?changes=, which is a list of changes as JSON in base64url. It uses GET, so that
@@ -101,7 +101,7 @@ func (w *routingState) predictMoves(o *Options, known mind.Measured) ([]canary.M
 	named := newLabels(o.hosts, w.labels.learnt)
 	named.update(in.Snapshot, table, view)
 	var places []canary.Place
-	samples := w.geo.Samples(func(regions.CellID) int { return 1 }, 0)
+	samples := w.geo.Samples(func(core.CellID) int { return 1 }, 0)
 	for _, c := range w.geo.Cells() {
 		if sample, ok := samples[c.ID]; ok {
 			places = append(places, canary.Place{Cell: c.ID, People: c.Weight, Addr: sample[0].Addr()})

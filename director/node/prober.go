@@ -21,8 +21,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 var errNotAgent = errors.New("the response is not from a fleet agent; check that the region's load balancer forwards " + challenge.Path + " to the agents")
@@ -44,37 +44,37 @@ type prober struct {
 	wake      func() // called when a result may change a region's health
 
 	mu       sync.Mutex
-	findings mind.Findings          // guarded by mu
-	last     map[regions.ID]outcome // guarded by mu
+	findings mind.Findings             // guarded by mu
+	last     map[core.RegionID]outcome // guarded by mu
 	// signed holds, by region, when the last signed probe began, unless a probe has failed since. It is guarded by mu.
-	signed map[regions.ID]time.Time
+	signed map[core.RegionID]time.Time
 	// above holds, by region, the epoch (restart counter) and version that an agent must exceed for its statuses to be
 	// accepted. It is set if the agent responded with an older epoch, is sent in the next probe, and is guarded by mu.
-	above map[regions.ID]*challenge.Mark
+	above map[core.RegionID]*challenge.Mark
 }
 
 // member is the part of the gossip node that the prober uses.
 type member interface {
 	Identity() *fleet.Identity
-	Snapshot() regions.Snapshot
-	Roster(regions.RosterID) []byte
-	RegionExpiry(regions.ID) time.Time
-	SilencedByExpiry(regions.ID) bool
-	KeepRegion(regions.ID)
+	Snapshot() core.Snapshot
+	Roster(core.RosterID) []byte
+	RegionExpiry(core.RegionID) time.Time
+	SilencedByExpiry(core.RegionID) bool
+	KeepRegion(core.RegionID)
 	Hear(by *fleet.Cert, account *wire.State, at time.Time) (behind *challenge.Mark)
 }
 
 func (o *Options) prober(as member, client *probeclient.Client, monitor *addresses.Monitor, log *slog.Logger, results *prometheus.CounterVec, wake func()) *prober {
 	p := &prober{
 		client: client, addresses: monitor, member: as, signer: fleet.NewTokenVerifier(o.Gossip.Roots), now: o.Now, log: log, results: results, wake: wake,
-		findings: mind.Findings{}, last: map[regions.ID]outcome{}, signed: map[regions.ID]time.Time{}, above: map[regions.ID]*challenge.Mark{},
+		findings: mind.Findings{}, last: map[core.RegionID]outcome{}, signed: map[core.RegionID]time.Time{}, above: map[core.RegionID]*challenge.Mark{},
 	}
 	client.Broken = p.recordBreak
 	return p
 }
 
 // recordBreak notes that an endpoint has closed its connection without notice.
-func (p *prober) recordBreak(at regions.Endpoint) {
+func (p *prober) recordBreak(at core.Endpoint) {
 	news := false
 	p.mu.Lock()
 	for id, last := range p.last {
@@ -105,7 +105,7 @@ func (p *prober) all() []director.Probe {
 
 // run probes each region every [mind.ProbeEvery] until ctx is canceled. Probes overlap; otherwise an unresponsive
 // region would be probed only every 1.2 s.
-func (p *prober) run(ctx context.Context, regionsOf func() []regions.Region) error {
+func (p *prober) run(ctx context.Context, regionsOf func() []core.Region) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for range wakeup.Every(ctx, mind.ProbeEvery) {
@@ -121,7 +121,7 @@ func (p *prober) run(ctx context.Context, regionsOf func() []regions.Region) err
 }
 
 // forget drops the state of regions that are not in all.
-func (p *prober) forget(all []regions.Region) {
+func (p *prober) forget(all []core.Region) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.findings.Keep(all)
@@ -135,7 +135,7 @@ func (p *prober) forget(all []regions.Region) {
 	}
 }
 
-func (p *prober) probe(ctx context.Context, r *regions.Region) {
+func (p *prober) probe(ctx context.Context, r *core.Region) {
 	began := p.now()
 	var got outcome
 	var err error
@@ -152,7 +152,7 @@ func (p *prober) probe(ctx context.Context, r *regions.Region) {
 	p.record(r, began, got, err)
 }
 
-func (p *prober) needsStatus(r *regions.Region, now time.Time) bool {
+func (p *prober) needsStatus(r *core.Region, now time.Time) bool {
 	p.mu.Lock()
 	signed := p.signed[r.ID]
 	p.mu.Unlock()
@@ -160,7 +160,7 @@ func (p *prober) needsStatus(r *regions.Region, now time.Time) bool {
 }
 
 // get sends a request to the region's next address. Status 200 saves a check of that address.
-func (p *prober) get(ctx context.Context, r *regions.Region, path string) ([]byte, addresses.Result) {
+func (p *prober) get(ctx context.Context, r *core.Region, path string) ([]byte, addresses.Result) {
 	began, addr := p.now(), p.addresses.Next(r.ID, r.Endpoints[0])
 	if !addr.IsValid() {
 		return nil, addresses.Result{Err: errNoAddress}
@@ -173,7 +173,7 @@ func (p *prober) get(ctx context.Context, r *regions.Region, path string) ([]byt
 }
 
 // checkLiveness probes a region whose statuses are fresh, so that any response will do.
-func (p *prober) checkLiveness(ctx context.Context, r *regions.Region) (outcome, error) {
+func (p *prober) checkLiveness(ctx context.Context, r *core.Region) (outcome, error) {
 	switch _, result := p.get(ctx, r, probeclient.LivePath); {
 	case result.Err != nil:
 		return outcome{reply: mind.Silence}, result.Err
@@ -186,7 +186,7 @@ func (p *prober) checkLiveness(ctx context.Context, r *regions.Region) (outcome,
 
 // fetchStatus probes a region once and passes the verified status to gossip. The error explains any outcome other
 // than [mind.Account].
-func (p *prober) fetchStatus(ctx context.Context, r *regions.Region) (mind.Reply, error) {
+func (p *prober) fetchStatus(ctx context.Context, r *core.Region) (mind.Reply, error) {
 	if p.now().After(p.member.Identity().Cert.NotAfter) { // agents would refuse and log each signed probe
 		got, err := p.checkLiveness(ctx, r)
 		return got.reply, cmp.Or(err, errOwnExpired)
@@ -214,7 +214,7 @@ func (p *prober) fetchStatus(ctx context.Context, r *regions.Region) (mind.Reply
 }
 
 // missingRoster returns the roster of a region's latest status if gossip has not delivered it.
-func (p *prober) missingRoster(r *regions.Region) (id regions.RosterID) {
+func (p *prober) missingRoster(r *core.Region) (id core.RosterID) {
 	for _, report := range p.member.Snapshot().Reports {
 		if report.Status.Region == r.ID && !report.Heard.Before(r.Heard) && p.member.Roster(report.Status.Roster) == nil {
 			id = report.Status.Roster
@@ -244,7 +244,7 @@ func (o outcome) label() string {
 }
 
 // record updates metrics and results, and wakes the planner if needed.
-func (p *prober) record(r *regions.Region, began time.Time, now outcome, err error) {
+func (p *prober) record(r *core.Region, began time.Time, now outcome, err error) {
 	p.results.WithLabelValues(string(r.ID), now.label()).Inc()
 	var certificate *tls.CertificateVerificationError
 	now.endpoint, now.untrusted, now.refused = r.Endpoints[0].URL(), errors.As(err, &certificate), errors.Is(err, syscall.ECONNREFUSED)
@@ -259,7 +259,7 @@ func (p *prober) record(r *regions.Region, began time.Time, now outcome, err err
 
 // count stores an outcome and reports whether it may change the region's health and whether it differs from the
 // last.
-func (p *prober) count(r *regions.Region, began time.Time, now outcome) (news, changed bool) {
+func (p *prober) count(r *core.Region, began time.Time, now outcome) (news, changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	changed = p.last[r.ID] != now

@@ -25,11 +25,11 @@ import (
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // distantGateway is a region with two agents and one HTTPS address, which a prober and an address monitor watch in
@@ -83,7 +83,7 @@ func (g *distantGateway) start(t *testing.T) {
 	running.Go(func() { _ = g.server.Serve(tls.NewListener(g.listener, secure)) })
 	running.Go(func() { _ = p.client.Run(t.Context()) })
 	running.Go(func() { _ = p.addresses.Run(t.Context()) })
-	running.Go(func() { _ = p.run(t.Context(), func() []regions.Region { return g.snapshot().Regions() }) })
+	running.Go(func() { _ = p.run(t.Context(), func() []core.Region { return g.snapshot().Regions() }) })
 	t.Cleanup(func() {
 		_ = g.server.Close()
 		running.Wait()
@@ -111,17 +111,17 @@ func (g *distantGateway) issue(host string, lifetime time.Duration) {
 	g.certificate.Store(&tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key})
 }
 
-func (g *distantGateway) snapshot() regions.Snapshot {
+func (g *distantGateway) snapshot() core.Snapshot {
 	endpoints := regionAt(g.t, "eu", "https://192.0.2.1:443").Endpoints
 	endpoints[0].Host = gatewayHost
-	var reports []regions.Report
-	for _, agent := range []regions.AgentID{"eu/1", "eu/2"} {
-		reports = append(reports, regions.Report{Heard: time.Now(), Said: time.Now(), Status: &regions.Status{Agent: agent, Region: "eu", Endpoints: endpoints}})
+	var reports []core.Report
+	for _, agent := range []core.AgentID{"eu/1", "eu/2"} {
+		reports = append(reports, core.Report{Heard: time.Now(), Said: time.Now(), Status: &core.Status{Agent: agent, Region: "eu", Endpoints: endpoints}})
 	}
 	if g.muted.Load() {
 		reports[1].Said = time.Time{}
 	}
-	return regions.NewSnapshot(reports)
+	return core.NewSnapshot(reports)
 }
 
 // roundTrip returns the time of one round trip, with TCP's retransmissions from the given timeout on.
@@ -192,12 +192,12 @@ func (c *distantConn) SetDeadline(t time.Time) error {
 	return c.Conn.SetDeadline(t)
 }
 
-func (g *distantGateway) confidence() regions.Permille {
+func (g *distantGateway) confidence() core.Permille {
 	return director.Judge(director.Inputs{Snapshot: g.snapshot(), Probes: g.prober.all()}, time.Now())[0].Confidence
 }
 
 // within reports whether the region has the given confidence at any evaluation within the limit.
-func (g *distantGateway) within(limit time.Duration, want regions.Permille) bool {
+func (g *distantGateway) within(limit time.Duration, want core.Permille) bool {
 	for began := time.Now(); time.Since(began) < limit; {
 		if advanceTime(mind.JudgeEvery); g.confidence() == want {
 			return true
@@ -215,7 +215,7 @@ func TestIdleProbesAreCheap(t *testing.T) {
 			for _, counter := range []*atomic.Int64{&g.dials, &g.fullHandshakes, &g.signed, &g.live, &g.bytes} {
 				counter.Store(0)
 			}
-			if g.within(time.Minute, regions.Whole/2) {
+			if g.within(time.Minute, core.Whole/2) {
 				t.Errorf("RTT %v: the region was degraded", rtt)
 			}
 			for name, c := range map[string]struct{ got, least, most int64 }{
@@ -276,10 +276,10 @@ func TestGatewayWithoutNewConnections(t *testing.T) {
 				if g.intercept.Store(&dial); !g.within(5*time.Second, 0) {
 					t.Errorf("%s at %v: still in service after 5 s", name, phase)
 				}
-				if g.within(3*time.Second, regions.Whole) {
+				if g.within(3*time.Second, core.Whole) {
 					t.Errorf("%s at %v: back in service during the fault", name, phase)
 				}
-				if g.intercept.Store(nil); !g.within(2*time.Second, regions.Whole) {
+				if g.intercept.Store(nil); !g.within(2*time.Second, core.Whole) {
 					t.Errorf("%s at %v: not back 2 s after the fault", name, phase)
 				}
 			})
@@ -296,7 +296,7 @@ func TestCertificateTurnsBad(t *testing.T) {
 		}
 		const lifetime = 12 * time.Second
 		expires := time.Now().Add(lifetime).Truncate(time.Second)
-		if g.issue(gatewayHost, lifetime); !g.within(time.Second, regions.Whole) {
+		if g.issue(gatewayHost, lifetime); !g.within(time.Second, core.Whole) {
 			t.Fatal("a good certificate is not found within 1 s")
 		}
 		if g.within(time.Until(expires), 0) || !g.within(5*time.Second, 0) {

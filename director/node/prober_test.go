@@ -29,10 +29,10 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/probetimeout"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // fakeEndpoint is a region's endpoint to probe.
@@ -67,7 +67,7 @@ func newFakeEndpoint(t *testing.T, status int) *fakeEndpoint {
 }
 
 // answerAs attaches a region's agent to the endpoint.
-func (d *fakeEndpoint) answerAs(t *testing.T, id regions.ID, roots *fleet.Roots, agent challenge.Speaker) *fakeEndpoint {
+func (d *fakeEndpoint) answerAs(t *testing.T, id core.RegionID, roots *fleet.Roots, agent challenge.Speaker) *fakeEndpoint {
 	directors := challenge.NewRespondent(id, roots)
 	answer := func(question string) []byte {
 		b, err := directors.Respond(question, agent, time.Now())
@@ -87,25 +87,25 @@ type fakeMember struct {
 	regionExpiry time.Time
 	silenced     bool
 	kept         atomic.Bool
-	snapshot     func() regions.Snapshot // may be nil
+	snapshot     func() core.Snapshot // may be nil
 }
 
 func (p *fakeMember) Identity() *fleet.Identity { return p.id }
 
-func (p *fakeMember) Snapshot() regions.Snapshot {
+func (p *fakeMember) Snapshot() core.Snapshot {
 	if p.snapshot == nil {
-		return regions.Snapshot{}
+		return core.Snapshot{}
 	}
 	return p.snapshot()
 }
 
-func (p *fakeMember) Roster(regions.RosterID) []byte { return nil }
+func (p *fakeMember) Roster(core.RosterID) []byte { return nil }
 
-func (p *fakeMember) RegionExpiry(regions.ID) time.Time { return p.regionExpiry }
+func (p *fakeMember) RegionExpiry(core.RegionID) time.Time { return p.regionExpiry }
 
-func (p *fakeMember) SilencedByExpiry(regions.ID) bool { return p.silenced }
+func (p *fakeMember) SilencedByExpiry(core.RegionID) bool { return p.silenced }
 
-func (p *fakeMember) KeepRegion(regions.ID) { p.kept.Store(true) }
+func (p *fakeMember) KeepRegion(core.RegionID) { p.kept.Store(true) }
 
 func (p *fakeMember) Account(*challenge.Mark) (*wire.State, error) {
 	return &wire.State{Certs: [][]byte{p.id.Cert.DER}}, nil
@@ -177,7 +177,7 @@ func refusingEndpoint(t *testing.T) string {
 	return "http://" + l.Addr().String()
 }
 
-func regionAt(t *testing.T, id regions.ID, raw string) regions.Region {
+func regionAt(t *testing.T, id core.RegionID, raw string) core.Region {
 	t.Helper()
 	u, err := url.Parse(raw)
 	if err != nil {
@@ -187,7 +187,7 @@ func regionAt(t *testing.T, id regions.ID, raw string) regions.Region {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return regions.Region{ID: id, Endpoints: []regions.Endpoint{{
+	return core.Region{ID: id, Endpoints: []core.Endpoint{{
 		Scheme: u.Scheme, Host: u.Hostname(), Port: uint16(port), Addrs: []netip.Addr{netip.MustParseAddr(u.Hostname())},
 	}}}
 }
@@ -207,7 +207,7 @@ func newProber(m *members, dial probeclient.DialFunc, wake func()) (*prober, *fa
 	return o.prober(as, probeclient.New(dial, nil), addresses.New(addresses.Options{Registry: prometheus.NewRegistry()}), slog.New(slog.DiscardHandler), newMetrics(prometheus.NewRegistry()).probes, wake), as
 }
 
-func runProber(m *members, dial probeclient.DialFunc, of func() []regions.Region) *probes {
+func runProber(m *members, dial probeclient.DialFunc, of func() []core.Region) *probes {
 	t := m.t
 	t.Helper()
 	p := &probes{ended: make(chan error, 1)}
@@ -224,7 +224,7 @@ func runProber(m *members, dial probeclient.DialFunc, of func() []regions.Region
 	return p
 }
 
-func (p *probes) of(id regions.ID) director.Probe {
+func (p *probes) of(id core.RegionID) director.Probe {
 	for _, x := range p.all() {
 		if x.Region == id {
 			return x
@@ -246,16 +246,16 @@ func TestProber(t *testing.T) {
 	page.region.Store(&forSale)
 	speaks, pages := regionAt(t, "before", before.URL), regionAt(t, "page", page.URL)
 	speaks.Heard, pages.Heard = time.Now().Add(time.Hour), time.Now().Add(time.Hour)
-	set := []regions.Region{
+	set := []core.Region{
 		regionAt(t, "well", well.URL), speaks, pages, regionAt(t, "parked", parked.URL), regionAt(t, "robbed", thief.URL),
 		regionAt(t, "refuses", refusingEndpoint(t)), regionAt(t, "dark", dark), {ID: "nowhere"},
 	}
-	p := runProber(m, new(net.Dialer).DialContext, func() []regions.Region { return set })
-	for _, id := range []regions.ID{"well", "before", "page"} {
-		regionstest.Eventually(t, waitLimit, func() bool { return p.of(id).Answered >= 3 }, string(id)+" answers three times")
+	p := runProber(m, new(net.Dialer).DialContext, func() []core.Region { return set })
+	for _, id := range []core.RegionID{"well", "before", "page"} {
+		rhumbtest.Eventually(t, waitLimit, func() bool { return p.of(id).Answered >= 3 }, string(id)+" answers three times")
 	}
-	for _, id := range []regions.ID{"parked", "robbed", "refuses", "dark"} {
-		regionstest.Eventually(t, waitLimit, func() bool { return p.of(id).Failed >= 3 }, string(id)+" fails three times")
+	for _, id := range []core.RegionID{"parked", "robbed", "refuses", "dark"} {
+		rhumbtest.Eventually(t, waitLimit, func() bool { return p.of(id).Failed >= 3 }, string(id)+" fails three times")
 	}
 	if p.woken.Load() == 0 {
 		t.Error("the planner was not woken")
@@ -264,12 +264,12 @@ func TestProber(t *testing.T) {
 	if heard, asked := p.as.heard.Load(), well.asked.Load(); heard == 0 || heard > asked {
 		t.Errorf("received %d statuses of the %d that one region sent", heard, asked)
 	}
-	regionstest.Eventually(t, waitLimit, func() bool { return open.Load() == 0 }, "no connection to the dark region is left open")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return open.Load() == 0 }, "no connection to the dark region is left open")
 	for _, x := range p.all() {
 		if x.Failed > 0 && x.Answered > 0 {
 			t.Errorf("%+v: both in a row", x)
 		}
-		if wantFail := !slices.Contains([]regions.ID{"well", "before", "page"}, x.Region); wantFail != (x.Failed > 0) {
+		if wantFail := !slices.Contains([]core.RegionID{"well", "before", "page"}, x.Region); wantFail != (x.Failed > 0) {
 			t.Errorf("%+v", x)
 		}
 		if x.Region == "nowhere" {
@@ -291,13 +291,13 @@ func TestProberDetectsFailureAndRecovery(t *testing.T) {
 		}
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	set := []regions.Region{regionAt(t, "eu", d.URL)}
-	p := runProber(m, dial, func() []regions.Region { return set })
-	regionstest.Eventually(t, waitLimit, func() bool { return p.of("eu").Answered > 0 }, "it answers")
+	set := []core.Region{regionAt(t, "eu", d.URL)}
+	p := runProber(m, dial, func() []core.Region { return set })
+	rhumbtest.Eventually(t, waitLimit, func() bool { return p.of("eu").Answered > 0 }, "it answers")
 	dark.Store(true)
-	regionstest.Eventually(t, waitLimit, func() bool { return p.of("eu").Failed >= 2 }, "it fails twice")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return p.of("eu").Failed >= 2 }, "it fails twice")
 	dark.Store(false)
-	regionstest.Eventually(t, waitLimit, func() bool { return p.of("eu").Answered >= 2 && p.of("eu").Failed == 0 }, "it answers twice again")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return p.of("eu").Answered >= 2 && p.of("eu").Failed == 0 }, "it answers twice again")
 }
 
 // TestProberWithoutDNS covers an endpoint name that does not resolve yet.
@@ -313,8 +313,8 @@ func TestProberWithoutDNS(t *testing.T) {
 		}
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	p := runProber(m, dial, func() []regions.Region { return []regions.Region{eu} })
-	regionstest.Eventually(t, waitLimit, func() bool { return p.of("eu").Answered > 0 }, "it answers at its address")
+	p := runProber(m, dial, func() []core.Region { return []core.Region{eu} })
+	rhumbtest.Eventually(t, waitLimit, func() bool { return p.of("eu").Answered > 0 }, "it answers at its address")
 }
 
 // TestCanceledProbeIsNotFailure checks that a probe canceled by shutdown is not a failure.
@@ -381,7 +381,7 @@ func TestProbesUseTheAdaptiveTimeout(t *testing.T) {
 			return nil, ctx.Err()
 		}, nil)
 		began := time.Now()
-		result := c.Check(t.Context(), regions.Endpoint{}, netip.IPv6Loopback())
+		result := c.Check(t.Context(), core.Endpoint{}, netip.IPv6Loopback())
 		if took := time.Since(began); took != mind.ProbeTimeout || fmt.Sprint(result.Err) != "probe timed out" {
 			t.Errorf("got %v after %v", result.Err, took)
 		}

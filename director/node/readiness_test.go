@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestDirectorWithoutChangesIsNotReady(t *testing.T) {
@@ -24,14 +24,14 @@ func TestDirectorWithoutChangesIsNotReady(t *testing.T) {
 	o.Gossip.RequireChanges, o.Gossip.Seeds = true, gossip.StaticSeeds("a seed that is never reached")
 	d := m.director(o)
 	m.agent("eu-west", dublin, serves("llama", 24, 2))
-	regionstest.Eventually(t, waitLimit, func() bool { return d.checkReadiness() == nil }, "the director can answer")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return d.checkReadiness() == nil }, "the director can answer")
 	if res, text := get(t, d.adminURL()+"/readyz"); res.StatusCode != http.StatusServiceUnavailable || !strings.Contains(text, "without state") {
 		t.Errorf("while it waits: %s: %s", res.Status, text)
 	}
 	if err := d.gossip.RestoreChanges(new(changeset.Batch), true); err != nil {
 		t.Fatal(err)
 	}
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		res, _ := get(t, d.adminURL()+"/readyz")
 		return res.StatusCode == http.StatusOK
 	}, "the director is ready after a restore")

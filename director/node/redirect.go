@@ -20,8 +20,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/dnsserver/doh"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 )
 
 // redirectServer is the redirector's HTTP server, with a replaceable handler and certificate.
@@ -144,12 +144,12 @@ func (f *redirectServer) hasFreshConns() bool {
 }
 
 // Decide implements redirect.Decider using the same table as DNS, and counts the decision as demand.
-func (a *answerer) Decide(label string, model regions.ModelName, client netip.Addr) (director.Decision, error) {
+func (a *answerer) Decide(label string, model core.ModelName, client netip.Addr) (director.Decision, error) {
 	w := a.state.Load()
 	if !w.routes() {
 		return director.Decision{}, redirect.ErrNotReady
 	}
-	if x, known := w.lookupHost(label); known && model == regions.Apex {
+	if x, known := w.lookupHost(label); known && model == core.Apex {
 		model = cmp.Or(w.labels.byLabel[label], x.model)
 	}
 	asked, model := model, w.view.Plan(model)
@@ -171,13 +171,13 @@ func (a *answerer) Decide(label string, model regions.ModelName, client netip.Ad
 }
 
 // IsOutOfReach reports whether no region that a host name and a request allow has a model, or expects it back.
-func (a *answerer) IsOutOfReach(label string, model regions.ModelName, asked regions.Residency) bool {
+func (a *answerer) IsOutOfReach(label string, model core.ModelName, asked core.Residency) bool {
 	w := a.state.Load()
 	planned := w.view.Plan(model)
 	if s := w.table.At(w.rulesHost(w.table, label, planned)).Services[planned]; s != nil {
 		asked = asked.And(s.Residency)
 	}
-	geographies := func(id regions.ID) []string {
+	geographies := func(id core.RegionID) []string {
 		if r := w.inputs.Snapshot.Region(id); r != nil {
 			return r.Geographies
 		}
@@ -191,7 +191,7 @@ func isBound(s *director.Service) bool { return s != nil && s.Residency != "" }
 
 // rulesHost returns the host whose rules apply to a request for m at label. label is empty for hosts outside the
 // zone.
-func (w *routingState) rulesHost(t *director.Table, label string, m regions.ModelName) string {
+func (w *routingState) rulesHost(t *director.Table, label string, m core.ModelName) string {
 	host := t.Ruling(label, m)
 	if x, known := w.lookupHost(label); known && host != label && x.model == m {
 		return "" // the label names m but has no rules; DNS applies none to it, so neither do redirects
@@ -209,7 +209,7 @@ func (w *routingState) lookupHost(label string) (target, bool) {
 }
 
 // label finds the model that is served under a label.
-func (a *answerer) label(label string) (regions.ModelName, bool) {
+func (a *answerer) label(label string) (core.ModelName, bool) {
 	m, ok := a.state.Load().labels.byLabel[label]
 	return m, ok
 }

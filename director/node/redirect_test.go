@@ -15,12 +15,12 @@ import (
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/dnsserver"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestRedirect(t *testing.T) {
-	drained := func(r *rig) { r.publishAll(func(s *regions.Status) { s.Draining = true }) }
+	drained := func(r *rig) { r.publishAll(func(s *core.Status) { s.Draining = true }) }
 	lost := func(r *rig) {
 		for id := range r.reports {
 			r.probe(id, 2, 0)
@@ -30,28 +30,28 @@ func TestRedirect(t *testing.T) {
 	for _, c := range []struct {
 		what     string
 		do       func(*rig)
-		model    regions.ModelName
+		model    core.ModelName
 		client   string // empty: not known
-		region   regions.ID
+		region   core.RegionID
 		degraded bool
 		err      error
 	}{
 		{what: "nearest", model: "llama", client: "81.2.69.1", region: "eu-west"},
 		{what: "nearest to another", model: "llama", client: "8.8.8.8", region: "us-east"},
 		{what: "nearest that has the model", model: "mistral", client: "133.242.0.1", region: "us-east"},
-		{what: "no model named", model: regions.Apex, client: "81.2.69.1", region: "eu-west"},
+		{what: "no model named", model: core.Apex, client: "81.2.69.1", region: "eu-west"},
 		{what: "unknown model", model: "gpt", client: "81.2.69.1", err: redirect.ErrUnknownModel},
 		{what: "models are not labels", model: "LLAMA", client: "81.2.69.1", err: redirect.ErrUnknownModel},
-		{what: "one is drained", do: func(r *rig) { r.publish("eu-west", func(s *regions.Status) { s.Draining = true }) },
+		{what: "one is drained", do: func(r *rig) { r.publish("eu-west", func(s *core.Status) { s.Draining = true }) },
 			model: "llama", client: "81.2.69.1", region: "us-east"},
 		{what: "all are drained", do: drained, model: "llama", client: "81.2.69.1", region: "eu-west"},
-		{what: "all are drained, no model named", do: drained, model: regions.Apex, client: "81.2.69.1", region: "eu-west"},
+		{what: "all are drained, no model named", do: drained, model: core.Apex, client: "81.2.69.1", region: "eu-west"},
 		{what: "all are drained, unknown model", do: drained, model: "gpt", client: "81.2.69.1", err: redirect.ErrUnknownModel},
 		{what: "all are lost", do: lost, model: "llama", client: "81.2.69.1", region: "eu-west", degraded: true},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			r := three(t)
-			r.publishAll(func(s *regions.Status) { s.Models[0].InFlight, s.Models[0].Queued = 0, 0 })
+			r.publishAll(func(s *core.Status) { s.Models[0].InFlight, s.Models[0].Queued = 0, 0 })
 			a := r.answers()
 			if c.do != nil {
 				c.do(r)
@@ -117,8 +117,8 @@ func (r *rig) request(a *answerer, path, client string) *http.Response {
 
 // TestRedirectRouteAndDNSAgree checks that redirects, /v1/route and DNS agree as region health changes.
 func TestRedirectRouteAndDNSAgree(t *testing.T) {
-	drain := func(s *regions.Status) { s.Draining = true }
-	silence := func(r *rig, ids ...regions.ID) {
+	drain := func(s *core.Status) { s.Draining = true }
+	silence := func(r *rig, ids ...core.RegionID) {
 		for _, id := range ids {
 			r.probe(id, 2, 0)
 		}
@@ -152,7 +152,7 @@ func TestRedirectRouteAndDNSAgree(t *testing.T) {
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			r := three(t)
-			r.publishAll(func(s *regions.Status) { s.Models[0].InFlight, s.Models[0].Queued = 0, 0 })
+			r.publishAll(func(s *core.Status) { s.Models[0].InFlight, s.Models[0].Queued = 0, 0 })
 			a := r.answers()
 			if c.do != nil {
 				c.do(r)
@@ -188,10 +188,10 @@ func TestRedirectRouteAndDNSAgree(t *testing.T) {
 				t.Errorf("redirected to %s by %s, ranked first is %s by %s", location, to.Header.Get("Rhumb-Decision"), got.Endpoints[0].URL, got.Decision)
 			}
 			answer, _, _ := a.Lookup(c.model+".inference.test.", dnsserver.Client{Prefix: from("81.2.69.1")})
-			if want := r.reports[regions.ID(got.Endpoints[0].Region)].Status.Endpoints[0].Addrs[0].String(); first(answer) != want {
+			if want := r.reports[core.RegionID(got.Endpoints[0].Region)].Status.Endpoints[0].Addrs[0].String(); first(answer) != want {
 				t.Errorf("DNS says %s, want %s", first(answer), want)
 			}
-			if counted := r.controller.Demand(r.now).Cells[regions.ModelName(c.model)]; len(counted) != 1 {
+			if counted := r.controller.Demand(r.now).Cells[core.ModelName(c.model)]; len(counted) != 1 {
 				t.Errorf("counted as demand: %v", counted)
 			}
 		})
@@ -215,7 +215,7 @@ func TestRouteTokenFollowsReload(t *testing.T) {
 	o := m.options()
 	d := m.director(o)
 	m.agent("eu-west", dublin, serves("llama", 24, 2))
-	regionstest.Eventually(t, waitLimit, func() bool { return d.Ready() == nil && len(d.Table().Regions) == 1 }, "the region is in the table")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return d.Ready() == nil && len(d.Table().Regions) == 1 }, "the region is in the table")
 	asks := func(token string) int {
 		res, _ := get(t, d.redirectURL()+"/v1/route?model=llama&client=8.8.8.8", "Authorization", "Bearer "+token)
 		return res.StatusCode
@@ -246,7 +246,7 @@ func TestRouteTokenFollowsReload(t *testing.T) {
 func TestRedirectWithoutClientAddress(t *testing.T) {
 	a := three(t).answers()
 	d, err := a.Decide("", "llama", netip.Addr{})
-	if err != nil || d.Candidates[0].Region == "" || d.Client.Cell != regions.UnknownCell {
+	if err != nil || d.Candidates[0].Region == "" || d.Client.Cell != core.UnknownCell {
 		t.Errorf("a client without an address gets %+v, %v", d, err)
 	}
 }
@@ -259,8 +259,8 @@ func TestRedirectBeforeTheFirstSync(t *testing.T) {
 }
 
 func TestLabelsOfTheRedirector(t *testing.T) {
-	a := three(t, director.Host{Label: "chat", Model: "llama"}, director.Host{Label: "api", Model: regions.Apex}).answers()
-	for label, want := range map[string]regions.ModelName{"chat": "llama", "mistral": "mistral", "api": regions.Apex} {
+	a := three(t, director.Host{Label: "chat", Model: "llama"}, director.Host{Label: "api", Model: core.Apex}).answers()
+	for label, want := range map[string]core.ModelName{"chat": "llama", "mistral": "mistral", "api": core.Apex} {
 		if got, ok := a.label(label); !ok || got != want {
 			t.Errorf("%s is %q, %v", label, got, ok)
 		}
@@ -305,20 +305,20 @@ func TestRedirectProtocols(t *testing.T) {
 // restricted to Europe; its other host is not.
 func TestRulesOfHosts(t *testing.T) {
 	r := three(t,
-		director.Host{Label: "llama", Model: "llama", Only: []regions.ID{"eu-west"}}, director.Host{Label: "chat", Model: "llama"},
-		director.Host{Label: "asia", Only: []regions.ID{"ap-northeast"}}, director.Host{Label: "west", Only: []regions.ID{"eu-west", "us-east"}},
-		director.Host{Label: "@", Only: []regions.ID{"us-east"}})
-	r.publishAll(func(s *regions.Status) { s.Models[0].InFlight, s.Models[0].Queued = 0, 0 })
+		director.Host{Label: "llama", Model: "llama", Only: []core.RegionID{"eu-west"}}, director.Host{Label: "chat", Model: "llama"},
+		director.Host{Label: "asia", Only: []core.RegionID{"ap-northeast"}}, director.Host{Label: "west", Only: []core.RegionID{"eu-west", "us-east"}},
+		director.Host{Label: "@", Only: []core.RegionID{"us-east"}})
+	r.publishAll(func(s *core.Status) { s.Models[0].InFlight, s.Models[0].Queued = 0, 0 })
 	r.after(mind.PlanEvery)
 	a := r.answers()
 	for _, c := range []struct {
 		label string // "" is a host outside of the zone
-		model regions.ModelName
-		want  regions.ID // empty if no region is allowed
+		model core.ModelName
+		want  core.RegionID // empty if no region is allowed
 	}{
 		{"llama", "llama", "eu-west"}, {"chat", "llama", "ap-northeast"}, {"", "llama", "eu-west"}, {"route", "llama", "eu-west"},
-		{"asia", regions.Apex, "ap-northeast"}, {"asia", "llama", ""}, {"west", "llama", "eu-west"}, {"west", regions.Apex, "us-east"},
-		{"@", regions.Apex, "us-east"}, {"@", "llama", ""}, {"", regions.Apex, "ap-northeast"}, {"", "mistral", "us-east"},
+		{"asia", core.Apex, "ap-northeast"}, {"asia", "llama", ""}, {"west", "llama", "eu-west"}, {"west", core.Apex, "us-east"},
+		{"@", core.Apex, "us-east"}, {"@", "llama", ""}, {"", core.Apex, "ap-northeast"}, {"", "mistral", "us-east"},
 	} {
 		d, err := a.Decide(c.label, c.model, japanese.Addr())
 		switch {
@@ -328,7 +328,7 @@ func TestRulesOfHosts(t *testing.T) {
 			t.Errorf("%q for %q: %+v, %v, want %s", c.label, c.model, d.Candidates, err, c.want)
 		}
 	}
-	for name, want := range map[string]regions.ID{"llama.": "eu-west", "chat.": "ap-northeast", "asia.": "ap-northeast", "west.": "us-east", "": "us-east"} {
+	for name, want := range map[string]core.RegionID{"llama.": "eu-west", "chat.": "ap-northeast", "asia.": "ap-northeast", "west.": "us-east", "": "us-east"} {
 		answer, _, _ := a.Lookup(name+"inference.test.", dnsserver.Client{Prefix: japanese})
 		if addr := r.reports[want].Status.Endpoints[0].Addrs[0].String(); first(answer) != addr {
 			t.Errorf("DNS for %q says %s, want %s", name, first(answer), addr)

@@ -22,7 +22,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // mapWithCountry returns a map with 203.0.113.0/24 in the given country.
@@ -135,7 +135,7 @@ func (r *reloadable) waitFor(want dnsAnswers) {
 			r.t.Errorf("got  %+v\nwant %+v", got, want)
 		}
 	}()
-	regionstest.Eventually(r.t, waitLimit, func() bool {
+	rhumbtest.Eventually(r.t, waitLimit, func() bool {
 		got = r.now()
 		return got == want
 	}, "the director dnsAnswers by its new options")
@@ -147,20 +147,20 @@ func reload(t *testing.T) (r *reloadable, before, after Options) {
 	m := newMembers(t)
 	before = m.options()
 	before.Zone.Static, before.Moves = []string{`status TXT "one"`}, 1
-	before.Geo, before.RedirectTLS = mapWithCountry(t, "DE"), regionstest.Certificate(t, 1)
+	before.Geo, before.RedirectTLS = mapWithCountry(t, "DE"), rhumbtest.Certificate(t, 1)
 	// A stalled machine can make a region seem lost. Its hold-down would change the answers for longer than a test waits.
 	before.Hold = 0
 	r = &reloadable{running: m.director(before)}
 	r.eu = m.agent("eu-west", dublin, serves("llama", 24, 2))
 	r.us = m.agent("us-east", virginia, serves("llama", 24, 0))
-	regionstest.Eventually(t, waitLimit, func() bool { return len(r.Table().Regions) == 2 && r.Ready() == nil }, "the director sees both regions")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return len(r.Table().Regions) == 2 && r.Ready() == nil }, "the director sees both regions")
 
 	after = before
 	after.Zone.Serial, after.Zone.Static = 8, []string{`status TXT "two"`}
 	after.Zone.NS = append(after.Zone.NS[:1:1], after.Zone.NS[0])
 	after.Zone.NS[1].Name = "ns2"
 	after.Rules, after.TTL, after.Why = []zonerules.Rule{zonerules.Name{Label: "chat"}}, 30*time.Second, false
-	after.Geo, after.RedirectTLS = mapWithCountry(t, "US"), regionstest.Certificate(t, 2)
+	after.Geo, after.RedirectTLS = mapWithCountry(t, "US"), rhumbtest.Certificate(t, 2)
 	after.Location = redirect.ByName
 	after.Admin.Token = "secret"
 	return r, before, after
@@ -329,7 +329,7 @@ func TestHundredReloadsUnderLoad(t *testing.T) {
 		if err := r.Reload(o); err != nil {
 			t.Fatal(err)
 		}
-		regionstest.Eventually(t, waitLimit, func() bool { return traffic.done.Load() >= done+6 || traffic.failed.Load() > 0 }, "dnsAnswers go on")
+		rhumbtest.Eventually(t, waitLimit, func() bool { return traffic.done.Load() >= done+6 || traffic.failed.Load() > 0 }, "dnsAnswers go on")
 	}
 	close(traffic.stop)
 	traffic.all.Wait()

@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // unboundEvery is the interval at which a director repeats that no name is bound, in a fleet without restrictions.
@@ -32,7 +32,7 @@ func (w *routingState) boundHosts(zone string) wire.BoundHosts {
 		return wire.BoundHosts{}
 	}
 	fullName := func(label string) string { return strings.TrimPrefix(label+"."+zone, apexLabel+".") }
-	hosts := map[string]regions.Residency{zone: ""}
+	hosts := map[string]core.Residency{zone: ""}
 	for _, h := range w.inputs.Hosts {
 		hosts[fullName(h.Label)] = h.Residency(w.inputs.Hosts, h.Model)
 	}
@@ -98,12 +98,12 @@ func unknownGeographies(hosts []director.Host, t *director.Table) (out []string)
 }
 
 // unenforcedGeographies returns a warning for each live agent that does not report the geographies of its certificate.
-func unenforcedGeographies(s regions.Snapshot, grantOf func(regions.AgentID) *fleet.Grant, now time.Time) (out []string) {
+func unenforcedGeographies(s core.Snapshot, grantOf func(core.AgentID) *fleet.Grant, now time.Time) (out []string) {
 	for _, r := range s.Reports {
 		agent, region := r.Status.Agent, r.Status.Region
 		if g := grantOf(agent); g != nil && len(g.Geographies) > 0 && len(r.Status.Geographies) == 0 && slices.Contains(s.Agents(region, now), agent) {
 			out = append(out, fmt.Sprintf("agent %s does not enforce geographies, so region %s gets no request that is bound to %s; upgrade the agent",
-				agent, region, regions.InAnyOf(g.Geographies)))
+				agent, region, core.InAnyOf(g.Geographies)))
 		}
 	}
 	return out

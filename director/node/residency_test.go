@@ -7,13 +7,13 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestAgentsLearnWhichNamesAreBound(t *testing.T) {
 	unbound := director.Host{Label: "@", CNAMEs: []string{"llm.other.test"}}
-	bound := director.Host{Label: "chat-eu", Model: "llama", Only: []regions.ID{"eu-west"}, Geographies: []string{"eu"}, CNAMEs: []string{"eu.other.test"}}
-	listed := map[string]regions.Residency{
+	bound := director.Host{Label: "chat-eu", Model: "llama", Only: []core.RegionID{"eu-west"}, Geographies: []string{"eu"}, CNAMEs: []string{"eu.other.test"}}
+	listed := map[string]core.Residency{
 		"z.test": "", "llm.other.test": "", "mistral.z.test": "", "chat-eu.z.test": "eu;@eu-west", "eu.other.test": "eu;@eu-west",
 	}
 	hidden := maps.Clone(listed)
@@ -21,7 +21,7 @@ func TestAgentsLearnWhichNamesAreBound(t *testing.T) {
 	for name, c := range map[string]struct {
 		hosts  []director.Host
 		static map[string]string
-		want   map[string]regions.Residency
+		want   map[string]core.Residency
 	}{
 		"no bound name":           {hosts: []director.Host{unbound}},
 		"bound name":              {hosts: []director.Host{unbound, bound}, want: listed},

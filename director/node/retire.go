@@ -10,26 +10,26 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // idleBeforeRetiring is how long a model must have had no request before it can be retired without force.
 const idleBeforeRetiring = time.Minute
 
 // snapshot returns the latest statuses, without the retired models.
-func (n *Node) snapshot() regions.Snapshot {
+func (n *Node) snapshot() core.Snapshot {
 	return withoutRetired(n.gossip.Snapshot(), override.Stand(n.gossip.Overrides(), n.opts.Now()).Holds)
 }
 
 // withoutRetired returns s without the models that the active overrides retire. It copies s only if that lists any.
-func withoutRetired(s regions.Snapshot, active []override.Override) regions.Snapshot {
-	var reports []regions.Report
+func withoutRetired(s core.Snapshot, active []override.Override) core.Snapshot {
+	var reports []core.Report
 	for _, o := range active {
 		if !o.Retires() {
 			continue
 		}
-		isRetired := func(m regions.ModelStatus) bool { return m.Name == o.Model }
+		isRetired := func(m core.ModelStatus) bool { return m.Name == o.Model }
 		for i := range s.Reports {
 			if status := s.Reports[i].Status; status.Model(o.Model) == nil && !slices.ContainsFunc(status.Forwarded, isRetired) {
 				continue
@@ -46,11 +46,11 @@ func withoutRetired(s regions.Snapshot, active []override.Override) regions.Snap
 	if reports == nil {
 		return s
 	}
-	return regions.NewSnapshot(reports)
+	return core.NewSnapshot(reports)
 }
 
 // retiredModels lists the models that the active overrides retire, with the regions that still report them in s.
-func retiredModels(active []override.Override, s regions.Snapshot) (out []adminapi.RetiredModel) {
+func retiredModels(active []override.Override, s core.Snapshot) (out []adminapi.RetiredModel) {
 	for _, o := range active {
 		if !o.Retires() {
 			continue
@@ -67,7 +67,7 @@ func retiredModels(active []override.Override, s regions.Snapshot) (out []admina
 }
 
 // checkRetirement rejects the retirement of an unknown model and, unless it is forced, of one that clients use.
-func (n *Node) checkRetirement(m regions.ModelName, force bool) error {
+func (n *Node) checkRetirement(m core.ModelName, force bool) error {
 	w := n.loop.state.Load()
 	if pin := w.table.Orders.Pinned(m); pin != nil && pin.Retires() {
 		return nil
@@ -83,7 +83,7 @@ func (n *Node) checkRetirement(m regions.ModelName, force bool) error {
 }
 
 // usesOf describes the clients that retiring a model would strand.
-func (w *routingState) usesOf(m regions.ModelName, lastRequest, now time.Time) (out []string) {
+func (w *routingState) usesOf(m core.ModelName, lastRequest, now time.Time) (out []string) {
 	for _, h := range w.settings.hosts {
 		if h.Model == m {
 			out = append(out, fmt.Sprintf("the zone's host %q serves it, so change that host first", h.Label))

@@ -13,14 +13,14 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestRetiredModelLeavesThePlanForGood(t *testing.T) {
 	r := three(t)
 	reported := r.snapshot
-	r.snapshot = func() regions.Snapshot { return withoutRetired(reported(), override.Stand(r.issued, r.now).Holds) }
+	r.snapshot = func() core.Snapshot { return withoutRetired(reported(), override.Stand(r.issued, r.now).Holds) }
 	exists := func() bool {
 		r.publishAll(nil)
 		r.after(time.Second)
@@ -41,7 +41,7 @@ func TestRetiredModelLeavesThePlanForGood(t *testing.T) {
 	if got := retiredModels(r.issued, reported()); len(got) != 1 || !slices.Equal(got[0].Regions, []string{"eu-west", "us-east"}) {
 		t.Errorf("retired: %+v", got)
 	}
-	r.publishAll(func(s *regions.Status) { s.Models = s.Models[:1] })
+	r.publishAll(func(s *core.Status) { s.Models = s.Models[:1] })
 	if r.now = r.now.Add(time.Hour); exists() {
 		t.Error("mistral has returned, although no region lists it")
 	}
@@ -49,12 +49,12 @@ func TestRetiredModelLeavesThePlanForGood(t *testing.T) {
 
 func TestUsesOfAModel(t *testing.T) {
 	r := three(t, director.Host{Label: "chat", Model: "hosted"})
-	r.publish("eu-west", func(s *regions.Status) {
-		s.Models = append(s.Models, regions.ModelStatus{Name: "nickname", Residence: 1e6})
+	r.publish("eu-west", func(s *core.Status) {
+		s.Models = append(s.Models, core.ModelStatus{Name: "nickname", Residence: 1e6})
 	})
 	r.after(0)
 	for _, c := range []struct {
-		model regions.ModelName
+		model core.ModelName
 		idle  time.Duration
 		want  string
 	}{

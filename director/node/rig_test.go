@@ -18,14 +18,14 @@ import (
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(400)    // fleets in virtual time allocate quickly
-	regionstest.MinParallel(4) // each new director waits seconds for its gossip to sync
+	debug.SetGCPercent(400)  // fleets in virtual time allocate quickly
+	rhumbtest.MinParallel(4) // each new director waits seconds for its gossip to sync
 	goleak.VerifyTestMain(gossiptest.Patient{M: m})
 }
 
@@ -37,9 +37,9 @@ var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 // Test region locations.
 var (
-	virginia = regions.Location{Lat: 38_940_000, Lon: -77_450_000}
-	dublin   = regions.Location{Lat: 53_350_000, Lon: -6_260_000}
-	tokyo    = regions.Location{Lat: 35_680_000, Lon: 139_690_000}
+	virginia = core.Location{Lat: 38_940_000, Lon: -77_450_000}
+	dublin   = core.Location{Lat: 53_350_000, Lon: -6_260_000}
+	tokyo    = core.Location{Lat: 35_680_000, Lon: 139_690_000}
 )
 
 // rig is a planning loop in virtual time with test-controlled inputs.
@@ -49,8 +49,8 @@ type rig struct {
 	now time.Time
 
 	mu      sync.Mutex // guards the fields below while the loop runs
-	reports map[regions.ID]regions.Report
-	probed  map[regions.ID]director.Probe
+	reports map[core.RegionID]core.Report
+	probed  map[core.RegionID]director.Probe
 	changes []mind.Change
 	issued  []override.Override
 	rosters roster.Library
@@ -63,16 +63,16 @@ func newRig(tb testing.TB, hosts ...director.Host) *rig {
 		tb.Fatal(err)
 	}
 	set := &settings{geo: earth, correct: true, ttl: 20 * time.Second, hold: director.DefaultHold, route: []netip.Addr{netip.MustParseAddr("192.0.2.53")}, why: true, hosts: hosts}
-	r := &rig{tb: tb, now: epoch, reports: map[regions.ID]regions.Report{}, probed: map[regions.ID]director.Probe{}}
+	r := &rig{tb: tb, now: epoch, reports: map[core.RegionID]core.Report{}, probed: map[core.RegionID]director.Probe{}}
 	r.planLoop = &planLoop{
-		snapshot: func() regions.Snapshot {
+		snapshot: func() core.Snapshot {
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			var all []regions.Report
+			var all []core.Report
 			for _, report := range r.reports {
 				all = append(all, report)
 			}
-			return regions.NewSnapshot(all)
+			return core.NewSnapshot(all)
 		},
 		followers: func() *roster.Index { return r.rosters.Index() },
 		synced:    r.heardAny, complete: r.heardAny, overrides: func() []override.Override { return r.issued },
@@ -115,25 +115,25 @@ func three(tb testing.TB, hosts ...director.Host) *rig {
 }
 
 // serves is a pool of ready pods with 8 slots each and some load.
-func serves(m regions.ModelName, slots int, load uint32) regions.ModelStatus {
-	return regions.ModelStatus{
-		Name: m, Slots: regions.Slots(slots), SlotsSource: regions.SlotsConfigured,
-		Pods: regions.PodCounts{Ready: uint16(slots / 8)}, InFlight: min(load, uint32(slots)), Queued: load - min(load, uint32(slots)),
+func serves(m core.ModelName, slots int, load uint32) core.ModelStatus {
+	return core.ModelStatus{
+		Name: m, Slots: core.Slots(slots), SlotsSource: core.SlotsConfigured,
+		Pods: core.PodCounts{Ready: uint16(slots / 8)}, InFlight: min(load, uint32(slots)), Queued: load - min(load, uint32(slots)),
 	}
 }
 
 // region adds a region with a fresh status at 192.0.2.N.
-func (r *rig) region(id regions.ID, at regions.Location, models ...regions.ModelStatus) *rig {
+func (r *rig) region(id core.RegionID, at core.Location, models ...core.ModelStatus) *rig {
 	addrs := []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(len(r.reports) + 1)}), netip.AddrFrom16([16]byte{0x20, 1, 0xd, 0xb8, 15: byte(len(r.reports) + 1)})}
-	r.reports[id] = regions.Report{Heard: r.now, Status: &regions.Status{
-		Agent: regions.AgentID(id + "/a"), Region: id, Epoch: 1, Version: 1, Location: at, Models: models,
-		Endpoints: []regions.Endpoint{{Scheme: "https", Host: string(id) + ".example.com", Port: 443, Addrs: addrs}},
+	r.reports[id] = core.Report{Heard: r.now, Status: &core.Status{
+		Agent: core.AgentID(id + "/a"), Region: id, Epoch: 1, Version: 1, Location: at, Models: models,
+		Endpoints: []core.Endpoint{{Scheme: "https", Host: string(id) + ".example.com", Port: 443, Addrs: addrs}},
 	}}
 	return r
 }
 
 // publish publishes a changed status for a region.
-func (r *rig) publish(id regions.ID, change func(*regions.Status)) {
+func (r *rig) publish(id core.RegionID, change func(*core.Status)) {
 	r.tb.Helper()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -147,18 +147,18 @@ func (r *rig) publish(id regions.ID, change func(*regions.Status)) {
 	if change != nil {
 		change(&s)
 	}
-	r.reports[id] = regions.Report{Status: &s, Heard: r.now}
+	r.reports[id] = core.Report{Status: &s, Heard: r.now}
 }
 
 // publishAll publishes a change for all regions.
-func (r *rig) publishAll(change func(*regions.Status)) {
+func (r *rig) publishAll(change func(*core.Status)) {
 	for id := range r.reports {
 		r.publish(id, change)
 	}
 }
 
 // probe sets a region's consecutive probe results.
-func (r *rig) probe(id regions.ID, failed, answered int) {
+func (r *rig) probe(id core.RegionID, failed, answered int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.probed[id] = director.Probe{Region: id, Failed: failed, Answered: answered, Ever: failed+answered > 0}

@@ -17,8 +17,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // rulesInForce describes the rules that a director applies. It is immutable.
@@ -45,10 +45,10 @@ func (o *Options) withRules(stored zonerules.Stored, listed []changeset.Ref) (*O
 func (o *Options) mapFor(rules []zonerules.Rule) (m *geo.Map, problems []error) {
 	m = o.Geo
 	states := zonerules.States(rules)
-	hasCell := func(state regions.CellID) bool {
-		return slices.ContainsFunc(m.Cells(), func(c regions.Cell) bool { return c.ID == state })
+	hasCell := func(state core.CellID) bool {
+		return slices.ContainsFunc(m.Cells(), func(c core.Cell) bool { return c.ID == state })
 	}
-	if o.Subdivide != nil && slices.ContainsFunc(states, func(s regions.CellID) bool { return !hasCell(s) }) {
+	if o.Subdivide != nil && slices.ContainsFunc(states, func(s core.CellID) bool { return !hasCell(s) }) {
 		if finer, err := o.Subdivide(states); err != nil {
 			problems = append(problems, err)
 		} else {

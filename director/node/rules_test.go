@@ -25,11 +25,11 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
-func chatIn(only ...regions.ID) zonerules.Rule {
+func chatIn(only ...core.RegionID) zonerules.Rule {
 	return zonerules.Name{Label: "chat", Model: "llama", Only: only}
 }
 
@@ -55,13 +55,13 @@ func (m *members) submit(d *running, c changeset.Change) {
 	operator := must(m.fleet.Issue(fleet.Request{Role: fleet.RoleOperator, Name: "alice"}, time.Now()))
 	c.Follow(nil, "ns1", time.Now())
 	batch := must(changeset.Sign(operator, c))
-	regionstest.Eventually(m.t, waitLimit, func() bool { return d.gossip.SubmitChanges(&batch) == nil }, "the director takes the change")
+	rhumbtest.Eventually(m.t, waitLimit, func() bool { return d.gossip.SubmitChanges(&batch) == nil }, "the director takes the change")
 }
 
 // awaitChat waits until the director sends a client in London to a region, or denies the name if that is "".
-func (r *running) awaitChat(want regions.ID) {
+func (r *running) awaitChat(want core.RegionID) {
 	r.t.Helper()
-	regionstest.Eventually(r.t, waitLimit, func() bool {
+	rhumbtest.Eventually(r.t, waitLimit, func() bool {
 		if want == "" {
 			reply, _ := r.ask(dnstest.Query{Name: "chat.inference.test"})
 			return reply.Rcode == "NXDOMAIN"
@@ -79,14 +79,14 @@ func TestSignedRuleWinsOverTheFilesAtEveryDirector(t *testing.T) {
 	o.Gossip, o.Rules = m.gossip("ns2", fleet.Request{Role: fleet.RoleDirector, Name: "ns2"}), []zonerules.Rule{chatIn()}
 	two := m.director(o)
 	two.awaitChat("eu-west")
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		return strings.Contains(fmt.Sprint(one.warnings()), "and ns1 route by different rules")
 	}, "the director without the name reports the other")
 
 	m.submit(one, zonerules.Change(chatIn("us-east")))
 	one.awaitChat("us-east")
 	two.awaitChat("us-east")
-	regionstest.Eventually(t, waitLimit, func() bool { return len(*one.directorWarnings.Load()) == 0 }, "the directors agree")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return len(*one.directorWarnings.Load()) == 0 }, "the directors agree")
 
 	m.submit(one, changeset.Change{Kind: changeset.ZoneName, Name: "chat", Remove: true})
 	one.awaitChat("")
@@ -108,10 +108,10 @@ func TestFilesApplyAlikeOnReloadAndRestart(t *testing.T) {
 		copied := zonerules.Change(chatIn())
 		copied.Copy = true
 		m.submit(d, copied)
-		regionstest.Eventually(t, waitLimit, func() bool { return len(d.rules.Load().Listed) == 1 }, "the director has the copy")
+		rhumbtest.Eventually(t, waitLimit, func() bool { return len(d.rules.Load().Listed) == 1 }, "the director has the copy")
 		for _, step := range []struct {
 			rules []zonerules.Rule
-			want  regions.ID
+			want  core.RegionID
 		}{{[]zonerules.Rule{chatIn("us-east")}, "us-east"}, {nil, ""}} {
 			if o.Rules = step.rules; restarts {
 				o.Gossip.Bind, o.Registry = d.gossip.Addrs()[0], nil
@@ -159,8 +159,8 @@ func TestPreviewShowsMovesAndSurvivalAndChangesNothing(t *testing.T) {
 		return decode[adminapi.ZonePreview]([]byte(text))
 	}
 	var bound adminapi.ZonePreview
-	regionstest.Eventually(t, waitLimit, func() bool {
-		bound = preview(zonerules.Name{Label: "llama", Model: "llama", Only: []regions.ID{"us-east"}})
+	rhumbtest.Eventually(t, waitLimit, func() bool {
+		bound = preview(zonerules.Name{Label: "llama", Model: "llama", Only: []core.RegionID{"us-east"}})
 		return len(bound.Moves) > 0 && len(bound.Survival) > 0
 	}, "binding the name has an effect")
 	if m := bound.Moves[0]; m.From != "eu-west" || m.To != "us-east" || m.Share < 0.25 {
@@ -186,7 +186,7 @@ func TestPreviewShowsMovesAndSurvivalAndChangesNothing(t *testing.T) {
 func TestPreviewPromisesNoSurvivalBesideANameWithoutARegion(t *testing.T) {
 	t.Parallel()
 	_, d, _, _ := twoRegions(t)
-	boundTo := func(only ...regions.ID) zonerules.Rule {
+	boundTo := func(only ...core.RegionID) zonerules.Rule {
 		return zonerules.Name{Label: "llama", Model: "llama", Only: only}
 	}
 	d.zoneMu.Lock()
@@ -200,7 +200,7 @@ func TestPreviewPromisesNoSurvivalBesideANameWithoutARegion(t *testing.T) {
 		_, text := get(t, d.adminURL()+adminapi.ZonePreviewPath+"?changes="+previewQuery(rule))
 		return decode[adminapi.ZonePreview]([]byte(text))
 	}
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		freed := preview(boundTo("us-east", "eu-west"))
 		return len(freed.Moves) > 0 && len(freed.Survival) > 0
 	}, "a second region changes the verdict")

@@ -7,8 +7,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // How many addresses of each family the property of scopes is checked on, and
@@ -54,11 +54,11 @@ var allocated6 = []netip.Prefix{
 }
 
 // cellKinds counts the cells that one region has whole and those that are split.
-func cellKinds(t *testing.T, r *rig, model regions.ModelName) (pure, split int) {
+func cellKinds(t *testing.T, r *rig, model core.ModelName) (pure, split int) {
 	t.Helper()
 	table := r.state.Load().table
 	for _, cell := range r.set.geo.Cells() {
-		e, ok := director.Explain(table, model, regions.Client{Unit: netip.MustParsePrefix("192.0.2.0/24"), Cell: cell.ID})
+		e, ok := director.Explain(table, model, core.Client{Unit: netip.MustParsePrefix("192.0.2.0/24"), Cell: cell.ID})
 		if !ok {
 			t.Fatalf("no decision for cell %s", cell.ID)
 		}
@@ -85,7 +85,7 @@ type scopes struct {
 func (s *scopes) ask(addr netip.Addr) (*dnsserver.Answer, netip.Prefix) {
 	s.t.Helper()
 	answer, bits, result := s.a.Lookup(s.name, dnsserver.Client{Prefix: netip.PrefixFrom(addr, addr.BitLen())})
-	unit := regions.Unit(addr)
+	unit := core.Unit(addr)
 	if result != dnsserver.Found || answer == nil {
 		s.t.Fatalf("%s: %v", addr, result)
 	}
@@ -107,7 +107,7 @@ func (s *scopes) draw(addr netip.Addr) {
 		s.t.Fatalf("%s gets another answer than others in its scope %s", addr, scope)
 	}
 	s.seen[scope] = answer
-	if scope == regions.Unit(addr) {
+	if scope == core.Unit(addr) {
 		s.kept++
 	}
 	for range inside {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // TestDNSOverTLSAndHTTPS queries a director with dig over each transport.
@@ -19,10 +19,10 @@ func TestDNSOverTLSAndHTTPS(t *testing.T) {
 	}
 	m := newMembers(t)
 	o := m.options()
-	o.RedirectTLS, o.DNSOverTLS, o.DNSOverHTTPS = regionstest.Certificate(t, 1), []string{"127.0.0.1:0"}, true
+	o.RedirectTLS, o.DNSOverTLS, o.DNSOverHTTPS = rhumbtest.Certificate(t, 1), []string{"127.0.0.1:0"}, true
 	d := m.director(o)
 	m.agent("eu-west", dublin, serves("llama", 24, 2))
-	regionstest.Eventually(t, waitLimit, func() bool { return d.Ready() == nil }, "it answers")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return d.Ready() == nil }, "it answers")
 	for flags, at := range map[string]net.Addr{
 		"+tls": d.secure[0].Addr(), "+tls +keepopen": d.secure[0].Addr(), "+https": d.listeners[0].Addr(), "+https-get": d.listeners[0].Addr(),
 	} {

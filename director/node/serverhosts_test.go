@@ -9,7 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestRouteFollowsANameServersHostName(t *testing.T) {
@@ -22,13 +22,13 @@ func TestRouteFollowsANameServersHostName(t *testing.T) {
 	o.Zone.NS, o.RouteHosts, o.RouteAddrs = []dnsserver.NameServer{{Name: "a.lb.test."}}, []string{"a.lb.test."}, nil
 	d := m.director(o)
 	m.agentAt("eu-west", dublin, nil, serves("llama", 24, 2))
-	regionstest.Eventually(t, waitLimit, func() bool { return d.Ready() == nil }, "the director is ready")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return d.Ready() == nil }, "the director is ready")
 	if _, _, result := d.answerer.Lookup("route.inference.test.", dnsserver.Client{}); result != dnsserver.Unsure {
 		t.Errorf("before the name resolves: %v, which resolvers would cache", result)
 	}
 	for _, address := range []string{"192.0.2.1", "192.0.2.2"} {
 		records.set(address)
-		regionstest.Eventually(t, waitLimit, func() bool {
+		rhumbtest.Eventually(t, waitLimit, func() bool {
 			reply, err := d.ask(dnstest.Query{Name: "route.inference.test"})
 			return err == nil && fmt.Sprint(reply.Addrs) == "["+address+"]"
 		}, "route is "+address)

@@ -6,14 +6,14 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestServiceChangesAreLoggedOnce(t *testing.T) {
 	table := func(s director.Supply) *director.Table {
 		return &director.Table{
 			Regions:  []director.Place{{ID: "eu-west"}},
-			Services: map[regions.ModelName]*director.Service{"llama": {Supply: []director.Supply{s}}},
+			Services: map[core.ModelName]*director.Service{"llama": {Supply: []director.Supply{s}}},
 		}
 	}
 	before := table(director.Supply{})
@@ -21,8 +21,8 @@ func TestServiceChangesAreLoggedOnce(t *testing.T) {
 		supply director.Supply
 		want   string
 	}{
-		{director.Supply{Failing: regions.Whole}, `level=WARN msg="model is failing in a region" region=eu-west model=llama`},
-		{director.Supply{Failing: regions.Whole}, ""},
+		{director.Supply{Failing: core.Whole}, `level=WARN msg="model is failing in a region" region=eu-west model=llama`},
+		{director.Supply{Failing: core.Whole}, ""},
 		{director.Supply{Failing: 900}, "stopped failing"},
 		{director.Supply{Slowdown: 300_000}, "slowdown=300ms"},
 		{director.Supply{Slowdown: 400_000}, ""},

@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // adminAnswers returns the routing of ?host=LABEL for every cell, with sample networks to look up in another DNS
@@ -55,7 +55,7 @@ func (n *Node) sampleAnswers(label string, turn int) (*today.Answers, error) {
 	for _, c := range cells {
 		people, requests = people+c.Weight, requests+asked[c.ID]
 	}
-	some := map[regions.CellID]int{}
+	some := map[core.CellID]int{}
 	for _, c := range cells {
 		part := float64(c.Weight) / float64(max(1, people))
 		if requests > 0 {
@@ -63,7 +63,7 @@ func (n *Node) sampleAnswers(label string, turn int) (*today.Answers, error) {
 		}
 		some[c.ID] = 1 + int(sampleNetworks*part)
 	}
-	samples := w.geo.Samples(func(id regions.CellID) int { return some[id] }, turn)
+	samples := w.geo.Samples(func(id core.CellID) int { return some[id] }, turn)
 	for _, c := range cells {
 		x := today.Cell{Cell: string(c.ID), People: c.Weight, Requests: asked[c.ID]}
 		for _, unit := range samples[c.ID] {
@@ -96,11 +96,11 @@ func (n *Node) fillCellRouting(label string, c *today.Cell) {
 }
 
 // requestsByCell returns recent request counts for a model or, for the apex, all models.
-func (w *routingState) requestsByCell(model regions.ModelName) map[regions.CellID]int64 {
-	if model != regions.Apex {
+func (w *routingState) requestsByCell(model core.ModelName) map[core.CellID]int64 {
+	if model != core.Apex {
 		return w.inputs.Demand.Cells[model]
 	}
-	out := map[regions.CellID]int64{}
+	out := map[core.CellID]int64{}
 	for _, m := range w.table.Models() {
 		for id, times := range w.inputs.Demand.Cells[m] {
 			out[id] += times

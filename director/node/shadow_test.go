@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/today"
 	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // TestShadow compares a two-region fleet with a three-region DNS service. The shadow must send regions nothing and
@@ -35,7 +35,7 @@ func TestShadow(t *testing.T) {
 	}
 	shadow := m.director(s)
 	found := ""
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		a := shadow.shadow.Last()
 		if a == nil || len(shadow.Table().Regions) < 2 {
 			return false
@@ -67,7 +67,7 @@ func TestShadow(t *testing.T) {
 		t.Errorf("the director counts %v", others)
 	}
 	o.Rules = []zonerules.Rule{zonerules.Name{Label: "chat"}}
-	regionstest.Eventually(t, waitLimit, func() bool { return d.Reload(o) == nil }, "the director takes a change over long before a minute")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return d.Reload(o) == nil }, "the director takes a change over long before a minute")
 	s.Rules = o.Rules
 	if err := shadow.Reload(s); err != nil {
 		t.Errorf("the shadow waits for others: %v", err)

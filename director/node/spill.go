@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/internal/spillfeed"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // spill sends each region the bound host names, its spillover targets and its autoscaling figures, as far as they are
@@ -20,7 +20,7 @@ func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
 	defer tick.Stop()
 	var headroom director.Headroom
 	var hostsSent time.Time
-	feeds := map[regions.ID]*spillfeed.Feed{}
+	feeds := map[core.RegionID]*spillfeed.Feed{}
 	for {
 		w := n.loop.state.Load()
 		hostsSent = n.publishBoundHosts(w, hostsSent)
@@ -30,7 +30,7 @@ func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
 			headroom.Observe(w.table, w.inputs)
 			n.loop.metrics.risks.set(w.table, n.peaks.figures().risks)
 		})
-		maps.DeleteFunc(feeds, func(id regions.ID, _ *spillfeed.Feed) bool { return w.table.Place(id) == nil })
+		maps.DeleteFunc(feeds, func(id core.RegionID, _ *spillfeed.Feed) bool { return w.table.Place(id) == nil })
 		for _, p := range w.table.Regions {
 			if feeds[p.ID] == nil {
 				feeds[p.ID] = spillfeed.New(p.ID)
@@ -48,16 +48,16 @@ func (n *Node) spill(ctx context.Context, changed <-chan struct{}) error {
 }
 
 // spillRows returns a region's rows. Agents derive those of followers from their leaders'.
-func (n *Node) spillRows(w *routingState, region regions.ID, diverted director.Diversion, headroom *director.Headroom) []regions.SpillRow {
+func (n *Node) spillRows(w *routingState, region core.RegionID, diverted director.Diversion, headroom *director.Headroom) []core.SpillRow {
 	rows := director.SpillRows(w.table, w.latency, region)
-	rows = slices.DeleteFunc(rows, func(r regions.SpillRow) bool { return w.view.Shares(r.Model) || !w.exists(r.Model) })
+	rows = slices.DeleteFunc(rows, func(r core.SpillRow) bool { return w.view.Shares(r.Model) || !w.exists(r.Model) })
 	w.table.SetRehome(rows, n.opts.Now())
 	diverted.Fill(rows)
 	headroom.Fill(rows)
 	return rows
 }
 
-func (n *Node) sendRows(rows []regions.SpillRow) {
+func (n *Node) sendRows(rows []core.SpillRow) {
 	for _, row := range rows {
 		payload, err := wire.EncodeSpillRow(&row)
 		if err == nil {

@@ -19,8 +19,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // halves runs directors and regions on an in-memory network. It omits their servers, whose sockets would block
@@ -115,7 +115,7 @@ func (h *halves) probes(from string) (out []director.Probe) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for to := range h.addrs {
-		p := director.Probe{Region: regions.ID(to), Ever: true, Answered: 9}
+		p := director.Probe{Region: core.RegionID(to), Ever: true, Answered: 9}
 		if h.sides[from] != h.sides[to] {
 			p.Answered, p.Failed = 0, 9
 		}
@@ -126,16 +126,16 @@ func (h *halves) probes(from string) (out []director.Probe) {
 
 // region serves models at the given numbers of requests a second; one that is not asked
 // for is named with 0.
-func (h *halves) region(name string, at regions.Location, rates map[regions.ModelName]uint64) {
-	e := regions.Endpoint{Scheme: "https", Host: name + ".example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
-	n := h.member(name+"/a", fleet.Request{Role: fleet.RoleRegion, Name: name, Grant: fleet.Grant{Endpoints: []regions.Endpoint{e}}}, nil)
+func (h *halves) region(name string, at core.Location, rates map[core.ModelName]uint64) {
+	e := core.Endpoint{Scheme: "https", Host: name + ".example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
+	n := h.member(name+"/a", fleet.Request{Role: fleet.RoleRegion, Name: name, Grant: fleet.Grant{Endpoints: []core.Endpoint{e}}}, nil)
 	h.run(n.Run)
 	h.run(func(ctx context.Context) error {
 		tick := time.NewTicker(500 * time.Millisecond)
 		defer tick.Stop()
 		for half := uint64(1); ctx.Err() == nil; half++ {
-			s := regions.Status{Region: regions.ID(name), Location: at, Endpoints: []regions.Endpoint{e}}
-			for _, m := range []regions.ModelName{"llama", "mistral"} {
+			s := core.Status{Region: core.RegionID(name), Location: at, Endpoints: []core.Endpoint{e}}
+			for _, m := range []core.ModelName{"llama", "mistral"} {
 				if rate, has := rates[m]; has {
 					status := serves(m, 24, 10)
 					status.Arrivals = half * rate / 2
@@ -183,9 +183,9 @@ func advanceTime(d time.Duration) {
 func TestPlansAfterSplit(t *testing.T) {
 	inHalves(t, func(h *halves) {
 		ns1, ns2, ns3 := h.director("ns1"), h.director("ns2"), h.director("ns3")
-		h.region("eu-west", dublin, map[regions.ModelName]uint64{"llama": 100, "mistral": 0})
-		h.region("us-east", virginia, map[regions.ModelName]uint64{"llama": 80, "mistral": 20})
-		h.region("ap-northeast", tokyo, map[regions.ModelName]uint64{"llama": 0})
+		h.region("eu-west", dublin, map[core.ModelName]uint64{"llama": 100, "mistral": 0})
+		h.region("us-east", virginia, map[core.ModelName]uint64{"llama": 80, "mistral": 20})
+		h.region("ap-northeast", tokyo, map[core.ModelName]uint64{"llama": 0})
 		tables := func() string {
 			return fmt.Sprintf("%016x %016x %016x", ns1.Table().Hash, ns2.Table().Hash, ns3.Table().Hash)
 		}

@@ -11,10 +11,10 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Standalone serves the dashboard and the routes behind rhumb status for an agent that has no director.
@@ -25,24 +25,24 @@ type Standalone struct {
 	Logger *slog.Logger
 	// StatusUpTo returns the agent's status, in which adapters may be left out if there are more than so many names. It may
 	// be replaced likewise.
-	StatusUpTo func(names int) regions.Status
+	StatusUpTo func(names int) core.Status
 	// Gateway is the URL on which the agent listens for clients. It may be set likewise.
 	Gateway string
 
-	status func() regions.Status
+	status func() core.Status
 	dashboardState
 }
 
 // NewStandalone adds the routes to m, an agent's admin API that is not serving yet. status returns the agent's status.
-func NewStandalone(m *admin.Mux, status func() regions.Status) *Standalone {
+func NewStandalone(m *admin.Mux, status func() core.Status) *Standalone {
 	s := &Standalone{status: status, Backends: func() backends.List { return backends.List{} }}
 	s.Logger = diagnostics.Attach(nil, "")
-	s.StatusUpTo = func(int) regions.Status { return status() }
+	s.StatusUpTo = func(int) core.Status { return status() }
 	s.events.Config(time.Now(), adminapi.Info, "Gateway started", "")
 	s.mount(m, s.overview, s.problems)
 	m.Handle("GET /api/v1/regions", func(*http.Request) (any, error) { return s.regions(snapshotOf(s.status(), time.Now())), nil })
 	m.Handle("GET /api/v1/history", func(r *http.Request) (any, error) {
-		return s.recorder.History(regions.ID(r.FormValue("region")), regions.ModelName(r.FormValue("model")), time.Now()), nil
+		return s.recorder.History(core.RegionID(r.FormValue("region")), core.ModelName(r.FormValue("model")), time.Now()), nil
 	})
 	return s
 }
@@ -71,16 +71,16 @@ func (s *Standalone) problems() []adminapi.Finding {
 const maxShownNames = 64
 
 // snapshot returns the status for the dashboard.
-func (s *Standalone) snapshot(now time.Time) regions.Snapshot {
+func (s *Standalone) snapshot(now time.Time) core.Snapshot {
 	return snapshotOf(s.StatusUpTo(maxShownNames), now)
 }
 
-func snapshotOf(status regions.Status, now time.Time) regions.Snapshot {
-	return regions.NewSnapshot([]regions.Report{{Status: &status, Heard: now, Said: now}})
+func snapshotOf(status core.Status, now time.Time) core.Snapshot {
+	return core.NewSnapshot([]core.Report{{Status: &status, Heard: now, Said: now}})
 }
 
 // regions returns a list with the agent's own region.
-func (s *Standalone) regions(snapshot regions.Snapshot) []adminapi.Region {
+func (s *Standalone) regions(snapshot core.Snapshot) []adminapi.Region {
 	status, now := snapshot.Reports[0].Status, snapshot.Reports[0].Heard
 	r := adminapi.Region{
 		ID: string(status.Region), State: director.Ready.String(), Confidence: 1, Heard: "local", Endpoints: []string{}, Models: []adminapi.Model{},
@@ -102,7 +102,7 @@ func (s *Standalone) regions(snapshot regions.Snapshot) []adminapi.Region {
 func (s *Standalone) overview() *adminapi.Overview { return s.assess(s.snapshot(time.Now())) }
 
 // assess builds the overview.
-func (s *Standalone) assess(snapshot regions.Snapshot) *adminapi.Overview {
+func (s *Standalone) assess(snapshot core.Snapshot) *adminapi.Overview {
 	now := snapshot.Reports[0].Heard
 	list := s.Backends().Shared()
 	s.recorder.SetWaits(list.Pressure)

@@ -10,9 +10,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // routingState is everything needed to answer clients. It is immutable and replaced atomically.
@@ -98,7 +98,7 @@ func (w *routingState) fixed(addrs []netip.Addr, before *dnsserver.Answer) *dnss
 	return &dnsserver.Answer{TTL: w.inputs.TTL, Targets: []dnsserver.Target{{Addrs: addrs, Priority: 1}}}
 }
 
-func addrsOf(endpoints []regions.Endpoint) []netip.Addr {
+func addrsOf(endpoints []core.Endpoint) []netip.Addr {
 	var out []netip.Addr
 	for _, e := range endpoints {
 		out = append(out, e.Addrs...)

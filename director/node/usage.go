@@ -15,9 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // assembleUsage creates the collector of the fleet's totals. hasRun says whether the director has run before.
@@ -73,7 +73,7 @@ func (n *Node) serveTotals(ctx context.Context) error {
 // usageAgents returns the agents whose usage a report should include. Those that have left the fleet
 // are omitted, because they will have no more.
 func (n *Node) usageAgents() (out []fleetusage.Agent) {
-	statuses := map[string]*regions.Status{}
+	statuses := map[string]*core.Status{}
 	for _, r := range n.gossip.Snapshot().Reports {
 		statuses[string(r.Status.Agent)] = r.Status
 	}
@@ -90,7 +90,7 @@ func (n *Node) usageAgents() (out []fleetusage.Agent) {
 }
 
 // usageRegions implements [fleetusage.Options.Regions].
-func (n *Node) usageRegions() (known []regions.ID, synced bool) {
+func (n *Node) usageRegions() (known []core.RegionID, synced bool) {
 	snapshot := n.gossip.Snapshot()
 	for _, r := range snapshot.Regions() {
 		if !hasLeft(snapshot, &r, n.opts.Now()) {
@@ -102,10 +102,10 @@ func (n *Node) usageRegions() (known []regions.ID, synced bool) {
 
 // hasLeft reports whether a region with a lasting drain has shut down, and so will have no more usage. The delay keeps the
 // collector from taking an agent that was killed for one that was retired.
-func hasLeft(s regions.Snapshot, r *regions.Region, now time.Time) bool {
+func hasLeft(s core.Snapshot, r *core.Region, now time.Time) bool {
 	const delay = 30 * time.Second
 	last := s.Agents(r.ID, r.Heard)
-	mayRun := func(x regions.Report) bool { return !x.Status.Stopping && slices.Contains(last, x.Status.Agent) }
+	mayRun := func(x core.Report) bool { return !x.Status.Stopping && slices.Contains(last, x.Status.Agent) }
 	return r.LastingDrain && now.Sub(r.Heard) > delay && !slices.ContainsFunc(s.Reports, mayRun)
 }
 
@@ -132,7 +132,7 @@ func askAgents[T any](n *Node, collect func(context.Context, usage.Filter) T) ad
 		if err != nil {
 			return nil, admin.Invalid("%w", err)
 		}
-		if known, _ := n.usageRegions(); f.Region != "" && !slices.Contains(known, regions.ID(f.Region)) {
+		if known, _ := n.usageRegions(); f.Region != "" && !slices.Contains(known, core.RegionID(f.Region)) {
 			return nil, unknown("region", f.Region, regionNames(n.Table()))
 		}
 		return collect(r.Context(), f), nil

@@ -13,9 +13,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // unknownRegions returns a warning for each region that the rules of hosts name but that is not in t. Directors
@@ -24,7 +24,7 @@ func unknownRegions(hosts []director.Host, t *director.Table) (out []string) {
 	for _, h := range hosts {
 		for _, rule := range []struct {
 			what  string
-			named []regions.ID
+			named []core.RegionID
 		}{{"only list", h.Only}, {"policy", policyRegions(h.Policy)}} {
 			for _, id := range slices.Compact(slices.Sorted(slices.Values(rule.named))) {
 				if t.Place(id) == nil {
@@ -37,7 +37,7 @@ func unknownRegions(hosts []director.Host, t *director.Table) (out []string) {
 	return append(out, unknownGeographies(hosts, t)...)
 }
 
-func unknownRegionRemedy(id regions.ID, t *director.Table) string {
+func unknownRegionRemedy(id core.RegionID, t *director.Table) string {
 	if near := spelling.Nearest(string(id), regionNames(t)); near != "" {
 		return "did you mean " + near + "?"
 	}
@@ -45,7 +45,7 @@ func unknownRegionRemedy(id regions.ID, t *director.Table) string {
 }
 
 // policyRegions returns the regions that a policy and its nested policies name. tree may be nil.
-func policyRegions(tree *policy.Tree) (out []regions.ID) {
+func policyRegions(tree *policy.Tree) (out []core.RegionID) {
 	if tree == nil {
 		return nil
 	}
@@ -59,7 +59,7 @@ func policyRegions(tree *policy.Tree) (out []regions.ID) {
 }
 
 // hostWarnings returns the warnings about the rules that restrict or order the regions for a model at a host.
-func hostWarnings(hosts []director.Host, t *director.Table, label string, m regions.ModelName) []string {
+func hostWarnings(hosts []director.Host, t *director.Table, label string, m core.ModelName) []string {
 	return unknownRegions(slices.DeleteFunc(slices.Clone(hosts), func(h director.Host) bool {
 		return h.Label != label && (!h.Speaks || h.Model != m)
 	}), t)

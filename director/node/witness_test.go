@@ -8,8 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // TestRegionWithoutGossipIsProbed checks that probes keep a region in service and up to date after its gossip
@@ -20,15 +20,15 @@ func TestRegionWithoutGossipIsProbed(t *testing.T) {
 	eu.Kill()
 	since := time.Now()
 	at := func() *director.Place { return d.Table().Place("eu-west") }
-	regionstest.Eventually(t, waitLimit, func() bool {
+	rhumbtest.Eventually(t, waitLimit, func() bool {
 		i := 0 // sorted by ID
-		return d.Regions()[i].Heard.After(since.Add(director.StaleAfter)) && at().Verdict.State == director.Ready && at().Verdict.Confidence == regions.Whole
+		return d.Regions()[i].Heard.After(since.Add(director.StaleAfter)) && at().Verdict.State == director.Ready && at().Verdict.Confidence == core.Whole
 	}, "probes keep the region ready after its gossip status would have expired")
-	regionstest.Eventually(t, waitLimit, func() bool { return d.adminRegions(allEntries)[0].Heard == "probe" }, "the admin API reports the source of the status")
-	eu.publish(t, func(s *regions.Status) { s.Models[0].InFlight = 17 })
-	regionstest.Eventually(t, waitLimit, func() bool { return d.Regions()[0].Model("llama").InFlight == 17 }, "its load is known")
-	eu.publish(t, func(s *regions.Status) { s.Draining = true })
-	regionstest.Eventually(t, waitLimit, func() bool { return at().Verdict.State == director.Draining }, "its drain is known")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return d.adminRegions(allEntries)[0].Heard == "probe" }, "the admin API reports the source of the status")
+	eu.publish(t, func(s *core.Status) { s.Models[0].InFlight = 17 })
+	rhumbtest.Eventually(t, waitLimit, func() bool { return d.Regions()[0].Model("llama").InFlight == 17 }, "its load is known")
+	eu.publish(t, func(s *core.Status) { s.Draining = true })
+	rhumbtest.Eventually(t, waitLimit, func() bool { return at().Verdict.State == director.Draining }, "its drain is known")
 }
 
 // TestNewDirectorDistrustsRelayedStatus checks that a new director does not trust the recent relayed status of a
@@ -48,8 +48,8 @@ func TestNewDirectorDistrustsRelayedStatus(t *testing.T) {
 		}
 	}
 	d := m.director(o)
-	regionstest.Eventually(t, waitLimit, func() bool { return d.Ready() == nil && len(d.Table().Regions) == 2 }, "it answers, and knows of both regions")
-	regionstest.Eventually(t, waitLimit, func() bool { return d.Table().Place("us-east").Verdict.State == director.Ready }, "it hears from the live region")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return d.Ready() == nil && len(d.Table().Regions) == 2 }, "it answers, and knows of both regions")
+	rhumbtest.Eventually(t, waitLimit, func() bool { return d.Table().Place("us-east").Verdict.State == director.Ready }, "it hears from the live region")
 	res, _ := get(t, d.redirectURL()+"/v2/models/llama", "X-Forwarded-For", "87.32.0.1")
 	if where := res.Header.Get("Location"); !strings.HasPrefix(where, us.endpoint.URL()) {
 		t.Errorf("a client in Dublin is sent to %q, %s", where, res.Status)

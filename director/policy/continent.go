@@ -3,7 +3,7 @@ package policy
 import (
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // continents lists countries by UN M49 region. Kosovo is added to Europe, and the subantarctic islands to
@@ -35,7 +35,7 @@ var continentOf = func() map[string]string {
 // names returns the place names that match a cell, most specific first: "US-CA", "US", "north-america".
 // "GB-ENG/LND" matches "GB-LND". Relocated networks match their GeoIP location, so that a region's RTT reports
 // cannot bypass a policy.
-func names(cell regions.CellID) []string {
+func names(cell core.CellID) []string {
 	cell = cell.Home()
 	out := []string{string(cell)}
 	code, _, part := strings.Cut(string(cell), "-")

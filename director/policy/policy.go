@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Kind is a policy's selection method.
@@ -42,14 +42,14 @@ type Policy struct {
 
 // Choice is a region, or another policy by its name.
 type Choice struct {
-	Region regions.ID `json:"Region"`
-	Policy string     `json:"Policy"`
+	Region core.RegionID `json:"Region"`
+	Policy string        `json:"Policy"`
 	// Weight is the relative share of clients. Choices with weight 0 rank last.
 	Weight int `json:"Weight"`
 	// Bias makes the region appear up to 99 percent nearer or, if negative, farther.
 	Bias int `json:"Bias"`
 	// Price is a penalty added to the RTT, to trade latency for cost.
-	Price regions.Micros `json:"Price"`
+	Price core.Micros `json:"Price"`
 	// Places lists states ("US-CA"), countries ("US"), continents ("north-america") or operator-defined cells. A
 	// choice without places is the default.
 	Places []string `json:"Places"`
@@ -116,7 +116,7 @@ const (
 
 	// maxPrice limits [Choice.Price] to roughly the RTT of a path twice around the world by cable.
 	// Use Failover for a strict order.
-	maxPrice regions.Micros = 1e6
+	maxPrice core.Micros = 1e6
 
 	// maxStandby limits [Policy.Standby] to a share that is enough to verify a backup. Use Weighted
 	// to share load.
@@ -167,7 +167,7 @@ func Place(name string, own func(string) bool) error {
 
 // Part is a region's share of a cell's clients.
 type Part struct {
-	Region regions.ID
+	Region core.RegionID
 	Share  int64 // in millionths; 0 if the region takes only clients that do not fit elsewhere
 	// Standby marks a share that only verifies a backup. The region otherwise keeps its lower rank.
 	Standby bool
@@ -178,13 +178,13 @@ const whole = 1_000_000
 
 // Asker describes the clients for which a policy is evaluated.
 type Asker struct {
-	Cell regions.CellID
+	Cell core.CellID
 	// Left reports whether a region is available and not yet chosen.
-	Left func(regions.ID) bool
+	Left func(core.RegionID) bool
 	// Away returns the RTT from the cell to a region.
-	Away func(regions.ID) regions.Micros
+	Away func(core.RegionID) core.Micros
 	// Slowdown returns how much later a region sends the first token than the fastest does. It may be nil.
-	Slowdown func(regions.ID) regions.Micros
+	Slowdown func(core.RegionID) core.Micros
 }
 
 // Choose returns the top-ranked available regions and their shares, or nil if there are none. To get the next rank,
@@ -228,10 +228,10 @@ func (t *Tree) failover(a *Asker) []Part {
 }
 
 // Prices returns each region's RTT penalty. If a region appears more than once, the lowest applies.
-func (t *Tree) Prices() map[regions.ID]regions.Micros {
-	out := map[regions.ID]regions.Micros{}
+func (t *Tree) Prices() map[core.RegionID]core.Micros {
+	out := map[core.RegionID]core.Micros{}
 	for _, b := range t.To {
-		below := map[regions.ID]regions.Micros{b.Region: 0}
+		below := map[core.RegionID]core.Micros{b.Region: 0}
 		if b.Below != nil {
 			below = b.Below.Prices()
 		}
@@ -283,8 +283,8 @@ func (t *Tree) weighted(a *Asker) []Part {
 // nearest selects the choice with the lowest adjusted RTT, splitting ties evenly.
 func (t *Tree) nearest(a *Asker) []Part {
 	var all [][]Part
-	var far []regions.Micros
-	least, ties := regions.Micros(-1), int64(0)
+	var far []core.Micros
+	least, ties := core.Micros(-1), int64(0)
 	for _, b := range t.To {
 		parts := b.choose(a)
 		if len(parts) == 0 {
@@ -311,8 +311,8 @@ func (t *Tree) nearest(a *Asker) []Part {
 }
 
 // lowestCost returns the lowest RTT, plus slowdown for a latency policy, among the parts with a non-standby share.
-func (t *Tree) lowestCost(a *Asker, parts []Part) regions.Micros {
-	least := regions.Micros(-1)
+func (t *Tree) lowestCost(a *Asker, parts []Part) core.Micros {
+	least := core.Micros(-1)
 	for _, p := range parts {
 		d := a.Away(p.Region)
 		if t.Kind == Latency && a.Slowdown != nil {
@@ -326,11 +326,11 @@ func (t *Tree) lowestCost(a *Asker, parts []Part) regions.Micros {
 }
 
 // biased applies the bias formula of Amazon Route 53 geoproximity routing.
-func (b *Branch) biased(d regions.Micros) regions.Micros {
+func (b *Branch) biased(d core.Micros) core.Micros {
 	if b.Bias >= 0 {
-		return d * regions.Micros(100-b.Bias) / 100
+		return d * core.Micros(100-b.Bias) / 100
 	}
-	return d * 100 / regions.Micros(100+b.Bias)
+	return d * 100 / core.Micros(100+b.Bias)
 }
 
 // byLocation selects the available choice with the most specific place that contains the cell.

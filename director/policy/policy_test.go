@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 var all = []Policy{
@@ -35,10 +35,10 @@ var all = []Policy{
 // TestChoose checks each rank's regions and shares in percent. From the United States it is 20 ms to us, 90 to eu
 // and 120 to ap.
 func TestChoose(t *testing.T) {
-	far := map[regions.ID]regions.Micros{"eu": 90_000, "us": 20_000, "ap": 120_000}
+	far := map[core.RegionID]core.Micros{"eu": 90_000, "us": 20_000, "ap": 120_000}
 	for _, tt := range []struct {
 		policy string
-		cell   regions.CellID
+		cell   core.CellID
 		gone   string
 		want   string
 	}{
@@ -73,8 +73,8 @@ func TestChoose(t *testing.T) {
 		}
 		gone := strings.Fields(tt.gone)
 		ask := &Asker{
-			Cell: tt.cell, Left: func(r regions.ID) bool { return !slices.Contains(gone, string(r)) },
-			Away: func(r regions.ID) regions.Micros { return far[r] },
+			Cell: tt.cell, Left: func(r core.RegionID) bool { return !slices.Contains(gone, string(r)) },
+			Away: func(r core.RegionID) core.Micros { return far[r] },
 		}
 		var got []string
 		for {

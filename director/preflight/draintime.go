@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Empties estimates the time until a draining region is idle. coming is how long new clients will
@@ -13,7 +13,7 @@ import (
 // Service times are modeled as exponential, so the last of k requests ends after 1 + 1/2 + … + 1/k mean service
 // times: 23 s for ten requests of 8 s. One long stream can outlast the estimate, and uniform requests finish
 // sooner.
-func Empties(models []regions.ModelStatus, coming time.Duration) (time.Duration, bool) {
+func Empties(models []core.ModelStatus, coming time.Duration) (time.Duration, bool) {
 	last := time.Duration(0)
 	for _, m := range models {
 		requests := float64(m.InFlight) + float64(m.Queued)

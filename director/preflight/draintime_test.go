@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // TestEmpties compares the estimate with 400 simulated drains, for exponential service times and for drill-like
@@ -39,7 +39,7 @@ func TestEmpties(t *testing.T) {
 					last = max(last, end)
 				}
 				ended += last
-				d, ok := Empties([]regions.ModelStatus{{InFlight: uint32(now), Residence: regions.MicrosOf(mean)}}, c.coming)
+				d, ok := Empties([]core.ModelStatus{{InFlight: uint32(now), Residence: core.MicrosOf(mean)}}, c.coming)
 				if !ok {
 					t.Fatal("it is not known")
 				}
@@ -50,11 +50,11 @@ func TestEmpties(t *testing.T) {
 			}
 		}
 	}
-	if _, ok := Empties([]regions.ModelStatus{{InFlight: 1}}, 0); ok {
+	if _, ok := Empties([]core.ModelStatus{{InFlight: 1}}, 0); ok {
 		t.Error("got an estimate without a service time")
 	}
-	queued := regions.ModelStatus{InFlight: 1, Queued: 9, Wait: regions.MicrosOf(time.Minute), Residence: regions.MicrosOf(mean)}
-	if d, _ := Empties([]regions.ModelStatus{queued}, 0); d < time.Minute+mean || d > time.Minute+2*mean {
+	queued := core.ModelStatus{InFlight: 1, Queued: 9, Wait: core.MicrosOf(time.Minute), Residence: core.MicrosOf(mean)}
+	if d, _ := Empties([]core.ModelStatus{queued}, 0); d < time.Minute+mean || d > time.Minute+2*mean {
 		t.Errorf("with a minute's queue: %v", d)
 	}
 }

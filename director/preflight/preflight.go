@@ -10,16 +10,16 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Strain is a predicted overload of a model in a region. If Region is empty, the model or host would have only
 // drained regions left.
 type Strain struct {
-	Region            regions.ID
-	Model             regions.ModelName
+	Region            core.RegionID
+	Model             core.ModelName
 	Host              string
-	Planned, Capacity regions.MilliSlots
+	Planned, Capacity core.MilliSlots
 }
 
 // String formats the overload as a warning for operators.
@@ -96,7 +96,7 @@ func (b *Baseline) Try(orders ...override.Override) (*director.Table, []Strain) 
 
 // Pinned returns the overloads caused by pinning clients to a region. from is the fraction of each model's
 // requests that the pin would move there.
-func Pinned(in director.Inputs, now time.Time, to regions.ID, from map[regions.ModelName]float64) []Strain {
+func Pinned(in director.Inputs, now time.Time, to core.RegionID, from map[core.ModelName]float64) []Strain {
 	var out []Strain
 	t := plan(in, now)
 	at := slices.IndexFunc(t.Regions, func(p director.Place) bool { return p.ID == to })
@@ -105,11 +105,11 @@ func Pinned(in director.Inputs, now time.Time, to regions.ID, from map[regions.M
 		if at < 0 || s.Supply[at].Tier != director.Fit { // pins do not apply to an unhealthy region
 			continue
 		}
-		all, have := regions.MilliSlots(0), Loads(t, s)
+		all, have := core.MilliSlots(0), Loads(t, s)
 		for _, x := range have {
 			all += x
 		}
-		more, most := regions.MilliSlots(float64(all)*from[m]), s.Supply[at].Capacity
+		more, most := core.MilliSlots(float64(all)*from[m]), s.Supply[at].Capacity
 		if have[at]+more > most && more > 0 {
 			out = append(out, Strain{Region: to, Model: m, Planned: have[at] + more, Capacity: most})
 		}
@@ -119,9 +119,9 @@ func Pinned(in director.Inputs, now time.Time, to regions.ID, from map[regions.M
 
 // Loads returns each region's planned load. If an operator has frozen the plan, its loads are out of date, so they
 // are scaled to add up to the current total load.
-func Loads(t *director.Table, s *director.Service) []regions.MilliSlots {
-	out := make([]regions.MilliSlots, len(s.Supply))
-	var then, now regions.MilliSlots
+func Loads(t *director.Table, s *director.Service) []core.MilliSlots {
+	out := make([]core.MilliSlots, len(s.Supply))
+	var then, now core.MilliSlots
 	for i, have := range s.Supply {
 		out[i] = have.Planned
 		then, now = then+have.Planned, now+have.Now
@@ -130,7 +130,7 @@ func Loads(t *director.Table, s *director.Service) []regions.MilliSlots {
 		return out
 	}
 	for i := range out {
-		out[i] = regions.MilliSlots(float64(out[i]) * float64(now) / float64(then))
+		out[i] = core.MilliSlots(float64(out[i]) * float64(now) / float64(then))
 	}
 	return out
 }

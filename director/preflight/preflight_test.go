@@ -8,30 +8,30 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
 // fleet returns three regions of 100 slots with the given loads.
 func fleet(load ...uint32) director.Inputs {
-	var all []regions.Report
+	var all []core.Report
 	for i, n := range load {
-		id := regions.ID([]string{"eu", "us", "ap"}[i])
-		all = append(all, regions.Report{Heard: noon, Status: &regions.Status{
-			Agent: regions.AgentID(id + "/a"), Region: id, Epoch: 1, Version: 1, Location: regions.Location{Lon: int32(i) * 60_000_000},
-			Endpoints: []regions.Endpoint{{Scheme: "http", Host: string(id) + ".test", Port: 80, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}},
-			Models:    []regions.ModelStatus{{Name: "llama", Slots: regions.Slots(100), InFlight: n, Pods: regions.PodCounts{Ready: 1}}},
+		id := core.RegionID([]string{"eu", "us", "ap"}[i])
+		all = append(all, core.Report{Heard: noon, Status: &core.Status{
+			Agent: core.AgentID(id + "/a"), Region: id, Epoch: 1, Version: 1, Location: core.Location{Lon: int32(i) * 60_000_000},
+			Endpoints: []core.Endpoint{{Scheme: "http", Host: string(id) + ".test", Port: 80, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}},
+			Models:    []core.ModelStatus{{Name: "llama", Slots: core.Slots(100), InFlight: n, Pods: core.PodCounts{Ready: 1}}},
 		}})
 	}
-	in := director.Inputs{Snapshot: regions.NewSnapshot(all), Cells: []regions.Cell{{ID: "GB", Known: true, Weight: 1}, {ID: regions.UnknownCell}}, TTL: 20 * time.Second}
+	in := director.Inputs{Snapshot: core.NewSnapshot(all), Cells: []core.Cell{{ID: "GB", Known: true, Weight: 1}, {ID: core.UnknownCell}}, TTL: 20 * time.Second}
 	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), nil)
 	return in
 }
 
 // bound adds a host restricted to one region.
-func bound(in director.Inputs, only regions.ID) director.Inputs {
-	in.Hosts = []director.Host{{Label: "here", Model: "llama", Only: []regions.ID{only}}}
+func bound(in director.Inputs, only core.RegionID) director.Inputs {
+	in.Hosts = []director.Host{{Label: "here", Model: "llama", Only: []core.RegionID{only}}}
 	return in
 }
 
@@ -39,7 +39,7 @@ func bound(in director.Inputs, only regions.ID) director.Inputs {
 func TestPinned(t *testing.T) {
 	in := fleet(50, 50, 50)
 	for _, tt := range []struct {
-		to   regions.ID
+		to   core.RegionID
 		part float64
 		want string
 	}{
@@ -48,7 +48,7 @@ func TestPinned(t *testing.T) {
 		{"eu", 0.5, "eu would be at 160 % of its capacity for llama"},
 		{"mars", 0.5, ""},
 	} {
-		if got := Text(Pinned(in, noon, tt.to, map[regions.ModelName]float64{"llama": tt.part})); got != tt.want {
+		if got := Text(Pinned(in, noon, tt.to, map[core.ModelName]float64{"llama": tt.part})); got != tt.want {
 			t.Errorf("%g to %s: %q, want %q", tt.part, tt.to, got, tt.want)
 		}
 	}

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/ticket"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 var testTime = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-func withReports(o Options, reports ...regions.Report) Options {
-	s := regions.NewSnapshot(reports)
-	o.Snapshot, o.Now = func() regions.Snapshot { return s }, func() time.Time { return testTime }
+func withReports(o Options, reports ...core.Report) Options {
+	s := core.NewSnapshot(reports)
+	o.Snapshot, o.Now = func() core.Snapshot { return s }, func() time.Time { return testTime }
 	return o
 }
 
@@ -29,9 +29,9 @@ func TestTickets(t *testing.T) {
 		}
 		return o, public
 	}
-	agent := func(name string, key []byte, age time.Duration) regions.Report {
+	agent := func(name string, key []byte, age time.Duration) core.Report {
 		region, _, _ := strings.Cut(name, "/")
-		return regions.Report{Heard: testTime.Add(-age), Status: &regions.Status{Region: regions.ID(region), Agent: regions.AgentID(name), TicketKey: key}}
+		return core.Report{Heard: testTime.Add(-age), Status: &core.Status{Region: core.RegionID(region), Agent: core.AgentID(name), TicketKey: key}}
 	}
 	o, key := opener(1)
 	_, other := opener(2)
@@ -39,7 +39,7 @@ func TestTickets(t *testing.T) {
 	replica := agent("eu-west/a", key, 0)
 	for _, c := range []struct {
 		name, header string
-		second       regions.Report
+		second       core.Report
 		disabled     bool
 		parts        int
 	}{
@@ -77,7 +77,7 @@ func TestTickets(t *testing.T) {
 
 func TestRoutesAndErrorFormats(t *testing.T) {
 	const triton, openAI, anthropic = `{"error":"`, `"code":"model_not_found"`, `"type":"not_found_error"`
-	extra := regions.Report{Status: &regions.Status{Region: "eu-west", ExtraPaths: []string{"/pooling", "/score/"}}}
+	extra := core.Report{Status: &core.Status{Region: "eu-west", ExtraPaths: []string{"/pooling", "/score/"}}}
 	up, unknown := serve(t, withReports(options(euWest()), extra)), serve(t, withReports(options(&fakeDecider{err: ErrUnknownModel}), extra))
 	for path, format := range map[string]string{
 		"/v2/models/m/infer": triton, "/v1/models/m/generate": triton, "/v1/messages": anthropic, "/v1/messages/count_tokens": anthropic,

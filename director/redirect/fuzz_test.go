@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // FuzzRequest checks that every Location points to the region and preserves the request target.
@@ -101,7 +101,7 @@ func FuzzRoute(f *testing.F) {
 		f.Fatal(err)
 	}
 	statuses := []int{http.StatusOK, http.StatusBadRequest, http.StatusUnauthorized}
-	own := regions.Unit(netip.MustParseAddr("81.2.69.160"))
+	own := core.Unit(netip.MustParseAddr("81.2.69.160"))
 	f.Fuzz(func(t *testing.T, query, host, auth string) {
 		d.client = netip.Addr{}
 		r := &http.Request{
@@ -115,7 +115,7 @@ func FuzzRoute(f *testing.F) {
 		if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || !slices.Contains(statuses, w.Code) {
 			t.Fatalf("%d %s: %v", w.Code, w.Body, err)
 		}
-		decided := regions.Unit(d.client)
+		decided := core.Unit(d.client)
 		scheme, token, _ := strings.Cut(auth, " ")
 		authorized := strings.EqualFold(scheme, "Bearer") && strings.TrimSpace(token) == theToken
 		if (w.Code == http.StatusOK) != decided.IsValid() || decided.IsValid() && decided != own && !authorized {

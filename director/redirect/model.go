@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
 )
 
 // modelHeader names the model if the path and host do not.
@@ -34,9 +34,9 @@ const (
 var inflateRate = rate.NewLimiter(32<<20, 32<<20)
 
 // model returns the requested model and the named_by metric label. It fails only if the body cannot be read.
-func (h *Handler) model(w http.ResponseWriter, r *http.Request, t target) (regions.ModelName, string, error) {
+func (h *Handler) model(w http.ResponseWriter, r *http.Request, t target) (core.ModelName, string, error) {
 	if name := t.model(); name != "" {
-		return regions.ModelName(name), byPath, nil
+		return core.ModelName(name), byPath, nil
 	}
 	if name, namedBy := h.headModel(r); namedBy != byNothing || !mayName(r) {
 		return name, namedBy, nil
@@ -44,33 +44,33 @@ func (h *Handler) model(w http.ResponseWriter, r *http.Request, t target) (regio
 	body := &timedBody{from: io.LimitReader(r.Body, peekLimit), ctl: http.NewResponseController(w)}
 	name := peekModel(r, body)
 	if name == "" {
-		return regions.Apex, byNothing, body.err
+		return core.Apex, byNothing, body.err
 	}
-	return regions.ModelName(name), byBody, nil
+	return core.ModelName(name), byBody, nil
 }
 
 // headModel returns the model named by the host or else by modelHeader, and the named_by metric label.
-func (h *Handler) headModel(r *http.Request) (regions.ModelName, string) {
+func (h *Handler) headModel(r *http.Request) (core.ModelName, string) {
 	if name, ok := h.hostModel(r.Host); ok {
 		return name, byHost
 	}
 	if name := strings.TrimSpace(r.Header.Get(modelHeader)); name != "" {
-		return regions.ModelName(name), byHeader
+		return core.ModelName(name), byHeader
 	}
-	return regions.Apex, byNothing
+	return core.Apex, byNothing
 }
 
 // hostModel returns the model served under the host's label.
-func (h *Handler) hostModel(host string) (regions.ModelName, bool) {
+func (h *Handler) hostModel(host string) (core.ModelName, bool) {
 	label := h.label(host)
 	if h.opts.Labels == nil || label == "" || label == apex {
 		return "", false
 	}
 	model, ok := h.opts.Labels(label)
-	if !ok && regions.ReservedLabel(label) == "" {
-		return regions.ModelName(label), true // the name does not exist in DNS either, so treat it as an unknown model
+	if !ok && core.ReservedLabel(label) == "" {
+		return core.ModelName(label), true // the name does not exist in DNS either, so treat it as an unknown model
 	}
-	return model, ok && model != regions.Apex
+	return model, ok && model != core.Apex
 }
 
 // apex is the label of the zone itself.
@@ -79,7 +79,7 @@ const apex = "@"
 // label returns host's name relative to the zone, or "" for other hosts. A name of several labels counts only if
 // it is routed, since most such names, like those of regions, select no model.
 func (h *Handler) label(host string) string {
-	host = regions.HostName(host)
+	host = core.HostName(host)
 	if h.opts.CNAMEs != nil {
 		if label, ok := h.opts.CNAMEs(host); ok {
 			return label

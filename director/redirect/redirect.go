@@ -24,21 +24,21 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/internal/access/cors"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/apipath"
-	"github.com/rhumb-lb/rhumb/regions/formats/shape"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/apipath"
+	"github.com/rhumb-lb/rhumb/internal/formats/shape"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 )
 
 // Decider selects regions for requests. It must be safe for concurrent use.
 type Decider interface {
 	// Decide returns at least one ranked candidate for a client, whose address is invalid if unknown. label is the
-	// requested host's label: "@" for the apex and "" outside the zone. model is [regions.Apex] if the request
+	// requested host's label: "@" for the apex and "" outside the zone. model is [core.Apex] if the request
 	// named none. Errors match [ErrUnknownModel], [ErrBarred], [ErrResidency] or [ErrNotReady]. With
 	// [ErrBarred], the decision may hold the drained candidates.
-	Decide(label string, model regions.ModelName, client netip.Addr) (director.Decision, error)
+	Decide(label string, model core.ModelName, client netip.Addr) (director.Decision, error)
 	// IsOutOfReach reports whether the asked regions lack a model, as opposed to expecting it back.
-	IsOutOfReach(label string, model regions.ModelName, asked regions.Residency) bool
+	IsOutOfReach(label string, model core.ModelName, asked core.Residency) bool
 }
 
 // Errors returned by a [Decider].
@@ -78,12 +78,12 @@ type Options struct {
 	Token   string
 	Decider Decider
 	// Labels returns the model served under a label. If it is nil, the host never selects a model.
-	Labels func(label string) (regions.ModelName, bool)
+	Labels func(label string) (core.ModelName, bool)
 	// CNAMEs returns the label for which another host name stands. It may be nil.
 	CNAMEs func(host string) (label string, ok bool)
 	// Snapshot returns the agents' statuses, which advertise ticket keys and extra paths. It must be
 	// cheap. If it is nil, no tickets are issued and no extra paths are recognized.
-	Snapshot func() regions.Snapshot
+	Snapshot func() core.Snapshot
 	// DisableTickets leaves tickets out of all redirects.
 	DisableTickets bool
 	// Now is the clock used to issue tickets; nil uses the system's.
@@ -101,8 +101,8 @@ func DefaultOptions() Options {
 type Handler struct {
 	opts     Options
 	zone     string // lower case
-	trust    regions.TrustedProxies
-	token    *regions.Token // nil if there is none
+	trust    core.TrustedProxies
+	token    *core.Token // nil if there is none
 	metrics  *metrics
 	warned   *sync.Map // regions whose unusable ticket keys were logged
 	refusals *usage.Sampler
@@ -121,15 +121,15 @@ func New(opts Options) (*Handler, error) {
 	}
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	if opts.Snapshot == nil {
-		opts.Snapshot = func() regions.Snapshot { return regions.Snapshot{} }
+		opts.Snapshot = func() core.Snapshot { return core.Snapshot{} }
 	}
 	if opts.Now == nil {
 		opts.Now = time.Now
 	}
 	opts.Logger = opts.Logger.With("component", "redirect")
 	return &Handler{
-		opts: opts, zone: zone, trust: regions.NewTrustedProxies(opts.TrustedProxies),
-		token: regions.NewToken(opts.Token), metrics: m, warned: new(sync.Map), refusals: new(usage.Sampler),
+		opts: opts, zone: zone, trust: core.NewTrustedProxies(opts.TrustedProxies),
+		token: core.NewToken(opts.Token), metrics: m, warned: new(sync.Map), refusals: new(usage.Sampler),
 	}, nil
 }
 
@@ -155,8 +155,8 @@ func (h *Handler) useDNS() string {
 // redirection is the body of a 307. Only clients that do not follow the redirect see the body, and
 // SDKs show its "error" field to the user.
 type redirection struct {
-	Region regions.ID `json:"region"`
-	Error  string     `json:"error"`
+	Region core.RegionID `json:"region"`
+	Error  string        `json:"error"`
 }
 
 // outcome describes the response to send.
@@ -168,9 +168,9 @@ type outcome struct {
 	problem      shape.Error // the error to send; write sets its Status
 	location     string
 	decision     string
-	reason       string            // for Rhumb-Reason
-	model        regions.ModelName // for the access log
-	region       regions.ID        // for the access log
+	reason       string         // for Rhumb-Reason
+	model        core.ModelName // for the access log
+	region       core.RegionID  // for the access log
 	degraded     bool
 	allow        string // methods for the Allow header
 	authenticate string // scheme for the WWW-Authenticate header
@@ -235,18 +235,18 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request) outcome {
 
 // isExtraPath reports whether any agent lists path as an extra path.
 func (h *Handler) isExtraPath(path string) bool {
-	return slices.ContainsFunc(h.opts.Snapshot().Reports, func(r regions.Report) bool {
+	return slices.ContainsFunc(h.opts.Snapshot().Reports, func(r core.Report) bool {
 		return slices.Contains(r.Status.ExtraPaths, path)
 	})
 }
 
 // errorFormat returns the API (Triton's or OpenAI's) whose error format the sender of r expects.
-func (h *Handler) errorFormat(r *http.Request) regions.Frontend {
+func (h *Handler) errorFormat(r *http.Request) core.Frontend {
 	switch {
 	case r.URL.Path == routePath: // Rhumb's own API, so no SDK's format applies
-		return regions.HTTP
+		return core.HTTP
 	case h.isExtraPath(r.URL.Path):
-		return regions.OpenAI
+		return core.OpenAI
 	default:
 		return shape.FrontendOf(r)
 	}
@@ -274,7 +274,7 @@ func (h *Handler) Client(r *http.Request) netip.Addr {
 }
 
 // refusal converts a routing error into a response.
-func (h *Handler) refusal(err error, model regions.ModelName, namedBy string) outcome {
+func (h *Handler) refusal(err error, model core.ModelName, namedBy string) outcome {
 	a := outcome{status: http.StatusServiceUnavailable, namedBy: namedBy, model: model}
 	var text string
 	switch {

@@ -22,7 +22,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -30,7 +30,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // fakeDecider is a fake Decider that records its calls.
 type fakeDecider struct {
 	mu     sync.Mutex
-	model  regions.ModelName
+	model  core.ModelName
 	label  string
 	client netip.Addr
 	times  int
@@ -38,19 +38,19 @@ type fakeDecider struct {
 	err    error
 }
 
-func (*fakeDecider) IsOutOfReach(string, regions.ModelName, regions.Residency) bool { return false }
+func (*fakeDecider) IsOutOfReach(string, core.ModelName, core.Residency) bool { return false }
 
-func (a *fakeDecider) Decide(label string, model regions.ModelName, client netip.Addr) (director.Decision, error) {
+func (a *fakeDecider) Decide(label string, model core.ModelName, client netip.Addr) (director.Decision, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.label, a.model, a.client = label, model, client
 	a.times++
 	d := a.choice
-	d.Model, d.Client = model, regions.Client{Unit: regions.Unit(client), Cell: "GB"}
+	d.Model, d.Client = model, core.Client{Unit: core.Unit(client), Cell: "GB"}
 	return d, a.err
 }
 
-func (a *fakeDecider) last() (label string, model regions.ModelName, client netip.Addr) {
+func (a *fakeDecider) last() (label string, model core.ModelName, client netip.Addr) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.label, a.model, a.client
@@ -59,7 +59,7 @@ func (a *fakeDecider) last() (label string, model regions.ModelName, client neti
 func euWest() *fakeDecider {
 	return &fakeDecider{choice: director.Decision{ID: "00c0ffee", TTL: 20 * time.Second, Candidates: []director.Candidate{{
 		Region: "eu-west", State: director.Ready, Reason: "nearest that can serve", RTT: 12_345,
-		Endpoints: []regions.Endpoint{{Scheme: "http", Host: "192.0.2.7", Port: 8080, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.7")}}},
+		Endpoints: []core.Endpoint{{Scheme: "http", Host: "192.0.2.7", Port: 8080, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.7")}}},
 	}}}}
 }
 
@@ -67,8 +67,8 @@ func euWest() *fakeDecider {
 func options(d Decider) Options {
 	o := DefaultOptions()
 	o.Zone, o.Location, o.Decider = "inference.test", ByEndpoint, d
-	o.Labels = func(label string) (regions.ModelName, bool) {
-		m, ok := map[string]regions.ModelName{"llama": "Llama-3.1", "mistral": "mistral"}[label]
+	o.Labels = func(label string) (core.ModelName, bool) {
+		m, ok := map[string]core.ModelName{"llama": "Llama-3.1", "mistral": "mistral"}[label]
 		return m, ok
 	}
 	return o
@@ -133,7 +133,7 @@ func TestModelIsNamedByPathHostHeaderOrBody(t *testing.T) {
 	filler := strings.Repeat("x", 64<<10)
 	for _, c := range []struct {
 		name, request string
-		want          regions.ModelName
+		want          core.ModelName
 	}{
 		{"path", get("/v2/models/mistral/ready", host, ""), "mistral"},
 		{"path of v1", get("/v1/models/mistral", host, ""), "mistral"},
@@ -209,7 +209,7 @@ func TestARegionWithoutIPv4(t *testing.T) {
 	d := euWest()
 	second := d.choice.Candidates[0]
 	first := second
-	first.Region, first.Endpoints = "six", []regions.Endpoint{{Scheme: "http", Host: "six.test", Port: 8080, Addrs: []netip.Addr{netip.MustParseAddr("2001:db8::1")}}}
+	first.Region, first.Endpoints = "six", []core.Endpoint{{Scheme: "http", Host: "six.test", Port: 8080, Addrs: []netip.Addr{netip.MustParseAddr("2001:db8::1")}}}
 	drained := second
 	drained.Region, drained.State = "drained", director.Draining
 	addr := func() string {

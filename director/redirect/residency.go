@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // ErrResidency means that no region that the request's restriction allows has the model.
@@ -24,8 +24,8 @@ type badResidencyError struct{ error }
 
 // decide returns the Decider's decision, narrowed to the regions that the request asks for. With
 // [ErrBarred], the decision may hold the drained candidates.
-func (h *Handler) decide(r *http.Request, model regions.ModelName, client netip.Addr) (director.Decision, error) {
-	asked, _, err := regions.RequestedResidency(r.Header, r.URL.RawQuery)
+func (h *Handler) decide(r *http.Request, model core.ModelName, client netip.Addr) (director.Decision, error) {
+	asked, _, err := core.RequestedResidency(r.Header, r.URL.RawQuery)
 	if err != nil {
 		return director.Decision{}, badResidencyError{err}
 	}
@@ -50,24 +50,24 @@ func (h *Handler) decide(r *http.Request, model regions.ModelName, client netip.
 }
 
 // isFinal reports whether repeating a request cannot help against an error from decide.
-func (h *Handler) isFinal(err error, r *http.Request, model regions.ModelName) bool {
+func (h *Handler) isFinal(err error, r *http.Request, model core.ModelName) bool {
 	if !errors.Is(err, ErrResidency) {
 		return false
 	}
-	asked, _, _ := regions.RequestedResidency(r.Header, r.URL.RawQuery) // decide has checked it
+	asked, _, _ := core.RequestedResidency(r.Header, r.URL.RawQuery) // decide has checked it
 	return h.opts.Decider.IsOutOfReach(h.label(r.Host), model, asked)
 }
 
 // withResidency returns uri with a decision's restriction as query parameters.
 func withResidency(uri string, d *director.Decision) string {
-	uri = withParam(uri, regions.GeographyParam, string(d.Residency.Geographies()))
-	return withParam(uri, regions.OnlyParam, onlyOf(d))
+	uri = withParam(uri, core.GeographyParam, string(d.Residency.Geographies()))
+	return withParam(uri, core.OnlyParam, onlyOf(d))
 }
 
-// onlyOf returns what a client must send as [regions.OnlyHeader], or "" if it need not send that.
+// onlyOf returns what a client must send as [core.OnlyHeader], or "" if it need not send that.
 func onlyOf(d *director.Decision) string {
 	if d.HasBoundNames {
-		return cmp.Or(d.Residency.Only(), regions.AnyRegion)
+		return cmp.Or(d.Residency.Only(), core.AnyRegion)
 	}
 	return d.Residency.Only()
 }
@@ -88,8 +88,8 @@ func withParam(uri, name, value string) string {
 func (out *ranking) describeResidency(d *director.Decision) {
 	out.Geography = d.Residency.Geographies()
 	out.Only = onlyOf(d)
-	out.BoundModels = map[regions.ModelName]regions.Residency{}
-	out.ModelsOnly = map[regions.ModelName]string{}
+	out.BoundModels = map[core.ModelName]core.Residency{}
+	out.ModelsOnly = map[core.ModelName]string{}
 	for model, residency := range d.BoundModels {
 		if geographies := residency.Geographies(); geographies != "" {
 			out.BoundModels[model] = geographies

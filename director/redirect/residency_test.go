@@ -5,12 +5,12 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestRedirectsKeepToGeographies(t *testing.T) {
-	in := func(id regions.ID, state director.State, labels ...string) director.Candidate {
-		return director.Candidate{Region: id, State: state, Geographies: labels, Endpoints: []regions.Endpoint{{Scheme: "http", Host: string(id), Port: 80}}}
+	in := func(id core.RegionID, state director.State, labels ...string) director.Candidate {
+		return director.Candidate{Region: id, State: state, Geographies: labels, Endpoints: []core.Endpoint{{Scheme: "http", Host: string(id), Port: 80}}}
 	}
 	addr := serve(t, options(&fakeDecider{choice: director.Decision{Residency: "eu", Candidates: []director.Candidate{
 		in("paris", director.Ready, "eu"), in("berlin", director.Ready, "de", "eu"), in("rome", director.Draining, "eu", "it"),
@@ -39,7 +39,7 @@ func TestRedirectsKeepToGeographies(t *testing.T) {
 
 func TestRedirectsCarryTheRegionsOfTheirName(t *testing.T) {
 	const path = "/v2/models/llama/generate"
-	paris := []director.Candidate{{Region: "paris", State: director.Ready, Endpoints: []regions.Endpoint{{Scheme: "http", Host: "paris", Port: 80}}}}
+	paris := []director.Candidate{{Region: "paris", State: director.Ready, Endpoints: []core.Endpoint{{Scheme: "http", Host: "paris", Port: 80}}}}
 	for _, c := range []struct {
 		decision     director.Decision
 		query, route string
@@ -48,7 +48,7 @@ func TestRedirectsCarryTheRegionsOfTheirName(t *testing.T) {
 		{director.Decision{HasBoundNames: true}, "?rhumb_only=%2A", `],"only":"*"}`},
 		{director.Decision{HasBoundNames: true, Residency: "eu;@paris,@bern"}, "?rhumb_geography=eu&rhumb_only=paris%2Cbern", `],"geography":"eu","only":"paris,bern"}`},
 		{
-			director.Decision{HasBoundNames: true, BoundModels: map[regions.ModelName]regions.Residency{"a": "eu", "b": "@bern"}},
+			director.Decision{HasBoundNames: true, BoundModels: map[core.ModelName]core.Residency{"a": "eu", "b": "@bern"}},
 			"?rhumb_only=%2A", `],"bound_models":{"a":"eu"},"only":"*","models_only":{"b":"bern"}}`,
 		},
 	} {
@@ -73,7 +73,7 @@ func TestListedCNAMEHasTheRulesOfItsName(t *testing.T) {
 // neverInUS is a Decider whose models are expected back in all other geographies.
 type neverInUS struct{ *fakeDecider }
 
-func (neverInUS) IsOutOfReach(_ string, _ regions.ModelName, asked regions.Residency) bool {
+func (neverInUS) IsOutOfReach(_ string, _ core.ModelName, asked core.Residency) bool {
 	return asked == "us"
 }
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // routePath serves the ranked regions: ?model=NAME, plus &client=ADDRESS to query for another client, and
@@ -24,33 +24,33 @@ const allLost = "all-lost"
 // it depends on the client's location, and a repeat request within the TTL usually means that a
 // region has failed.
 type ranking struct {
-	Decision  string            `json:"decision"`
-	Model     regions.ModelName `json:"model"`  // empty if none was named
-	Client    netip.Prefix      `json:"client"` // client prefix; empty if unknown
-	Cell      regions.CellID    `json:"cell"`
-	TTL       int64             `json:"ttl"` // seconds
-	Degraded  string            `json:"degraded,omitempty"`
-	Endpoints []endpoint        `json:"endpoints"` // in the order to try them
+	Decision  string         `json:"decision"`
+	Model     core.ModelName `json:"model"`  // empty if none was named
+	Client    netip.Prefix   `json:"client"` // client prefix; empty if unknown
+	Cell      core.CellID    `json:"cell"`
+	TTL       int64          `json:"ttl"` // seconds
+	Degraded  string         `json:"degraded,omitempty"`
+	Endpoints []endpoint     `json:"endpoints"` // in the order to try them
 	// Geography is the restriction that the client must send to the endpoints as Rhumb-Geography. BoundModels holds the
 	// further restrictions of single models, if none was named.
-	Geography   regions.Residency                       `json:"geography,omitempty"`
-	BoundModels map[regions.ModelName]regions.Residency `json:"bound_models,omitempty"`
+	Geography   core.Residency                    `json:"geography,omitempty"`
+	BoundModels map[core.ModelName]core.Residency `json:"bound_models,omitempty"`
 	// Only and ModelsOnly are the same for Rhumb-Only.
-	Only       string                       `json:"only,omitempty"`
-	ModelsOnly map[regions.ModelName]string `json:"models_only,omitempty"`
+	Only       string                    `json:"only,omitempty"`
+	ModelsOnly map[core.ModelName]string `json:"models_only,omitempty"`
 }
 
 // endpoint is a candidate region. Durations are in milliseconds.
 type endpoint struct {
-	Region      regions.ID   `json:"region"`
-	URL         string       `json:"url"`
-	Addresses   []netip.Addr `json:"addresses"`
-	RTT         float64      `json:"rtt_ms"`
-	Wait        float64      `json:"wait_ms"`
-	Slowdown    float64      `json:"slowdown_ms,omitempty"`
-	State       string       `json:"state"`
-	Reason      string       `json:"reason"`
-	Geographies []string     `json:"geographies,omitempty"`
+	Region      core.RegionID `json:"region"`
+	URL         string        `json:"url"`
+	Addresses   []netip.Addr  `json:"addresses"`
+	RTT         float64       `json:"rtt_ms"`
+	Wait        float64       `json:"wait_ms"`
+	Slowdown    float64       `json:"slowdown_ms,omitempty"`
+	State       string        `json:"state"`
+	Reason      string        `json:"reason"`
+	Geographies []string      `json:"geographies,omitempty"`
 }
 
 // route answers a request to [routePath].
@@ -71,14 +71,14 @@ func (h *Handler) route(r *http.Request) outcome {
 		if err != nil {
 			return failed(http.StatusBadRequest, resultBadQuery, err.Error())
 		}
-		if regions.Unit(other) != regions.Unit(client) {
+		if core.Unit(other) != core.Unit(client) {
 			if a, ok := h.denyUnauthorized(r); ok {
 				return a
 			}
 		}
 		client = other
 	}
-	model, namedBy := regions.ModelName(query.Get("model")), byQuery
+	model, namedBy := core.ModelName(query.Get("model")), byQuery
 	if model == "" {
 		model, namedBy = h.headModel(r)
 	}
@@ -95,12 +95,12 @@ func (h *Handler) route(r *http.Request) outcome {
 
 // ParseClient parses an IP address or a client prefix (/24 or /48).
 func ParseClient(text string) (netip.Addr, error) {
-	if p, err := netip.ParsePrefix(text); err == nil && p == regions.Unit(p.Addr()) {
+	if p, err := netip.ParsePrefix(text); err == nil && p == core.Unit(p.Addr()) {
 		return p.Addr(), nil
 	}
 	addr, err := netip.ParseAddr(text)
 	if err != nil {
-		return addr, fmt.Errorf("client: want an IP address, such as 192.0.2.1, or its /%d or /%d", regions.UnitBits4, regions.UnitBits6)
+		return addr, fmt.Errorf("client: want an IP address, such as 192.0.2.1, or its /%d or /%d", core.UnitBits4, core.UnitBits6)
 	}
 	return addr, nil
 }
@@ -176,4 +176,4 @@ func splitDrained(all []director.Candidate) (open, drained []director.Candidate)
 	return open, drained
 }
 
-func millis(m regions.Micros) float64 { return float64(m) / 1000 }
+func millis(m core.Micros) float64 { return float64(m) / 1000 }

@@ -17,7 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const theToken = "open sesame"
@@ -25,12 +25,12 @@ const theToken = "open sesame"
 // fourRegions decides for eu-west, with three more behind it of which one is drained.
 func fourRegions() *fakeDecider {
 	a := euWest()
-	at := func(host string, addrs ...string) []regions.Endpoint {
-		e := regions.Endpoint{Scheme: "https", Host: host, Port: 443}
+	at := func(host string, addrs ...string) []core.Endpoint {
+		e := core.Endpoint{Scheme: "https", Host: host, Port: 443}
 		for _, x := range addrs {
 			e.Addrs = append(e.Addrs, netip.MustParseAddr(x))
 		}
-		return []regions.Endpoint{e}
+		return []core.Endpoint{e}
 	}
 	a.choice.Candidates = append(a.choice.Candidates,
 		director.Candidate{Region: "us-east", State: director.Draining, Reason: "drained", RTT: 80_000, Endpoints: at("us.example.com", "192.0.2.9")},
@@ -130,7 +130,7 @@ func TestRankingInTheManual(t *testing.T) {
 func TestModelOfARoute(t *testing.T) {
 	for _, c := range []struct {
 		name, query, host, header string
-		want                      regions.ModelName
+		want                      core.ModelName
 	}{
 		{"query", "?model=mistral", "route.inference.test", "", "mistral"},
 		{"query, escaped", "?x=1&model=my%20model%2Fbig", "route.inference.test", "", "my model/big"},
@@ -203,7 +203,7 @@ func TestRouteAuthorization(t *testing.T) {
 			t.Errorf("%s: header %v", c.name, res.Header)
 		}
 		_, _, client := d.last()
-		if c.client == "" && d.times > 0 || c.client != "" && (client.String() != c.client || got.Client != regions.Unit(client).String()) {
+		if c.client == "" && d.times > 0 || c.client != "" && (client.String() != c.client || got.Client != core.Unit(client).String()) {
 			t.Errorf("%s: decided %d times, for %s, says %s", c.name, d.times, client, got.Client)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/apipath"
+	"github.com/rhumb-lb/rhumb/internal/formats/apipath"
 )
 
 // target is the raw request target. The redirect preserves its original encoding.

@@ -6,19 +6,19 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/internal/access/ticket"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // withTicket returns uri with a ticket for the request's Bearer key, if the client needs one and the region can decrypt
 // it. A ticket is the key, encrypted for the region's agents, and is needed because most clients drop the Authorization
 // header on a redirect. A ticket already in uri is dropped.
-func (h *Handler) withTicket(uri string, r *http.Request, region regions.ID) string {
+func (h *Handler) withTicket(uri string, r *http.Request, region core.RegionID) string {
 	uri, _ = ticket.Cut(uri)
 	auth := r.Header.Values("Authorization")
 	if h.opts.DisableTickets || len(auth) != 1 {
 		return uri
 	}
-	token, _ := regions.Bearer(auth[0])
+	token, _ := core.Bearer(auth[0])
 	if token == r.Header.Get("X-Api-Key") { // that header survives redirects
 		return uri
 	}
@@ -41,7 +41,7 @@ func (h *Handler) withTicket(uri string, r *http.Request, region regions.ID) str
 //
 // Liveness is relative to the region's newest report, so a director that is cut
 // off keeps using the keys it last saw.
-func ticketKeys(s regions.Snapshot, region regions.ID) [][]byte {
+func ticketKeys(s core.Snapshot, region core.RegionID) [][]byte {
 	merged := s.Region(region)
 	if merged == nil {
 		return nil

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/dnsserver"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -169,7 +169,7 @@ func TestShadow(t *testing.T) {
 	alike := func() float64 {
 		return testutil.ToFloat64(s.metrics.share.WithLabelValues("requests", "eu", "eu"))
 	}
-	regionstest.Eventually(t, 20*time.Second, func() bool { return s.Last() != nil && alike() > 0.9 }, "the second comparison has America's clients stay in Europe")
+	rhumbtest.Eventually(t, 20*time.Second, func() bool { return s.Last() != nil && alike() > 0.9 }, "the second comparison has America's clients stay in Europe")
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)

@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
 	"github.com/rhumb-lb/rhumb/internal/text/shell"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // HowToRecord is the remedy for a verdict that is unproven only because some requests were not counted.
@@ -23,7 +23,7 @@ type Advice struct {
 
 // advise returns the advice for the verdict on c, or none unless that is unproven.
 func advise(c *regionloss.Case, v *regionloss.Verdict, loads Loads) Advice {
-	load, isMeasured := loads[regions.ModelName(c.Model)]
+	load, isMeasured := loads[core.ModelName(c.Model)]
 	load = load.Highest()
 	switch {
 	case v.Outcome != regionloss.Unproven:
@@ -77,7 +77,7 @@ func untested(c *regionloss.Case, load *peaks.Load) (names []string) {
 }
 
 func loadTestOf(name string, loads Loads) regionloss.LoadTest {
-	load := loads[regions.ModelName(name)].Highest()
+	load := loads[core.ModelName(name)].Highest()
 	s := &load.Shape
 	out := regionloss.LoadTest{Model: name, Prompt: int(s.Prompt.Mean), Cached: int(s.Cached), Output: int(s.Answer.Mean), HasConversations: load.ContextTokens > 0}
 	for i := range load.Pools {

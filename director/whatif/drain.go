@@ -7,22 +7,22 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/preflight"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Judge returns whether a model survives at its peak, and for an unproven verdict how to settle it. before and after are the
 // plans without and with a loss.
-func Judge(before, after *director.Table, in *director.Inputs, loads Loads, m regions.ModelName) (regionloss.Verdict, Advice) {
+func Judge(before, after *director.Table, in *director.Inputs, loads Loads, m core.ModelName) (regionloss.Verdict, Advice) {
 	c := caseAfter(before, after, in, loads, peaks.Load.Highest, m)
 	verdict := regionloss.Judge(c)
 	return verdict, advise(c, &verdict, loads)
 }
 
 // caseAfter describes a model after a loss or an override.
-func caseAfter(before, after *director.Table, in *director.Inputs, loads Loads, at level, m regions.ModelName) *regionloss.Case {
+func caseAfter(before, after *director.Table, in *director.Inputs, loads Loads, at level, m core.ModelName) *regionloss.Case {
 	c := caseOf(after, in, loads, at, m, lostRegions(before, after, m))
 	if f := plannedOverload(before, after, in, m); f.AddPods > 0 {
 		if slices.ContainsFunc(c.Regions, func(r regionloss.Region) bool { return r.Slots.Unproven }) {
@@ -33,7 +33,7 @@ func caseAfter(before, after *director.Table, in *director.Inputs, loads Loads, 
 	return c
 }
 
-func lostRegions(before, after *director.Table, m regions.ModelName) (lost []string) {
+func lostRegions(before, after *director.Table, m core.ModelName) (lost []string) {
 	for i, have := range before.Services[m].Supply {
 		if have.Tier == director.Fit && after.Services[m].Supply[i].Tier != director.Fit {
 			lost = append(lost, string(after.Regions[i].ID))
@@ -43,11 +43,11 @@ func lostRegions(before, after *director.Table, m regions.ModelName) (lost []str
 }
 
 // plannedOverload returns the finding for a plan that exceeds the regions' slots, or the zero value.
-func plannedOverload(before, after *director.Table, in *director.Inputs, m regions.ModelName) regionloss.Finding {
+func plannedOverload(before, after *director.Table, in *director.Inputs, m core.ModelName) regionloss.Finding {
 	service := after.Services[m]
 	was := preflight.Loads(before, before.Services[m])
 	is := preflight.Loads(after, service)
-	var excess regions.MilliSlots
+	var excess core.MilliSlots
 	busiest := -1 // the overloaded region that takes the most additional load
 	for i, have := range service.Supply {
 		if have.Tier == director.Absent || is[i] <= have.Capacity {
@@ -71,7 +71,7 @@ func plannedOverload(before, after *director.Table, in *director.Inputs, m regio
 }
 
 // PodsFor returns how many pods of a region's size have so many slots, and at least one.
-func PodsFor(in *director.Inputs, load float64, id regions.ID, m regions.ModelName) int {
+func PodsFor(in *director.Inputs, load float64, id core.RegionID, m core.ModelName) int {
 	if status := in.Snapshot.Region(id).Model(m); status != nil && status.Slots > 0 {
 		return max(1, int(math.Ceil(load*float64(status.Pods.Taking())/slots(status.Slots))))
 	}
@@ -101,7 +101,7 @@ func Try(before, after *director.Table, planned []preflight.Strain, in *director
 			out.Unproven = append(out.Unproven, fmt.Sprintf("it is unproven that the other regions can carry %s at its present load: %s", mark.Name(m), f.Reason))
 		case f.Excess > 0 && !isStrained:
 			const whole = 1_000_000
-			out.Strains = append(out.Strains, preflight.Strain{Region: regions.ID(f.AddIn), Model: m, Planned: whole, Capacity: max(1, regions.MilliSlots(whole*(1-f.Excess)))})
+			out.Strains = append(out.Strains, preflight.Strain{Region: core.RegionID(f.AddIn), Model: m, Planned: whole, Capacity: max(1, core.MilliSlots(whole*(1-f.Excess)))})
 		}
 	}
 	return out

@@ -9,19 +9,19 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/sizing/podspeed"
 	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // chance is the number of requests by which the running ones may exceed the slots.
 const chance = 4
 
 // Loads holds each model's measured load. It lacks those that have not been measured yet.
-type Loads = map[regions.ModelName]peaks.Load
+type Loads = map[core.ModelName]peaks.Load
 
 // level selects the load to judge.
 type level func(peaks.Load) peaks.Load
@@ -30,7 +30,7 @@ func atPresent(l peaks.Load) peaks.Load { return l }
 
 // caseOf describes a model in the regions that t uses, without those that are lost. The requests that run now must fit at
 // either level.
-func caseOf(t *director.Table, in *director.Inputs, loads Loads, at level, m regions.ModelName, lost []string) *regionloss.Case {
+func caseOf(t *director.Table, in *director.Inputs, loads Loads, at level, m core.ModelName, lost []string) *regionloss.Case {
 	m = leaderOf(t, in, m)
 	load, isMeasured := loads[m]
 	load = at(load)
@@ -71,7 +71,7 @@ func caseOf(t *director.Table, in *director.Inputs, loads Loads, at level, m reg
 	return c
 }
 
-func regionOf(name string, status *regions.ModelStatus, load *peaks.Load) regionloss.Region {
+func regionOf(name string, status *core.ModelStatus, load *peaks.Load) regionloss.Region {
 	proven, isLimit := peaks.ProvenSlots(status)
 	out := regionloss.Region{
 		Name:        name,
@@ -100,11 +100,11 @@ func regionOf(name string, status *regions.ModelStatus, load *peaks.Load) region
 	return out
 }
 
-func slots(milli regions.MilliSlots) float64 { return float64(milli) / float64(regions.Slots(1)) }
+func slots(milli core.MilliSlots) float64 { return float64(milli) / float64(core.Slots(1)) }
 
 // shortestServiceTime returns that of a model's quickest region, in microseconds, and at least 1.
-func shortestServiceTime(in *director.Inputs, m regions.ModelName) float64 {
-	var shortest regions.Micros
+func shortestServiceTime(in *director.Inputs, m core.ModelName) float64 {
+	var shortest core.Micros
 	for _, r := range in.Snapshot.Regions() {
 		if status := r.Model(m); status != nil && status.Residence > 0 {
 			shortest = min(cmp.Or(shortest, status.Residence), status.Residence)
@@ -114,7 +114,7 @@ func shortestServiceTime(in *director.Inputs, m regions.ModelName) float64 {
 }
 
 // leaderOf returns the model whose pods serve m.
-func leaderOf(t *director.Table, in *director.Inputs, m regions.ModelName) regions.ModelName {
+func leaderOf(t *director.Table, in *director.Inputs, m core.ModelName) core.ModelName {
 	for _, r := range in.Snapshot.Regions() {
 		if status := r.Model(m); status != nil && status.Follows != "" && t.Services[status.Follows] != nil {
 			return status.Follows
@@ -125,7 +125,7 @@ func leaderOf(t *director.Table, in *director.Inputs, m regions.ModelName) regio
 
 // WithHosts adds a model's hosts that restrict their regions, with their present shares. Gateways count only the
 // geographies of hosts, so a host is left out if they have counted requests that need the same regions.
-func WithHosts(counted []requirements.Use, t *director.Table, in *director.Inputs, m regions.ModelName) []requirements.Use {
+func WithHosts(counted []requirements.Use, t *director.Table, in *director.Inputs, m core.ModelName) []requirements.Use {
 	out := slices.Clip(counted) // so that append copies it
 	for _, h := range in.Hosts {
 		own := t.At(h.Label).Services[m]
@@ -159,7 +159,7 @@ type Risk struct {
 }
 
 // RiskOf returns a model's risk, for the alerts.
-func RiskOf(t *director.Table, in *director.Inputs, loads Loads, m regions.ModelName) (out Risk) {
+func RiskOf(t *director.Table, in *director.Inputs, loads Loads, m core.ModelName) (out Risk) {
 	all := caseOf(t, in, loads, peaks.Load.Highest, m, nil)
 	if all.Rate <= 0 && all.Running <= 0 && all.Contexts <= 0 || len(all.Regions) < 2 {
 		return out
@@ -181,7 +181,7 @@ func RiskOf(t *director.Table, in *director.Inputs, loads Loads, m regions.Model
 }
 
 // Basis names the load for which a model's verdict is given. It is empty until that has been measured.
-func Basis(loads Loads, m regions.ModelName) string {
+func Basis(loads Loads, m core.ModelName) string {
 	switch load, isMeasured := loads[m]; {
 	case !isMeasured:
 		return ""

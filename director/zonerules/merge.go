@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // nowhere is not a valid region's name, so a name that is bound to it is served in no region.
-const nowhere regions.ID = "(unreadable)"
+const nowhere core.RegionID = "(unreadable)"
 
 // Stored holds the changes in force, except removals.
 type Stored map[changeset.Ref]changeset.Change
@@ -79,5 +79,5 @@ func Merge(files []Rule, stored Stored, listed []changeset.Ref) (m Merged) {
 func closedName(c *changeset.Change) Name {
 	var known Name
 	_ = json.Unmarshal(c.Record, &known) // whatever can be read
-	return Name{Label: c.Name, Model: known.Model, CNAMEs: known.CNAMEs, Only: []regions.ID{nowhere}}
+	return Name{Label: c.Name, Model: known.Model, CNAMEs: known.CNAMEs, Only: []core.RegionID{nowhere}}
 }

@@ -5,11 +5,11 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-func boundTo(region regions.ID) Name {
-	return Name{Label: "chat", Model: "m", Only: []regions.ID{region}}
+func boundTo(region core.RegionID) Name {
+	return Name{Label: "chat", Model: "m", Only: []core.RegionID{region}}
 }
 
 func TestPrecedence(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/policy"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Hosts returns the names with their policies. A name whose policy cannot be built keeps its restrictions, and is routed by latency.
@@ -44,12 +44,12 @@ var stateShape = regexp.MustCompile(`^[A-Z]{2}-.`)
 func IsState(place string) bool { return stateShape.MatchString(place) }
 
 // States returns the subdivisions that the policies name, in order.
-func States(rules []Rule) (states []regions.CellID) {
+func States(rules []Rule) (states []core.CellID) {
 	for _, p := range all[Policy](rules) {
 		for _, to := range p.To {
 			for _, place := range to.Places {
 				if IsState(place) {
-					states = append(states, regions.CellID(place))
+					states = append(states, core.CellID(place))
 				}
 			}
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Rule is a [Name], a [Policy] or a [Network]. It is stored as the record of a change.
@@ -18,13 +18,13 @@ type Rule interface {
 
 // Name is a routed host. Its fields are those of [director.Host].
 type Name struct {
-	Label       string            `json:"Label"`
-	Model       regions.ModelName `json:"Model"`
-	Policy      string            `json:"Policy"`
-	Only        []regions.ID      `json:"Only"`
-	Geographies []string          `json:"Geographies"`
-	CNAMEs      []string          `json:"CNAMEs"`
-	Places      int               `json:"Places"`
+	Label       string          `json:"Label"`
+	Model       core.ModelName  `json:"Model"`
+	Policy      string          `json:"Policy"`
+	Only        []core.RegionID `json:"Only"`
+	Geographies []string        `json:"Geographies"`
+	CNAMEs      []string        `json:"CNAMEs"`
+	Places      int             `json:"Places"`
 }
 
 // Ref implements [Rule].
@@ -40,9 +40,9 @@ func (p Policy) Ref() changeset.Ref {
 
 // Network gives a client network either a country or a location.
 type Network struct {
-	Prefix   netip.Prefix     `json:"Prefix"`
-	Country  string           `json:"Country"`
-	Location regions.Location `json:"Location"`
+	Prefix   netip.Prefix  `json:"Prefix"`
+	Country  string        `json:"Country"`
+	Location core.Location `json:"Location"`
 	// Place is the cloud region or city from which Location was taken, if any.
 	Place string `json:"Place"`
 }

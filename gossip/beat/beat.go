@@ -5,14 +5,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
 	// Every is the interval between heartbeats, the regular sends of an agent's status. A director
 	// considers an agent silent after four missed heartbeats. At 10% packet loss, four in a row are
 	// lost once in 10,000 heartbeats, and the only consequence is that the director probes the region.
-	Every = regions.StatusEvery
+	Every = core.StatusEvery
 	// DigestEvery is the mean interval between digests while the status is unchanged. A digest is a
 	// short summary of a status that members relay to each other, so that they notice when they have
 	// missed the status itself.

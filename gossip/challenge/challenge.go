@@ -22,7 +22,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Path is the URL path of the probe. Requests use GET with the token in the nonce parameter.
@@ -67,21 +67,21 @@ var (
 // Mark identifies the newest status that a director has stored for an agent, by its epoch (the agent's
 // restart counter) and its version within that epoch.
 type Mark struct {
-	Agent   regions.AgentID `json:"agent"`
-	Epoch   uint64          `json:"epoch"`
-	Version uint64          `json:"version"`
+	Agent   core.AgentID `json:"agent"`
+	Epoch   uint64       `json:"epoch"`
+	Version uint64       `json:"version"`
 }
 
 // Question is a status probe request.
 type Question struct {
-	Region regions.ID `json:"region"`
-	Nonce  []byte     `json:"nonce"`
+	Region core.RegionID `json:"region"`
+	Nonce  []byte        `json:"nonce"`
 	// Above is the epoch and version that the agent's next status must exceed. The director sets it if
 	// the status in the previous response was older than the one it has stored, as happens when an
 	// agent restarts without its saved epoch.
 	Above *Mark `json:"above,omitempty"`
 	// Roster is a list of names that the director lacks. The response has it if there is room.
-	Roster regions.RosterID `json:"roster,omitzero"`
+	Roster core.RosterID `json:"roster,omitzero"`
 }
 
 // Sign returns the request with a new nonce, and the signed token to send to the region.
@@ -94,7 +94,7 @@ func (q Question) Sign(by *fleet.Identity) (Question, string) {
 
 // Respondent answers status probes for one region. It is safe for concurrent use.
 type Respondent struct {
-	region regions.ID
+	region core.RegionID
 	signer *fleet.TokenVerifier
 
 	mu               sync.Mutex
@@ -104,7 +104,7 @@ type Respondent struct {
 }
 
 // NewRespondent returns a Respondent that accepts probes from directors certified by roots.
-func NewRespondent(region regions.ID, roots *fleet.Roots) *Respondent {
+func NewRespondent(region core.RegionID, roots *fleet.Roots) *Respondent {
 	return &Respondent{region: region, signer: fleet.NewTokenVerifier(roots), seen: map[[nonceSize]byte]bool{}}
 }
 
@@ -117,7 +117,7 @@ type Speaker interface {
 	// version that the named agent must exceed.
 	Account(mark *Mark) (*wire.State, error)
 	// Roster returns an encoded roster, or nil if the speaker lacks it.
-	Roster(regions.RosterID) []byte
+	Roster(core.RosterID) []byte
 }
 
 // Respond verifies a request token and returns the signed response.
@@ -130,7 +130,7 @@ func (r *Respondent) Respond(token string, by Speaker, now time.Time) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
-	if q.Roster != (regions.RosterID{}) {
+	if q.Roster != (core.RosterID{}) {
 		if state.Roster = by.Roster(q.Roster); proto.Size(state) > MaxAnswer-ed25519.SignatureSize {
 			state.Roster = nil
 		}

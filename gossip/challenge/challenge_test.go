@@ -9,7 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -27,11 +27,11 @@ func identity(tb testing.TB, a *fleet.Authority, role fleet.Role, name string) *
 	tb.Helper()
 	r := fleet.Request{Role: role, Name: name, Lifetime: 12 * time.Hour}
 	if role == fleet.RoleRegion {
-		at, err := regions.ParseEndpoint("http://192.0.2.1")
+		at, err := core.ParseEndpoint("http://192.0.2.1")
 		if err != nil {
 			tb.Fatal(err)
 		}
-		r.Grant.Endpoints = []regions.Endpoint{at}
+		r.Grant.Endpoints = []core.Endpoint{at}
 	}
 	id, err := a.Issue(r, epoch.Add(-time.Hour))
 	if err != nil {
@@ -49,7 +49,7 @@ type fakeSpeaker struct {
 
 func (s *fakeSpeaker) Identity() *fleet.Identity { return s.id }
 
-func (*fakeSpeaker) Roster(regions.RosterID) []byte { return nil }
+func (*fakeSpeaker) Roster(core.RosterID) []byte { return nil }
 
 func (s *fakeSpeaker) Account(above *Mark) (*wire.State, error) {
 	s.above = above
@@ -79,7 +79,7 @@ func TestAnswer(t *testing.T) {
 func TestInvalidRequestsAreRejected(t *testing.T) {
 	a, other := authority(t), authority(t)
 	ns1 := identity(t, a, fleet.RoleDirector, "ns1")
-	ask := func(by *fleet.Identity, region regions.ID) string {
+	ask := func(by *fleet.Identity, region core.RegionID) string {
 		_, token := Question{Region: region}.Sign(by)
 		return token
 	}

@@ -25,7 +25,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Role is the kind of holder that a certificate names: a region, a director, an operator or a job.
@@ -216,7 +216,7 @@ func checkSubject(role Role, name string) error {
 	if role != RoleRegion && role != RoleDirector && role != RoleOperator && !role.IsJob() {
 		return fmt.Errorf("invalid role %q, want region, director or operator", role)
 	}
-	if err := regions.ID(name).Validate(); err != nil {
+	if err := core.RegionID(name).Validate(); err != nil {
 		return fmt.Errorf("name %q of a %s is not a lower-case DNS label (a-z, 0-9, inner hyphens)", name, role)
 	}
 	return nil

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 var now = time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
@@ -34,12 +34,12 @@ func authority(t *testing.T) *fleet.Authority {
 	return a
 }
 
-func endpoint(raw string, addrs ...string) regions.Endpoint {
+func endpoint(raw string, addrs ...string) core.Endpoint {
 	var list []netip.Addr
 	for _, a := range addrs {
 		list = append(list, netip.MustParseAddr(a))
 	}
-	e, err := regions.ParseEndpoint(raw, list...)
+	e, err := core.ParseEndpoint(raw, list...)
 	if err != nil {
 		panic(err)
 	}
@@ -50,7 +50,7 @@ func request() fleet.Request {
 	return fleet.Request{
 		Role: fleet.RoleRegion, Name: "eu-west", Lifetime: year,
 		Grant: fleet.Grant{
-			Endpoints: []regions.Endpoint{
+			Endpoints: []core.Endpoint{
 				endpoint("https://eu-west.example.com", "192.0.2.10", "2001:db8::10"),
 				endpoint("http://198.51.100.7:8080"),
 			},
@@ -171,7 +171,7 @@ func selfSigned(t *testing.T, name string, ed bool) []byte {
 func TestGrant(t *testing.T) {
 	grant := issue(t, authority(t), request()).Cert.Grant
 	for _, c := range []struct {
-		e    regions.Endpoint
+		e    core.Endpoint
 		want bool
 	}{
 		{endpoint("https://eu-west.example.com", "192.0.2.10"), true},
@@ -189,7 +189,7 @@ func TestGrant(t *testing.T) {
 			t.Errorf("%s %v: %v", c.e.URL(), c.e.Addrs, err)
 		}
 	}
-	s := &regions.Status{Models: []regions.ModelStatus{{Name: "llama", Slots: regions.Slots(100)}}}
+	s := &core.Status{Models: []core.ModelStatus{{Name: "llama", Slots: core.Slots(100)}}}
 	if err := grant.AllowsStatus(s); err != nil {
 		t.Error(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func labelled(labels ...string) fleet.Request {
@@ -32,10 +32,10 @@ func TestRenewalKeepsGeographies(t *testing.T) {
 
 func TestRegionCannotClaimAnotherGeography(t *testing.T) {
 	grant := issue(t, authority(t), labelled("eu")).Cert.Grant
-	if err := grant.AllowsStatus(&regions.Status{Geographies: []string{"eu"}}); err != nil {
+	if err := grant.AllowsStatus(&core.Status{Geographies: []string{"eu"}}); err != nil {
 		t.Error(err)
 	}
-	if err := grant.AllowsStatus(&regions.Status{Geographies: []string{"eu", "us"}}); !errors.Is(err, fleet.ErrRefused) {
+	if err := grant.AllowsStatus(&core.Status{Geographies: []string{"eu", "us"}}); !errors.Is(err, fleet.ErrRefused) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Grant limits what a region may publish. It is empty for directors and operators.
@@ -34,13 +34,13 @@ import (
 type Grant struct {
 	// Endpoints lists the permitted endpoints and their permitted addresses. If an endpoint has none and there
 	// are no Prefixes, the region may publish only its host name, which directors resolve.
-	Endpoints []regions.Endpoint
+	Endpoints []core.Endpoint
 	// Prefixes are additional permitted address ranges, for load balancers whose addresses change.
 	Prefixes []netip.Prefix
 	// MaxSlots caps the slots reported per model, so that a stolen key cannot attract all traffic.
 	// Zero means no limit.
 	MaxSlots int
-	// Geographies are the labels by which keys, host names and requests may select the region; see [regions.Residency].
+	// Geographies are the labels by which keys, host names and requests may select the region; see [core.Residency].
 	Geographies []string
 }
 
@@ -64,8 +64,8 @@ type endpointDER struct {
 
 // AllowsEndpoint checks that e's scheme, host and port match a granted endpoint and that each
 // address belongs to that endpoint or a granted prefix. The error wraps ErrRefused.
-func (g *Grant) AllowsEndpoint(e regions.Endpoint) error {
-	i := slices.IndexFunc(g.Endpoints, func(have regions.Endpoint) bool {
+func (g *Grant) AllowsEndpoint(e core.Endpoint) error {
+	i := slices.IndexFunc(g.Endpoints, func(have core.Endpoint) bool {
 		return have.Scheme == e.Scheme && strings.EqualFold(have.Host, e.Host) && have.Port == e.Port
 	})
 	if i < 0 {
@@ -83,16 +83,16 @@ func (g *Grant) AllowsEndpoint(e regions.Endpoint) error {
 // AllowsResolved reports whether a director may serve address a, which it found by looking up the host
 // name of e. If the grant lists that endpoint without addresses and has no Prefixes, any address is
 // allowed. Otherwise the address must be one that the grant allows the region to publish itself.
-func (g *Grant) AllowsResolved(e regions.Endpoint, a netip.Addr) bool {
+func (g *Grant) AllowsResolved(e core.Endpoint, a netip.Addr) bool {
 	e.Addrs = []netip.Addr{a}
-	return g.AllowsEndpoint(e) == nil || len(g.Prefixes) == 0 && slices.ContainsFunc(g.Endpoints, func(have regions.Endpoint) bool {
+	return g.AllowsEndpoint(e) == nil || len(g.Prefixes) == 0 && slices.ContainsFunc(g.Endpoints, func(have core.Endpoint) bool {
 		return have.Scheme == e.Scheme && strings.EqualFold(have.Host, e.Host) && have.Port == e.Port && len(have.Addrs) == 0
 	})
 }
 
 // AllowsStatus checks a status's endpoints, geographies and slot counts against the grant. The error wraps
 // ErrRefused.
-func (g *Grant) AllowsStatus(s *regions.Status) error {
+func (g *Grant) AllowsStatus(s *core.Status) error {
 	for _, e := range s.Endpoints {
 		if err := g.AllowsEndpoint(e); err != nil {
 			return err
@@ -104,7 +104,7 @@ func (g *Grant) AllowsStatus(s *regions.Status) error {
 		}
 	}
 	for i := range s.Models {
-		if m := &s.Models[i]; g.MaxSlots > 0 && m.Slots > regions.Slots(g.MaxSlots) {
+		if m := &s.Models[i]; g.MaxSlots > 0 && m.Slots > core.Slots(g.MaxSlots) {
 			return fmt.Errorf("%w: the certificate allows %d slots per model, but %q reports %g", ErrRefused, g.MaxSlots, m.Name, float64(m.Slots)/1000)
 		}
 	}
@@ -113,12 +113,12 @@ func (g *Grant) AllowsStatus(s *regions.Status) error {
 
 // extension encodes the grant as a certificate extension.
 func (g *Grant) extension() (pkix.Extension, error) {
-	if err := regions.CheckGeographies(g.Geographies); err != nil {
+	if err := core.CheckGeographies(g.Geographies); err != nil {
 		return pkix.Extension{}, err
 	}
 	out := grantDER{Version: grantVersion, MaxSlots: g.MaxSlots, Geographies: slices.Compact(slices.Sorted(slices.Values(g.Geographies)))}
 	for _, e := range g.Endpoints {
-		if _, err := regions.ParseEndpoint(e.URL(), e.Addrs...); err != nil {
+		if _, err := core.ParseEndpoint(e.URL(), e.Addrs...); err != nil {
 			return pkix.Extension{}, err
 		}
 		one := endpointDER{URL: e.URL()}
@@ -176,7 +176,7 @@ func decodeGrant(der []byte) (Grant, error) {
 			}
 			addrs = append(addrs, a)
 		}
-		e, err := regions.ParseEndpoint(one.URL, addrs...)
+		e, err := core.ParseEndpoint(one.URL, addrs...)
 		if err != nil {
 			return Grant{}, err
 		}

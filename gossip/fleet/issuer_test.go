@@ -15,7 +15,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/fleet/certmanagertest"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 type (
@@ -218,7 +218,7 @@ const fullGrant = `spiffe://cluster.local/ns/a rhumb://geography/eu rhumb://regi
 
 func TestURINames(t *testing.T) {
 	want := fleet.Request{Role: fleet.RoleRegion, Name: "eu-west", Grant: fleet.Grant{
-		Endpoints: []regions.Endpoint{endpoint("https://eu.example.com", "192.0.2.1", "2001:db8::1"), endpoint("http://[2001:db8::2]:8000")},
+		Endpoints: []core.Endpoint{endpoint("https://eu.example.com", "192.0.2.1", "2001:db8::1"), endpoint("http://[2001:db8::2]:8000")},
 		Prefixes:  []netip.Prefix{netip.MustParsePrefix("198.51.100.0/24")}, MaxSlots: 64, Geographies: []string{"de", "eu"},
 	}}
 	if got := issued(newIssuer(quickKey), now, strings.Fields(fullGrant)...).Cert; got.Name != want.Name || !reflect.DeepEqual(got.Grant, want.Grant) {

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // parseURINames reads the holder and the grant from the URI names of an issuer's certificate:
@@ -36,7 +36,7 @@ func parseURINames(names []*url.URL) (Request, error) {
 	}
 	slices.Sort(r.Grant.Geographies)
 	r.Grant.Geographies = slices.Compact(r.Grant.Geographies)
-	if err := errors.Join(r.Grant.checkFor(r.Role), regions.CheckGeographies(r.Grant.Geographies)); err != nil {
+	if err := errors.Join(r.Grant.checkFor(r.Role), core.CheckGeographies(r.Grant.Geographies)); err != nil {
 		return Request{}, fmt.Errorf("the URI names of %s %q: %w", r.Role, r.Name, err)
 	}
 	return r, nil
@@ -86,11 +86,11 @@ func (g *Grant) addEndpoint(endpoint, query string) error {
 		}
 		addrs = append(addrs, a)
 	}
-	e, err := regions.ParseEndpoint(endpoint, addrs...)
+	e, err := core.ParseEndpoint(endpoint, addrs...)
 	if err != nil {
 		return err
 	}
-	if g.AllowsEndpoint(regions.Endpoint{Scheme: e.Scheme, Host: e.Host, Port: e.Port}) == nil {
+	if g.AllowsEndpoint(core.Endpoint{Scheme: e.Scheme, Host: e.Host, Port: e.Port}) == nil {
 		return errors.New("the endpoint is listed twice; give all its addresses in one name")
 	}
 	g.Endpoints = append(g.Endpoints, e)

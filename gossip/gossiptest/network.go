@@ -18,8 +18,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // queue is the number of packets or connections buffered per transport before drops.
@@ -31,7 +31,7 @@ type Network struct {
 	rand       *rand.Rand
 	transports map[netip.AddrPort]*Transport
 	delay      func(from, to netip.AddrPort) time.Duration
-	loss       regions.Permille
+	loss       core.Permille
 	cut        func(from, to netip.AddrPort) bool
 }
 
@@ -49,7 +49,7 @@ func (n *Network) Delay(f func(from, to netip.AddrPort) time.Duration) {
 }
 
 // Loss sets the share of packets that are lost. Streams lose nothing.
-func (n *Network) Loss(share regions.Permille) {
+func (n *Network) Loss(share core.Permille) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.loss = share
@@ -160,7 +160,7 @@ func (t *Transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	n := t.net
 	n.mu.Lock()
 	peer, delay := n.routeLocked(t.addr, to)
-	lost := n.loss > 0 && regions.Permille(n.rand.IntN(int(regions.Whole))) < n.loss
+	lost := n.loss > 0 && core.Permille(n.rand.IntN(int(core.Whole))) < n.loss
 	n.mu.Unlock()
 	if peer == nil || lost {
 		return now, nil

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -46,7 +46,7 @@ const (
 // Peer is a fleet member other than the local one.
 type Peer struct {
 	Name   string
-	Region regions.ID // set for agents; empty for directors
+	Region core.RegionID // set for agents; empty for directors
 }
 
 // site returns the key under which p is measured. All agents of a region share one.
@@ -62,7 +62,7 @@ type Options struct {
 	// Name is the local member's name.
 	Name string
 	// Place returns the member's location, or nil if unknown.
-	Place func() *regions.Location
+	Place func() *core.Location
 	// Peers returns the other live members.
 	Peers func() []Peer
 	// Ping measures the RTT to a member. It must return when ctx is canceled.
@@ -87,7 +87,7 @@ type Mesh struct {
 
 // siteSamples holds the recent RTT samples for a site.
 type siteSamples struct {
-	region regions.ID
+	region core.RegionID
 	tried  time.Time
 	rtts   []uint32 // µs, the newest last
 }
@@ -155,7 +155,7 @@ func (m *Mesh) nextDelay(peers []Peer) time.Duration {
 // addSample records an RTT sample and updates the local coordinates.
 func (m *Mesh) addSample(of Peer, rtt time.Duration) {
 	x := m.sites[of.site()]
-	x.rtts = append(x.rtts, uint32(min(max(regions.MicrosOf(rtt), 1), wire.MaxRTT)))
+	x.rtts = append(x.rtts, uint32(min(max(core.MicrosOf(rtt), 1), wire.MaxRTT)))
 	x.rtts = x.rtts[max(0, len(x.rtts)-window):]
 	at := m.opts.Coord(of)
 	if at == nil || !m.initPoint() {

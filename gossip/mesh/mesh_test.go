@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // data names a folder with azure-regions.csv (region,name,lat,lon) and azure-rtt.csv
@@ -29,20 +29,20 @@ var data = flag.String("data", "", "take places and round trips from this `folde
 
 // topology holds region locations and the RTTs between them.
 type topology struct {
-	ids []regions.ID
-	at  map[regions.ID]regions.Location
-	rtt map[[2]regions.ID]time.Duration // in either order
+	ids []core.RegionID
+	at  map[core.RegionID]core.Location
+	rtt map[[2]core.RegionID]time.Duration // in either order
 }
 
 // syntheticTopology returns synthetic regions with realistic RTTs: 1.3 to 2.7 times the light travel
 // time, plus 2 ms.
 func syntheticTopology(n int) *topology {
 	rng := rand.New(rand.NewPCG(7, 7))
-	e := &topology{at: map[regions.ID]regions.Location{}, rtt: map[[2]regions.ID]time.Duration{}}
+	e := &topology{at: map[core.RegionID]core.Location{}, rtt: map[[2]core.RegionID]time.Duration{}}
 	for i := range n {
-		id := regions.ID(fmt.Sprintf("r%02d", i))
+		id := core.RegionID(fmt.Sprintf("r%02d", i))
 		e.ids = append(e.ids, id)
-		e.at[id] = regions.Location{Lat: rng.Int32N(110e6) - 45e6, Lon: rng.Int32N(360e6) - 180e6}
+		e.at[id] = core.Location{Lat: rng.Int32N(110e6) - 45e6, Lon: rng.Int32N(360e6) - 180e6}
 	}
 	for i, a := range e.ids {
 		for _, b := range e.ids[:i] {
@@ -53,15 +53,15 @@ func syntheticTopology(n int) *topology {
 	return e
 }
 
-func angle(a, b regions.Location) float64 {
+func angle(a, b core.Location) float64 {
 	rad := func(d int32) float64 { return float64(d) / 1e6 * math.Pi / 180 }
 	cos := math.Sin(rad(a.Lat))*math.Sin(rad(b.Lat)) + math.Cos(rad(a.Lat))*math.Cos(rad(b.Lat))*math.Cos(rad(a.Lon)-rad(b.Lon))
 	return math.Acos(min(max(cos, -1), 1))
 }
 
-func (e *topology) set(a, b regions.ID, ms float64) {
+func (e *topology) set(a, b core.RegionID, ms float64) {
 	d := time.Duration(ms * float64(time.Millisecond))
-	e.rtt[[2]regions.ID{a, b}], e.rtt[[2]regions.ID{b, a}] = d, d
+	e.rtt[[2]core.RegionID{a, b}], e.rtt[[2]core.RegionID{b, a}] = d, d
 }
 
 // measuredTopology reads real locations and RTTs from the directory given by the test flag.
@@ -86,12 +86,12 @@ func measuredTopology(t *testing.T) *topology {
 		}
 		return v
 	}
-	e := &topology{at: map[regions.ID]regions.Location{}, rtt: map[[2]regions.ID]time.Duration{}}
+	e := &topology{at: map[core.RegionID]core.Location{}, rtt: map[[2]core.RegionID]time.Duration{}}
 	for _, r := range read("azure-regions.csv") {
-		e.at[regions.ID(r[0])] = regions.Location{Lat: int32(number(r[2]) * 1e6), Lon: int32(number(r[3]) * 1e6)}
+		e.at[core.RegionID(r[0])] = core.Location{Lat: int32(number(r[2]) * 1e6), Lon: int32(number(r[3]) * 1e6)}
 	}
 	for _, r := range read("azure-rtt.csv") {
-		a, b := regions.ID(r[0]), regions.ID(r[1])
+		a, b := core.RegionID(r[0]), core.RegionID(r[1])
 		if _, known := e.at[a]; known && a != b && number(r[2]) > 0 {
 			e.set(a, b, number(r[2]))
 			e.ids = append(e.ids, a)
@@ -118,9 +118,9 @@ const jitter = 2 * time.Millisecond
 
 // run simulates one member per region at 10% loss each way and returns their published
 // records. The first region may lie.
-func (e *topology) run(t *testing.T, seed uint64, rounds int, lie misreporter) map[regions.ID]*wire.Coord {
+func (e *topology) run(t *testing.T, seed uint64, rounds int, lie misreporter) map[core.RegionID]*wire.Coord {
 	t.Helper()
-	said := map[regions.ID]*wire.Coord{}
+	said := map[core.RegionID]*wire.Coord{}
 	virtualtime.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -130,13 +130,13 @@ func (e *topology) run(t *testing.T, seed uint64, rounds int, lie misreporter) m
 		for _, id := range e.ids {
 			var peers []Peer
 			for _, other := range e.ids {
-				if e.rtt[[2]regions.ID{id, other}] > 0 {
+				if e.rtt[[2]core.RegionID{id, other}] > 0 {
 					peers = append(peers, Peer{Name: string(other), Region: other})
 				}
 			}
 			at := e.at[id]
 			m := New(Options{
-				Name: string(id), Place: func() *regions.Location { return &at }, Now: time.Now, Log: slog.New(slog.DiscardHandler),
+				Name: string(id), Place: func() *core.Location { return &at }, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 				Peers: func() []Peer {
 					mu.Lock()
 					defer mu.Unlock()
@@ -146,8 +146,8 @@ func (e *topology) run(t *testing.T, seed uint64, rounds int, lie misreporter) m
 				Ping: func(_ context.Context, name string) (time.Duration, error) {
 					mu.Lock()
 					lost, late := rng.Float64() > 0.9*0.9, time.Duration(rng.ExpFloat64()*float64(jitter/4))
-					rtt := e.rtt[[2]regions.ID{id, regions.ID(name)}] + min(late, jitter)
-					if lie != nil && regions.ID(name) == e.ids[0] {
+					rtt := e.rtt[[2]core.RegionID{id, core.RegionID(name)}] + min(late, jitter)
+					if lie != nil && core.RegionID(name) == e.ids[0] {
 						_, late := lie(rng, nil)
 						rtt += late
 					}
@@ -186,7 +186,7 @@ func (e *topology) run(t *testing.T, seed uint64, rounds int, lie misreporter) m
 }
 
 // estimates computes RTTs from the records, optionally from coordinates alone.
-func estimates(said map[regions.ID]*wire.Coord, coordinatesOnly bool) map[[2]regions.ID]regions.Trip {
+func estimates(said map[core.RegionID]*wire.Coord, coordinatesOnly bool) map[[2]core.RegionID]core.Trip {
 	var all []Said
 	for id, c := range said {
 		if coordinatesOnly {
@@ -194,15 +194,15 @@ func estimates(said map[regions.ID]*wire.Coord, coordinatesOnly bool) map[[2]reg
 		}
 		all = append(all, Said{id, c})
 	}
-	out := map[[2]regions.ID]regions.Trip{}
+	out := map[[2]core.RegionID]core.Trip{}
 	for _, trip := range Trips(all) {
-		out[[2]regions.ID{trip.A, trip.B}] = trip
+		out[[2]core.RegionID{trip.A, trip.B}] = trip
 	}
 	return out
 }
 
 // errors returns the sorted relative errors. RTTs below 5 ms do not matter for routing.
-func (e *topology) errors(found map[[2]regions.ID]regions.Trip) []float64 {
+func (e *topology) errors(found map[[2]core.RegionID]core.Trip) []float64 {
 	var out []float64
 	for pair, trip := range found {
 		if truth := e.rtt[pair]; truth >= 5*time.Millisecond {

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/serf/coordinate"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -46,7 +46,7 @@ type point struct {
 
 // newPoint returns a point at the given location, or at the origin if at is nil, with a small
 // offset derived from name.
-func newPoint(name string, at *regions.Location) (*point, error) {
+func newPoint(name string, at *core.Location) (*point, error) {
 	config := coordinate.DefaultConfig()
 	config.Dimensionality = wire.Dimensions
 	client, err := coordinate.NewClient(config)
@@ -72,7 +72,7 @@ func newPoint(name string, at *regions.Location) (*point, error) {
 // update adjusts the point using an RTT sample and the site's published coordinates.
 func (p *point) update(site string, at *wire.Coord, rtt time.Duration) error {
 	other := &coordinate.Coordinate{
-		Vec: make([]float64, len(at.GetAt())), Error: max(float64(at.GetError())/float64(regions.Whole), minPeerError),
+		Vec: make([]float64, len(at.GetAt())), Error: max(float64(at.GetError())/float64(core.Whole), minPeerError),
 		Adjustment: seconds(at.GetAdjustment()), Height: seconds(at.GetHeight()),
 	}
 	for i, v := range at.GetAt() {
@@ -93,7 +93,7 @@ func (p *point) coord() *wire.Coord {
 	at := p.client.GetCoordinate()
 	c := &wire.Coord{
 		Adjustment: micros(at.Adjustment), Height: uint32(max(0, micros(at.Height))),
-		Error: uint32(min(at.Error*float64(regions.Whole), wire.MaxError)),
+		Error: uint32(min(at.Error*float64(core.Whole), wire.MaxError)),
 	}
 	for _, v := range at.Vec {
 		c.At = append(c.At, micros(v))

@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -142,7 +142,7 @@ func coverageOf(n *gossip.Node, now time.Time) Coverage {
 		s, live := r.Status, snapshot.Agents(r.Status.Region, now)
 		isLive := slices.Contains(live, s.Agent)
 		replaced := !isLive && len(live) > 0 && (s.Stopping || r.Age(now) > silentAgentShown)
-		if replaced || out.Region != "" && s.Region != regions.ID(out.Region) {
+		if replaced || out.Region != "" && s.Region != core.RegionID(out.Region) {
 			continue
 		}
 		out.Agents = append(out.Agents, AgentCoverage{

@@ -18,9 +18,9 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/hairpin"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -37,9 +37,9 @@ const (
 
 // Impairment describes simulated network faults for demos and drills.
 type Impairment struct {
-	Delay time.Duration    // one-way latency added to outgoing traffic
-	Loss  regions.Permille // share of outgoing packets dropped
-	Cut   bool             // silently drop all traffic in both directions
+	Delay time.Duration // one-way latency added to outgoing traffic
+	Loss  core.Permille // share of outgoing packets dropped
+	Cut   bool          // silently drop all traffic in both directions
 }
 
 // Options configures the transport.
@@ -239,7 +239,7 @@ func (s *Sockets) WriteTo(b []byte, addr string) (time.Time, error) {
 		return time.Time{}, fmt.Errorf("send a packet: %w", err)
 	}
 	link := s.impairment(to.Addr())
-	if link.Cut || link.Loss > 0 && regions.Permille(rand.IntN(int(regions.Whole))) < link.Loss {
+	if link.Cut || link.Loss > 0 && core.Permille(rand.IntN(int(core.Whole))) < link.Loss {
 		return time.Now(), nil
 	}
 	s.opts.Count("sent", "packet", len(b))

@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Reason is the cause of a record's rejection, as shown in metrics and logs.
@@ -44,12 +44,12 @@ var Signers = map[wire.Kind]fleet.Role{
 // Judgement is the result of verifying an envelope: either a rejection reason
 // or the decoded payload, in the field for the record's kind.
 type Judgement struct {
-	Status  *regions.Status   // set for a STATUS record
-	Row     *regions.SpillRow // set for a SPILL record
-	Digest  *wire.Digest      // set for a DIGEST record
-	Keyring *wire.Keyring     // set for a KEYRING record
-	Reason  Reason            // empty if the record is valid
-	Err     error             // explains the rejection
+	Status  *core.Status   // set for a STATUS record
+	Row     *core.SpillRow // set for a SPILL record
+	Digest  *wire.Digest   // set for a DIGEST record
+	Keyring *wire.Keyring  // set for a KEYRING record
+	Reason  Reason         // empty if the record is valid
+	Err     error          // explains the rejection
 
 	Override *override.Override // set for an OVERRIDE record
 }
@@ -92,7 +92,7 @@ func checkPayload(body *wire.Body, cert *fleet.Cert) Judgement {
 	case wire.Kind_SPILL:
 		j.Row, err = wire.DecodeSpillRow(body.GetPayload())
 	case wire.Kind_PODS:
-		var of regions.ID
+		var of core.RegionID
 		of, _, _, err = wire.DecodePods(body.GetPayload())
 		region = string(of)
 	case wire.Kind_DIGEST:

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Rejection errors name the signer and the claimed origin.
@@ -18,18 +18,18 @@ func TestRejectionNamesSignerAndOrigin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	endpoint := regions.Endpoint{Scheme: "http", Host: "192.0.2.1", Port: 80}
-	if endpoint, err = regions.ParseEndpoint(endpoint.URL()); err != nil {
+	endpoint := core.Endpoint{Scheme: "http", Host: "192.0.2.1", Port: 80}
+	if endpoint, err = core.ParseEndpoint(endpoint.URL()); err != nil {
 		t.Fatal(err)
 	}
-	region, errRegion := a.Issue(fleet.Request{Role: fleet.RoleRegion, Name: "us-east", Grant: fleet.Grant{Endpoints: []regions.Endpoint{endpoint}, MaxSlots: 64}}, now)
+	region, errRegion := a.Issue(fleet.Request{Role: fleet.RoleRegion, Name: "us-east", Grant: fleet.Grant{Endpoints: []core.Endpoint{endpoint}, MaxSlots: 64}}, now)
 	director, errDirector := a.Issue(fleet.Request{Role: fleet.RoleDirector, Name: "ns1"}, now)
 	if err := errors.Join(errRegion, errDirector); err != nil {
 		t.Fatal(err)
 	}
-	status := func(id regions.ID, slots int) []byte {
-		b, err := wire.EncodeStatus(&regions.Status{
-			Region: id, Protocol: 1, Endpoints: []regions.Endpoint{endpoint}, Models: []regions.ModelStatus{{Name: "llama", Slots: regions.Slots(slots)}},
+	status := func(id core.RegionID, slots int) []byte {
+		b, err := wire.EncodeStatus(&core.Status{
+			Region: id, Protocol: 1, Endpoints: []core.Endpoint{endpoint}, Models: []core.ModelStatus{{Name: "llama", Slots: core.Slots(slots)}},
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -17,8 +17,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -62,11 +62,11 @@ func newEnd(t *testing.T, a, trusts *fleet.Authority, role fleet.Role, certifica
 	t.Helper()
 	r := fleet.Request{Role: role, Name: certificate}
 	if role == fleet.RoleRegion {
-		at, err := regions.ParseEndpoint("http://192.0.2.1")
+		at, err := core.ParseEndpoint("http://192.0.2.1")
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.Grant.Endpoints = []regions.Endpoint{at}
+		r.Grant.Endpoints = []core.Endpoint{at}
 	}
 	id, err := a.Issue(r, time.Now())
 	if err != nil {

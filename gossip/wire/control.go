@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -36,12 +36,12 @@ func checkControl(c *Control) error {
 		return fmt.Errorf("plan number %d must be between 1 and 2^60-1", c.GetPlan())
 	}
 	for _, r := range c.GetRegions() {
-		if err := regions.ID(r).Validate(); err != nil {
+		if err := core.RegionID(r).Validate(); err != nil {
 			return err
 		}
 	}
 	for _, m := range c.GetModels() {
-		if m != string(regions.Apex) {
+		if m != string(core.Apex) {
 			if err := checkModelName(m); err != nil {
 				return err
 			}

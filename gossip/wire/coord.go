@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 )
 
 // RegionHash returns the hash that identifies a region in a COORD record.
-func RegionHash(id regions.ID) uint32 { return hash32(string(id)) }
+func RegionHash(id core.RegionID) uint32 { return hash32(string(id)) }
 
 // EncodeCoord validates and encodes a COORD payload.
 func EncodeCoord(c *Coord) ([]byte, error) {

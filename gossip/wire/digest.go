@@ -6,7 +6,7 @@ import (
 	"hash/crc32"
 	"hash/fnv"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -14,12 +14,12 @@ const (
 	// so the cap is 1,000 times the capacity.
 	MaxLoad = 1_000_000
 	// maxDigestSlots is the largest possible total of slots in a status, in thousandths of a slot.
-	maxDigestSlots = uint64(MaxModels) * uint64(MaxSlots)
+	maxDigestSlots = uint64(core.MaxModels) * uint64(MaxSlots)
 )
 
 // DigestOf returns the digest of a status: a summary that is small enough for members to relay, from
 // which they can tell that they missed the status itself.
-func DigestOf(s *regions.Status) *Digest {
+func DigestOf(s *core.Status) *Digest {
 	d := &Digest{Region: string(s.Region), Draining: s.Draining, Stopping: s.Stopping, Endpoints: hashEndpoints(s.Endpoints)}
 	d.Roster = binary.LittleEndian.Uint64(s.Roster[:])
 	d.Caches = hashCacheLevels(s.Models)
@@ -39,7 +39,7 @@ func DigestOf(s *regions.Status) *Digest {
 }
 
 // hashCacheLevels returns a value that changes with any model's [cacheLevel], and is 0 if all are.
-func hashCacheLevels(models []regions.ModelStatus) (sum uint32) {
+func hashCacheLevels(models []core.ModelStatus) (sum uint32) {
 	for i := range models {
 		if level := cacheLevel(&models[i]); level > 0 {
 			sum = crc32.Update(sum, crc32.IEEETable, append([]byte(models[i].Name), level))
@@ -49,7 +49,7 @@ func hashCacheLevels(models []regions.ModelStatus) (sum uint32) {
 }
 
 // cacheLevel returns the tenths of a model's caches that conversations need. Caches without room are all at one level.
-func cacheLevel(m *regions.ModelStatus) byte {
+func cacheLevel(m *core.ModelStatus) byte {
 	const full = 10
 	switch {
 	case m.CacheTokens == 0:
@@ -63,7 +63,7 @@ func cacheLevel(m *regions.ModelStatus) byte {
 
 // hashEndpoints returns the 64-bit FNV-1a hash of the endpoints in order. Each is encoded
 // deterministically and prefixed with the low byte of its length as a separator.
-func hashEndpoints(all []regions.Endpoint) uint64 {
+func hashEndpoints(all []core.Endpoint) uint64 {
 	h := fnv.New64a()
 	for i := range all {
 		b, _ := deterministic.Marshal(encodeEndpoint(&all[i])) // fails only for a host that no valid status has
@@ -85,7 +85,7 @@ func DecodeDigest(b []byte) (*Digest, error) {
 }
 
 func checkDigest(d *Digest) error {
-	if err := regions.ID(d.GetRegion()).Validate(); err != nil {
+	if err := core.RegionID(d.GetRegion()).Validate(); err != nil {
 		return err
 	}
 	switch {

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // TestDigestGolden also reads what version N+1 writes, which has more fields.
@@ -38,16 +38,16 @@ func TestDigestOf(t *testing.T) {
 		t.Errorf("load of %d thousandths, want 875", d.GetLoad())
 	}
 	for name, c := range map[string]struct {
-		m    regions.ModelStatus
+		m    core.ModelStatus
 		load uint32
 	}{
-		"idle":              {regions.ModelStatus{Slots: 1}, 0},
-		"nothing":           {regions.ModelStatus{}, 0},
-		"no slots, a queue": {regions.ModelStatus{Queued: 1}, wire.MaxLoad},
-		"far too much":      {regions.ModelStatus{Slots: 1, InFlight: wire.MaxRequests, Queued: wire.MaxRequests}, wire.MaxLoad},
-		"full":              {regions.ModelStatus{Slots: regions.Slots(8), InFlight: 8}, 1000},
+		"idle":              {core.ModelStatus{Slots: 1}, 0},
+		"nothing":           {core.ModelStatus{}, 0},
+		"no slots, a queue": {core.ModelStatus{Queued: 1}, wire.MaxLoad},
+		"far too much":      {core.ModelStatus{Slots: 1, InFlight: wire.MaxRequests, Queued: wire.MaxRequests}, wire.MaxLoad},
+		"full":              {core.ModelStatus{Slots: core.Slots(8), InFlight: 8}, 1000},
 	} {
-		if got := wire.DigestOf(&regions.Status{Models: []regions.ModelStatus{c.m}}).GetLoad(); got != c.load {
+		if got := wire.DigestOf(&core.Status{Models: []core.ModelStatus{c.m}}).GetLoad(); got != c.load {
 			t.Errorf("%s: load %d, want %d", name, got, c.load)
 		}
 	}
@@ -56,7 +56,7 @@ func TestDigestOf(t *testing.T) {
 // Any endpoint change alters the hash, including moving a byte between fields.
 func TestDigestOfEndpoints(t *testing.T) {
 	seen := map[uint64]int{}
-	for i, all := range [][]regions.Endpoint{
+	for i, all := range [][]core.Endpoint{
 		nil,
 		{endpoint("http", "a", 80, "192.0.2.1")},
 		{endpoint("https", "a", 80, "192.0.2.1")},
@@ -68,7 +68,7 @@ func TestDigestOfEndpoints(t *testing.T) {
 		{endpoint("http", "a", 80, "192.0.2.1"), endpoint("http", "b", 80, "192.0.2.1")},
 		{endpoint("http", "b", 80, "192.0.2.1"), endpoint("http", "a", 80, "192.0.2.1")},
 	} {
-		h := wire.DigestOf(&regions.Status{Endpoints: all}).GetEndpoints()
+		h := wire.DigestOf(&core.Status{Endpoints: all}).GetEndpoints()
 		if other, ok := seen[h]; ok {
 			t.Errorf("endpoints %d and %d have one hash", i, other)
 		}
@@ -134,8 +134,8 @@ func TestDigestRefusals(t *testing.T) {
 
 func TestDigestIgnoresSmallChangesOfCacheUse(t *testing.T) {
 	hash := func(tokens uint64, heldBack uint32) uint32 {
-		m := regions.ModelStatus{Name: "m", CacheTokens: 1000, ContextTokens: tokens, HeldBack: heldBack}
-		return wire.DigestOf(&regions.Status{Models: []regions.ModelStatus{m}}).GetCaches()
+		m := core.ModelStatus{Name: "m", CacheTokens: 1000, ContextTokens: tokens, HeldBack: heldBack}
+		return wire.DigestOf(&core.Status{Models: []core.ModelStatus{m}}).GetCaches()
 	}
 	for rule, holds := range map[string]bool{
 		"idle caches take no bytes": hash(0, 0) == 0,

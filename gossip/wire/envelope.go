@@ -12,7 +12,7 @@ import (
 // status with 8 models is about 1 KB.
 const (
 	// MaxEnvelope is the maximum encoded envelope size in bytes, enough for a status with
-	// MaxModels models.
+	// core.MaxModels models.
 	MaxEnvelope = 64 << 10
 	// MaxPayload is the maximum payload size in bytes. It leaves room for names, key ID and
 	// signature.

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -60,25 +60,25 @@ func chunks(s string, n int) func(func(string) bool) {
 	}
 }
 
-func endpoint(scheme, host string, port uint16, addrs ...string) regions.Endpoint {
-	e := regions.Endpoint{Scheme: scheme, Host: host, Port: port}
+func endpoint(scheme, host string, port uint16, addrs ...string) core.Endpoint {
+	e := core.Endpoint{Scheme: scheme, Host: host, Port: port}
 	for _, a := range addrs {
 		e.Addrs = append(e.Addrs, netip.MustParseAddr(a))
 	}
 	return e
 }
 
-func sampleStatus() *regions.Status {
-	return &regions.Status{
+func sampleStatus() *core.Status {
+	return &core.Status{
 		Agent: "eu-west/agent-1", Region: "eu-west", Epoch: 7, Version: 1234, Protocol: 1,
-		Location:  regions.Location{Lat: 53_349_805, Lon: -6_260_310},
-		Endpoints: []regions.Endpoint{endpoint("https", "eu-west.inference.example.com", 443, "192.0.2.10", "2001:db8::10")},
+		Location:  core.Location{Lat: 53_349_805, Lon: -6_260_310},
+		Endpoints: []core.Endpoint{endpoint("https", "eu-west.inference.example.com", 443, "192.0.2.10", "2001:db8::10")},
 		Draining:  true, ConfigHash: 0x0102030405060708,
-		Models: []regions.ModelStatus{
+		Models: []core.ModelStatus{
 			{
-				Name: "llama", Host: "llama-3", Fingerprint: regions.Fingerprint{Version: 3, ConfigHash: 0xfeedfacecafebeef}, PoolID: 0x1122334455667788,
-				Pods:  regions.PodCounts{Ready: 3, Warming: 1, Ejected: 2, Draining: 4, Gone: 5},
-				Slots: regions.Slots(24), SlotsSource: regions.SlotsConfigured,
+				Name: "llama", Host: "llama-3", Fingerprint: core.Fingerprint{Version: 3, ConfigHash: 0xfeedfacecafebeef}, PoolID: 0x1122334455667788,
+				Pods:  core.PodCounts{Ready: 3, Warming: 1, Ejected: 2, Draining: 4, Gone: 5},
+				Slots: core.Slots(24), SlotsSource: core.SlotsConfigured,
 				InFlight: 17, Queued: 4, Wait: 350_000, TTFT: 210_000, Arrivals: 123_456, Completions: 123_435,
 			},
 			{Name: "mistral"},
@@ -86,11 +86,11 @@ func sampleStatus() *regions.Status {
 	}
 }
 
-func sampleSpillRow() *regions.SpillRow {
-	return &regions.SpillRow{
+func sampleSpillRow() *core.SpillRow {
+	return &core.SpillRow{
 		Source: "us-east", Model: "llama", Lifetime: 30 * time.Second, Leave: 125, Table: 0xa1a2a3a4a5a6a7a8,
-		Targets: []regions.SpillTarget{
-			{Region: "eu-west", Endpoint: endpoint("https", "eu-west.inference.example.com", 443, "192.0.2.10", "2001:db8::10"), Budget: regions.Slots(12)},
+		Targets: []core.SpillTarget{
+			{Region: "eu-west", Endpoint: endpoint("https", "eu-west.inference.example.com", 443, "192.0.2.10", "2001:db8::10"), Budget: core.Slots(12)},
 			{Region: "ap-northeast", Endpoint: endpoint("http", "198.51.100.7", 8080, "198.51.100.7"), Budget: 1500},
 		},
 	}
@@ -276,9 +276,9 @@ func TestSizes(t *testing.T) {
 		"deepseek-r1-distill-70b", "embed-bge-large-en-v1.5", "gemma-2-27b-it", "llama-3.1-405b-instruct-fp8",
 		"llama-3.1-70b-instruct", "llama-3.1-8b-instruct", "mistral-large-2411", "qwen2.5-coder-32b-instruct",
 	} {
-		s.Models = append(s.Models, regions.ModelStatus{
-			Name: regions.ModelName(name), Fingerprint: regions.Fingerprint{Version: 12, ConfigHash: ^uint64(0)}, PoolID: ^uint64(0),
-			Pods: regions.PodCounts{Ready: 120, Warming: 3, Ejected: 1}, Slots: regions.Slots(1920), SlotsSource: regions.SlotsReported,
+		s.Models = append(s.Models, core.ModelStatus{
+			Name: core.ModelName(name), Fingerprint: core.Fingerprint{Version: 12, ConfigHash: ^uint64(0)}, PoolID: ^uint64(0),
+			Pods: core.PodCounts{Ready: 120, Warming: 3, Ejected: 1}, Slots: core.Slots(1920), SlotsSource: core.SlotsReported,
 			InFlight: 1800, Queued: 140, Wait: 1_250_000, TTFT: 480_000, Arrivals: 98_765_432, Completions: 98_765_000,
 		})
 	}
@@ -299,9 +299,9 @@ func TestSizes(t *testing.T) {
 	r := sampleSpillRow()
 	r.Model = "llama-3.1-405b-instruct-fp8"
 	r.Targets = nil
-	for _, id := range []regions.ID{"eu-west", "eu-central", "ap-northeast", "ap-southeast", "sa-east", "us-west", "me-central", "af-south"} {
-		r.Targets = append(r.Targets, regions.SpillTarget{
-			Region: id, Budget: regions.Slots(480),
+	for _, id := range []core.RegionID{"eu-west", "eu-central", "ap-northeast", "ap-southeast", "sa-east", "us-west", "me-central", "af-south"} {
+		r.Targets = append(r.Targets, core.SpillTarget{
+			Region: id, Budget: core.Slots(480),
 			Endpoint: endpoint("https", string(id)+".inference.example.com", 8443, "192.0.2.10", "192.0.2.11", "2001:db8::10"),
 		})
 	}

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // EncodeOverride validates an override and returns the record body to sign. Records are normally
@@ -45,8 +45,8 @@ func DecodeOverride(body *Body) (*override.Override, error) {
 		return nil, fmt.Errorf("decode override: %w", err)
 	}
 	o := &override.Override{
-		Do: override.Do(m.GetDo()), Region: regions.ID(m.GetRegion()), Model: regions.ModelName(m.GetModel()), Lifts: m.GetLifts(),
-		Weight: regions.Permille(min(m.GetWeight(), uint32(regions.Whole))), Reason: m.GetReason(), Owner: body.GetOrigin(),
+		Do: override.Do(m.GetDo()), Region: core.RegionID(m.GetRegion()), Model: core.ModelName(m.GetModel()), Lifts: m.GetLifts(),
+		Weight: core.Permille(min(m.GetWeight(), uint32(core.Whole))), Reason: m.GetReason(), Owner: body.GetOrigin(),
 	}
 	for _, at := range []uint64{m.GetAt(), m.GetSeen(), m.GetExpires(), m.GetOver()} {
 		if at >= MaxEpoch {

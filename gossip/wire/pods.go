@@ -8,7 +8,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // MaxPods is the maximum number of pods in a PODS record. A hundred pods with two models fit
@@ -22,14 +22,14 @@ const maxPodModels = 256
 // PodLoad is an agent's in-flight request count on a pod identified by [PodHash].
 type PodLoad struct {
 	Pod      uint32
-	Model    regions.ModelName
+	Model    core.ModelName
 	InFlight uint32
-	// Starting and Prefill are as in [regions.PodLoad].
+	// Starting and Prefill are as in [core.PodLoad].
 	Starting, Prefill uint32
 }
 
 // PodHash returns the hash that identifies a pod in a PODS record.
-func PodHash(id regions.PodID) uint32 { return hash32(string(id)) }
+func PodHash(id core.PodID) uint32 { return hash32(string(id)) }
 
 // hash32 returns the 32-bit FNV-1a hash of name.
 func hash32(name string) uint32 {
@@ -60,7 +60,7 @@ const maxHoldings = 1024
 
 // EncodePods validates and encodes a PODS payload. Loads of pods whose hashes collide are
 // summed. Only the 256 models with the most requests are included.
-func EncodePods(region regions.ID, loads []regions.PodLoad, hints Hints) ([]byte, error) {
+func EncodePods(region core.RegionID, loads []core.PodLoad, hints Hints) ([]byte, error) {
 	loads = busiestModels(loads)
 	m := &Pods{Region: string(region), Prefixes: hints.Prefixes[:min(len(hints.Prefixes), maxPrefixes)], Holdings: hints.Holdings, Contexts: hints.Contexts}
 	for _, l := range loads {
@@ -92,26 +92,26 @@ func EncodePods(region regions.ID, loads []regions.PodLoad, hints Hints) ([]byte
 }
 
 // busiestModels returns the loads of the maxPodModels models with the most requests.
-func busiestModels(loads []regions.PodLoad) []regions.PodLoad {
+func busiestModels(loads []core.PodLoad) []core.PodLoad {
 	if len(loads) <= maxPodModels {
 		return loads
 	}
-	requests := map[regions.ModelName]uint64{}
+	requests := map[core.ModelName]uint64{}
 	for _, l := range loads {
 		requests[l.Model] += uint64(l.InFlight)
 	}
 	if len(requests) <= maxPodModels {
 		return loads
 	}
-	busierFirst := func(a, b regions.ModelName) int {
+	busierFirst := func(a, b core.ModelName) int {
 		return cmp.Or(cmp.Compare(requests[b], requests[a]), cmp.Compare(a, b))
 	}
 	last := slices.SortedFunc(maps.Keys(requests), busierFirst)[maxPodModels-1]
-	return slices.DeleteFunc(slices.Clone(loads), func(l regions.PodLoad) bool { return busierFirst(l.Model, last) > 0 })
+	return slices.DeleteFunc(slices.Clone(loads), func(l core.PodLoad) bool { return busierFirst(l.Model, last) > 0 })
 }
 
 // DecodePods decodes a PODS payload and returns the region, its nonzero loads and the hints.
-func DecodePods(b []byte) (regions.ID, []PodLoad, Hints, error) {
+func DecodePods(b []byte) (core.RegionID, []PodLoad, Hints, error) {
 	m, err := decode("pod loads", b, &Pods{}, MaxPayload, checkPods)
 	if err != nil {
 		return "", nil, Hints{}, err
@@ -122,18 +122,18 @@ func DecodePods(b []byte) (regions.ID, []PodLoad, Hints, error) {
 			continue
 		}
 		models := len(m.GetModels())
-		load := PodLoad{Pod: m.GetPods()[i/models], Model: regions.ModelName(m.GetModels()[i%models]), InFlight: n}
+		load := PodLoad{Pod: m.GetPods()[i/models], Model: core.ModelName(m.GetModels()[i%models]), InFlight: n}
 		if j, found := slices.BinarySearch(m.GetStartingAt(), uint32(i)); found {
 			load.Starting = m.GetStarting()[j]
 			load.Prefill = min(m.GetPrefill()[j], maxPrefillUnits) * prefillUnit
 		}
 		out = append(out, load)
 	}
-	return regions.ID(m.GetRegion()), out, Hints{Prefixes: m.GetPrefixes(), Holdings: m.GetHoldings(), Contexts: m.GetContexts()}, nil
+	return core.RegionID(m.GetRegion()), out, Hints{Prefixes: m.GetPrefixes(), Holdings: m.GetHoldings(), Contexts: m.GetContexts()}, nil
 }
 
 func checkPods(m *Pods) error {
-	if err := regions.ID(m.GetRegion()).Validate(); err != nil {
+	if err := core.RegionID(m.GetRegion()).Validate(); err != nil {
 		return fmt.Errorf("region: %w", err)
 	}
 	for _, name := range m.GetModels() {

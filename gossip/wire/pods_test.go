@@ -9,11 +9,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestPods(t *testing.T) {
-	loads := []regions.PodLoad{
+	loads := []core.PodLoad{
 		{Pod: "b", Model: "mistral", InFlight: 3}, {Pod: "a", Model: "llama", InFlight: 7},
 		{Pod: "b", Model: "llama", InFlight: 1}, {Pod: "c", Model: "llama"},
 	}
@@ -38,7 +38,7 @@ func TestPods(t *testing.T) {
 }
 
 func TestPodsWithStartingStreams(t *testing.T) {
-	b, err := wire.EncodePods("eu-west", []regions.PodLoad{
+	b, err := wire.EncodePods("eu-west", []core.PodLoad{
 		{Pod: "a", Model: "llama", InFlight: 7},
 		{Pod: "b", Model: "llama", InFlight: 5, Starting: 2, Prefill: 1000},
 		{Pod: "b", Model: "mistral", InFlight: 1, Starting: 1, Prefill: 1<<32 - 1},
@@ -60,10 +60,10 @@ func TestPodsWithStartingStreams(t *testing.T) {
 
 // TestPodsFitAPacket: a hundred pods with two models, as their names are in Kubernetes.
 func TestPodsFitAPacket(t *testing.T) {
-	var loads []regions.PodLoad
+	var loads []core.PodLoad
 	for i := range 100 {
-		for _, m := range []regions.ModelName{"llama-3.1-70b-instruct", "mistral-7b"} {
-			loads = append(loads, regions.PodLoad{Pod: regions.PodID(fmt.Sprintf("inference/triton-llama-%d-6f9c5d7b8-abcde", i)), Model: m, InFlight: 100})
+		for _, m := range []core.ModelName{"llama-3.1-70b-instruct", "mistral-7b"} {
+			loads = append(loads, core.PodLoad{Pod: core.PodID(fmt.Sprintf("inference/triton-llama-%d-6f9c5d7b8-abcde", i)), Model: m, InFlight: 100})
 		}
 		loads[2*i].Starting = 2 // every pod is reading prompts
 		loads[2*i].Prefill = 20_000
@@ -77,7 +77,7 @@ func TestPodsFitAPacket(t *testing.T) {
 
 // Loads of colliding pods are summed without overflow.
 func TestPodHashCollision(t *testing.T) {
-	b, err := wire.EncodePods("eu-west", []regions.PodLoad{{Pod: "a", Model: "m", InFlight: 2}, {Pod: "a", Model: "m", InFlight: 1<<32 - 1}}, wire.Hints{})
+	b, err := wire.EncodePods("eu-west", []core.PodLoad{{Pod: "a", Model: "m", InFlight: 2}, {Pod: "a", Model: "m", InFlight: 1<<32 - 1}}, wire.Hints{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +119,7 @@ func TestBadPods(t *testing.T) {
 
 // FuzzDecodePods: what is read can be written again and is the same.
 func FuzzDecodePods(f *testing.F) {
-	b, err := wire.EncodePods("eu", []regions.PodLoad{{Pod: "a", Model: "m", InFlight: 1}}, wire.Hints{})
+	b, err := wire.EncodePods("eu", []core.PodLoad{{Pod: "a", Model: "m", InFlight: 1}}, wire.Hints{})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -129,7 +129,7 @@ func FuzzDecodePods(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if region.Validate() != nil || len(loads) > wire.MaxPods*wire.MaxModels {
+		if region.Validate() != nil || len(loads) > wire.MaxPods*core.MaxModels {
 			t.Errorf("%q, %d loads", region, len(loads))
 		}
 		for _, l := range loads {
@@ -141,9 +141,9 @@ func FuzzDecodePods(f *testing.F) {
 }
 
 func TestPodsKeepTheBusiestModels(t *testing.T) {
-	var loads []regions.PodLoad
+	var loads []core.PodLoad
 	for i := range 1000 {
-		loads = append(loads, regions.PodLoad{Pod: "a", Model: regions.ModelName(fmt.Sprint("m", i)), InFlight: uint32(1 + i/900)})
+		loads = append(loads, core.PodLoad{Pod: "a", Model: core.ModelName(fmt.Sprint("m", i)), InFlight: uint32(1 + i/900)})
 	}
 	payload, err := wire.EncodePods("eu", loads, wire.Hints{})
 	if err != nil {

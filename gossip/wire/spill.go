@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -21,7 +21,7 @@ const (
 
 // EncodeSpillRow validates and encodes a SPILL payload. Durations are truncated to
 // milliseconds.
-func EncodeSpillRow(r *regions.SpillRow) ([]byte, error) {
+func EncodeSpillRow(r *core.SpillRow) ([]byte, error) {
 	if r.Lifetime < 0 || r.Lifetime > maxLifetime {
 		return nil, fmt.Errorf("encode spillover targets: lifetime %v must be between 0 and %v", r.Lifetime, maxLifetime)
 	}
@@ -70,17 +70,17 @@ func EncodeSpillRow(r *regions.SpillRow) ([]byte, error) {
 // DecodeSpillRow reads the payload of a SPILL body. A target whose endpoint has
 // a scheme that this version does not know is left out. The result shares no
 // memory with b.
-func DecodeSpillRow(b []byte) (*regions.SpillRow, error) {
+func DecodeSpillRow(b []byte) (*core.SpillRow, error) {
 	m, err := decode("spillover targets", b, &SpillRow{}, MaxPayload, checkSpillRow)
 	if err != nil {
 		return nil, err
 	}
-	r := &regions.SpillRow{
-		Source: regions.ID(m.GetSource()), Model: regions.ModelName(m.GetModel()), Table: m.GetTable(),
-		Lifetime: time.Duration(m.GetLifetimeMs()) * time.Millisecond, Leave: regions.Permille(m.GetLeave()),
-		Rehome:   regions.AgeRange{Min: decodeAge(m.GetRehomeMinMs()), Max: decodeAge(m.GetRehomeMaxMs())},
-		Diverted: regions.MilliSlots(min(m.GetDiverted(), uint64(MaxSlots))),
-		Failover: regions.MilliSlots(min(m.GetFailover(), uint64(MaxSlots))), HasFailover: m.Failover != nil,
+	r := &core.SpillRow{
+		Source: core.RegionID(m.GetSource()), Model: core.ModelName(m.GetModel()), Table: m.GetTable(),
+		Lifetime: time.Duration(m.GetLifetimeMs()) * time.Millisecond, Leave: core.Permille(m.GetLeave()),
+		Rehome:   core.AgeRange{Min: decodeAge(m.GetRehomeMinMs()), Max: decodeAge(m.GetRehomeMaxMs())},
+		Diverted: core.MilliSlots(min(m.GetDiverted(), uint64(MaxSlots))),
+		Failover: core.MilliSlots(min(m.GetFailover(), uint64(MaxSlots))), HasFailover: m.Failover != nil,
 		FailoverContexts: min(m.GetFailoverContexts(), maxTokens),
 	}
 	for _, t := range m.GetTargets() {
@@ -88,17 +88,17 @@ func DecodeSpillRow(b []byte) (*regions.SpillRow, error) {
 		if !known {
 			continue
 		}
-		target := regions.SpillTarget{Region: regions.ID(t.GetRegion()), Endpoint: e, Budget: regions.MilliSlots(t.GetBudget())}
+		target := core.SpillTarget{Region: core.RegionID(t.GetRegion()), Endpoint: e, Budget: core.MilliSlots(t.GetBudget())}
 		if t.GetStatus() != nil {
 			target.Status = new(decodeModel(t.GetStatus()))
 			target.Status.Name = r.Model
-			target.RTT = regions.Micros(t.GetRtt())
+			target.RTT = core.Micros(t.GetRtt())
 			target.Helps = t.GetHelps()
 		}
 		r.Targets = append(r.Targets, target)
 	}
 	for i, id := range m.GetFurther() {
-		r.Further = append(r.Further, regions.SpillTarget{Region: regions.ID(id), Budget: regions.MilliSlots(m.GetFurtherBudgets()[i])})
+		r.Further = append(r.Further, core.SpillTarget{Region: core.RegionID(id), Budget: core.MilliSlots(m.GetFurtherBudgets()[i])})
 	}
 	return r, nil
 }
@@ -109,7 +109,7 @@ func decodeAge(ms uint64) time.Duration {
 }
 
 func checkSpillRow(m *SpillRow) error {
-	if err := regions.ID(m.GetSource()).Validate(); err != nil {
+	if err := core.RegionID(m.GetSource()).Validate(); err != nil {
 		return fmt.Errorf("source: %w", err)
 	}
 	if err := checkModelName(m.GetModel()); err != nil {
@@ -122,8 +122,8 @@ func checkSpillRow(m *SpillRow) error {
 		return fmt.Errorf("%d further targets have %d budgets", len(m.GetFurther()), len(m.GetFurtherBudgets()))
 	case time.Duration(m.GetLifetimeMs())*time.Millisecond > maxLifetime:
 		return fmt.Errorf("lifetime of %d ms, at most %v allowed", m.GetLifetimeMs(), maxLifetime)
-	case m.GetLeave() > uint32(regions.Whole):
-		return fmt.Errorf("share of connections to close is %d thousandths, at most %d allowed", m.GetLeave(), regions.Whole)
+	case m.GetLeave() > uint32(core.Whole):
+		return fmt.Errorf("share of connections to close is %d thousandths, at most %d allowed", m.GetLeave(), core.Whole)
 	}
 	for i, id := range m.GetFurther() {
 		if err := checkSpillTarget(m, id, m.GetFurtherBudgets()[i]); err != nil {
@@ -149,7 +149,7 @@ func checkTargetStatus(m *Model) error {
 }
 
 func checkSpillTarget(m *SpillRow, region string, budget uint64) error {
-	if err := regions.ID(region).Validate(); err != nil {
+	if err := core.RegionID(region).Validate(); err != nil {
 		return fmt.Errorf("target: %w", err)
 	}
 	if region == m.GetSource() {

@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // A need for no pods must differ from the row of an older director, which has no figure.
 func TestSpillRowFailover(t *testing.T) {
 	for _, c := range []struct {
-		slots regions.MilliSlots
+		slots core.MilliSlots
 		has   bool
 	}{{0, false}, {0, true}, {12_500, true}} {
 		row := sampleSpillRow()
@@ -30,7 +30,7 @@ func TestSpillRowDescribesItsTargets(t *testing.T) {
 	row := sampleSpillRow()
 	target := &row.Targets[0]
 	target.RTT, target.Helps = 70_000, true
-	target.Status = &regions.ModelStatus{Name: row.Model, Pods: regions.PodCounts{Ready: 4}, InFlight: 30, Residence: 8_000_000, CacheTokens: 1 << 20}
+	target.Status = &core.ModelStatus{Name: row.Model, Pods: core.PodCounts{Ready: 4}, InFlight: 30, Residence: 8_000_000, CacheTokens: 1 << 20}
 	if got, err := wire.DecodeSpillRow(must(wire.EncodeSpillRow(row))); err != nil || !reflect.DeepEqual(got, row) {
 		t.Errorf("got %+v, %v; want %+v", got, err, row)
 	}

@@ -7,14 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Status limits.
 const (
-	// MaxModels is the maximum number of models with an entry in a status. With 40-byte names such a status is
-	// about 40 KB, below MaxPayload.
-	MaxModels = 256
 	// MaxEndpoints is the maximum number of endpoints per region: enough for two
 	// host names and two IP addresses, each with and without TLS.
 	MaxEndpoints = 8
@@ -23,7 +20,7 @@ const (
 	MaxAddrs = 8
 	// MaxSlots is the maximum capacity of a model in a status: one million slots, in thousandths of a
 	// slot. That is more than any real region has, and low enough that fleet-wide sums cannot overflow.
-	MaxSlots regions.MilliSlots = 1_000_000_000
+	MaxSlots core.MilliSlots = 1_000_000_000
 	// MaxRequests caps the in-flight and queued counts per model and agent. It matches MaxSlots.
 	MaxRequests = 1_000_000
 
@@ -40,14 +37,14 @@ const (
 
 // EncodeStatus validates and encodes a STATUS payload. Agent, Epoch and Version are carried by
 // the body instead.
-func EncodeStatus(s *regions.Status) ([]byte, error) {
+func EncodeStatus(s *core.Status) ([]byte, error) {
 	m := &Status{
 		Region: string(s.Region), Protocol: s.Protocol,
 		Lat: s.Location.Lat, Lon: s.Location.Lon,
 		Draining: s.Draining, LastingDrain: s.LastingDrain, Stopping: s.Stopping, ConfigHash: s.ConfigHash,
 		TicketKey: s.TicketKey, ExtraPaths: s.ExtraPaths, Geographies: s.Geographies, Restricted: s.Restricted,
 	}
-	if s.Roster != (regions.RosterID{}) {
+	if s.Roster != (core.RosterID{}) {
 		m.Roster = s.Roster[:]
 	}
 	for i := range s.Endpoints {
@@ -62,7 +59,7 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 		}
 		m.Models = append(m.Models, encodeModel(&s.Models[i]))
 		if target := s.Models[i].AliasOf; target != "" {
-			m.Models[i].AliasOf = uint32(1 + slices.IndexFunc(s.Models, func(x regions.ModelStatus) bool { return x.Name == target }))
+			m.Models[i].AliasOf = uint32(1 + slices.IndexFunc(s.Models, func(x core.ModelStatus) bool { return x.Name == target }))
 		}
 	}
 	m.Spills = encodeSpills(s.Spills)
@@ -73,7 +70,7 @@ func EncodeStatus(s *regions.Status) ([]byte, error) {
 
 // DecodeStatus decodes a STATUS body. Endpoints with unknown schemes are skipped for forward
 // compatibility, but at least one must remain. The result shares no memory with the body.
-func DecodeStatus(body *Body) (*regions.Status, error) {
+func DecodeStatus(body *Body) (*core.Status, error) {
 	if body.GetKind() != Kind_STATUS {
 		return nil, fmt.Errorf("decode status: the body's kind is %v, want STATUS", body.GetKind())
 	}
@@ -81,10 +78,10 @@ func DecodeStatus(body *Body) (*regions.Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &regions.Status{
-		Agent: regions.AgentID(body.GetOrigin()), Epoch: body.GetEpoch(), Version: body.GetVersion(),
-		Region: regions.ID(m.GetRegion()), Protocol: m.GetProtocol(),
-		Location: regions.Location{Lat: m.GetLat(), Lon: m.GetLon()},
+	s := &core.Status{
+		Agent: core.AgentID(body.GetOrigin()), Epoch: body.GetEpoch(), Version: body.GetVersion(),
+		Region: core.RegionID(m.GetRegion()), Protocol: m.GetProtocol(),
+		Location: core.Location{Lat: m.GetLat(), Lon: m.GetLon()},
 		Draining: m.GetDraining(), LastingDrain: m.GetLastingDrain(), Stopping: m.GetStopping(), ConfigHash: m.GetConfigHash(),
 		TicketKey: m.GetTicketKey(), ExtraPaths: m.GetExtraPaths(), Geographies: m.GetGeographies(), Restricted: m.GetRestricted(),
 	}
@@ -97,7 +94,7 @@ func DecodeStatus(body *Body) (*regions.Status, error) {
 	for i, model := range m.GetModels() {
 		s.Models = append(s.Models, decodeModel(model))
 		if at := int(model.GetAliasOf()); at > 0 && at <= len(m.GetModels()) {
-			s.Models[i].AliasOf = regions.ModelName(m.GetModels()[at-1].GetName())
+			s.Models[i].AliasOf = core.ModelName(m.GetModels()[at-1].GetName())
 		}
 	}
 	s.Spills = decodeSpills(m.GetSpills())
@@ -107,7 +104,7 @@ func DecodeStatus(body *Body) (*regions.Status, error) {
 }
 
 func checkStatus(m *Status) error {
-	if err := regions.ID(m.GetRegion()).Validate(); err != nil {
+	if err := core.RegionID(m.GetRegion()).Validate(); err != nil {
 		return err
 	}
 	switch {
@@ -121,10 +118,10 @@ func checkStatus(m *Status) error {
 		return fmt.Errorf("%d endpoints, at most %d allowed", len(m.GetEndpoints()), MaxEndpoints)
 	case len(m.GetTicketKey()) != 0 && len(m.GetTicketKey()) != ticketKeySize:
 		return fmt.Errorf("ticket key of %d bytes, want %d", len(m.GetTicketKey()), ticketKeySize)
-	case len(m.GetRoster()) != 0 && len(m.GetRoster()) != len(regions.RosterID{}):
-		return fmt.Errorf("roster ID of %d bytes, want %d", len(m.GetRoster()), len(regions.RosterID{}))
-	case len(m.GetModels()) > MaxModels:
-		return fmt.Errorf("%d models, at most %d allowed", len(m.GetModels()), MaxModels)
+	case len(m.GetRoster()) != 0 && len(m.GetRoster()) != len(core.RosterID{}):
+		return fmt.Errorf("roster ID of %d bytes, want %d", len(m.GetRoster()), len(core.RosterID{}))
+	case len(m.GetModels()) > core.MaxModels:
+		return fmt.Errorf("%d models, at most %d allowed", len(m.GetModels()), core.MaxModels)
 	}
 	if err := checkEndpoints(m.GetEndpoints()); err != nil {
 		return err
@@ -174,7 +171,7 @@ func isHostName(host string) bool {
 }
 
 // checkEncodable rejects negative values, which encodeModel's unsigned conversions would hide.
-func checkEncodable(m *regions.ModelStatus) error {
+func checkEncodable(m *core.ModelStatus) error {
 	if m.Slots < 0 || m.Wait < 0 || m.TTFT < 0 || m.Residence < 0 {
 		return fmt.Errorf("slots %d, wait %d, TTFT %d, service time %d: none may be negative", m.Slots, m.Wait, m.TTFT, m.Residence)
 	}
@@ -185,7 +182,7 @@ func checkModel(m *Model) error {
 	if err := checkModelName(m.GetName()); err != nil {
 		return err
 	}
-	if m.GetHost() != "" && regions.ID(m.GetHost()).Validate() != nil {
+	if m.GetHost() != "" && core.RegionID(m.GetHost()).Validate() != nil {
 		return fmt.Errorf("host %q is not a lower-case DNS label", m.GetHost())
 	}
 	return checkModelFigures(m)
@@ -199,9 +196,9 @@ func checkModelFigures(m *Model) error {
 		return fmt.Errorf("invalid code %d for the source of the slot count, at most 255 allowed", m.GetSlotsSource())
 	case m.GetInFlight() > MaxRequests || m.GetQueued() > MaxRequests:
 		return fmt.Errorf("%d requests in flight and %d queued, at most %d of each allowed", m.GetInFlight(), m.GetQueued(), MaxRequests)
-	case m.GetKv() > uint32(regions.Whole):
+	case m.GetKv() > uint32(core.Whole):
 		return fmt.Errorf("KV cache utilization of %d thousandths, at most 1000 allowed", m.GetKv())
-	case m.GetFailing() > uint32(regions.Whole):
+	case m.GetFailing() > uint32(core.Whole):
 		return fmt.Errorf("failing share of %d thousandths, at most 1000 allowed", m.GetFailing())
 	case m.GetWait() > uint64(maxTime):
 		return fmt.Errorf("queue wait of %d µs, at most a day allowed", m.GetWait())
@@ -225,7 +222,7 @@ func checkModelName(name string) error {
 	return checkText("model name", name)
 }
 
-func encodeModel(s *regions.ModelStatus) *Model {
+func encodeModel(s *core.ModelStatus) *Model {
 	var kv *uint32
 	if s.HasKV {
 		kv = new(uint32(s.KV))
@@ -248,16 +245,16 @@ func encodeModel(s *regions.ModelStatus) *Model {
 	}
 }
 
-func encodeTags(tags *regions.NetworkTags) (out []uint32) {
+func encodeTags(tags *core.NetworkTags) (out []uint32) {
 	for _, tag := range tags.All() {
 		out = append(out, uint32(tag))
 	}
 	return out
 }
 
-func decodeTags(numbers []uint32) (tags regions.NetworkTags) {
+func decodeTags(numbers []uint32) (tags core.NetworkTags) {
 	for _, n := range numbers {
-		tags.Add(regions.NetworkTag(n))
+		tags.Add(core.NetworkTag(n))
 	}
 	return tags
 }
@@ -266,37 +263,37 @@ func decodeTags(numbers []uint32) (tags regions.NetworkTags) {
 const maxTokens = 1 << 44
 
 // decodeModel converts a validated model from its wire form.
-func decodeModel(m *Model) regions.ModelStatus {
-	return regions.ModelStatus{
-		Name:        regions.ModelName(m.GetName()),
+func decodeModel(m *Model) core.ModelStatus {
+	return core.ModelStatus{
+		Name:        core.ModelName(m.GetName()),
 		Host:        m.GetHost(),
-		Fingerprint: regions.Fingerprint{Version: m.GetModelVersion(), ConfigHash: m.GetConfigHash()},
+		Fingerprint: core.Fingerprint{Version: m.GetModelVersion(), ConfigHash: m.GetConfigHash()},
 		PoolID:      m.GetPoolId(),
-		Slots:       regions.MilliSlots(m.GetSlots()), SlotsSource: regions.SlotsSource(m.GetSlotsSource()),
+		Slots:       core.MilliSlots(m.GetSlots()), SlotsSource: core.SlotsSource(m.GetSlotsSource()),
 		InFlight: m.GetInFlight(), Queued: m.GetQueued(),
 		LowInFlight: min(m.GetLowInFlight(), m.GetInFlight()), LowQueued: min(m.GetLowQueued(), m.GetQueued()), Reserves: m.GetReserves(),
-		Proven: regions.MilliSlots(min(m.GetProven(), m.GetSlots())), Unproven: m.GetUnproven(),
+		Proven: core.MilliSlots(min(m.GetProven(), m.GetSlots())), Unproven: m.GetUnproven(),
 		CacheQueries: m.GetCacheQueries(), CacheHits: min(m.GetCacheHits(), m.GetCacheQueries()),
 		CacheTokens: min(m.GetCacheTokens(), maxTokens), ContextTokens: min(m.GetContextTokens(), maxTokens),
 		HeldBack: min(m.GetHeldBack(), MaxRequests), HoldsBack: m.GetHoldsBack(),
 		CacheUnproven: m.GetCacheUnproven(), ProvenCache: min(m.GetProvenCache(), maxTokens),
 		Portable: m.GetPortable(), Crashed: m.GetCrashed(),
-		Anchor: regions.Permille(min(m.GetAnchor(), uint32(regions.Whole))), Conversing: decodeTags(m.GetConversing()),
-		Wait: regions.Micros(m.GetWait()), TTFT: regions.Micros(m.GetTtft()), Residence: regions.Micros(m.GetResidence()),
+		Anchor: core.Permille(min(m.GetAnchor(), uint32(core.Whole))), Conversing: decodeTags(m.GetConversing()),
+		Wait: core.Micros(m.GetWait()), TTFT: core.Micros(m.GetTtft()), Residence: core.Micros(m.GetResidence()),
 		Arrivals: m.GetArrivals(), Completions: m.GetCompletions(), Failures: m.GetFailures(),
 		SpilledIn: m.GetSpilledIn(), SpilledInFailures: m.GetSpilledInFailures(),
 		LowContextTokens: min(m.GetLowContextTokens(), m.GetContextTokens(), maxTokens),
 		NewcomerTokens:   min(m.GetNewcomerTokens(), maxTokens),
-		KV:               regions.Permille(m.GetKv()), HasKV: m.Kv != nil,
-		Failing: regions.Permille(m.GetFailing()), Speed: decodeSpeed(m.GetSpeed()), StartSpeed: decodeSpeed(m.GetStartSpeed()),
-		Pods: regions.PodCounts{
+		KV:               core.Permille(m.GetKv()), HasKV: m.Kv != nil,
+		Failing: core.Permille(m.GetFailing()), Speed: decodeSpeed(m.GetSpeed()), StartSpeed: decodeSpeed(m.GetStartSpeed()),
+		Pods: core.PodCounts{
 			Ready: uint16(m.GetPodsReady()), Warming: uint16(m.GetPodsWarming()), Ejected: uint16(m.GetPodsEjected()),
 			Draining: uint16(m.GetPodsDraining()), Gone: uint16(m.GetPodsGone()),
 		},
 	}
 }
 
-func encodeEndpoint(e *regions.Endpoint) *Endpoint {
+func encodeEndpoint(e *core.Endpoint) *Endpoint {
 	m := &Endpoint{Host: e.Host, Port: uint32(e.Port)}
 	switch e.Scheme {
 	case "http":
@@ -312,8 +309,8 @@ func encodeEndpoint(e *regions.Endpoint) *Endpoint {
 
 // decodeEndpoint converts a validated endpoint. known is false if this version does not recognize
 // the endpoint's scheme.
-func decodeEndpoint(m *Endpoint) (e regions.Endpoint, known bool) {
-	e = regions.Endpoint{Host: m.GetHost(), Port: uint16(m.GetPort())}
+func decodeEndpoint(m *Endpoint) (e core.Endpoint, known bool) {
+	e = core.Endpoint{Host: m.GetHost(), Port: uint16(m.GetPort())}
 	switch m.GetScheme() {
 	case Scheme_HTTP:
 		e.Scheme = "http"

@@ -1,16 +1,16 @@
 package wire
 
-import "github.com/rhumb-lb/rhumb/regions"
+import "github.com/rhumb-lb/rhumb/internal/core"
 
-func encodeAccess(a regions.Access) *Access {
-	if a == (regions.Access{}) {
+func encodeAccess(a core.Access) *Access {
+	if a == (core.Access{}) {
 		return nil
 	}
 	return &Access{Changes: a.Changes, Keys: a.Keys, Routes: a.Routes, Open: a.Open, Unusable: a.Unusable, Unsaved: a.Unsaved, Audiences: a.Audiences}
 }
 
-func decodeAccess(m *Access) regions.Access {
-	return regions.Access{
+func decodeAccess(m *Access) core.Access {
+	return core.Access{
 		Changes: m.GetChanges(), Keys: m.GetKeys(), Routes: m.GetRoutes(), Open: m.GetOpen(), Unusable: m.GetUnusable(), Unsaved: m.GetUnsaved(),
 		Audiences: m.GetAudiences(),
 	}

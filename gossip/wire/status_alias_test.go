@@ -6,13 +6,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestAliasRoundTrip(t *testing.T) {
-	payload, err := EncodeStatus(&regions.Status{
-		Region: "eu", Protocol: 1, Endpoints: []regions.Endpoint{{Scheme: "http", Host: "eu.test", Port: 80}},
-		Models: []regions.ModelStatus{{Name: "chat", AliasOf: "llama"}, {Name: "llama"}},
+	payload, err := EncodeStatus(&core.Status{
+		Region: "eu", Protocol: 1, Endpoints: []core.Endpoint{{Scheme: "http", Host: "eu.test", Port: 80}},
+		Models: []core.ModelStatus{{Name: "chat", AliasOf: "llama"}, {Name: "llama"}},
 	})
 	var m Status
 	if err != nil || proto.Unmarshal(payload, &m) != nil {
@@ -20,7 +20,7 @@ func TestAliasRoundTrip(t *testing.T) {
 	}
 	for _, c := range []struct {
 		position uint32
-		want     regions.ModelName
+		want     core.ModelName
 	}{{m.GetModels()[0].GetAliasOf(), "llama"}, {0, ""}, {3, ""}, {math.MaxUint32, ""}} {
 		m.Models[0].AliasOf = c.position
 		payload, _ = proto.Marshal(&m)

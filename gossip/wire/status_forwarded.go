@@ -3,20 +3,20 @@ package wire
 import (
 	"fmt"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // MaxForwarded is the maximum number of forwarded models in a status. With 40-byte names they take about 4 KB.
 const MaxForwarded = 64
 
-func encodeForwarded(all []regions.ModelStatus) (out []*Model) {
+func encodeForwarded(all []core.ModelStatus) (out []*Model) {
 	for i := range all {
 		out = append(out, encodeModel(&all[i]))
 	}
 	return out
 }
 
-func decodeForwarded(all []*Model) (out []regions.ModelStatus) {
+func decodeForwarded(all []*Model) (out []core.ModelStatus) {
 	for _, m := range all {
 		out = append(out, decodeModel(m))
 	}

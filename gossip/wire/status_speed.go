@@ -4,11 +4,11 @@ import (
 	"math"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // encodeSpeed returns a speed as its typical and usual times, its chance and its paces. It returns nil if the speed is unknown.
-func encodeSpeed(s *regions.Speed) []uint64 {
+func encodeSpeed(s *core.Speed) []uint64 {
 	if !s.IsKnown() {
 		return nil
 	}
@@ -20,15 +20,15 @@ func encodeSpeed(s *regions.Speed) []uint64 {
 }
 
 // decodeSpeed reverses encodeSpeed, and ignores surplus values. An invalid speed is unknown, since a status is useful without it.
-func decodeSpeed(values []uint64) (s regions.Speed) {
+func decodeSpeed(values []uint64) (s core.Speed) {
 	if len(values) < 3+len(s.Paces) || values[0] == 0 || max(values[0], values[1]) > uint64(maxTime) || values[2] > math.MaxInt32 {
-		return regions.Speed{}
+		return core.Speed{}
 	}
-	s.Took, s.Usual, s.Chance = regions.Micros(values[0]), regions.Micros(values[1]), regions.Permille(values[2])
+	s.Took, s.Usual, s.Chance = core.Micros(values[0]), core.Micros(values[1]), core.Permille(values[2])
 	for i := range s.Paces {
 		pace := values[3+i]
 		if pace == 0 || pace > uint64(time.Hour) {
-			return regions.Speed{}
+			return core.Speed{}
 		}
 		s.Paces[i] = time.Duration(pace)
 	}

@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-var someSpeed = regions.Speed{Paces: [...]time.Duration{1, 2, 3, 4}, Chance: 150, Took: 450_000, Usual: 90_000}
+var someSpeed = core.Speed{Paces: [...]time.Duration{1, 2, 3, 4}, Chance: 150, Took: 450_000, Usual: 90_000}
 
 func TestHealthAndSpeedRoundTrip(t *testing.T) {
-	want := regions.ModelStatus{Name: "llama", Failing: 400, Speed: someSpeed, StartSpeed: someSpeed}
+	want := core.ModelStatus{Name: "llama", Failing: 400, Speed: someSpeed, StartSpeed: someSpeed}
 	want.StartSpeed.Usual = 0
 	m := encodeModel(&want)
 	if got := decodeModel(m); got != want || checkModel(m) != nil {
@@ -33,7 +33,7 @@ func TestInvalidSpeedIsUnknown(t *testing.T) {
 		huge := slices.Clone(valid)
 		huge[i] = math.MaxUint64
 		for _, values := range [][]uint64{huge, valid[:i]} {
-			if got := decodeSpeed(values); got != (regions.Speed{}) {
+			if got := decodeSpeed(values); got != (core.Speed{}) {
 				t.Errorf("%v gave %v", values, got)
 			}
 		}

@@ -3,22 +3,22 @@ package wire
 import (
 	"fmt"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // MaxSpills is the maximum number of spillover counts in a status. An agent with more reports the largest.
 const MaxSpills = 16
 
-func encodeSpills(all []regions.Spill) (out []*Spill) {
+func encodeSpills(all []core.Spill) (out []*Spill) {
 	for _, s := range all {
 		out = append(out, &Spill{Model: string(s.Model), To: string(s.To), InFlight: s.InFlight})
 	}
 	return out
 }
 
-func decodeSpills(all []*Spill) (out []regions.Spill) {
+func decodeSpills(all []*Spill) (out []core.Spill) {
 	for _, s := range all {
-		out = append(out, regions.Spill{Model: regions.ModelName(s.GetModel()), To: regions.ID(s.GetTo()), InFlight: s.GetInFlight()})
+		out = append(out, core.Spill{Model: core.ModelName(s.GetModel()), To: core.RegionID(s.GetTo()), InFlight: s.GetInFlight()})
 	}
 	return out
 }
@@ -31,7 +31,7 @@ func checkSpills(all []*Spill) error {
 		if err := checkModelName(s.GetModel()); err != nil {
 			return fmt.Errorf("spillover count: %w", err)
 		}
-		if err := regions.ID(s.GetTo()).Validate(); err != nil {
+		if err := core.RegionID(s.GetTo()).Validate(); err != nil {
 			return fmt.Errorf("spillover count: %w", err)
 		}
 		if s.GetInFlight() > MaxRequests {

@@ -542,7 +542,7 @@ func (x *Status) GetLastingDrain() bool {
 	return false
 }
 
-// Access describes the API keys and model routes that an agent uses. See regions.Access.
+// Access describes the API keys and model routes that an agent uses. See core.Access.
 type Access struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Changes       uint64                 `protobuf:"fixed64,1,opt,name=changes,proto3" json:"changes,omitempty"`

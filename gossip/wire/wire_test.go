@@ -12,53 +12,53 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestStatusBounds(t *testing.T) {
-	many := func(n int) []regions.ModelStatus {
-		var out []regions.ModelStatus
+	many := func(n int) []core.ModelStatus {
+		var out []core.ModelStatus
 		for i := range n {
-			out = append(out, regions.ModelStatus{Name: regions.ModelName("m" + string(rune('a'+i/26/26)) + string(rune('a'+i/26%26)) + string(rune('a'+i%26)))})
+			out = append(out, core.ModelStatus{Name: core.ModelName("m" + string(rune('a'+i/26/26)) + string(rune('a'+i/26%26)) + string(rune('a'+i%26)))})
 		}
 		return out
 	}
 	for name, c := range map[string]struct {
-		change func(*regions.Status)
+		change func(*core.Status)
 		want   string
 	}{
-		"region":           {func(s *regions.Status) { s.Region = "EU West" }, "DNS label"},
-		"protocol":         {func(s *regions.Status) { s.Protocol = 0 }, "protocol version 0"},
-		"latitude":         {func(s *regions.Status) { s.Location.Lat = 90_000_001 }, "latitude"},
-		"longitude":        {func(s *regions.Status) { s.Location.Lon = -180_000_001 }, "longitude"},
-		"models":           {func(s *regions.Status) { s.Models = many(257) }, "257 models"},
-		"unsorted":         {func(s *regions.Status) { s.Models[0], s.Models[1] = s.Models[1], s.Models[0] }, "sorted by name"},
-		"twice":            {func(s *regions.Status) { s.Models[1] = s.Models[0] }, "each once"},
-		"no model name":    {func(s *regions.Status) { s.Models[0].Name = "" }, "model name of 0 bytes"},
-		"long model name":  {func(s *regions.Status) { s.Models[1].Name = regions.ModelName(strings.Repeat("x", 256)) }, "256 bytes"},
-		"UTF-8":            {func(s *regions.Status) { s.Models[0].Name = "a\xff" }, "UTF-8"},
-		"control":          {func(s *regions.Status) { s.Models[0].Name = "a\nb" }, "control character"},
-		"negative slots":   {func(s *regions.Status) { s.Models[0].Slots = -1 }, "negative"},
-		"too many slots":   {func(s *regions.Status) { s.Models[0].Slots = 1_000_000_001 }, "slot"},
-		"in flight":        {func(s *regions.Status) { s.Models[0].InFlight = wire.MaxRequests + 1 }, "1000001 requests in flight"},
-		"queued":           {func(s *regions.Status) { s.Models[0].Queued = wire.MaxRequests + 1 }, "1000001 queued"},
-		"wait":             {func(s *regions.Status) { s.Models[0].Wait = 1 << 40 }, "wait"},
-		"TTFT":             {func(s *regions.Status) { s.Models[0].TTFT = 1 << 40 }, "TTFT"},
-		"model host":       {func(s *regions.Status) { s.Models[0].Host = "Llama" }, "DNS label"},
-		"scheme":           {func(s *regions.Status) { s.Endpoints[0].Scheme = "ftp" }, "http or https"},
-		"host":             {func(s *regions.Status) { s.Endpoints[0].Host = "a b" }, "neither a name nor an address"},
-		"header in a host": {func(s *regions.Status) { s.Endpoints[0].Host = "a\r\nSet-Cookie: x" }, "neither a name nor an address"},
-		"port":             {func(s *regions.Status) { s.Endpoints[0].Port = 0 }, "port 0"},
-		"address":          {func(s *regions.Status) { s.Endpoints[0].Addrs[0] = netip.Addr{} }, "want 4 or 16"},
-		"multicast":        {func(s *regions.Status) { s.Endpoints[0].Addrs[0] = netip.MustParseAddr("224.0.0.1") }, "not a unicast host address"},
-		"endpoints": {func(s *regions.Status) {
+		"region":           {func(s *core.Status) { s.Region = "EU West" }, "DNS label"},
+		"protocol":         {func(s *core.Status) { s.Protocol = 0 }, "protocol version 0"},
+		"latitude":         {func(s *core.Status) { s.Location.Lat = 90_000_001 }, "latitude"},
+		"longitude":        {func(s *core.Status) { s.Location.Lon = -180_000_001 }, "longitude"},
+		"models":           {func(s *core.Status) { s.Models = many(257) }, "257 models"},
+		"unsorted":         {func(s *core.Status) { s.Models[0], s.Models[1] = s.Models[1], s.Models[0] }, "sorted by name"},
+		"twice":            {func(s *core.Status) { s.Models[1] = s.Models[0] }, "each once"},
+		"no model name":    {func(s *core.Status) { s.Models[0].Name = "" }, "model name of 0 bytes"},
+		"long model name":  {func(s *core.Status) { s.Models[1].Name = core.ModelName(strings.Repeat("x", 256)) }, "256 bytes"},
+		"UTF-8":            {func(s *core.Status) { s.Models[0].Name = "a\xff" }, "UTF-8"},
+		"control":          {func(s *core.Status) { s.Models[0].Name = "a\nb" }, "control character"},
+		"negative slots":   {func(s *core.Status) { s.Models[0].Slots = -1 }, "negative"},
+		"too many slots":   {func(s *core.Status) { s.Models[0].Slots = 1_000_000_001 }, "slot"},
+		"in flight":        {func(s *core.Status) { s.Models[0].InFlight = wire.MaxRequests + 1 }, "1000001 requests in flight"},
+		"queued":           {func(s *core.Status) { s.Models[0].Queued = wire.MaxRequests + 1 }, "1000001 queued"},
+		"wait":             {func(s *core.Status) { s.Models[0].Wait = 1 << 40 }, "wait"},
+		"TTFT":             {func(s *core.Status) { s.Models[0].TTFT = 1 << 40 }, "TTFT"},
+		"model host":       {func(s *core.Status) { s.Models[0].Host = "Llama" }, "DNS label"},
+		"scheme":           {func(s *core.Status) { s.Endpoints[0].Scheme = "ftp" }, "http or https"},
+		"host":             {func(s *core.Status) { s.Endpoints[0].Host = "a b" }, "neither a name nor an address"},
+		"header in a host": {func(s *core.Status) { s.Endpoints[0].Host = "a\r\nSet-Cookie: x" }, "neither a name nor an address"},
+		"port":             {func(s *core.Status) { s.Endpoints[0].Port = 0 }, "port 0"},
+		"address":          {func(s *core.Status) { s.Endpoints[0].Addrs[0] = netip.Addr{} }, "want 4 or 16"},
+		"multicast":        {func(s *core.Status) { s.Endpoints[0].Addrs[0] = netip.MustParseAddr("224.0.0.1") }, "not a unicast host address"},
+		"endpoints": {func(s *core.Status) {
 			s.Endpoints = slices.Repeat(s.Endpoints, wire.MaxEndpoints+1)
 		}, "9 endpoints"},
-		"addresses": {func(s *regions.Status) {
+		"addresses": {func(s *core.Status) {
 			s.Endpoints[0].Addrs = slices.Repeat(s.Endpoints[0].Addrs[:1], wire.MaxAddrs+1)
 		}, "9 addresses"},
-		"no endpoint": {func(s *regions.Status) { s.Endpoints = nil }, "no endpoint"},
-		"no address":  {func(s *regions.Status) { s.Endpoints[0].Host, s.Endpoints[0].Addrs = "192.0.2.1", nil }, "no address"},
+		"no endpoint": {func(s *core.Status) { s.Endpoints = nil }, "no endpoint"},
+		"no address":  {func(s *core.Status) { s.Endpoints[0].Host, s.Endpoints[0].Addrs = "192.0.2.1", nil }, "no address"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := sampleStatus()
@@ -131,19 +131,19 @@ func TestMappedAddressIsSentAsIPv4(t *testing.T) {
 
 func TestSpillRowBounds(t *testing.T) {
 	for name, c := range map[string]struct {
-		change func(*regions.SpillRow)
+		change func(*core.SpillRow)
 		want   string
 	}{
-		"source":          {func(r *regions.SpillRow) { r.Source = "" }, "DNS label"},
-		"model":           {func(r *regions.SpillRow) { r.Model = "" }, "model name"},
-		"leave":           {func(r *regions.SpillRow) { r.Leave = 1001 }, "connections to close"},
-		"negative leave":  {func(r *regions.SpillRow) { r.Leave = -1 }, "connections to close"},
-		"lifetime":        {func(r *regions.SpillRow) { r.Lifetime = -1 }, "lifetime"},
-		"budget":          {func(r *regions.SpillRow) { r.Targets[0].Budget = -1 }, "negative budget"},
-		"target":          {func(r *regions.SpillRow) { r.Targets[0].Region = "x." }, "DNS label"},
-		"target = source": {func(r *regions.SpillRow) { r.Targets[0].Region = r.Source }, "is the source"},
-		"endpoint":        {func(r *regions.SpillRow) { r.Targets[0].Endpoint = regions.Endpoint{} }, "http or https"},
-		"targets":         {func(r *regions.SpillRow) { r.Targets = make([]regions.SpillTarget, 17) }, "http or https"},
+		"source":          {func(r *core.SpillRow) { r.Source = "" }, "DNS label"},
+		"model":           {func(r *core.SpillRow) { r.Model = "" }, "model name"},
+		"leave":           {func(r *core.SpillRow) { r.Leave = 1001 }, "connections to close"},
+		"negative leave":  {func(r *core.SpillRow) { r.Leave = -1 }, "connections to close"},
+		"lifetime":        {func(r *core.SpillRow) { r.Lifetime = -1 }, "lifetime"},
+		"budget":          {func(r *core.SpillRow) { r.Targets[0].Budget = -1 }, "negative budget"},
+		"target":          {func(r *core.SpillRow) { r.Targets[0].Region = "x." }, "DNS label"},
+		"target = source": {func(r *core.SpillRow) { r.Targets[0].Region = r.Source }, "is the source"},
+		"endpoint":        {func(r *core.SpillRow) { r.Targets[0].Endpoint = core.Endpoint{} }, "http or https"},
+		"targets":         {func(r *core.SpillRow) { r.Targets = make([]core.SpillTarget, 17) }, "http or https"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := sampleSpillRow()
@@ -256,7 +256,7 @@ func second[T any](_ T, err error) error { return err }
 
 func TestSpillRowRehome(t *testing.T) {
 	r := sampleSpillRow()
-	r.Rehome = regions.AgeRange{Min: 17 * time.Second, Max: 200 * 365 * 24 * time.Hour}
+	r.Rehome = core.AgeRange{Min: 17 * time.Second, Max: 200 * 365 * 24 * time.Hour}
 	if got, err := wire.DecodeSpillRow(must(wire.EncodeSpillRow(r))); err != nil || got.Rehome != r.Rehome {
 		t.Errorf("got %+v, %v, want %+v", got, err, r)
 	}

@@ -14,21 +14,21 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/cors"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
 
 // access is the access policy in effect: the configured one, with the operators' changes. It is immutable.
 type access struct {
 	policy  gateway.Policy
-	report  regions.Access
-	offered []regions.ModelName // empty offers all
+	report  core.Access
+	offered []core.ModelName // empty offers all
 
 	configuredKeys   *keyring.Ring
 	configuredRoutes []names.Route
 	configuredBook   budget.Book
-	configuredOffers []regions.ModelName
+	configuredOffers []core.ModelName
 	ownRules         names.Rules
 	filesDigest      uint64 // of those two
 	digest           uint64 // of the configured API keys and issuers; never 0
@@ -114,7 +114,7 @@ func (a *Agent) setAccess(x *access) {
 }
 
 // allowedModels returns the models that are in both lists, each of which allows all if it is empty. It returns nil for all.
-func allowedModels(own, offered []regions.ModelName) []regions.ModelName {
+func allowedModels(own, offered []core.ModelName) []core.ModelName {
 	switch {
 	case len(own)+len(offered) == 0:
 		return nil
@@ -123,7 +123,7 @@ func allowedModels(own, offered []regions.ModelName) []regions.ModelName {
 	case len(offered) == 0:
 		return own
 	default:
-		return slices.DeleteFunc(slices.Clone(own), func(m regions.ModelName) bool { return !slices.Contains(offered, m) })
+		return slices.DeleteFunc(slices.Clone(own), func(m core.ModelName) bool { return !slices.Contains(offered, m) })
 	}
 }
 
@@ -136,7 +136,7 @@ func (o *Options) filesDigest() uint64 {
 }
 
 // accessReport returns the status's description of the keys and routes in x.
-func (a *Agent) accessReport(x *access) regions.Access {
+func (a *Agent) accessReport(x *access) core.Access {
 	report := x.report
 	report.Unsaved = a.gossip != nil && a.gossip.ChangesUnsaved()
 	return report

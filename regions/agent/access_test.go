@@ -14,17 +14,17 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/access/ticket"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/tenants/issuertest"
 )
 
-func alias(name, model, fallback regions.ModelName) names.Route {
+func alias(name, model, fallback core.ModelName) names.Route {
 	return names.Route{Name: name, Targets: []names.Target{{Model: model, Weight: 1}}, Fallback: fallback}
 }
 
@@ -56,12 +56,12 @@ func TestTokenAndAliasThroughSpillover(t *testing.T) {
 	t.Parallel()
 	login, m := issuertest.New(t), newMembers(t)
 	m.count = 1
-	start := func(region regions.ID, model string) *site {
+	start := func(region core.RegionID, model string) *site {
 		o, pods := m.options(region, model)
 		o.Keys, o.Routes = ringOf(t), []names.Route{alias("chat", "mistral", "")}
 		o.Issuers = []issuer.Issuer{{Name: "corp", URL: login.URL, Audience: issuertest.Audience, Grants: []issuer.Grant{
-			{Claim: "groups", Value: "us", Key: keyring.Key{Regions: []regions.ID{"us-east"}}},
-			{Claim: "groups", Value: "ml", Key: keyring.Key{Models: []regions.ModelName{"chat"}}},
+			{Claim: "groups", Value: "us", Key: keyring.Key{Regions: []core.RegionID{"us-east"}}},
+			{Claim: "groups", Value: "ml", Key: keyring.Key{Models: []core.ModelName{"chat"}}},
 		}}}
 		return m.start(o, pods)
 	}
@@ -69,8 +69,8 @@ func TestTokenAndAliasThroughSpillover(t *testing.T) {
 	row := spillRowFrom("us-east", "mistral", eu.target(8))
 	row.Table = 1
 	m.sends(us, row)
-	regionstest.Eventually(t, testTimeout, func() bool {
-		return us.holdersOf(&regions.Request{Model: "mistral"}).IsAble("eu-west")
+	rhumbtest.Eventually(t, testTimeout, func() bool {
+		return us.holdersOf(&core.Request{Model: "mistral"}).IsAble("eu-west")
 	}, "the other region's listing has arrived")
 	token := login.Token(map[string]any{"groups": "ml"})
 
@@ -108,7 +108,7 @@ func TestTokenAndAliasThroughSpillover(t *testing.T) {
 		t.Errorf("gRPC: got %q, %q, %v", text, told, err)
 	}
 
-	m.waitForRegion("eu-west", "the alias has its model's pods", func(r *regions.Region) bool {
+	m.waitForRegion("eu-west", "the alias has its model's pods", func(r *core.Region) bool {
 		chat, mistral := r.Model("chat"), r.Model("mistral")
 		return chat != nil && chat.Pods.Ready == 1 && chat.PoolID == mistral.PoolID && chat.Arrivals == 0
 	})
@@ -165,7 +165,7 @@ func TestReloadOfKeysAndRoutesDropsNoStream(t *testing.T) {
 			}
 		})
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return inFlightOn(pods[0]) == streams }, "all streams are running")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return inFlightOn(pods[0]) == streams }, "all streams are running")
 	for i := range 20 {
 		o.Keys, o.Routes = ringOf(t, fmt.Sprint("other", i)), []names.Route{alias("chat", "mistral", "")}[:i%2]
 		if err := s.Reload(o); err != nil {
@@ -184,8 +184,8 @@ func TestReloadOfKeysAndRoutesDropsNoStream(t *testing.T) {
 }
 
 func TestRouteStatuses(t *testing.T) {
-	up := regions.PodCounts{Ready: 1}
-	models := []regions.ModelStatus{
+	up := core.PodCounts{Ready: 1}
+	models := []core.ModelStatus{
 		{Name: "down", PoolID: 1}, {Name: "new", PoolID: 2, Pods: up}, {Name: "old", PoolID: 3, Pods: up}, {Name: "retired", PoolID: 4},
 	}
 	routes := []names.Route{
@@ -197,7 +197,7 @@ func TestRouteStatuses(t *testing.T) {
 	}
 	table := names.Of("eu", listing.Model{Name: "down"}, listing.Model{Name: "new"}, listing.Model{Name: "old"}, listing.Model{Name: "elsewhere"})
 	var got []string
-	for _, m := range withAliases(table.WithRoutes(routes), &listing.Listing{}, models, &adapterStatuses{}, func(m regions.ModelName) bool { return m == "down" }) {
+	for _, m := range withAliases(table.WithRoutes(routes), &listing.Listing{}, models, &adapterStatuses{}, func(m core.ModelName) bool { return m == "down" }) {
 		got = append(got, fmt.Sprint(m.Name, "=", m.PoolID, m.AliasOf))
 	}
 	if want := "chat=2new down=1 new=2 old=3 retired=2new stranded=2new survives=3old travels=4retired"; strings.Join(got, " ") != want {

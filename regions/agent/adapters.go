@@ -7,13 +7,13 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
 // Forward implements gateway.Forwarder.
-func (p *forwarder) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+func (p *forwarder) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
 	if adapter, ok := p.agent.catalog.Load().Adapters[req.Model]; ok {
 		req.Adapter, req.Model, req.Pods = req.Model, adapter.Base, adapter.Pods
 	}
@@ -23,19 +23,19 @@ func (p *forwarder) Forward(w http.ResponseWriter, r *http.Request, req regions.
 	p.Proxy.Forward(w, r, req)
 }
 
-func (a *Agent) podsWith(adapter regions.ModelName) []regions.PodID {
+func (a *Agent) podsWith(adapter core.ModelName) []core.PodID {
 	return a.catalog.Load().Adapters[adapter].Pods
 }
 
 // RouteOf tells the gateway how a model recovers from a lost pod. An adapter has its base model's settings.
-func (p *forwarder) RouteOf(name regions.ModelName) proxy.Route {
+func (p *forwarder) RouteOf(name core.ModelName) proxy.Route {
 	return p.Proxy.RouteOf(cmp.Or(p.agent.catalog.Load().Adapters[name].Base, name))
 }
 
 // adapterGroup holds the LoRA adapters of one base model that the same pods have.
 type adapterGroup struct {
 	roster.Group
-	pods []regions.PodID
+	pods []core.PodID
 }
 
 // groupAdapters returns a catalog's adapters in groups, in a fixed order.
@@ -57,8 +57,8 @@ func groupAdapters(c *catalog) []adapterGroup {
 }
 
 // hosts returns the configured DNS labels.
-func (c *catalog) hosts() map[regions.ModelName]string {
-	out := map[regions.ModelName]string{}
+func (c *catalog) hosts() map[core.ModelName]string {
+	out := map[core.ModelName]string{}
 	for _, m := range c.configured {
 		out[m.Name] = m.Host
 	}
@@ -76,13 +76,13 @@ type adapterStatuses struct {
 // Slots and requests are therefore not counted twice.
 type adapterStatus struct {
 	roster.Group
-	status regions.ModelStatus
+	status core.ModelStatus
 	// available is unset if the base model has pods in rotation, and none of them has the adapters.
 	available bool
 }
 
 // describeAdapters returns the status of the groups whose base model is among models.
-func (a *Agent) describeAdapters(groups []adapterGroup, models []regions.ModelStatus) *adapterStatuses {
+func (a *Agent) describeAdapters(groups []adapterGroup, models []core.ModelStatus) *adapterStatuses {
 	out := &adapterStatuses{}
 	for _, g := range groups {
 		base := roster.FindEntry(models, g.Leader)
@@ -92,7 +92,7 @@ func (a *Agent) describeAdapters(groups []adapterGroup, models []regions.ModelSt
 		part := a.pool.SubsetStatus(g.Leader, g.pods)
 		out.groups = append(out.groups, adapterStatus{
 			Group: g.Group,
-			status: regions.ModelStatus{
+			status: core.ModelStatus{
 				Fingerprint: part.Fingerprint, Pods: part.Pods, Slots: part.Slots, SlotsSource: part.SlotsSource,
 				PoolID: base.PoolID, Wait: base.Wait, TTFT: base.TTFT, Residence: base.Residence,
 				Failing: base.Failing, Speed: base.Speed, StartSpeed: base.StartSpeed, Follows: g.Leader,
@@ -103,17 +103,17 @@ func (a *Agent) describeAdapters(groups []adapterGroup, models []regions.ModelSt
 	return out
 }
 
-func (g *adapterStatus) of(f roster.Follower) regions.ModelStatus {
+func (g *adapterStatus) of(f roster.Follower) core.ModelStatus {
 	m := g.status
 	m.Name, m.Host = f.Name, f.Host
 	return m
 }
 
 // find returns an adapter's status and base model. The status is nil for other names.
-func (s *adapterStatuses) find(name regions.ModelName) (_ *regions.ModelStatus, base regions.ModelName) {
+func (s *adapterStatuses) find(name core.ModelName) (_ *core.ModelStatus, base core.ModelName) {
 	for i := range s.groups {
 		g := &s.groups[i]
-		at, ok := slices.BinarySearchFunc(g.Followers, name, func(f roster.Follower, name regions.ModelName) int { return cmp.Compare(f.Name, name) })
+		at, ok := slices.BinarySearchFunc(g.Followers, name, func(f roster.Follower, name core.ModelName) int { return cmp.Compare(f.Name, name) })
 		if ok {
 			return new(g.of(g.Followers[at])), g.Leader
 		}
@@ -122,7 +122,7 @@ func (s *adapterStatuses) find(name regions.ModelName) (_ *regions.ModelStatus, 
 }
 
 // besides returns the status of each adapter whose name is not among models.
-func (s *adapterStatuses) besides(models []regions.ModelStatus) (out []regions.ModelStatus) {
+func (s *adapterStatuses) besides(models []core.ModelStatus) (out []core.ModelStatus) {
 	for i := range s.groups {
 		for _, f := range s.groups[i].Followers {
 			if roster.FindEntry(models, f.Name) == nil {
@@ -135,7 +135,7 @@ func (s *adapterStatuses) besides(models []regions.ModelStatus) (out []regions.M
 
 // followers returns the groups for the roster. The adapters that have no pod while their base model does follow the first of
 // them, whose status it also returns.
-func (s *adapterStatuses) followers() (groups []roster.Group, leaders []regions.ModelStatus) {
+func (s *adapterStatuses) followers() (groups []roster.Group, leaders []core.ModelStatus) {
 	var podless []roster.Follower
 	for i := range s.groups {
 		g := &s.groups[i]

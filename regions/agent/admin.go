@@ -8,7 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/signals"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
@@ -68,19 +68,19 @@ func (p *adminPod) add(r *signals.Reading) {
 		p.Active = &f.Active
 	}
 	if r.Full >= 0 {
-		p.KV = new(float64(r.Full) / float64(regions.Whole))
+		p.KV = new(float64(r.Full) / float64(core.Whole))
 	}
 	if r.Age >= 0 {
 		p.Age = new(r.Age.Seconds())
 	}
-	if f.Fingerprint != (regions.Fingerprint{}) {
+	if f.Fingerprint != (core.Fingerprint{}) {
 		p.Version, p.Config = f.Fingerprint.Version, fmt.Sprintf("%016x", f.Fingerprint.ConfigHash)
 	}
 }
 
 // adminEngine is the result of a pod's inspection in the admin API.
 type adminEngine struct {
-	Pod        regions.PodID  `json:"pod"`
+	Pod        core.PodID     `json:"pod"`
 	KServe     bool           `json:"kserve"`
 	Engine     string         `json:"engine,omitempty"`
 	HealthPath string         `json:"health_path,omitempty"`

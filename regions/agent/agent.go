@@ -15,9 +15,12 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/access/ticket"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
+	"github.com/rhumb-lb/rhumb/internal/transport/http1"
+	"github.com/rhumb-lb/rhumb/internal/transport/sock"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/agent/probe"
 	"github.com/rhumb-lb/rhumb/regions/agent/requestlog"
@@ -28,14 +31,11 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/engines/inventory"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
-	"github.com/rhumb-lb/rhumb/regions/transport/http1"
-	"github.com/rhumb-lb/rhumb/regions/transport/sock"
 )
 
 // Agent is a region's daemon. Create it with [New] and call [Agent.Run] once.
@@ -70,12 +70,12 @@ type Agent struct {
 
 	// configuredEndpoints holds the endpoints from the latest configuration, and publishedEndpoints
 	// those in the latest status. They can differ briefly after a reload; see currentEndpoints.
-	configuredEndpoints, publishedEndpoints atomic.Pointer[[]regions.Endpoint]
+	configuredEndpoints, publishedEndpoints atomic.Pointer[[]core.Endpoint]
 
 	providers     *provider.Set
 	fields        requestlog.Fields
 	boundHosts    boundHosts
-	gaugeRequests chan regions.PodID // see wantGauges
+	gaugeRequests chan core.PodID // see wantGauges
 
 	restricted atomic.Bool // a key that is bound to regions has been used here
 
@@ -117,14 +117,14 @@ type Agent struct {
 	sourceMetrics *discovery.Metrics
 
 	podsMu       sync.Mutex
-	removed      map[regions.ModelName]bool // models that reloads have removed; guarded by podsMu
-	onlyModels   []regions.ModelName        // guarded by podsMu
-	retired      []regions.ModelName        // by operators, sorted; written under podsMu
-	pods         *discovery.Union           // guarded by podsMu
-	sources      []discovery.Source         // those that run; guarded by podsMu
-	podsBySource map[int][]regions.Pod      // guarded by podsMu
-	podNames     map[uint32]regions.PodID   // result of podNamesLocked, or nil if outdated; guarded by podsMu
-	peers        map[string]peerReport      // loads of the region's other agents, by name; guarded by podsMu
+	removed      map[core.ModelName]bool // models that reloads have removed; guarded by podsMu
+	onlyModels   []core.ModelName        // guarded by podsMu
+	retired      []core.ModelName        // by operators, sorted; written under podsMu
+	pods         *discovery.Union        // guarded by podsMu
+	sources      []discovery.Source      // those that run; guarded by podsMu
+	podsBySource map[int][]core.Pod      // guarded by podsMu
+	podNames     map[uint32]core.PodID   // result of podNamesLocked, or nil if outdated; guarded by podsMu
+	peers        map[string]peerReport   // loads of the region's other agents, by name; guarded by podsMu
 }
 
 // New creates an agent and binds its listeners, so that address conflicts are
@@ -136,7 +136,7 @@ func New(o Options) (*Agent, error) {
 	a := &Agent{
 		opts: o, log: o.Logger.With("component", "agent", "region", o.Region), created: o.Now(),
 		publishNow: make(chan struct{}, 1), killed: make(chan struct{}), peers: map[string]peerReport{},
-		newSources: make(chan []discovery.Source, 1), sourcesKey: o.SourcesKey, removed: map[regions.ModelName]bool{},
+		newSources: make(chan []discovery.Source, 1), sourcesKey: o.SourcesKey, removed: map[core.ModelName]bool{},
 	}
 	a.drain.Store(&drain{})
 	a.applyDrainSetting(o.Draining)

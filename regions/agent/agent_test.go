@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // TestStatusArrives checks the status that a director receives through startup,
@@ -20,11 +20,11 @@ func TestStatusArrives(t *testing.T) {
 	o, pods := m.options("eu-west", "llama", "mistral")
 	o.Models[0].Host = "chat"
 	s := m.start(o, pods)
-	full := regions.PodCounts{Ready: 3}
-	m.waitForRegion("eu-west", "three ready pods", func(r *regions.Region) bool {
+	full := core.PodCounts{Ready: 3}
+	m.waitForRegion("eu-west", "three ready pods", func(r *core.Region) bool {
 		llama, mistral := r.Model("llama"), r.Model("mistral")
 		return llama != nil && mistral != nil && llama.Pods == full && mistral.Pods == full &&
-			llama.Slots == regions.Slots(3*podSlots) && llama.SlotsSource == regions.SlotsConfigured && llama.PoolID == mistral.PoolID
+			llama.Slots == core.Slots(3*podSlots) && llama.SlotsSource == core.SlotsConfigured && llama.PoolID == mistral.PoolID
 	})
 	r := m.region("eu-west")
 	if r.Location != o.Location || len(r.Endpoints) != 1 || r.Endpoints[0].URL() != s.url("") || r.Draining {
@@ -43,27 +43,27 @@ func TestStatusArrives(t *testing.T) {
 		_, _, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), unaryPrompt("one", 20))
 		answered <- err
 	}()
-	m.waitForRegion("eu-west", "a request in flight", func(r *regions.Region) bool { return r.Model("llama").InFlight == 1 })
+	m.waitForRegion("eu-west", "a request in flight", func(r *core.Region) bool { return r.Model("llama").InFlight == 1 })
 	for _, p := range pods {
 		p.Slow(1)
 	}
 	if err := <-answered; err != nil {
 		t.Error(err)
 	}
-	m.waitForRegion("eu-west", "a request done", func(r *regions.Region) bool {
+	m.waitForRegion("eu-west", "a request done", func(r *core.Region) bool {
 		x := r.Model("llama")
 		return x.InFlight == 0 && x.Arrivals == 1 && x.Completions == 1 && r.Model("mistral").Arrivals == 0
 	})
 
 	pods[1].Crash()
-	m.waitForRegion("eu-west", "a crashed pod", func(r *regions.Region) bool {
+	m.waitForRegion("eu-west", "a crashed pod", func(r *core.Region) bool {
 		x, y := r.Model("llama"), r.Model("mistral")
 		return x.Pods.Taking() == 2 && x.Pods.Gone == 1 && y.Pods.Taking() == 2 && y.Pods.Gone == 1
 	})
 	if err := pods[1].Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	m.waitForRegion("eu-west", "it warming up", func(r *regions.Region) bool {
+	m.waitForRegion("eu-west", "it warming up", func(r *core.Region) bool {
 		x := r.Model("llama")
 		return x.Pods.Warming >= 1 && x.Pods.Gone == 0
 	})
@@ -85,7 +85,7 @@ func TestReadiness(t *testing.T) {
 	for _, p := range s.pods {
 		p.Crash()
 	}
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		status, _ := s.get(s.url("/v2/health/ready"))
 		return status == http.StatusBadRequest
 	}, "without a pod the region is not ready")
@@ -139,7 +139,7 @@ func TestDrainByAdmin(t *testing.T) {
 	if status, _ := s.get(s.url("/v2/health/ready")); status != http.StatusBadRequest {
 		t.Errorf("a draining region's readiness: %d", status)
 	}
-	m.waitForRegion("eu-west", "it drains", func(r *regions.Region) bool { return r.Draining })
+	m.waitForRegion("eu-west", "it drains", func(r *core.Region) bool { return r.Draining })
 	// A drained region still serves clients with cached DNS answers.
 	res, text, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), unaryPrompt("late", 2))
 	if err != nil || res.StatusCode != http.StatusOK {
@@ -151,7 +151,7 @@ func TestDrainByAdmin(t *testing.T) {
 	if status, _ := s.get(s.url("/v2/health/ready")); status != http.StatusOK {
 		t.Errorf("readiness after the drain: %d", status)
 	}
-	m.waitForRegion("eu-west", "it drains no more", func(r *regions.Region) bool { return !r.Draining })
+	m.waitForRegion("eu-west", "it drains no more", func(r *core.Region) bool { return !r.Draining })
 }
 
 func TestAdminStatusAndMetrics(t *testing.T) {
@@ -161,7 +161,7 @@ func TestAdminStatusAndMetrics(t *testing.T) {
 	if _, _, err := s.do(http.MethodPost, s.url("/v2/models/llama/generate"), unaryPrompt("one", 2)); err != nil {
 		t.Fatal(err)
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return s.pool.Models(time.Now(), nil)[0].Completions == 1 }, "the request is counted")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return s.pool.Models(time.Now(), nil)[0].Completions == 1 }, "the request is counted")
 	var pods []adminPod
 	_, text := s.get(s.adminURL("/api/v1/pods"))
 	if err := json.Unmarshal([]byte(text), &pods); err != nil {

@@ -6,25 +6,25 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // statusFinder returns the status of one of the region's models or adapters, or nil.
-type statusFinder func(regions.ModelName) *regions.ModelStatus
+type statusFinder func(core.ModelName) *core.ModelStatus
 
 // downTest reports whether no region has a pod for a model.
-type downTest func(regions.ModelName) bool
+type downTest func(core.ModelName) bool
 
 // withAliases adds a status for each route and spelling, so that directors give it a DNS name and redirect its requests.
 // As for a LoRA adapter, the status describes the pods of another model and reports no requests of its own.
 // If a route is named after a model, the model keeps its own status while it has pods or is the main target.
-func withAliases(table *names.Table, own *listing.Listing, models []regions.ModelStatus, adapters *adapterStatuses, isDown downTest) []regions.ModelStatus {
-	find := func(name regions.ModelName) *regions.ModelStatus {
+func withAliases(table *names.Table, own *listing.Listing, models []core.ModelStatus, adapters *adapterStatuses, isDown downTest) []core.ModelStatus {
+	find := func(name core.ModelName) *core.ModelStatus {
 		adapter, _ := adapters.find(name)
 		return cmp.Or(roster.FindEntry(models, name), adapter)
 	}
@@ -39,7 +39,7 @@ func withAliases(table *names.Table, own *listing.Listing, models []regions.Mode
 		if base == nil || base.Name == name || served {
 			continue
 		}
-		status := regions.ModelStatus{
+		status := core.ModelStatus{
 			Name: name, Fingerprint: base.Fingerprint, Pods: base.Pods, Slots: base.Slots, SlotsSource: base.SlotsSource,
 			PoolID: base.PoolID, Wait: base.Wait, TTFT: base.TTFT, Residence: base.Residence,
 			Failing: base.Failing, Speed: base.Speed, StartSpeed: base.StartSpeed, AliasOf: base.Name,
@@ -62,8 +62,8 @@ func withAliases(table *names.Table, own *listing.Listing, models []regions.Mode
 }
 
 // aliasTargets returns the status that each route and spelling stands for, which is nil if the region has none.
-func aliasTargets(table *names.Table, own *listing.Listing, find statusFinder, isDown downTest) map[regions.ModelName]*regions.ModelStatus {
-	targets := map[regions.ModelName]*regions.ModelStatus{}
+func aliasTargets(table *names.Table, own *listing.Listing, find statusFinder, isDown downTest) map[core.ModelName]*core.ModelStatus {
+	targets := map[core.ModelName]*core.ModelStatus{}
 	for i := range own.Models {
 		if m := &own.Models[i]; m.Short != "" && table.Canonical(m.Short) == m.Name {
 			targets[m.Short] = find(m.Name)
@@ -78,7 +78,7 @@ func aliasTargets(table *names.Table, own *listing.Listing, find statusFinder, i
 // mainTarget returns the status of the target with the highest weight, or nil if the region lists no target.
 // The fallback counts only if no region does, so that directors prefer those that can serve the route without it.
 // As for requests, a target that is down counts only if all are.
-func mainTarget(table *names.Table, r *names.Route, find statusFinder, isDown downTest) *regions.ModelStatus {
+func mainTarget(table *names.Table, r *names.Route, find statusFinder, isDown downTest) *core.ModelStatus {
 	if !slices.ContainsFunc(r.Targets, func(t names.Target) bool { return table.Model(t.Model) != nil }) {
 		return find(r.Fallback)
 	}
@@ -89,7 +89,7 @@ func mainTarget(table *names.Table, r *names.Route, find statusFinder, isDown do
 	return cmp.Or(heaviestListed(r.Only(func(t names.Target) bool { return !isDown(t.Model) }), find), best)
 }
 
-func heaviestListed(r *names.Route, find statusFinder) (best *regions.ModelStatus) {
+func heaviestListed(r *names.Route, find statusFinder) (best *core.ModelStatus) {
 	weight := 0
 	for _, t := range r.Targets {
 		if m := find(t.Model); m != nil && t.Weight > weight {
@@ -104,9 +104,9 @@ const namesSettle = 30 * time.Second
 
 // reportDanglingRoutes records the routes that lead to no model as this agent's problem.
 func (a *Agent) reportDanglingRoutes(now time.Time) {
-	var dangling []regions.ModelName
+	var dangling []core.ModelName
 	table := a.names.table.Load()
-	isMissing := func(model regions.ModelName) bool {
+	isMissing := func(model core.ModelName) bool {
 		isHosted := func(b backends.Backend) bool { return b.Model == string(model) }
 		return model != "" && !table.Has(model) && !slices.ContainsFunc(a.providers.Backends(), isHosted)
 	}

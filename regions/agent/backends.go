@@ -9,10 +9,10 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/internal/status/overload"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
@@ -33,7 +33,7 @@ func (a *Agent) Backends() backends.List {
 	}
 	slices.SortStableFunc(all, backends.Compare)
 	list := backends.List{Backends: slices.CompactFunc(all, backends.Alike), LeftOut: a.leftOut(pods), Fields: a.fields.Names()}
-	list.MixedWeights = a.namesUnder(a.access.Load()).DifferingWeights(regions.Snapshot{})
+	list.MixedWeights = a.namesUnder(a.access.Load()).DifferingWeights(core.Snapshot{})
 	report := a.proxy.Pressure()
 	access := a.access.Load()
 	report.SubjectClaims = access.subjectClaims
@@ -86,17 +86,17 @@ func (a *Agent) probeBackend(r *http.Request) (any, error) {
 		m.Body(event)
 		reply.Counted = reply.Counted || m.Reported().Input > 0
 	}
-	reply.Resumes = p.Provider == "" && a.resumesStreams(regions.PodID(p.Pod), regions.ModelName(p.Model))
+	reply.Resumes = p.Provider == "" && a.resumesStreams(core.PodID(p.Pod), core.ModelName(p.Model))
 	return reply, nil
 }
 
 // resumesStreams reports whether a pod's chats could go on elsewhere, or its generate streams if it has no chats.
-func (a *Agent) resumesStreams(pod regions.PodID, model regions.ModelName) bool {
+func (a *Agent) resumesStreams(pod core.PodID, model core.ModelName) bool {
 	route, name := a.proxy.RouteOf(model), a.engine(pod)
 	reading, _ := a.signals.Reading(pod, model)
 	continues := route.Profile.Name != ""
 	if name != "" {
 		continues = engine.Named(name).Resumes(engine.ChatAPI, route.Profile.Name == resume.OpenAI().Name)
 	}
-	return continues && !route.NoResume && reading.Facts.Fingerprint != (regions.Fingerprint{})
+	return continues && !route.NoResume && reading.Facts.Fingerprint != (core.Fingerprint{})
 }

@@ -14,9 +14,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // The messages of BenchmarkInfer. Each ends with inferEnd, so the client and the pod need no parser and allocate nothing.
@@ -85,10 +85,10 @@ func startInferAgent(b *testing.B) *Agent {
 	b.Helper()
 	pod := httptest.NewServer(http.HandlerFunc(serveInfer))
 	b.Cleanup(pod.Close)
-	source, err := discovery.NewStatic([]regions.Pod{{
+	source, err := discovery.NewStatic([]core.Pod{{
 		ID:     "pod",
 		HTTP:   netip.MustParseAddrPort(pod.Listener.Addr().String()),
-		Models: []regions.PodModel{{Name: "llama", Slots: podSlots}},
+		Models: []core.PodModel{{Name: "llama", Slots: podSlots}},
 	}})
 	if err != nil {
 		b.Fatal(err)
@@ -116,6 +116,6 @@ func startInferAgent(b *testing.B) *Agent {
 			b.Errorf("the agent ended with %v", err)
 		}
 	})
-	regionstest.Eventually(b, testTimeout, func() bool { return a.checkReadiness() == nil }, "the agent is ready")
+	rhumbtest.Eventually(b, testTimeout, func() bool { return a.checkReadiness() == nil }, "the agent is ready")
 	return a
 }

@@ -17,10 +17,10 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/regions/tenants/issuertest"
 )
 
@@ -80,7 +80,7 @@ func TestFleetSharesABudgetUntilMarch(t *testing.T) {
 			setKey(i, "secret")
 		}
 		startAll := func(agent string) (sites []*site) {
-			for _, region := range []regions.ID{"eu-west", "us-east", "ap-south"} {
+			for _, region := range []core.RegionID{"eu-west", "us-east", "ap-south"} {
 				o, pods := m.options(region, "llama")
 				o.Keys, o.Gossip.Name = ringOf(t), string(region)+agent
 				if sites == nil { // the others have no disk
@@ -122,7 +122,7 @@ func TestCostOfSpilledAndResumedRequests(t *testing.T) {
 	inVirtualTime(t, func(m *members) {
 		m.change(budget.PriceKind, "llama", unitPerToken)
 		m.change(budget.TeamKind, "research", teamWith(50))
-		start := func(region regions.ID, model string) *site {
+		start := func(region core.RegionID, model string) *site {
 			o, pods := m.options(region, model)
 			o.resumes(m.t)
 			o.Keys = ringWith(m.t, keyring.Key{ID: "alice", Team: "research"})
@@ -206,7 +206,7 @@ func TestGrantsTeamPaysInAnotherRegion(t *testing.T) {
 	m.count = 1
 	m.change(budget.PriceKind, "llama", unitPerToken)
 	m.change(budget.TeamKind, "research", teamWith(50))
-	start := func(region regions.ID, model string) *site {
+	start := func(region core.RegionID, model string) *site {
 		o, pods := m.options(region, model)
 		o.resumes(t)
 		o.Keys = ringOf(t)
@@ -214,7 +214,7 @@ func TestGrantsTeamPaysInAnotherRegion(t *testing.T) {
 			{Key: keyring.Key{Team: "research", Limits: quota.Limits{Budget: 3 * budget.Unit}}},
 		}}}
 		s := m.start(o, pods)
-		regionstest.Eventually(t, testTimeout, func() bool { return len(s.access.Load().policy.Book.Teams) > 0 }, "the team is known")
+		rhumbtest.Eventually(t, testTimeout, func() bool { return len(s.access.Load().policy.Book.Teams) > 0 }, "the team is known")
 		s.counts.Months.Spend(time.Now(), "other", 1000) // a ledger with counts ends its peer's wait for them
 		return s
 	}
@@ -225,7 +225,7 @@ func TestGrantsTeamPaysInAnotherRegion(t *testing.T) {
 	stream := us.streamAs(login.Token(nil))
 	_, _ = stream.Send(streamRequest("llama", "1", "hi", 4)), stream.CloseSend()
 	_, _, err := readToEnd(stream)
-	regionstest.Eventually(t, testTimeout, func() bool { return us.spent() == 4*budget.Unit }, fmt.Sprint("the team pays for a stream that ended with ", err))
+	rhumbtest.Eventually(t, testTimeout, func() bool { return us.spent() == 4*budget.Unit }, fmt.Sprint("the team pays for a stream that ended with ", err))
 	if code, text := us.generateAs(login.Token(nil), 1); !strings.Contains(text, "corp:alice has used its monthly budget of 3") {
 		t.Errorf("got %d %s", code, text)
 	}

@@ -8,23 +8,23 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // chatPod sends a chat request and returns the pod that served it.
-func (s *site) chatPod(messages string) regions.PodID {
+func (s *site) chatPod(messages string) core.PodID {
 	s.t.Helper()
 	before := s.pool.Pods()
 	res, text, err := s.do(http.MethodPost, s.url("/v1/chat/completions"), `{"messages":`+messages+`,"max_tokens":1,"model":"llama"}`, "Content-Type", "application/json")
 	if err != nil || res.StatusCode != http.StatusOK {
 		s.t.Fatalf("%v: %s", err, text)
 	}
-	var served regions.PodID
-	regionstest.Eventually(s.t, testTimeout, func() bool {
+	var served core.PodID
+	rhumbtest.Eventually(s.t, testTimeout, func() bool {
 		for _, p := range s.pool.Pods() {
 			if slices.ContainsFunc(before, func(old pool.PodInfo) bool { return old.ID == p.ID && old.Served < p.Served }) {
 				served = p.ID
@@ -45,22 +45,22 @@ func TestConversationsKeepTheirPodAcrossAgents(t *testing.T) {
 	other := m.siblingOptions(o, "agent-2")
 	one, two := m.start(o, pods), m.start(other, pods)
 	for _, s := range []*site{one, two} {
-		regionstest.Eventually(t, testTimeout, func() bool {
+		rhumbtest.Eventually(t, testTimeout, func() bool {
 			return s.gossip.Heeds(gossip.Audience{Role: gossip.RoleAgent, Region: "eu-west"})
 		}, "the agents know each other")
 	}
 	var histories []string
-	var homes []regions.PodID
+	var homes []core.PodID
 	for i := range 3 {
 		question := strings.Repeat(fmt.Sprint("question ", i), 300)
 		history := fmt.Sprintf(`[{"role":"user","content":%q}`, question)
 		var h prefix.Hasher
 		_, _ = h.Write([]byte(`role","user","content","` + question + `","`)) // as the gateway hashes it
-		var home regions.PodID
+		var home core.PodID
 		// A report may be lost, so repeat the turn until the second agent has learned of it.
-		regionstest.Eventually(t, testTimeout, func() bool {
+		rhumbtest.Eventually(t, testTimeout, func() bool {
 			home = one.chatPod(history + "]")
-			return two.prefixes.Find(two.opts.Now(), string(home), &regions.Request{Model: "llama", Prefix: h.Blocks()}).Continues
+			return two.prefixes.Find(two.opts.Now(), string(home), &core.Request{Model: "llama", Prefix: h.Blocks()}).Continues
 		}, "the second agent learns where the prompt went")
 		histories, homes = append(histories, history), append(homes, home)
 	}

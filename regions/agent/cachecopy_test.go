@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
@@ -18,7 +18,7 @@ import (
 type cacheSite struct {
 	tb        testing.TB
 	now       time.Time
-	pods      []regions.Pod
+	pods      []core.Pod
 	version   uint32
 	processes uint64
 }
@@ -26,10 +26,10 @@ type cacheSite struct {
 func newCacheSite(tb testing.TB, pods uint16) *cacheSite {
 	s := &cacheSite{tb: tb, now: time.Unix(1e9, 0), version: 1}
 	for i := range pods {
-		s.pods = append(s.pods, regions.Pod{
-			ID:     regions.PodID(fmt.Sprint("pod-", i)),
+		s.pods = append(s.pods, core.Pod{
+			ID:     core.PodID(fmt.Sprint("pod-", i)),
 			HTTP:   netip.AddrPortFrom(netip.MustParseAddr("192.0.2.1"), 8000+i),
-			Models: []regions.PodModel{{Name: "llama", Slots: 8}},
+			Models: []core.PodModel{{Name: "llama", Slots: 8}},
 		})
 	}
 	return s
@@ -54,7 +54,7 @@ func (s *cacheSite) start() *cacheProcess {
 	p.SetPods(s.now, s.pods)
 	for _, pod := range s.pods {
 		p.SetChecks(s.now, pod.ID, "llama", verdict.Checks{Finding: verdict.Passing})
-		p.SetFacts(s.now, pod.ID, "llama", regions.Facts{At: s.now, CacheTokens: 1e6, Fingerprint: regions.Fingerprint{Version: s.version}})
+		p.SetFacts(s.now, pod.ID, "llama", core.Facts{At: s.now, CacheTokens: 1e6, Fingerprint: core.Fingerprint{Version: s.version}})
 	}
 	copier := newCacheCopier(options.Prefixes, p, func() time.Time { return s.now })
 	return &cacheProcess{cacheSite: s, copier: copier, pool: p}
@@ -80,19 +80,19 @@ func (p *cacheProcess) restart() *cacheProcess {
 }
 
 // nthTurn returns a conversation's nth request.
-func nthTurn(conversation, n int) regions.Request {
+func nthTurn(conversation, n int) core.Request {
 	text := strings.Repeat(fmt.Sprintf("%10d", conversation), 4000+500*n)
 	var h prefix.Hasher
 	_, _ = h.Write([]byte(text))
-	return regions.Request{Model: "llama", Streams: true, PromptBytes: len(text), Prefix: h.Blocks()}
+	return core.Request{Model: "llama", Streams: true, PromptBytes: len(text), Prefix: h.Blocks()}
 }
 
-func (p *cacheProcess) serve(req regions.Request) regions.PodID {
+func (p *cacheProcess) serve(req core.Request) core.PodID {
 	lease, refusal := p.pool.Claim(p.now, req)
 	if refusal != pool.Claimed {
 		p.tb.Fatalf("claim: %v", refusal)
 	}
-	lease.Done(p.now, regions.Outcome{End: regions.EndServed})
+	lease.Done(p.now, core.Outcome{End: core.EndServed})
 	return lease.Pod().ID
 }
 
@@ -106,7 +106,7 @@ func (p *cacheProcess) contextTokens() uint64 { return p.pool.Models(p.now, nil)
 func TestConversationsKeepTheirPodsThroughTwoRestarts(t *testing.T) {
 	for _, pods := range []uint16{4, 300} {
 		old := newCacheSite(t, pods).start()
-		var homes []regions.PodID
+		var homes []core.PodID
 		for conversation := range 12 {
 			old.serve(nthTurn(conversation, 1))
 			homes = append(homes, old.serve(nthTurn(conversation, 2)))
@@ -130,7 +130,7 @@ func TestOverlappingProcessesShareNewConversations(t *testing.T) {
 		first := both[conversation%2]
 		second := both[1-conversation%2]
 		req := nthTurn(conversation, 1)
-		req.Pods = []regions.PodID{"pod-2"}
+		req.Pods = []core.PodID{"pod-2"}
 		first.serve(req)
 		second.receive(first.copier.Changes())
 		if got := second.serve(nthTurn(conversation, 2)); got != "pod-2" {

@@ -2,12 +2,12 @@ package agent
 
 import (
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/hitrate"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
 
-func (a *Agent) countScrapedHits(model regions.ModelName, growth hitrate.Tokens) {
+func (a *Agent) countScrapedHits(model core.ModelName, growth hitrate.Tokens) {
 	a.cacheHits.AddScraped(a.opts.Now(), model, growth)
 }
 
@@ -25,6 +25,6 @@ func (a *Agent) countResponseHits(r *usage.Record) {
 	isLocal := r.Pod != "" && r.SpilledTo == "" && r.Provider == ""
 	if isLocal && !r.Estimated {
 		tokens := hitrate.Tokens{Prompt: uint64(r.Input), Cached: uint64(r.PodCached)}
-		a.cacheHits.AddResponse(r.Time, regions.ModelName(r.Model), regions.PodID(r.Pod), tokens)
+		a.cacheHits.AddResponse(r.Time, core.ModelName(r.Model), core.PodID(r.Pod), tokens)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // cachingEngine has had a million misses in the past, and has 80 hits of 100 between two scrapes. Its responses
@@ -44,11 +44,11 @@ func TestStatusHasCacheHits(t *testing.T) {
 	for owner, wantPercent := range map[string]uint64{"vllm": 80, "unknown": 60} {
 		o := standaloneOptions()
 		s := startOnServers(t, &o, cachingEngine(t, owner))
-		regionstest.Eventually(t, testTimeout, s.ready, "the pod is ready")
+		rhumbtest.Eventually(t, testTimeout, s.ready, "the pod is ready")
 		if _, _, err := s.do(http.MethodPost, s.url("/v1/completions"), `{"model":"m","prompt":"hi"}`); err != nil {
 			t.Fatal(err)
 		}
-		regionstest.Eventually(t, testTimeout, func() bool {
+		rhumbtest.Eventually(t, testTimeout, func() bool {
 			models := s.Status().Models
 			return len(models) == 1 && models[0].CacheHits > 0 && 100*models[0].CacheHits == wantPercent*models[0].CacheQueries
 		}, "the status has the engine's hit rate")

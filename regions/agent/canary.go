@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
 
@@ -24,8 +24,8 @@ type Canary struct {
 // canary is a probe.Prober that sends a synthetic inference request, which makes a pod generate one
 // token.
 type canary struct {
-	generate   func(context.Context, regions.Pod, regions.ModelName, string) (regions.Sight, error)
-	requestsOn func(regions.PodID) int
+	generate   func(context.Context, core.Pod, core.ModelName, string) (core.Sight, error)
+	requestsOn func(core.PodID) int
 	text       string
 	log        *slog.Logger
 	warned     sync.Map // models for which an inconclusive canary was logged
@@ -36,26 +36,26 @@ type canary struct {
 const defaultCanaryText = "Hello"
 
 // send has the pod generate one token. The result is zero if it is inconclusive.
-func (c *canary) send(ctx context.Context, pod regions.Pod, model regions.ModelName) (regions.Sight, error) {
+func (c *canary) send(ctx context.Context, pod core.Pod, model core.ModelName) (core.Sight, error) {
 	sight, err := c.generate(ctx, pod, model, c.text)
-	if sight == regions.SawReady {
+	if sight == core.SawReady {
 		c.good.Store(model, true)
 	}
 	if refused, ok := errors.AsType[*triton.StatusError](err); ok && refused.Status == http.StatusBadRequest {
 		// Triton returns 400 both for an invalid request and for a dead backend. If the same
 		// request has succeeded before, it is valid, so the backend must be dead.
 		if _, good := c.good.Load(model); good {
-			sight = regions.SawNotReady
+			sight = core.SawNotReady
 		}
 	}
 	return sight, err
 }
 
 // Probe implements probe.Prober.
-func (c *canary) Probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation {
+func (c *canary) Probe(ctx context.Context, pod core.Pod, model core.ModelName) core.Observation {
 	sight, err := c.send(ctx, pod, model)
-	if sight == regions.SawTimeout && c.requestsOn(pod.ID) > 0 {
-		return regions.Observation{} // inconclusive: the canary may have waited behind real work
+	if sight == core.SawTimeout && c.requestsOn(pod.ID) > 0 {
+		return core.Observation{} // inconclusive: the canary may have waited behind real work
 	}
 	if sight == 0 && ctx.Err() == nil {
 		// Warn once per model, since the cause is the same on all of the model's
@@ -64,14 +64,14 @@ func (c *canary) Probe(ctx context.Context, pod regions.Pod, model regions.Model
 			c.log.Warn("canary probe was inconclusive", "pod", pod.ID, "model", model, "error", err)
 		}
 	}
-	return regions.Observation{Pod: pod.ID, Model: model, Sight: sight}
+	return core.Observation{Pod: pod.ID, Model: model, Sight: sight}
 }
 
 // forget frees what is known of removed models.
 func (c *canary) forget(ended metricseries.Ended) {
 	for _, models := range []*sync.Map{&c.warned, &c.good} {
 		for model := range models.Range {
-			if ended.Model(model.(regions.ModelName)) {
+			if ended.Model(model.(core.ModelName)) {
 				models.Delete(model)
 			}
 		}

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/inventory"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
@@ -22,26 +22,26 @@ type catalog struct {
 	configured []Model
 	// settings holds the settings of each configured or discovered model. It has no entries for
 	// LoRA adapters.
-	settings map[regions.ModelName]Model
-	names    []regions.ModelName // of models and adapters, sorted
-	listing  *listing.Listing    // describes those names
+	settings map[core.ModelName]Model
+	names    []core.ModelName // of models and adapters, sorted
+	listing  *listing.Listing // describes those names
 	// adapterGroups holds the adapters by base model and pods.
 	adapterGroups []adapterGroup
 	// retired lists the models that operators have retired, and withdrawn those that the configuration or the pods
 	// still have.
-	retired, withdrawn []regions.ModelName
+	retired, withdrawn []core.ModelName
 	// unwanted lists the models that operators have retired or removed from the configuration.
-	unwanted []regions.ModelName
+	unwanted []core.ModelName
 }
 
 // model returns the settings that apply to a model or an adapter.
-func (c *catalog) model(name regions.ModelName) Model {
+func (c *catalog) model(name core.ModelName) Model {
 	return c.settings[cmp.Or(c.Adapters[name].Base, name)]
 }
 
 // newCatalog merges the models found on pods with the configured models.
 func newCatalog(found inventory.Catalog, configured []Model, last *catalog) *catalog {
-	c := &catalog{Catalog: found, configured: configured, settings: map[regions.ModelName]Model{}}
+	c := &catalog{Catalog: found, configured: configured, settings: map[core.ModelName]Model{}}
 	for _, p := range c.Pods {
 		for _, m := range p.Models {
 			c.settings[m.Name] = Model{Name: m.Name}
@@ -57,7 +57,7 @@ func newCatalog(found inventory.Catalog, configured []Model, last *catalog) *cat
 			delete(c.settings, m.Name)
 		}
 	}
-	fullNames := map[regions.ModelName]regions.ModelName{}
+	fullNames := map[core.ModelName]core.ModelName{}
 	for name, m := range c.Described {
 		if _, isOwnName := c.Described[m.Short]; m.Short != "" && !isOwnName {
 			fullNames[m.Short] = name
@@ -77,7 +77,7 @@ func newCatalog(found inventory.Catalog, configured []Model, last *catalog) *cat
 // configureDiscovered gives the pods their models' slots, unless they have their own. A pod without a model list
 // gets the configured model that no pod has, if there is exactly one, and the pod's own name for its model is not configured.
 func (c *catalog) configureDiscovered() {
-	served := map[regions.ModelName]bool{}
+	served := map[core.ModelName]bool{}
 	for _, p := range c.Pods {
 		for i, m := range p.Models {
 			served[m.Name], served[c.Described[m.Name].Short] = true, true
@@ -88,12 +88,12 @@ func (c *catalog) configureDiscovered() {
 	if len(unserved) != 1 {
 		return
 	}
-	isConfigured := func(own regions.PodModel) bool {
+	isConfigured := func(own core.PodModel) bool {
 		return slices.ContainsFunc(c.configured, func(m Model) bool { return m.Name == own.Name })
 	}
 	for i, p := range c.Pods {
 		if slices.Contains(c.Unlisted, p.ID) && !slices.ContainsFunc(p.Models, isConfigured) {
-			c.Pods[i].Models = []regions.PodModel{{Name: unserved[0].Name, Slots: unserved[0].Slots}}
+			c.Pods[i].Models = []core.PodModel{{Name: unserved[0].Name, Slots: unserved[0].Slots}}
 			for _, own := range p.Models {
 				c.forgetIfUnserved(own.Name)
 			}
@@ -102,9 +102,9 @@ func (c *catalog) configureDiscovered() {
 }
 
 // forgetIfUnserved removes a discovered model that no pod has.
-func (c *catalog) forgetIfUnserved(name regions.ModelName) {
-	hasModel := func(p regions.Pod) bool {
-		return slices.ContainsFunc(p.Models, func(m regions.PodModel) bool { return m.Name == name })
+func (c *catalog) forgetIfUnserved(name core.ModelName) {
+	hasModel := func(p core.Pod) bool {
+		return slices.ContainsFunc(p.Models, func(m core.PodModel) bool { return m.Name == name })
 	}
 	if !slices.ContainsFunc(c.Pods, hasModel) {
 		delete(c.settings, name)
@@ -114,14 +114,14 @@ func (c *catalog) forgetIfUnserved(name regions.ModelName) {
 }
 
 // lacksModel reports whether a pod has no model list, and the configuration does not make up for that.
-func (c *catalog) lacksModel(id regions.PodID) bool {
-	return slices.Contains(c.Unlisted, id) && slices.ContainsFunc(c.Pods, func(p regions.Pod) bool { return p.ID == id && len(p.Models) == 0 })
+func (c *catalog) lacksModel(id core.PodID) bool {
+	return slices.Contains(c.Unlisted, id) && slices.ContainsFunc(c.Pods, func(p core.Pod) bool { return p.ID == id && len(p.Models) == 0 })
 }
 
 // applyLocked rebuilds the catalog and passes it to the agent's components.
 func (a *Agent) applyLocked(configured []Model) {
 	now, last := a.opts.Now(), a.catalog.Load()
-	bases := map[regions.ModelName]regions.ModelName{}
+	bases := map[core.ModelName]core.ModelName{}
 	for _, m := range configured[:min(len(configured), roster.MaxNames)] {
 		if m.Base != "" {
 			bases[m.Name] = m.Base
@@ -197,35 +197,35 @@ const (
 // pod, as at startup, would otherwise take quadratic time.
 func (a *Agent) coalesce(ctx context.Context) {
 	c := a.catalog.Load()
-	forModels := min(time.Duration(len(c.settings))*coalescePerModel, regions.StatusEvery/2)
+	forModels := min(time.Duration(len(c.settings))*coalescePerModel, core.StatusEvery/2)
 	wakeup.Sleep(ctx, max(time.Duration(len(c.Pods))*coalescePerPod, forModels))
 }
 
-func (a *Agent) models() []regions.ModelName { return a.catalog.Load().names }
+func (a *Agent) models() []core.ModelName { return a.catalog.Load().names }
 
-func (a *Agent) affinity(name regions.ModelName) regions.Affinity {
+func (a *Agent) affinity(name core.ModelName) core.Affinity {
 	return a.catalog.Load().model(name).Affinity
 }
 
 // cacheAware reports whether a model uses cache-aware balancing.
-func (a *Agent) cacheAware(name regions.ModelName) bool {
+func (a *Agent) cacheAware(name core.ModelName) bool {
 	return a.algorithmOf(name) == balance.CacheAwareName
 }
 
 // algorithmOf returns the name of a model's balancing algorithm.
-func (a *Agent) algorithmOf(name regions.ModelName) string {
+func (a *Agent) algorithmOf(name core.ModelName) string {
 	return cmp.Or(a.catalog.Load().model(name).Balance, *a.balance.Load())
 }
 
 // generates reports whether a model is known to generate text.
-func (a *Agent) generates(name regions.ModelName) bool {
+func (a *Agent) generates(name core.ModelName) bool {
 	return a.proxy.RouteOf(cmp.Or(a.catalog.Load().Adapters[name].Base, name)).Profile.Name != ""
 }
 
 // Ready returns a model that currently accepts requests and an API that serves
-// the model, preferring [regions.OpenAI]. ok is false if there is no such
+// the model, preferring [core.OpenAI]. ok is false if there is no such
 // model.
-func (a *Agent) Ready() (model regions.ModelName, frontend regions.Frontend, ok bool) {
+func (a *Agent) Ready() (model core.ModelName, frontend core.Frontend, ok bool) {
 	a.podsMu.Lock() // the pool gets new pods before the catalog does
 	defer a.podsMu.Unlock()
 	pods := a.catalog.Load().Pods
@@ -233,10 +233,10 @@ func (a *Agent) Ready() (model regions.ModelName, frontend regions.Frontend, ok 
 		if !info.State.Takes() {
 			continue
 		}
-		if slices.ContainsFunc(pods, func(p regions.Pod) bool { return p.ID == info.ID && p.OpenAI.IsValid() }) {
-			return info.Model, regions.OpenAI, true
+		if slices.ContainsFunc(pods, func(p core.Pod) bool { return p.ID == info.ID && p.OpenAI.IsValid() }) {
+			return info.Model, core.OpenAI, true
 		}
 		model = cmp.Or(model, info.Model)
 	}
-	return model, regions.HTTP, model != ""
+	return model, core.HTTP, model != ""
 }

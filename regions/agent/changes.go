@@ -15,8 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // fleetAccess holds the keys, routes, teams and prices that operators have changed through the fleet. They take precedence
@@ -27,8 +27,8 @@ type fleetAccess struct {
 	// release cannot enforce.
 	keys     map[string]*keyring.Key
 	graces   map[string]keyring.Grace
-	routes   map[regions.ModelName]names.Route
-	offered  map[regions.ModelName]bool
+	routes   map[core.ModelName]names.Route
+	offered  map[core.ModelName]bool
 	book     budget.Book        // replaced rather than changed, because the gateway reads it
 	unusable map[[2]string]bool // by kind and name
 }
@@ -36,7 +36,7 @@ type fleetAccess struct {
 func newFleetAccess() *fleetAccess {
 	return &fleetAccess{
 		applied: new(changeset.Set), keys: map[string]*keyring.Key{}, graces: map[string]keyring.Grace{},
-		routes: map[regions.ModelName]names.Route{}, offered: map[regions.ModelName]bool{}, unusable: map[[2]string]bool{},
+		routes: map[core.ModelName]names.Route{}, offered: map[core.ModelName]bool{}, unusable: map[[2]string]bool{},
 	}
 }
 
@@ -61,8 +61,8 @@ func (f *fleetAccess) advance(set *changeset.Set, log *slog.Logger) (changed map
 		case changeset.Route:
 			err = f.applyRoute(c)
 		case changeset.Model:
-			if f.offered[regions.ModelName(c.Name)] = true; c.Remove {
-				delete(f.offered, regions.ModelName(c.Name))
+			if f.offered[core.ModelName(c.Name)] = true; c.Remove {
+				delete(f.offered, core.ModelName(c.Name))
 			}
 		case budget.TeamKind, budget.PriceKind, budget.CorrectionKind:
 			err = f.applyToBook(c)
@@ -134,7 +134,7 @@ func (f *fleetAccess) applyToBook(c *changeset.Change) error {
 }
 
 func (f *fleetAccess) applyRoute(c *changeset.Change) error {
-	name := regions.ModelName(c.Name)
+	name := core.ModelName(c.Name)
 	if c.Remove {
 		delete(f.routes, name)
 		return nil
@@ -146,7 +146,7 @@ func (f *fleetAccess) applyRoute(c *changeset.Change) error {
 	r.Name = name
 	err := r.Validate()
 	if err == nil && r.Host != "" {
-		err = regions.ID(r.Host).Validate() // directors would reject the status
+		err = core.RegionID(r.Host).Validate() // directors would reject the status
 	}
 	if err != nil {
 		return fmt.Errorf("route %q: %w", name, err)
@@ -250,7 +250,7 @@ func (f *fleetAccess) complete(x *access) {
 	x.policy.Routes = f.over(x.configuredRoutes)
 	x.policy.Book = f.bookOver(&x.configuredBook)
 	x.offered = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Clone(x.configuredOffers), maps.Keys(f.offered)))))
-	x.report = regions.Access{
+	x.report = core.Access{
 		Changes: f.applied.Digest(), Keys: (x.policy.Keys.Checksum() + x.issuersDigest + x.filesDigest) | 1, Routes: routesDigest(x.policy.Routes),
 		Open: x.policy.Keys == nil, Unusable: uint32(len(f.unusable)), Audiences: x.audiencesDigest,
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // change submits an operator's change to the director. A nil record removes.
@@ -58,7 +58,7 @@ func TestChangesOverrideFiles(t *testing.T) {
 				m.t.Fatalf("%s: got %v, %s, %v; want %d from %q", what, res, text, err, status, model)
 			}
 		}
-		change := func(kind, name string, record any) regions.Access {
+		change := func(kind, name string, record any) core.Access {
 			m.change(kind, name, record)
 			<-time.After(2 * time.Second)
 			return m.director.Snapshot().Reports[0].Status.Access
@@ -97,7 +97,7 @@ func TestChangesOverrideFiles(t *testing.T) {
 		}
 		expect("the configured route", "team", 200, "v1")
 
-		change(changeset.Key, "team", keyring.Key{Hash: o.Keys.Named("team").Hash, FromFile: true, Models: []regions.ModelName{"other"}})
+		change(changeset.Key, "team", keyring.Key{Hash: o.Keys.Named("team").Hash, FromFile: true, Models: []core.ModelName{"other"}})
 		expect("an operator's settings for a key of the file", "team", 403, "")
 		o.Keys = ringOf(m.t, "leaked")
 		if err := s.Reload(o); err != nil {

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // text returns the text of a stream's next events, up to a limit or the end.
@@ -60,10 +60,10 @@ func TestNoResumeOnDifferentCheckpoint(t *testing.T) {
 	s := m.start(o, pods)
 	// sees waits for a number of pods in rotation, with the original fingerprint
 	// or, if other is set, a different one.
-	var mark regions.Fingerprint
-	sees := func(taking int, what string, of func(regions.Fingerprint) bool) {
+	var mark core.Fingerprint
+	sees := func(taking int, what string, of func(core.Fingerprint) bool) {
 		t.Helper()
-		regionstest.Eventually(t, testTimeout, func() bool {
+		rhumbtest.Eventually(t, testTimeout, func() bool {
 			model := s.pool.Models(time.Now(), nil)[0]
 			if model.Pods.Taking() != taking || !of(model.Fingerprint) {
 				return false
@@ -72,7 +72,7 @@ func TestNoResumeOnDifferentCheckpoint(t *testing.T) {
 			return true
 		}, what)
 	}
-	known := func(f regions.Fingerprint) bool { return f != regions.Fingerprint{} }
+	known := func(f core.Fingerprint) bool { return f != core.Fingerprint{} }
 	sees(3, "it is known what all pods have", known)
 	first := mark
 	pods[1].Crash()
@@ -88,9 +88,9 @@ func TestNoResumeOnDifferentCheckpoint(t *testing.T) {
 	text := x.text(t, 3)
 	pods[0].Crash()
 	s.slow(false)
-	sees(0, "no pod is left", func(regions.Fingerprint) bool { return true })
+	sees(0, "no pod is left", func(core.Fingerprint) bool { return true })
 	other := startReplacement(t, pods[1])
-	sees(1, "a pod is back with something else", func(f regions.Fingerprint) bool { return known(f) && f != first })
+	sees(1, "a pod is back with something else", func(f core.Fingerprint) bool { return known(f) && f != first })
 	if err := pods[2].Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -140,18 +140,18 @@ func TestResumeInAnotherRegion(t *testing.T) {
 			o, others := m.options("eu-west", "llama")
 			o.resumes(t)
 			there := m.start(o, others)
-			regionstest.Eventually(t, testTimeout, func() bool {
+			rhumbtest.Eventually(t, testTimeout, func() bool {
 				us, eu := here.pool.Models(time.Now(), nil)[0], there.pool.Models(time.Now(), nil)[0]
-				told := slices.ContainsFunc(here.gossip.Snapshot().Reports, func(r regions.Report) bool {
+				told := slices.ContainsFunc(here.gossip.Snapshot().Reports, func(r core.Report) bool {
 					return r.Status.Region == "eu-west" && len(r.Status.Models) == 1 && r.Status.Models[0].Fingerprint == eu.Fingerprint
 				})
 				row, _ := here.spill.Row(time.Now(), "llama")
-				return us.Fingerprint != regions.Fingerprint{} && eu.Fingerprint != regions.Fingerprint{} && told &&
+				return us.Fingerprint != core.Fingerprint{} && eu.Fingerprint != core.Fingerprint{} && told &&
 					eu.Pods.Taking() == len(others) && (us.Fingerprint == eu.Fingerprint) == c.same && len(row.Targets) == 1
 			}, "each region knows what the other has")
 			here.slow(true)
 			lose := func() {
-				regionstest.Eventually(t, testTimeout, func() bool {
+				rhumbtest.Eventually(t, testTimeout, func() bool {
 					writing := slices.ContainsFunc(pods, func(p *tritontest.Pod) bool { return inFlightOn(p) > 0 })
 					return writing && here.pool.Models(time.Now(), nil)[0].TTFT > 0
 				}, "the agent has a pod's first token")

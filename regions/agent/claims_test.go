@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 var claimRuns = flag.Int("claims", 1, "number of times the TestTimeTo tests inject each fault; above 1, they run in real time")
@@ -55,7 +55,7 @@ func (s *site) load(run, tokens int, answered func(*http.Response)) (stop func()
 			})
 		}
 	})
-	regionstest.Eventually(s.t, testTimeout, func() bool {
+	rhumbtest.Eventually(s.t, testTimeout, func() bool {
 		return !slices.ContainsFunc(s.pool.Pods(), func(p pool.PodInfo) bool { return p.Served == 0 })
 	}, "all pods have served")
 	// Spread repeated runs evenly over the 500 ms probe interval. The first does not wait.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // TestOnlyDirectorsReadClientStats checks that only directors can read client
@@ -31,9 +31,9 @@ func TestOnlyDirectorsReadClientStats(t *testing.T) {
 		defer way.CloseIdleConnections()
 		return clients.Read(t.Context(), &http.Client{Transport: way}, "https://agent", clients.Cursor{})
 	}
-	m.waitForRegion("eu-west", "it is there", func(*regions.Region) bool { return true })
+	m.waitForRegion("eu-west", "it is there", func(*core.Region) bool { return true })
 	var page clients.Page
-	regionstest.Eventually(t, testTimeout, func() (ok bool) {
+	rhumbtest.Eventually(t, testTimeout, func() (ok bool) {
 		var err error
 		page, err = read(m.director, "eu-west/agent-1")
 		return err == nil
@@ -46,7 +46,7 @@ func TestOnlyDirectorsReadClientStats(t *testing.T) {
 	}
 
 	// Another region's agent is a fleet member, but is not authorized.
-	o := m.gossip("us-east/agent-1", fleet.Request{Role: fleet.RoleRegion, Name: "us-east", Grant: fleet.Grant{Endpoints: []regions.Endpoint{endpointOf("us-east")}}})
+	o := m.gossip("us-east/agent-1", fleet.Request{Role: fleet.RoleRegion, Name: "us-east", Grant: fleet.Grant{Endpoints: []core.Endpoint{endpointOf("us-east")}}})
 	other, err := gossip.New(o)
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ func TestOnlyDirectorsReadClientStats(t *testing.T) {
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- other.Run(ctx) }()
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		_, err = read(other, "eu-west/agent-1")
 		return err != nil && !strings.Contains(err.Error(), "no member")
 	}, "the other region's agent knows this one")

@@ -9,20 +9,20 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/etag"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 )
 
 // recordArrival adds a request to the client statistics, with its RTT if the
 // client is connected directly. Requests that take only spare capacity are left out, or they would move other clients.
-func (a *Agent) recordArrival(r *http.Request, req regions.Request, direct bool) {
+func (a *Agent) recordArrival(r *http.Request, req core.Request, direct bool) {
 	if a.pool.UsesSpareCapacity(req.Class) {
 		return
 	}
-	var rtt regions.Micros
+	var rtt core.Micros
 	now := a.opts.Now()
 	if direct {
 		rtt = guard.RTT(r.Context(), now, clients.RTT)

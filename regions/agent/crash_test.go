@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // crashTokens is the response length in the crash test.
@@ -101,7 +101,7 @@ func TestCrashUnderLoad(t *testing.T) {
 	// The slots are filled one by one, with as many of each kind on every pod.
 	for i := range 3 * podSlots {
 		ask(i%2 == 0)
-		regionstest.Eventually(t, testTimeout, func() bool { return started() == int64(i+1) }, "the request is on a pod")
+		rhumbtest.Eventually(t, testTimeout, func() bool { return started() == int64(i+1) }, "the request is on a pod")
 	}
 	for sent[true] < each || sent[false] < each { // the rest wait at the gateway
 		if sent[true] < each {
@@ -111,7 +111,7 @@ func TestCrashUnderLoad(t *testing.T) {
 			ask(false)
 		}
 	}
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		return s.proxy.Waiting()["llama"] == 2*each-3*podSlots && f.streaming() >= 3*podSlots/2
 	}, "all requests are on pods or wait, and the first streams run")
 	crashed := s.pods[1]
@@ -125,7 +125,7 @@ func TestCrashUnderLoad(t *testing.T) {
 	if len(f.failed)+len(f.whole) != 2*each {
 		t.Errorf("%d requests failed and %d were answered, of %d", len(f.failed), len(f.whole), 2*each)
 	}
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		model := s.pool.Models(time.Now(), nil)[0]
 		return model.InFlight == 0 && model.Queued == 0 && model.Completions == uint64(len(f.whole)) && model.Arrivals == 2*each
 	}, "every claim was released, and all that was answered is counted")

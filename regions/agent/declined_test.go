@@ -9,11 +9,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/agent/voucher"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestDeclinedSpilloverIsNoFailure(t *testing.T) {
@@ -23,16 +23,16 @@ func TestDeclinedSpilloverIsNoFailure(t *testing.T) {
 	o, pods := m.options("eu-west", "llama")
 	o.FixedSlots = true
 	eu := m.start(o, pods)
-	req := regions.Request{Model: "llama"}
+	req := core.Request{Model: "llama"}
 	for l, _ := eu.pool.Claim(time.Now(), req); l != nil; l, _ = eu.pool.Claim(time.Now(), req) {
-		defer l.Done(time.Now(), regions.Outcome{End: regions.EndClientGone})
+		defer l.Done(time.Now(), core.Outcome{End: core.EndClientGone})
 	}
 	token := voucher.Issue(us.Gossip.Identity, "eu-west", req, time.Now())
 	res, text, err := eu.do(http.MethodPost, eu.url("/v2/models/llama/generate"), unaryPrompt("q", 3), proxy.SpillHeader, token)
 	if err != nil || res.Header.Get(proxy.NotStartedHeader) == "" {
 		t.Fatal(text, err)
 	}
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		return testutil.CollectAndCount(eu.opts.Registry, "rhumb_gateway_spillover_declined_total") == 1
 	}, "the refusal is counted")
 	_, metrics := eu.get(eu.adminURL("/metrics"))

@@ -3,7 +3,7 @@ package agent
 import (
 	"context"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -38,8 +38,8 @@ func (p *forwarder) Statistics(ctx context.Context) (modelstats.Report, error) {
 	return p.statistics.Collect(ctx)
 }
 
-func (a *Agent) podsInRotation() map[regions.PodID]bool {
-	inRotation := map[regions.PodID]bool{}
+func (a *Agent) podsInRotation() map[core.PodID]bool {
+	inRotation := map[core.PodID]bool{}
 	for _, p := range a.pool.Pods() {
 		inRotation[p.ID] = inRotation[p.ID] || p.State.Takes()
 	}

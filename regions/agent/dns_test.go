@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/resolver"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // headlessService is a name whose addresses a test changes, as a Service's do.
@@ -70,7 +70,7 @@ func TestAgentDiscoversPodsByDNS(t *testing.T) {
 	name.set(addrs[0])
 	dns := discovery.DefaultDNSOptions("triton.example.")
 	dns.HTTPPort, dns.Resolver = at.Port(), name
-	dns.Models = []regions.PodModel{{Name: "llama", Slots: podSlots}}
+	dns.Models = []core.PodModel{{Name: "llama", Slots: podSlots}}
 	source, err := discovery.NewDNS(dns)
 	if err != nil {
 		t.Fatal(err)
@@ -84,19 +84,19 @@ func TestAgentDiscoversPodsByDNS(t *testing.T) {
 	}
 
 	name.set(addrs...)
-	ready := func() (ids []regions.PodID) {
+	ready := func() (ids []core.PodID) {
 		for _, p := range us.pool.Pods() {
-			if p.State == regions.PodReady {
+			if p.State == core.PodReady {
 				ids = append(ids, p.ID)
 			}
 		}
 		return ids
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return len(ready()) == 2 }, "the second pod is found and gets ready")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return len(ready()) == 2 }, "the second pod is found and gets ready")
 
 	name.set(addrs[1])
-	second := regions.PodID(netip.AddrPortFrom(addrs[1], at.Port()).String())
-	regionstest.Eventually(t, testTimeout, func() bool { return slices.Equal(ready(), []regions.PodID{second}) }, "the first pod leaves")
+	second := core.PodID(netip.AddrPortFrom(addrs[1], at.Port()).String())
+	rhumbtest.Eventually(t, testTimeout, func() bool { return slices.Equal(ready(), []core.PodID{second}) }, "the first pod leaves")
 	for range 4 {
 		if status, _ := us.get(us.url("/v2/models/llama/ready")); status != http.StatusOK {
 			t.Errorf("a request after the first pod has left: %d", status)

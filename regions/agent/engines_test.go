@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 const (
@@ -51,9 +51,9 @@ func onePort(t *testing.T, name, models string) *httptest.Server {
 func startWithEngines(t *testing.T, o *Options, servers ...*httptest.Server) *site {
 	t.Helper()
 	s := startOnServers(t, o, servers...)
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		m := s.pool.Models(time.Now(), nil)
-		return len(m) == 1 && m[0].Slots == regions.Slots(3*len(servers))
+		return len(m) == 1 && m[0].Slots == core.Slots(3*len(servers))
 	}, "the pods report their slots")
 	return s
 }
@@ -125,7 +125,7 @@ func TestUpstreamTLSAndCredential(t *testing.T) {
 	if err := s.Reload(o); err != nil {
 		t.Fatal(err)
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return !s.ready() }, "a certificate for another name is rejected")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return !s.ready() }, "a certificate for another name is rejected")
 }
 
 func TestAdapters(t *testing.T) {
@@ -140,7 +140,7 @@ func TestAdapters(t *testing.T) {
 	if _, list := eu.get(eu.url("/v1/models")); !strings.Contains(list, `"sql"`) {
 		t.Errorf("the adapter is not listed: %s", list)
 	}
-	m.waitForRegion("eu-west", "the adapter follows its base, which counts its requests", func(r *regions.Region) bool {
+	m.waitForRegion("eu-west", "the adapter follows its base, which counts its requests", func(r *core.Region) bool {
 		sql := m.director.Followers().Entry(r.ID, r.Models, "sql")
 		return len(r.Models) == 1 && r.Models[0].Arrivals == 4 && sql != nil && sql.Follows == "org/base:8b"
 	})
@@ -165,18 +165,18 @@ func TestReloadModels(t *testing.T) {
 	pod := onePort(t, "new", `{"id":"a"},{"id":"b"}`)
 	pod.Start()
 	last := "org/base:8b"
-	for _, name := range []regions.ModelName{"a", "b", "a"} {
-		source, err := discovery.NewStatic([]regions.Pod{{ID: "new", OpenAI: netip.MustParseAddrPort(pod.Listener.Addr().String()), Models: []regions.PodModel{{Name: name}}}})
+	for _, name := range []core.ModelName{"a", "b", "a"} {
+		source, err := discovery.NewStatic([]core.Pod{{ID: "new", OpenAI: netip.MustParseAddrPort(pod.Listener.Addr().String()), Models: []core.PodModel{{Name: name}}}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		o.Models, o.Sources, o.SourcesKey = []Model{{Name: name}}, []discovery.Source{source}, string(name)
-		o.Admit.Waits = map[regions.ModelName]time.Duration{name: time.Minute}
+		o.Admit.Waits = map[core.ModelName]time.Duration{name: time.Minute}
 		if err := s.Reload(o); err != nil {
 			t.Fatal(err)
 		}
-		regionstest.Eventually(t, testTimeout, func() bool {
-			return s.pool.HasPodInRotation(name) && slices.Equal(s.models(), []regions.ModelName{name})
+		rhumbtest.Eventually(t, testTimeout, func() bool {
+			return s.pool.HasPodInRotation(name) && slices.Equal(s.models(), []core.ModelName{name})
 		}, "only the new model is served")
 		s.wantCompletion("/v1/completions", string(name), "new()")
 		s.wantCompletion("/v1/completions", last, "model_not_found")
@@ -186,13 +186,13 @@ func TestReloadModels(t *testing.T) {
 
 func TestCanaryTimeoutOnABusyPod(t *testing.T) {
 	c := canary{
-		generate: func(context.Context, regions.Pod, regions.ModelName, string) (regions.Sight, error) {
-			return regions.SawTimeout, context.DeadlineExceeded
+		generate: func(context.Context, core.Pod, core.ModelName, string) (core.Sight, error) {
+			return core.SawTimeout, context.DeadlineExceeded
 		},
-		requestsOn: func(id regions.PodID) int { return map[regions.PodID]int{"busy": 1}[id] },
+		requestsOn: func(id core.PodID) int { return map[core.PodID]int{"busy": 1}[id] },
 	}
-	for id, want := range map[regions.PodID]regions.Sight{"busy": 0, "idle": regions.SawTimeout} {
-		if got := c.Probe(t.Context(), regions.Pod{ID: id}, "m").Sight; got != want {
+	for id, want := range map[core.PodID]core.Sight{"busy": 0, "idle": core.SawTimeout} {
+		if got := c.Probe(t.Context(), core.Pod{ID: id}, "m").Sight; got != want {
 			t.Errorf("%s pod: saw %v, want %v", id, got, want)
 		}
 	}
@@ -206,7 +206,7 @@ func TestSynonyms(t *testing.T) {
 		sglang = `{"id":"m","owned_by":"sglang"},{"id":"sql","owned_by":"sglang","parent":"m"}`
 	)
 	// Each row is the name that a key lists, the name that it sends, and the name that runs, if any.
-	for models, rows := range map[string][][3]regions.ModelName{
+	for models, rows := range map[string][][3]core.ModelName{
 		ollama: {{"m", "m", "m:latest"}, {"m", "m:latest", "m:latest"}, {"m:latest", "m", "m:latest"}, {"m:8b", "m", ""}},
 		sglang: {
 			{"sql", "sql", "m:sql"}, {"sql", "m:sql", "m:sql"}, {"m:sql", "sql", "m:sql"}, {"m", "m", "m"},
@@ -235,7 +235,7 @@ func TestSynonyms(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := startOnServers(t, &o, pod)
-		regionstest.Eventually(t, testTimeout, s.ready, "the pod is ready")
+		rhumbtest.Eventually(t, testTimeout, s.ready, "the pod is ready")
 		for _, reload := range []bool{false, true} {
 			if reload {
 				if err := s.Reload(o); err != nil {
@@ -263,15 +263,15 @@ func TestAdaptersWithoutPodsStayListed(t *testing.T) {
 	o, _ := m.options("eu-west")
 	tuned := onePort(t, "tuned", withAdapter+`,{"id":"tax","parent":"org/base:8b"}`)
 	startWithEngines(t, &o, onePort(t, "plain", baseOnly), tuned)
-	podsOf := func(r *regions.Region, name regions.ModelName) int {
+	podsOf := func(r *core.Region, name core.ModelName) int {
 		if entry := m.director.Followers().Entry(r.ID, r.Models, name); entry != nil {
 			return entry.Pods.Taking()
 		}
 		return -1
 	}
-	m.waitForRegion("eu-west", "the adapters have pods", func(r *regions.Region) bool { return podsOf(r, "tax") > 0 })
+	m.waitForRegion("eu-west", "the adapters have pods", func(r *core.Region) bool { return podsOf(r, "tax") > 0 })
 	tuned.Close()
-	m.waitForRegion("eu-west", "only the base model has a pod", func(r *regions.Region) bool {
+	m.waitForRegion("eu-west", "only the base model has a pod", func(r *core.Region) bool {
 		return podsOf(r, "org/base:8b") == 1 && podsOf(r, "sql") == 0 && podsOf(r, "tax") == 0
 	})
 }

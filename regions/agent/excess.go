@@ -3,9 +3,9 @@ package agent
 import (
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // This file handles the names beyond [roster.MaxNames]. The inventory leaves out the discovered ones.
@@ -21,14 +21,14 @@ func (c *catalog) leaveOutExcess() {
 		return
 	}
 	c.Excess = roster.ExcessOf(c.configured, func(m Model) string { return string(m.Name) })
-	isExcess := map[regions.ModelName]bool{}
+	isExcess := map[core.ModelName]bool{}
 	for _, m := range c.configured[roster.MaxNames:] {
 		isExcess[m.Name] = true
 		delete(c.Adapters, m.Name)
 		delete(c.settings, m.Name)
 	}
 	for i := range c.Pods {
-		c.Pods[i].Models = slices.DeleteFunc(c.Pods[i].Models, func(m regions.PodModel) bool { return isExcess[m.Name] })
+		c.Pods[i].Models = slices.DeleteFunc(c.Pods[i].Models, func(m core.PodModel) bool { return isExcess[m.Name] })
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestFailoverPodsMetric(t *testing.T) {
@@ -22,16 +22,16 @@ func checkFailoverPodsMetric(m *members) {
 	s := m.start(o, pods)
 	absent := func() bool { return testutil.GatherAndCompare(o.Registry, strings.NewReader(""), name) == nil }
 
-	row := regions.SpillRow{Source: "us-east", Model: "llama", Lifetime: time.Minute, Table: 1}
+	row := core.SpillRow{Source: "us-east", Model: "llama", Lifetime: time.Minute, Table: 1}
 	m.sends(s, row)
 	s.waitForDemand(inUse)
 	if !absent() {
 		t.Error("the metric has a value although the director sent no figure")
 	}
 
-	row.Table, row.Failover, row.HasFailover = 2, regions.Slots(2*podSlots+podSlots/2), true
+	row.Table, row.Failover, row.HasFailover = 2, core.Slots(2*podSlots+podSlots/2), true
 	m.sends(s, row)
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		families, _ := o.Registry.Gather() // a failure leaves the metric out
 		for _, f := range families {
 			if f.GetName() == name {
@@ -42,5 +42,5 @@ func checkFailoverPodsMetric(m *members) {
 	}, "the metric is 2.5 pods")
 
 	<-time.After(row.Lifetime)
-	regionstest.Eventually(t, testTimeout, func() bool { return len(demands(t, o.Registry)) == 1 && absent() }, "the metric expires without directors")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return len(demands(t, o.Registry)) == 1 && absent() }, "the metric expires without directors")
 }

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 )
 
@@ -42,7 +42,7 @@ func withFaultyFleet(t *testing.T, pods []int, f func(*faultyFleet)) {
 		var sites []*site
 		for i, count := range pods {
 			m.count = count
-			o, started := m.options(regions.ID(fmt.Sprint("region-", i)), "llama")
+			o, started := m.options(core.RegionID(fmt.Sprint("region-", i)), "llama")
 			o.resumes(m.t)
 			o.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 				c, err := m.memory.dial(ctx, network, address)

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // startBesideFullRegion starts us, which lacks llama, and eu, whose slots for it are all held.
@@ -17,8 +17,8 @@ func startBesideFullRegion(t *testing.T) (us, eu *site, held []*pool.Lease) {
 	t.Helper()
 	m := newMembers(t)
 	us, eu = m.start(m.options("us-east", "mistral")), m.start(m.options("eu-west", "llama"))
-	req := regions.Request{Model: "llama"}
-	regionstest.Eventually(t, testTimeout, func() bool {
+	req := core.Request{Model: "llama"}
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		return us.holdersOf(&req).IsAble("eu-west")
 	}, "the other region's listing has arrived")
 	row := spillRowFrom("us-east", "llama", eu.target(0))
@@ -38,7 +38,7 @@ func TestQueueTimeIncludesAWaitThatEndsInAnotherRegion(t *testing.T) {
 		t.Fatalf("got %v, %v", res, err)
 	}
 	var records []usage.Request
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		records = us.gateway.Requests(usage.Filter{Model: "llama", Limit: 1})
 		return len(records) > 0
 	}, "the request's record")
@@ -54,12 +54,12 @@ func TestGRPCStreamWaitsInAFullRegion(t *testing.T) {
 	if err := cmp.Or(stream.Send(streamRequest("llama", "1", "hello", 3)), stream.CloseSend()); err != nil {
 		t.Fatal(err)
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return eu.proxy.WaitingFor("llama") == 1 }, "the stream waits where its model is")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return eu.proxy.WaitingFor("llama") == 1 }, "the stream waits where its model is")
 	if out := us.spill.Out(); len(out) > 0 {
 		t.Errorf("it counts as demand in a region that lacks the model: %v", out)
 	}
 	for _, l := range held {
-		l.Done(time.Now(), regions.Outcome{End: regions.EndClientGone})
+		l.Done(time.Now(), core.Outcome{End: core.EndClientGone})
 	}
 	if text, told, err := readToEnd(stream); text != expectedText("llama", "hello", 3) {
 		t.Errorf("got %q, %q, %v", text, told, err)

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestGenerationsOnOneStreamRunTogether(t *testing.T) {
@@ -20,7 +20,7 @@ func TestGenerationsOnOneStreamRunTogether(t *testing.T) {
 			}
 			pods := m.script(&o, replyOnceAllHaveArrived(generations))
 			untuned := podsOf(m.t, &o)
-			untuned[0].Models = []regions.PodModel{{Name: "llama"}}
+			untuned[0].Models = []core.PodModel{{Name: "llama"}}
 			setPods(m.t, &o, untuned)
 			s := m.start(o, pods)
 			c := s.openGRPCStream()

@@ -18,11 +18,11 @@ import (
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // framing is a client that reads and writes raw HTTP/2 frames.
@@ -178,7 +178,7 @@ func TestDeadlines(t *testing.T) {
 	}
 	begun := time.Now()
 	second.call("ModelInfer", streamRequest("llama", "2", "hi", 1), "grpc-timeout", "20S")
-	regionstest.Eventually(t, testTimeout, func() bool { return s.proxy.Waiting()["llama"] == 1 }, "the second waits")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return s.proxy.Waiting()["llama"] == 1 }, "the second waits")
 	if _, text := s.get(s.adminURL("/api/v1/models")); !strings.Contains(text, `"queued":1,`) {
 		t.Errorf("want one queued request, admin API returned %s", text)
 	}
@@ -224,7 +224,7 @@ func TestExpiredDeadlineEndsTheCall(t *testing.T) {
 			}
 		}
 		// A client's deadline does not count against the pod.
-		if n := s.counted("llama", regions.EndClientGone); n != 4 {
+		if n := s.counted("llama", core.EndClientGone); n != 4 {
 			m.t.Errorf("%v calls count as ended by the client, want 4", n)
 		}
 	})
@@ -264,7 +264,7 @@ func TestAClientThatDoesNotReadIsCut(t *testing.T) {
 			case <-time.After(testTimeout):
 				t.Error("the pod still writes")
 			}
-			regionstest.Eventually(t, testTimeout, func() bool { return s.counted("llama", regions.EndClientGone) == 1 }, "the failure is attributed to the client")
+			rhumbtest.Eventually(t, testTimeout, func() bool { return s.counted("llama", core.EndClientGone) == 1 }, "the failure is attributed to the client")
 		})
 	}
 }
@@ -347,9 +347,9 @@ func TestNoPingsToPods(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		regionstest.Eventually(t, testTimeout, func() bool { return pods[0].Stats("llama").InFlight == 2 }, "the pod receives the call")
+		rhumbtest.Eventually(t, testTimeout, func() bool { return pods[0].Stats("llama").InFlight == 2 }, "the pod receives the call")
 		leave()
-		regionstest.Eventually(t, testTimeout, func() bool { return pods[0].Stats("llama").InFlight == 1 }, "the pod sees the cancellation")
+		rhumbtest.Eventually(t, testTimeout, func() bool { return pods[0].Stats("llama").InFlight == 1 }, "the pod sees the cancellation")
 	}
 	w := s.raw()
 	for i := range 5 {

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // TestMalformedMessageEndsStream checks that a malformed message ends a stream as
@@ -28,7 +28,7 @@ func TestMalformedMessageEndsStream(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		x, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, pb.GRPCInferenceService_ModelStreamInfer_FullMethodName, grpc.ForceCodec(regionstest.BytesCodec{}))
+		x, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, pb.GRPCInferenceService_ModelStreamInfer_FullMethodName, grpc.ForceCodec(rhumbtest.BytesCodec{}))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,12 +8,12 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestEachModelOnAStreamIsChecked(t *testing.T) {
-	onlyLlama := keyring.Key{ID: "team", Models: []regions.ModelName{"llama"}}
+	onlyLlama := keyring.Key{ID: "team", Models: []core.ModelName{"llama"}}
 	for name, c := range map[string]struct {
 		key            keyring.Key // from the second request on
 		model, refusal string
@@ -24,7 +24,7 @@ func TestEachModelOnAStreamIsChecked(t *testing.T) {
 		"forbidden":         {onlyLlama, "mistral", "PermissionDenied"},
 		"forbidden alias":   {onlyLlama, "alias", "PermissionDenied"},
 		"revoked":           {keyring.Key{ID: "other"}, "mistral", "Unauthenticated"},
-		"bound to a region": {keyring.Key{ID: "team", Regions: []regions.ID{"us-east"}}, "mistral", "us-east only"},
+		"bound to a region": {keyring.Key{ID: "team", Regions: []core.RegionID{"us-east"}}, "mistral", "us-east only"},
 		"over its limit":    {keyring.Key{ID: "team", Limits: quota.Limits{RequestsPerMinute: 1}}, "mistral", "ResourceExhausted"},
 	} {
 		t.Run(name, func(t *testing.T) {

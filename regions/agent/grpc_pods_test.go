@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // streamGroup is a set of long-running gRPC streams.
@@ -64,7 +64,7 @@ func (c *streamGroup) sendRequests(streams int) {
 			}
 		})
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return int(c.begun.Load()) == streams }, "all streams have begun")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return int(c.begun.Load()) == streams }, "all streams have begun")
 }
 
 // inFlightOn is how many requests a pod has.
@@ -81,7 +81,7 @@ func TestGRPCSurvivesPodLoss(t *testing.T) {
 		"crash": {func(_ *testing.T, s *site) { s.pods[0].Crash() }, true},
 		"hang": {func(t *testing.T, s *site) {
 			s.pods[0].Hang(true)
-			regionstest.Eventually(t, testTimeout, func() bool { return inFlightOn(s.pods[1])+inFlightOn(s.pods[2]) == 24 }, "its streams have left")
+			rhumbtest.Eventually(t, testTimeout, func() bool { return inFlightOn(s.pods[1])+inFlightOn(s.pods[2]) == 24 }, "its streams have left")
 		}, true},
 		"drain": {func(t *testing.T, s *site) {
 			ended := make(chan error, 1)
@@ -91,7 +91,7 @@ func TestGRPCSurvivesPodLoss(t *testing.T) {
 					t.Errorf("the pod's shutdown: %v", err)
 				}
 			})
-			regionstest.Eventually(t, testTimeout, func() bool { return refused(s.pods[0].GRPCAddr()) }, "it takes no more calls")
+			rhumbtest.Eventually(t, testTimeout, func() bool { return refused(s.pods[0].GRPCAddr()) }, "it takes no more calls")
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -207,8 +207,8 @@ func TestGRPCSkipsHTTP1Peers(t *testing.T) {
 			o.SpillTLS = trust.Clone()
 			us := m.start(o, pods)
 			at := netip.MustParseAddrPort(old.Listener.Addr().String())
-			row := spillRowFrom("us-east", "llama", regions.SpillTarget{
-				Region: "eu-west", Endpoint: regions.Endpoint{Scheme: scheme, Host: at.Addr().String(), Port: at.Port()}, Budget: regions.Slots(8),
+			row := spillRowFrom("us-east", "llama", core.SpillTarget{
+				Region: "eu-west", Endpoint: core.Endpoint{Scheme: scheme, Host: at.Addr().String(), Port: at.Port()}, Budget: core.Slots(8),
 			})
 			row.Table = 1
 			m.sends(us, row)

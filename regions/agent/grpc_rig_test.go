@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
@@ -200,7 +200,7 @@ func endCall(w http.ResponseWriter, code, message string, more ...string) {
 }
 
 // counted returns the number of a model's requests with a given outcome.
-func (s *site) counted(model string, end regions.End) (n float64) {
+func (s *site) counted(model string, end core.End) (n float64) {
 	s.t.Helper()
 	families, err := s.opts.Registry.Gather()
 	if err != nil {

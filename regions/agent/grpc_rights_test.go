@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/tenants/issuertest"
@@ -46,17 +46,17 @@ func checkSecondRequest(t *testing.T, c grpcStream, change func() error, second 
 }
 
 func TestRightsAreCheckedOnAnOpenStream(t *testing.T) {
-	onlyLlama := keyring.Key{Models: []regions.ModelName{"llama"}}
+	onlyLlama := keyring.Key{Models: []core.ModelName{"llama"}}
 	for name, c := range map[string]struct {
 		key                   keyring.Key
 		input, value, refusal string
 	}{
 		"other models are removed": {key: onlyLlama},
-		"the priority rises":       {key: keyring.Key{Class: regions.ClassHigh}},
-		"the model is removed":     {key: keyring.Key{Models: []regions.ModelName{"other"}}, refusal: "has lost"},
-		"bound to a region":        {key: keyring.Key{Regions: []regions.ID{"us-east"}}, refusal: "has lost"},
+		"the priority rises":       {key: keyring.Key{Class: core.ClassHigh}},
+		"the model is removed":     {key: keyring.Key{Models: []core.ModelName{"other"}}, refusal: "has lost"},
+		"bound to a region":        {key: keyring.Key{Regions: []core.RegionID{"us-east"}}, refusal: "has lost"},
 		"bound to a geography":     {key: keyring.Key{Geographies: []string{"ch"}}, refusal: "has lost"},
-		"the priority falls":       {key: keyring.Key{Class: regions.ClassLow}, refusal: "has lost"},
+		"the priority falls":       {key: keyring.Key{Class: core.ClassLow}, refusal: "has lost"},
 		"no adapter":               {onlyLlama, "sampling_parameters", `{"max_tokens":1}`, ""},
 		"a named adapter":          {onlyLlama, "sampling_parameters", `{"lora_name":"other"}`, "PermissionDenied"},
 		"a padded adapter":         {onlyLlama, "sampling_parameters", `{"lora_name":"other"}` + strings.Repeat(" ", 70<<10), "PermissionDenied"},
@@ -88,7 +88,7 @@ func TestOpenStreamFollowsNewKeysAndGrants(t *testing.T) {
 	o, pods := m.options("eu-west", "llama")
 	o.Standalone = true
 	s := m.start(o, pods)
-	grant := func(models ...regions.ModelName) func() error {
+	grant := func(models ...core.ModelName) func() error {
 		return func() error {
 			o.Keys = ringOf(t)
 			grants := []issuer.Grant{{Claim: "groups", Value: "ml", Key: keyring.Key{Models: models}}}

@@ -21,10 +21,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // receivedCall records a call received by a scripted pod.
@@ -264,7 +264,7 @@ func TestManyStreamsOnAConnection(t *testing.T) {
 		})
 	}
 	all.Wait()
-	regionstest.Eventually(t, testTimeout, func() bool { return s.counted("llama", regions.EndServed) == streams }, "all are counted as served")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return s.counted("llama", core.EndServed) == streams }, "all are counted as served")
 }
 
 // TestCancelReachesThePod checks that cancellation propagates, and logs the
@@ -310,7 +310,7 @@ func TestCancelReachesThePod(t *testing.T) {
 	}
 	slices.Sort(took)
 	t.Logf("from a client's cancel to the pod's: min %v, median %v, max %v", took[0], took[10], took[19])
-	regionstest.Eventually(t, testTimeout, func() bool { return s.counted("llama", regions.EndClientGone) == 20 }, "all have left")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return s.counted("llama", core.EndClientGone) == 20 }, "all have left")
 }
 
 // TestGRPCStatusOutcomes checks how gRPC statuses map to request outcomes.
@@ -331,18 +331,18 @@ func TestGRPCStatusOutcomes(t *testing.T) {
 		endCall(w, code, "")
 	}))
 	client := s.grpcClient(nil)
-	want := map[regions.End]float64{}
+	want := map[core.End]float64{}
 	for _, code := range []codes.Code{0, 2, 3, 4, 5, 8, 12, 13, 14} {
 		for _, alone := range []string{"", "1"} {
 			if alone != "" && code == 0 {
 				continue // an answer without a message
 			}
-			end := regions.EndServed
+			end := core.EndServed
 			switch code {
 			case codes.Unavailable:
-				end = regions.EndPodError
+				end = core.EndPodError
 			case codes.Internal:
-				end = regions.EndFailed
+				end = core.EndFailed
 			}
 			want[end]++
 			ctx := metadata.AppendToOutgoingContext(t.Context(), "code", fmt.Sprint(int(code)))
@@ -353,7 +353,7 @@ func TestGRPCStatusOutcomes(t *testing.T) {
 			if status.Code(err) != code {
 				t.Errorf("%v %s: client got %v", code, alone, err)
 			}
-			regionstest.Eventually(t, testTimeout, func() bool { return s.counted("llama", end) == want[end] }, fmt.Sprintf("%v (alone: %q) ends as %v", code, alone, end))
+			rhumbtest.Eventually(t, testTimeout, func() bool { return s.counted("llama", end) == want[end] }, fmt.Sprintf("%v (alone: %q) ends as %v", code, alone, end))
 		}
 	}
 }

@@ -9,10 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // TestConnectionsAreBounded checks that connection limits apply, reload and
@@ -77,7 +77,7 @@ func testShutdownClosesConnectionsGradually(m *members) {
 		t.Fatalf("%d connections were closed before shutdown", n)
 	}
 	s.stop()
-	regionstest.Eventually(t, testTimeout, func() bool { return asked() > 0 }, "a connection is closed")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return asked() > 0 }, "a connection is closed")
 	c, err := m.memory.dial(t.Context(), "tcp", s.Addrs()[0].String())
 	if err != nil {
 		t.Fatalf("new connections are refused already: %v", err)
@@ -206,7 +206,7 @@ func TestSpillPlanTriggersReconnects(t *testing.T) {
 func testSpillPlanTriggersReconnects(m *members) {
 	t := m.t
 	clock, accepted := new(offsetClock), new(atomic.Int64)
-	us, eu := regions.ID("us-east"), regions.ID("eu-west")
+	us, eu := core.RegionID("us-east"), core.RegionID("eu-west")
 	o, pods := m.options(eu, "llama", "mistral")
 	o.Now = clock.now
 	listen := o.ListenStream
@@ -242,7 +242,7 @@ func testSpillPlanTriggersReconnects(m *members) {
 		m.sends(here, row)
 		synctest.Wait() // the agent stores a plan before it applies it to its connections
 	}
-	row.Leave = regions.Whole
+	row.Leave = core.Whole
 	for row.Table = 1; row.Table <= 3; row.Table++ {
 		sendPlan()
 	}
@@ -272,7 +272,7 @@ func testSpillPlanTriggersReconnects(m *members) {
 	if n := llama.sendRequests("llama"); n != 0 {
 		t.Errorf("%d more clients were disconnected later", n)
 	}
-	row.Rehome, row.Table = regions.AgeRange{Min: time.Second, Max: time.Hour}, 10
+	row.Rehome, row.Table = core.AgeRange{Min: time.Second, Max: time.Hour}, 10
 	sendPlan()
 	clock.Add(int64(guard.LeaveOver))
 	dialed := llama.dial.Load()

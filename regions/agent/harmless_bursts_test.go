@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 )
 
 // frontend is one kind of inference request.
@@ -62,12 +62,12 @@ func drawBursts(seed uint64) burstyRegion {
 }
 
 // startPods starts the region's engines.
-func (b burstyRegion) startPods(m *members) (pods []regions.Pod) {
+func (b burstyRegion) startPods(m *members) (pods []core.Pod) {
 	for i := range b.Pods {
 		e := &batchingEngine{batching: b.Batching, takes: b.Takes, slots: make(chan struct{}, b.Slots)}
-		pod := openAIPod(i, m.serve(e), regions.PodModel{Name: "llama"})
+		pod := openAIPod(i, m.serve(e), core.PodModel{Name: "llama"})
 		pod.HTTP, pod.GRPC = m.serve(e), m.serve(e)
-		pod.Models = append(pod.Models, regions.PodModel{Name: "inner"})
+		pod.Models = append(pod.Models, core.PodModel{Name: "inner"})
 		if b.Metrics {
 			pod.Metrics = m.serve(e)
 		}

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
@@ -144,10 +144,10 @@ func (f healthyFleet) check(m *members) {
 func (f healthyFleet) start(m *members) (sites []*site, engines []*slowEngine) {
 	m.count = 0
 	for i := range f.Regions {
-		o, _ := m.options(regions.ID(fmt.Sprint("region-", i)), "llama")
-		var pods []regions.Pod
+		o, _ := m.options(core.RegionID(fmt.Sprint("region-", i)), "llama")
+		var pods []core.Pod
 		for k := range f.Pods {
-			e, model := newSlowEngine(f.Engine), regions.PodModel{Name: "llama"}
+			e, model := newSlowEngine(f.Engine), core.PodModel{Name: "llama"}
 			if f.KnownSlots {
 				model.Slots = f.Engine.Slots
 			}
@@ -165,8 +165,8 @@ func (f healthyFleet) start(m *members) (sites []*site, engines []*slowEngine) {
 	return sites, engines
 }
 
-func openAIPod(number int, at netip.AddrPort, model regions.PodModel) regions.Pod {
-	return regions.Pod{ID: regions.PodID(fmt.Sprint("pod-", number)), OpenAI: at, Models: []regions.PodModel{model}}
+func openAIPod(number int, at netip.AddrPort, model core.PodModel) core.Pod {
+	return core.Pod{ID: core.PodID(fmt.Sprint("pod-", number)), OpenAI: at, Models: []core.PodModel{model}}
 }
 
 // superviseUntil fails the test if a model is called failing. Without a director, the agents plan spillover themselves.
@@ -178,7 +178,7 @@ func superviseUntil(done <-chan struct{}, sites []*site) {
 		case <-time.After(time.Second):
 		}
 		for _, s := range sites {
-			if !reported && s.pool.Models(time.Now(), nil)[0].Failing == regions.Whole {
+			if !reported && s.pool.Models(time.Now(), nil)[0].Failing == core.Whole {
 				reported = true
 				s.t.Errorf("the model is called failing in %s", s.opts.Region)
 			}

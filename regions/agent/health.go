@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 )
 
@@ -27,7 +27,7 @@ func (c condition) String() string {
 	return [...]string{serving: "serving", silent: "silent", failing: "failing", podless: "no-pods", draining: "draining"}[c]
 }
 
-func conditionOf(m *regions.ModelStatus, drained bool) condition {
+func conditionOf(m *core.ModelStatus, drained bool) condition {
 	switch {
 	case drained:
 		return draining
@@ -39,9 +39,9 @@ func conditionOf(m *regions.ModelStatus, drained bool) condition {
 }
 
 // serviceOf returns how well the pods in rotation serve a model.
-func serviceOf(m *regions.ModelStatus) condition {
+func serviceOf(m *core.ModelStatus) condition {
 	switch m.Failing {
-	case regions.Whole:
+	case core.Whole:
 		return failing
 	case evict.SilentShare:
 		return silent
@@ -51,18 +51,18 @@ func serviceOf(m *regions.ModelStatus) condition {
 }
 
 // planDelay is how long it takes until spillover targets reflect what happens in a region now.
-const planDelay = regions.StatusEvery + director.SpillEvery
+const planDelay = core.StatusEvery + director.SpillEvery
 
 // regionHealth is what the health URL reports on. It is immutable.
 type regionHealth struct {
-	models       []regions.ModelStatus
+	models       []core.ModelStatus
 	adapters     adapterStatuses
-	failingSince map[regions.ModelName]time.Time
+	failingSince map[core.ModelName]time.Time
 }
 
 // next returns the state after a new status.
-func (h *regionHealth) next(now time.Time, models []regions.ModelStatus, adapters *adapterStatuses) *regionHealth {
-	next := &regionHealth{models, *adapters, map[regions.ModelName]time.Time{}}
+func (h *regionHealth) next(now time.Time, models []core.ModelStatus, adapters *adapterStatuses) *regionHealth {
+	next := &regionHealth{models, *adapters, map[core.ModelName]time.Time{}}
 	for i := range models {
 		if m := &models[i]; serviceOf(m) != serving {
 			next.failingSince[m.Name] = cmp.Or(h.failingSince[m.Name], now)
@@ -72,13 +72,13 @@ func (h *regionHealth) next(now time.Time, models []regions.ModelStatus, adapter
 }
 
 // only returns the state of one model, which has no pods if the region does not list it.
-func (h *regionHealth) only(name regions.ModelName) (_ *regionHealth, listed bool) {
+func (h *regionHealth) only(name core.ModelName) (_ *regionHealth, listed bool) {
 	m, since := roster.FindEntry(h.models, name), h.failingSince[name]
 	if adapter, base := h.adapters.find(name); m == nil && adapter != nil {
 		m, since = adapter, h.failingSince[base]
 	}
-	one := cmp.Or(m, &regions.ModelStatus{Name: name})
-	return &regionHealth{models: []regions.ModelStatus{*one}, failingSince: map[regions.ModelName]time.Time{name: since}}, m != nil
+	one := cmp.Or(m, &core.ModelStatus{Name: name})
+	return &regionHealth{models: []core.ModelStatus{*one}, failingSince: map[core.ModelName]time.Time{name: since}}, m != nil
 }
 
 // judge returns the best condition among the models, and whether a global balancer should send their clients here.
@@ -86,7 +86,7 @@ func (h *regionHealth) only(name regions.ModelName) (_ *regionHealth, listed boo
 //
 // A region in trouble fails the check only if the plan names a better region, so the best region always passes. The
 // exception is an agent without pods that is cut off from the fleet, because it can serve nothing in any way.
-func (h *regionHealth) judge(now time.Time, drained bool, within regions.Residency, fleet *spill.Spiller) (best condition, passes bool) {
+func (h *regionHealth) judge(now time.Time, drained bool, within core.Residency, fleet *spill.Spiller) (best condition, passes bool) {
 	if len(h.models) == 0 {
 		return podless, false
 	}
@@ -100,8 +100,8 @@ func (h *regionHealth) judge(now time.Time, drained bool, within regions.Residen
 	case fleet == nil, !anyPod && fleet.Alone(now):
 		return best, false
 	}
-	return best, !slices.ContainsFunc(h.models, func(m regions.ModelStatus) bool {
-		req := regions.Request{Model: m.Name, Residency: within}
+	return best, !slices.ContainsFunc(h.models, func(m core.ModelStatus) bool {
+		req := core.Request{Model: m.Name, Residency: within}
 		switch {
 		case conditionOf(&m, drained) != best:
 			return false
@@ -114,7 +114,7 @@ func (h *regionHealth) judge(now time.Time, drained bool, within regions.Residen
 }
 
 // checkHealth implements gateway.Options.Health.
-func (a *Agent) checkHealth(name regions.ModelName, within regions.Residency) (state string, passes bool) {
+func (a *Agent) checkHealth(name core.ModelName, within core.Residency) (state string, passes bool) {
 	if a.gossip != nil && a.access.Load().configuredKeys != nil && a.checkChanges() != nil {
 		return "no-keys", false
 	}

@@ -6,26 +6,26 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 )
 
 var healthEpoch = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // healthStatus returns the status of a region with one model for each condition.
-func healthStatus(id regions.ID, drained bool, conditions ...condition) *regions.Status {
-	s := &regions.Status{
-		Agent: regions.AgentID(id + "/a"), Region: id, Draining: drained,
-		Endpoints: []regions.Endpoint{{Scheme: "https", Host: string(id) + ".test", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}},
+func healthStatus(id core.RegionID, drained bool, conditions ...condition) *core.Status {
+	s := &core.Status{
+		Agent: core.AgentID(id + "/a"), Region: id, Draining: drained,
+		Endpoints: []core.Endpoint{{Scheme: "https", Host: string(id) + ".test", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}},
 	}
 	for i, c := range conditions {
-		m := regions.ModelStatus{Name: regions.ModelName(fmt.Sprint("m", i)), PoolID: uint64(i + 1)}
+		m := core.ModelStatus{Name: core.ModelName(fmt.Sprint("m", i)), PoolID: uint64(i + 1)}
 		if c != podless {
-			m.Slots, m.Pods.Ready = regions.Slots(8), 1
+			m.Slots, m.Pods.Ready = core.Slots(8), 1
 		}
 		if c == failing {
-			m.Failing = regions.Whole
+			m.Failing = core.Whole
 		}
 		s.Models = append(s.Models, m)
 	}
@@ -33,22 +33,22 @@ func healthStatus(id regions.ID, drained bool, conditions ...condition) *regions
 }
 
 // planned returns the view of the first region after it has planned with the given statuses.
-func planned(statuses ...*regions.Status) *spill.Spiller {
-	var reports []regions.Report
+func planned(statuses ...*core.Status) *spill.Spiller {
+	var reports []core.Report
 	for _, s := range statuses {
-		reports = append(reports, regions.Report{Status: s, Heard: healthEpoch})
+		reports = append(reports, core.Report{Status: s, Heard: healthEpoch})
 	}
-	fleet := regions.NewSnapshot(reports)
+	fleet := core.NewSnapshot(reports)
 	view := spill.New(spill.Options{
 		Region: statuses[0].Region, Names: func() *names.Table { return names.Of("") },
-		Snapshot: func() regions.Snapshot { return fleet }, Trips: func() []regions.Trip { return nil },
+		Snapshot: func() core.Snapshot { return fleet }, Trips: func() []core.Trip { return nil },
 	})
 	view.Replan(healthEpoch)
 	return view
 }
 
 // directed is like planned, but a director has sent the plan at healthEpoch.
-func directed(statuses ...*regions.Status) *spill.Spiller {
+func directed(statuses ...*core.Status) *spill.Spiller {
 	view := planned(statuses...)
 	for _, m := range statuses[0].Models {
 		if row, ok := view.Row(healthEpoch, m.Name); ok {
@@ -59,18 +59,18 @@ func directed(statuses ...*regions.Status) *spill.Spiller {
 }
 
 // healthFor returns the state of a region whose status has not changed for some time before healthEpoch.
-func healthFor(d time.Duration, s *regions.Status) *regionHealth {
+func healthFor(d time.Duration, s *core.Status) *regionHealth {
 	return new(regionHealth).next(healthEpoch.Add(-d), s.Models, &adapterStatuses{}).next(healthEpoch, s.Models, &adapterStatuses{})
 }
 
 func TestHealthURLNeverFailsEverywhere(t *testing.T) {
-	every := func(id regions.ID) (all []*regions.Status) {
+	every := func(id core.RegionID) (all []*core.Status) {
 		for n := range 2 * 3 * 3 {
 			all = append(all, healthStatus(id, n%2 == 1, condition(n/2%3), condition(n/6)))
 		}
 		return all
 	}
-	judge := func(name regions.ModelName, own, other *regions.Status) (condition, bool) {
+	judge := func(name core.ModelName, own, other *core.Status) (condition, bool) {
 		h := healthFor(time.Minute, own)
 		if name != "" {
 			h, _ = h.only(name)
@@ -79,7 +79,7 @@ func TestHealthURLNeverFailsEverywhere(t *testing.T) {
 	}
 	for _, a := range every("a") {
 		for _, b := range every("b") {
-			for _, name := range []regions.ModelName{"m0", ""} {
+			for _, name := range []core.ModelName{"m0", ""} {
 				stateA, passesA := judge(name, a, b)
 				stateB, passesB := judge(name, b, a)
 				mustFail := name != "" && stateA != serving && stateB == serving
@@ -98,9 +98,9 @@ func TestHealthURLInSpecialCases(t *testing.T) {
 	busy := healthStatus("b", false, serving)
 	busy.Models[0].InFlight = 100
 	for name, c := range map[string]struct {
-		own    *regions.Status
+		own    *core.Status
 		since  time.Duration
-		within regions.Residency
+		within core.Residency
 		view   *spill.Spiller
 		passes bool
 	}{

@@ -5,25 +5,25 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 )
 
 // This file answers the proxy's questions about where a request can be served.
 
-func (a *Agent) holdersOf(req *regions.Request) names.Holders {
+func (a *Agent) holdersOf(req *core.Request) names.Holders {
 	return a.names.table.Load().Holders(req, a.scopeOf(req))
 }
 
 // scopeOf returns the regions that a request's restrictions allow.
-func (a *Agent) scopeOf(req *regions.Request) names.Scope {
+func (a *Agent) scopeOf(req *core.Request) names.Scope {
 	return names.NewScope(req.Only, req.Residency, a.geographies)
 }
 
 // Knows implements place.Spiller. Directors may hear of a model before this agent does, and remember it when it restarts.
-func (s spillover) Knows(m regions.ModelName) bool {
+func (s spillover) Knows(m core.ModelName) bool {
 	a, table := s.agent, s.agent.names.table.Load()
 	if table.Model(m) != nil {
 		return true
@@ -35,7 +35,7 @@ func (s spillover) Knows(m regions.ModelName) bool {
 }
 
 // IsElsewhere implements place.Directory.
-func (s spillover) IsElsewhere(req *regions.Request) bool {
+func (s spillover) IsElsewhere(req *core.Request) bool {
 	home := s.agent.opts.Region
 	holders := s.agent.holdersOf(req)
 	onlyOthers := !holders.IsAble(home) && holders.AnyAble()
@@ -43,7 +43,7 @@ func (s spillover) IsElsewhere(req *regions.Request) bool {
 }
 
 // NoLarger implements place.Directory.
-func (s spillover) NoLarger(now time.Time, req *regions.Request, at regions.ID) (smaller []regions.ID) {
+func (s spillover) NoLarger(now time.Time, req *core.Request, at core.RegionID) (smaller []core.RegionID) {
 	a := s.agent
 	larger := a.names.table.Load().Larger(req, a.scopeOf(req), cmp.Or(at, a.opts.Region))
 	if !s.anyServes(now, req, larger) {
@@ -58,15 +58,15 @@ func (s spillover) NoLarger(now time.Time, req *regions.Request, at regions.ID) 
 }
 
 // HasOtherHolder implements place.Directory.
-func (s spillover) HasOtherHolder(now time.Time, req regions.Request, than regions.ID) bool {
+func (s spillover) HasOtherHolder(now time.Time, req core.Request, than core.RegionID) bool {
 	req.Not = append(slices.Clip(req.Not), than)
 	return s.anyServes(now, &req, s.agent.holdersOf(&req).Regions())
 }
 
 // anyServes reports whether one of the regions has pods for a request, and has not been ruled out.
-func (s spillover) anyServes(now time.Time, req *regions.Request, among []regions.ID) bool {
+func (s spillover) anyServes(now time.Time, req *core.Request, among []core.RegionID) bool {
 	fleet := s.agent.gossip
-	return slices.ContainsFunc(among, func(region regions.ID) bool {
+	return slices.ContainsFunc(among, func(region core.RegionID) bool {
 		peer := fleet.Snapshot().Region(region)
 		if !spill.MayBeUp(peer, now) || slices.Contains(req.Not, region) {
 			return false

@@ -7,15 +7,15 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // startMistralFor starts a region with mistral, to which us forwards that model's requests.
 func startMistralFor(m *members, us *site) *site {
 	eu := m.start(m.options("eu-west", "mistral"))
-	regionstest.Eventually(m.t, testTimeout, func() bool {
+	rhumbtest.Eventually(m.t, testTimeout, func() bool {
 		return us.namesUnder(us.access.Load()).Model("mistral") != nil
 	}, "the other region's listing has arrived")
 	m.sends(us, spillRowFrom("us-east", "mistral", eu.target(8)))
@@ -27,17 +27,17 @@ func TestStatusHasIndicators(t *testing.T) {
 	m := newMembers(t)
 	us := m.start(m.options("us-east", "llama"))
 	eu := startMistralFor(m, us)
-	status := func(s *site) *regions.Status { return new(s.Status()) }
+	status := func(s *site) *core.Status { return new(s.Status()) }
 
 	stream, err := us.open("mistral", "s", 10_000)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := status(us).Spills, []regions.Spill{{Model: "mistral", To: "eu-west", InFlight: 1}}; !slices.Equal(got, want) {
+	if got, want := status(us).Spills, []core.Spill{{Model: "mistral", To: "eu-west", InFlight: 1}}; !slices.Equal(got, want) {
 		t.Errorf("spillover %v, want %v", got, want)
 	}
 	_ = stream.res.Body.Close()
-	regionstest.Eventually(t, testTimeout, func() bool { return len(status(us).Spills) == 0 }, "the spillover ends")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return len(status(us).Spills) == 0 }, "the spillover ends")
 
 	for _, p := range us.pods {
 		p.Crash()
@@ -46,7 +46,7 @@ func TestStatusHasIndicators(t *testing.T) {
 	if err != nil || res.StatusCode < http.StatusInternalServerError {
 		t.Fatalf("without pods: %v, %v", res, err)
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return status(us).Model("llama").Failures == 1 }, "the failed request is counted once")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return status(us).Model("llama").Failures == 1 }, "the failed request is counted once")
 
 	for _, p := range eu.pods {
 		p.Crash()
@@ -57,8 +57,8 @@ func TestStatusHasIndicators(t *testing.T) {
 			t.Fatalf("%s without pods: %v, %v", model, res, err)
 		}
 	}
-	want := []regions.ModelStatus{{Name: "mistral", Arrivals: 2, Failures: 1}}
-	regionstest.Eventually(t, testTimeout, func() bool { return slices.Equal(status(us).Forwarded, want) },
+	want := []core.ModelStatus{{Name: "mistral", Arrivals: 2, Failures: 1}}
+	rhumbtest.Eventually(t, testTimeout, func() bool { return slices.Equal(status(us).Forwarded, want) },
 		"the requests for another region's model count where they arrived")
 }
 
@@ -77,7 +77,7 @@ func TestARequestThatFallsBackCountsOnce(t *testing.T) {
 		t.Fatalf("got %v, %v", res, err)
 	}
 	s := us.Status()
-	if want := []regions.ModelStatus{{Name: "mistral", Arrivals: 1, SpilledIn: 1, Failures: 1, SpilledInFailures: 1}}; !slices.Equal(s.Forwarded, want) {
+	if want := []core.ModelStatus{{Name: "mistral", Arrivals: 1, SpilledIn: 1, Failures: 1, SpilledInFailures: 1}}; !slices.Equal(s.Forwarded, want) {
 		t.Errorf("the first model has %+v", s.Forwarded)
 	}
 	if got := s.Model("llama"); got.Arrivals != 1 || got.SpilledIn != 0 || got.Failures != 0 {

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
@@ -27,27 +27,27 @@ type ingress struct {
 	t        *testing.T
 	client   *http.Client
 	requests atomic.Int64 // that the handler has got
-	pods     chan []regions.Pod
+	pods     chan []core.Pod
 
 	mu  sync.Mutex
 	log strings.Builder
 }
 
 // behindIngress returns the pod of a URL, as if its host name led to the ingress.
-func behindIngress(t *testing.T, url string) regions.Pod {
+func behindIngress(t *testing.T, url string) core.Pod {
 	t.Helper()
 	pod, err := discovery.ParseURL(url)
 	if err != nil {
 		t.Fatal(err)
 	}
-	pod.ID, pod.HTTP = pod.ID+regions.PodID(pod.Path), ingressAddr
+	pod.ID, pod.HTTP = pod.ID+core.PodID(pod.Path), ingressAddr
 	return pod
 }
 
 // startIngress runs an agent until the test ends. A connection to the handler takes connectTime.
-func startIngress(t *testing.T, o Options, connectTime time.Duration, handler http.HandlerFunc, pods ...regions.Pod) *ingress {
+func startIngress(t *testing.T, o Options, connectTime time.Duration, handler http.HandlerFunc, pods ...core.Pod) *ingress {
 	t.Helper()
-	g := &ingress{t: t, pods: make(chan []regions.Pod, 1)}
+	g := &ingress{t: t, pods: make(chan []core.Pod, 1)}
 	g.pods <- pods
 	from := &net.TCPAddr{IP: net.IPv4(192, 0, 2, 3), Port: 1}
 	front, back := memnet.Listen(&net.TCPAddr{IP: net.IPv4(192, 0, 2, 2), Port: 80}), memnet.Listen(net.TCPAddrFromAddrPort(ingressAddr))
@@ -90,13 +90,13 @@ func startIngress(t *testing.T, o Options, connectTime time.Duration, handler ht
 }
 
 // podChannel is a source that emits what it receives.
-type podChannel chan []regions.Pod
+type podChannel chan []core.Pod
 
 func (podChannel) Report(*slog.Logger, *discovery.Metrics) {}
 func (podChannel) LetSleep()                               {}
-func (podChannel) LeftOut() map[regions.PodID]string       { return nil }
+func (podChannel) LeftOut() map[core.PodID]string          { return nil }
 
-func (c podChannel) Run(ctx context.Context, emit func([]regions.Pod)) error {
+func (c podChannel) Run(ctx context.Context, emit func([]core.Pod)) error {
 	for {
 		select {
 		case <-ctx.Done():

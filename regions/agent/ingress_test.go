@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
@@ -26,7 +26,7 @@ func TestBackendsShareAnAddress(t *testing.T) {
 			}
 			serveModel(w, path, name)
 		}
-		var pods []regions.Pod
+		var pods []core.Pod
 		for _, url := range []string{
 			"chat:p%40ss%2Fword@chat.test:8000", "code:p%40ss%2Fword@code.test:8000",
 			"a:p%40ss%2Fword@shared.test:8000/a/v1", "b:p%40ss%2Fword@shared.test:8000/b",
@@ -94,7 +94,7 @@ func TestDistantBackends(t *testing.T) {
 					}
 					g := startIngress(t, standaloneOptions(), connectTime, handler, behindIngress(t, "http://far.test:443"))
 					<-time.After(20 * time.Second)
-					if models := g.pool.Models(time.Now(), nil); len(models) != 1 || models[0].Pods.Ready != 1 || models[0].Fingerprint == (regions.Fingerprint{}) {
+					if models := g.pool.Models(time.Now(), nil); len(models) != 1 || models[0].Pods.Ready != 1 || models[0].Fingerprint == (core.Fingerprint{}) {
 						t.Fatalf("the models are %+v", models)
 					}
 					<-time.After(20 * time.Second)
@@ -144,7 +144,7 @@ func TestBackendWithoutModelList(t *testing.T) {
 				}
 				o, pod := standaloneOptions(), behindIngress(t, "http://embed.test:8000")
 				if o.Models = c.models; c.static {
-					pod.Models = []regions.PodModel{{Name: embed.Name, Slots: embed.Slots}}
+					pod.Models = []core.PodModel{{Name: embed.Name, Slots: embed.Slots}}
 				}
 				g := startIngress(t, o, 0, handler, pod, behindIngress(t, "http://chat.test:8000"))
 				if c.leftOut != "" {

@@ -16,8 +16,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -55,7 +55,7 @@ func (m *members) serve(h http.Handler) netip.AddrPort {
 }
 
 // echoingRegion starts a region with the keys good, bad and worse, whose pods serve gRPC with echoCall.
-func (m *members) echoingRegion(id regions.ID, model string) *site {
+func (m *members) echoingRegion(id core.RegionID, model string) *site {
 	o, pods := m.options(id, model)
 	o.Keys, o.Limits.Body = ringOf(m.t, "good", "bad", "worse"), 2<<20
 	specs := podsOf(m.t, &o)
@@ -98,7 +98,7 @@ func (c *tenant) valid(nonce string, padding int) []byte {
 }
 
 // behave sends a valid request, and returns an error unless the response is complete and has its nonce.
-func (c *tenant) behave(ctx context.Context, region regions.ID) error {
+func (c *tenant) behave(ctx context.Context, region core.RegionID) error {
 	nonce, padding := fmt.Sprintf("nonce%016x", c.rng.Uint64()), map[int]int{0: 1100 << 10, 1: 70 << 10, 2: 70 << 10}[c.rng.IntN(24)]
 	res, err := c.post(ctx, "generate", bytes.NewReader(c.valid(nonce, padding)))
 	if err != nil {
@@ -188,7 +188,7 @@ func testBrokenRequests(t *testing.T) {
 				good := join("good")
 				tenants.Go(func() {
 					for end := time.Now().Add(2 * time.Second); time.Now().Before(end); {
-						if err := good.behave(m.t.Context(), []regions.ID{"us-east", "eu-west"}[i]); err != nil {
+						if err := good.behave(m.t.Context(), []core.RegionID{"us-east", "eu-west"}[i]); err != nil {
 							m.t.Errorf("%s, %s: %v", protocol, model, err)
 							return
 						}
@@ -199,7 +199,7 @@ func testBrokenRequests(t *testing.T) {
 		tenants.Wait()
 		for _, s := range []*site{us, eu} {
 			for _, p := range s.pool.Pods() {
-				if p.State != regions.PodReady || p.Failed > 0 {
+				if p.State != core.PodReady || p.Failed > 0 {
 					m.t.Errorf("pod %s is %v, with %d failures", p.ID, p.State, p.Failed)
 				}
 			}

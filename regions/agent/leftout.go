@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -20,7 +20,7 @@ const noModelList = "it has no /v1/models; add its model to agent.models as the 
 // leftOut lists the pods that get no requests for any model, other than those that are terminating. seats is the pool's state.
 func (a *Agent) leftOut(seats []pool.PodInfo) []backends.LeftOut {
 	reasons := a.undiscovered()
-	takes, verdicts := map[regions.PodID]bool{}, map[regions.PodID]string{}
+	takes, verdicts := map[core.PodID]bool{}, map[core.PodID]string{}
 	for i := range seats {
 		s := &seats[i]
 		takes[s.ID], verdicts[s.ID] = takes[s.ID] || s.State.Takes(), s.Why
@@ -43,7 +43,7 @@ func (a *Agent) leftOut(seats []pool.PodInfo) []backends.LeftOut {
 }
 
 // undiscovered returns the reason for each pod that discovery does not pass on.
-func (a *Agent) undiscovered() map[regions.PodID]string {
+func (a *Agent) undiscovered() map[core.PodID]string {
 	a.podsMu.Lock()
 	defer a.podsMu.Unlock()
 	reasons := a.pods.LeftOut()
@@ -54,7 +54,7 @@ func (a *Agent) undiscovered() map[regions.PodID]string {
 }
 
 // whyLeftOut explains a pod that is out of rotation. verdict is the pool's reason, which is empty for a pod without models.
-func (a *Agent) whyLeftOut(c *catalog, id regions.PodID, verdict string) string {
+func (a *Agent) whyLeftOut(c *catalog, id core.PodID, verdict string) string {
 	problem := a.inventory.Problem(id)
 	switch server := a.inventory.Server(id); {
 	case problem != nil:

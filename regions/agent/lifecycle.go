@@ -13,7 +13,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
-	"github.com/rhumb-lb/rhumb/regions/transport/heads"
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 )
 
 // errKilled is the cancellation cause after [Agent.Kill].

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // stateOf returns a member's state as seen by the director.
@@ -42,7 +42,7 @@ func TestGracefulEnd(t *testing.T) {
 	o, pods := m.options("eu-west", "llama")
 	o.Linger = 2 * time.Second
 	s := m.start(o, pods)
-	m.waitForRegion("eu-west", "it serves", func(r *regions.Region) bool { return !r.Draining })
+	m.waitForRegion("eu-west", "it serves", func(r *core.Region) bool { return !r.Draining })
 	const tokens = 200
 	s.slow(true)
 	x, err := s.open("llama", "long", tokens)
@@ -53,7 +53,7 @@ func TestGracefulEnd(t *testing.T) {
 	s.stop()
 	stopped := time.Now()
 	lingers := func() bool { return time.Since(stopped) < o.Linger }
-	regionstest.Eventually(t, testTimeout, s.drains, "it drains")
+	rhumbtest.Eventually(t, testTimeout, s.drains, "it drains")
 	// On a slow machine Linger may already have ended, which is not a failure.
 	if res, _, err := s.do(http.MethodGet, s.url("/v2/health/ready"), ""); lingers() && (err != nil || res.StatusCode != http.StatusBadRequest) {
 		t.Errorf("readiness while it lingers: %v, %v", res, err)
@@ -70,9 +70,9 @@ func TestGracefulEnd(t *testing.T) {
 	if !s.drains() {
 		t.Error("an agent that stops can be undrained")
 	}
-	m.waitForRegion("eu-west", "it is stopping, which is not an override", func(r *regions.Region) bool { return r.Stopping && !r.Draining })
+	m.waitForRegion("eu-west", "it is stopping, which is not an override", func(r *core.Region) bool { return r.Stopping && !r.Draining })
 
-	regionstest.Eventually(t, testTimeout, func() bool { return refused(s.Addrs()[0].String()) }, "new connections are refused")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return refused(s.Addrs()[0].String()) }, "new connections are refused")
 	if lingers() {
 		t.Errorf("new connections are refused after %v, want %v", time.Since(stopped), o.Linger)
 	}
@@ -89,7 +89,7 @@ func TestGracefulEnd(t *testing.T) {
 		t.Errorf("ended with %v", err)
 	}
 	awaitClosed(t, s.adminListener.Addr().String())
-	regionstest.Eventually(t, testTimeout, func() bool { return m.stateOf(o.Gossip.Name) == gossip.MemberLeft }, "the agent leaves gossip")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return m.stateOf(o.Gossip.Name) == gossip.MemberLeft }, "the agent leaves gossip")
 }
 
 // TestGraceIsBounded has a stream outlast the grace: its client must see that it
@@ -112,7 +112,7 @@ func TestGraceIsBounded(t *testing.T) {
 	if err := s.end(); err != nil {
 		t.Errorf("ended with %v", err)
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return canceled(s) == 1 }, "the pod stopped generating")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return canceled(s) == 1 }, "the pod stopped generating")
 }
 
 // canceled counts the streams that pods stopped because the client
@@ -128,7 +128,7 @@ func TestKill(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	s := m.start(m.options("eu-west", "llama"))
-	m.waitForRegion("eu-west", "it", func(*regions.Region) bool { return true })
+	m.waitForRegion("eu-west", "it", func(*core.Region) bool { return true })
 	s.slow(true)
 	x, err := s.open("llama", "cut", 10_000)
 	if err != nil || !x.next() {
@@ -143,7 +143,7 @@ func TestKill(t *testing.T) {
 		t.Errorf("a killed agent ends with %v", err)
 	}
 	s.Kill() // idempotent
-	regionstest.Eventually(t, testTimeout, func() bool { return canceled(s) == 1 }, "the pod stopped generating")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return canceled(s) == 1 }, "the pod stopped generating")
 	if m.stateOf("eu-west/agent-1") == gossip.MemberLeft {
 		t.Error("a killed agent left gossip gracefully")
 	}
@@ -162,7 +162,7 @@ func TestKillWhileLeaving(t *testing.T) {
 		t.Fatalf("no stream: %v", err)
 	}
 	s.stop()
-	regionstest.Eventually(t, testTimeout, func() bool { return refused(s.Addrs()[0].String()) }, "new connections are refused")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return refused(s.Addrs()[0].String()) }, "new connections are refused")
 	s.Kill()
 	if err := s.end(); err != nil {
 		t.Errorf("ended with %v", err)
@@ -200,7 +200,7 @@ type brokenSource struct {
 }
 
 // Run implements discovery.Source.
-func (b brokenSource) Run(ctx context.Context, emit func([]regions.Pod)) error {
+func (b brokenSource) Run(ctx context.Context, emit func([]core.Pod)) error {
 	inner, stop := context.WithCancel(ctx)
 	defer stop()
 	ended := make(chan error, 1)

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -38,7 +38,7 @@ func (a *Agent) watchLinks(ctx context.Context) error {
 	tick := time.NewTicker(linksEvery)
 	defer tick.Stop()
 	uplink, results := make(chan struct{}, 1), make(chan probeResult)
-	latest := map[regions.ID]probeResult{}
+	latest := map[core.RegionID]probeResult{}
 	var reported []spill.Trouble
 	for {
 		select {
@@ -91,7 +91,7 @@ func (a *Agent) probeLink(ctx context.Context, p *spill.Probe, uplink chan struc
 }
 
 // logLinks logs the links whose state has changed.
-func (a *Agent) logLinks(before, after []spill.Trouble, latest map[regions.ID]probeResult) {
+func (a *Agent) logLinks(before, after []spill.Trouble, latest map[core.RegionID]probeResult) {
 	for _, t := range after {
 		probe := latest[t.Region]
 		switch {
@@ -110,7 +110,7 @@ func (a *Agent) logLinks(before, after []spill.Trouble, latest map[regions.ID]pr
 }
 
 // reportLinks gives the directors one problem for all blocked links, and one for all slow ones.
-func (a *Agent) reportLinks(troubles []spill.Trouble, latest map[regions.ID]probeResult) {
+func (a *Agent) reportLinks(troubles []spill.Trouble, latest map[core.RegionID]probeResult) {
 	var blocked, slow []diagnostics.FaultyLink
 	for _, t := range troubles {
 		probe := latest[t.Region]
@@ -128,7 +128,7 @@ func (a *Agent) reportLinks(troubles []spill.Trouble, latest map[regions.ID]prob
 }
 
 // describeAddress returns an endpoint's host and port, with the IP addresses that a firewall's rules would name.
-func describeAddress(e regions.Endpoint) string {
+func describeAddress(e core.Endpoint) string {
 	var addrs []string
 	for _, addr := range e.Addrs {
 		if addr.String() != e.Host {

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func setCongestionControl(c net.Conn, name string) (err error) {
@@ -84,13 +84,13 @@ func TestOnlyConnectionsBetweenGatewaysUseBBR(t *testing.T) {
 	row := spillRowFrom("eu", "big", us.target(podSlots))
 	row.Table = 1
 	m.sends(eu, row)
-	regionstest.Eventually(t, testTimeout, func() (isTuned bool) {
+	rhumbtest.Eventually(t, testTimeout, func() (isTuned bool) {
 		res, _, err := eu.do(http.MethodPost, eu.url("/v2/models/big/generate"), unaryPrompt("q", 1))
 		dialed.Range(func(address, near any) bool {
 			far, ok := accepted.Load(address)
 			isTuned = ok && usesBBR(near.(net.Conn)) && usesBBR(far.(net.Conn))
 			return !isTuned
 		})
-		return isTuned && err == nil && regions.ID(res.Header.Get(proxy.RegionHeader)) == us.opts.Region
+		return isTuned && err == nil && core.RegionID(res.Header.Get(proxy.RegionHeader)) == us.opts.Region
 	}, "both ends of a connection between gateways use BBR")
 }

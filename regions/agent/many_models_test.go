@@ -8,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/inventory"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestThousandTritonModelsAreServed(t *testing.T) {
@@ -34,8 +34,8 @@ func TestThousandTritonModelsAreServed(t *testing.T) {
 		o := standaloneOptions()
 		o.ListenStream, o.Dial, o.Admin.Listen = m.memory.listen, m.memory.dial, ""
 		s := startOnServers(t, &o, &httptest.Server{URL: "http://" + pod.Addr()})
-		isOut := func(name regions.ModelName) bool { return !s.pool.HasPodInRotation(name) }
-		regionstest.Eventually(t, testTimeout, func() bool { return len(s.models()) == 1000 && !slices.ContainsFunc(s.models(), isOut) }, "all models are ready")
+		isOut := func(name core.ModelName) bool { return !s.pool.HasPodInRotation(name) }
+		rhumbtest.Eventually(t, testTimeout, func() bool { return len(s.models()) == 1000 && !slices.ContainsFunc(s.models(), isOut) }, "all models are ready")
 		for i := 0; i < 1000; i += 111 {
 			res, body, err := s.do(http.MethodPost, s.url(fmt.Sprintf("/v2/models/m%03d/generate", i)), `{"text_input":"hi","max_tokens":1}`)
 			if err != nil || res.StatusCode != http.StatusOK {
@@ -67,12 +67,12 @@ func TestAdaptersBeyondTheLimitAreReported(t *testing.T) {
 
 func TestConfiguredModelsBeyondTheLimitAreLeftOut(t *testing.T) {
 	var configured []Model
-	var pod regions.Pod
+	var pod core.Pod
 	for i := range roster.MaxNames + 1 {
-		name := regions.ModelName(fmt.Sprint("m", i))
-		configured, pod.Models = append(configured, Model{Name: name}), append(pod.Models, regions.PodModel{Name: name})
+		name := core.ModelName(fmt.Sprint("m", i))
+		configured, pod.Models = append(configured, Model{Name: name}), append(pod.Models, core.PodModel{Name: name})
 	}
-	c := newCatalog(inventory.Catalog{Pods: []regions.Pod{pod}}, configured, &catalog{})
+	c := newCatalog(inventory.Catalog{Pods: []core.Pod{pod}}, configured, &catalog{})
 	if len(c.settings) != roster.MaxNames || len(c.Pods[0].Models) != roster.MaxNames || fmt.Sprint(c.Excess) != "{1 [m8192]}" {
 		t.Errorf("%d models, %d on the pod; left out: %v", len(c.settings), len(c.Pods[0].Models), c.Excess)
 	}

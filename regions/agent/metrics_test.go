@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // The alerts and dashboards in deploy depend on these series.
@@ -21,7 +21,7 @@ func TestMetricsForAlerts(t *testing.T) {
 	expect := func(lines ...string) {
 		t.Helper()
 		for _, line := range lines {
-			regionstest.Eventually(t, testTimeout, func() bool {
+			rhumbtest.Eventually(t, testTimeout, func() bool {
 				_, text := s.get(s.adminURL("/metrics"))
 				return strings.Contains(text, "\n"+line+"\n")
 			}, "the metrics contain "+line)
@@ -87,7 +87,7 @@ func TestSeriesEndWithTheirSubject(t *testing.T) {
 		llama, mistral, bob := s.familiesWith("llama"), s.familiesWith("mistral"), s.familiesWith("bob")
 
 		fewer := o
-		fewer.Models, fewer.OnlyModels, fewer.Keys = o.Models[:1], []regions.ModelName{"llama"}, ringOf(t, "alice")
+		fewer.Models, fewer.OnlyModels, fewer.Keys = o.Models[:1], []core.ModelName{"llama"}, ringOf(t, "alice")
 		reloadAndWait(fewer, time.Minute)
 		for _, name := range []string{"mistral", "bob"} {
 			if !slices.Contains(s.familiesWith(name), "rhumb_gateway_requests_total") {
@@ -105,7 +105,7 @@ func TestSeriesEndWithTheirSubject(t *testing.T) {
 		<-time.After(time.Second)
 		s.wantFamiliesWith("mistral", mistral)
 		s.wantFamiliesWith("bob", bob)
-		if idle, back := s.counted("llama", regions.EndServed), s.counted("mistral", regions.EndServed); idle != 3 || back != 1 {
+		if idle, back := s.counted("llama", core.EndServed), s.counted("mistral", core.EndServed); idle != 3 || back != 1 {
 			t.Errorf("the idle model has %v requests and the one that came back %v, want 3 and 1", idle, back)
 		}
 	})

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
@@ -20,7 +20,7 @@ func (a *Agent) newOllamaCollector(client *triton.Client) *ollamaCollector {
 }
 
 // OllamaPages returns the responses at a path from the Ollama pods of some regions, as far as they respond.
-func (p *forwarder) OllamaPages(ctx context.Context, path string, from []regions.ID, caller regions.Request) ([][]byte, error) {
+func (p *forwarder) OllamaPages(ctx context.Context, path string, from []core.RegionID, caller core.Request) ([][]byte, error) {
 	pages := make([][][]byte, len(from))
 	var requests sync.WaitGroup
 	for i, region := range from {
@@ -41,7 +41,7 @@ func (p *forwarder) OllamaPages(ctx context.Context, path string, from []regions
 	return nil, errNoOllamaResponse
 }
 
-func (a *Agent) runsOllama(p regions.Pod) bool { return a.engine(p.ID) == engine.Ollama }
+func (a *Agent) runsOllama(p core.Pod) bool { return a.engine(p.ID) == engine.Ollama }
 
 // ollamaPods leaves out the pods that are out of rotation, because they may not respond. A pod without models is not.
 func (a *Agent) ollamaPods() (pods []netip.AddrPort) {
@@ -54,8 +54,8 @@ func (a *Agent) ollamaPods() (pods []netip.AddrPort) {
 	return pods
 }
 
-func (a *Agent) enginesOf(pods []regions.Pod) map[regions.PodID]string {
-	engines := make(map[regions.PodID]string, len(pods))
+func (a *Agent) enginesOf(pods []core.Pod) map[core.PodID]string {
+	engines := make(map[core.PodID]string, len(pods))
 	for _, p := range pods {
 		engines[p.ID] = a.engine(p.ID)
 	}

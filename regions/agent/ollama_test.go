@@ -14,9 +14,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 const (
@@ -112,8 +112,8 @@ func (m *members) startOn(o Options, handlers ...http.Handler) *site {
 		o.Admin.Listen, o.ListenStream, o.Dial = "", m.memory.listen, m.memory.dial
 	}
 	s := startOnServers(m.t, &o, servers...)
-	regionstest.Eventually(m.t, testTimeout, func() bool {
-		ready := map[regions.PodID]bool{}
+	rhumbtest.Eventually(m.t, testTimeout, func() bool {
+		ready := map[core.PodID]bool{}
 		for _, p := range s.pool.Pods() {
 			if !p.State.Takes() {
 				return false
@@ -207,7 +207,7 @@ func TestOllamaStreams(t *testing.T) {
 func TestOllamaAPIInAMixedFleet(t *testing.T) {
 	inVirtualTime(t, func(m *members) {
 		t := m.t
-		o := keyedOptions(t, keyring.Key{ID: "all"}, keyring.Key{ID: "one", Models: []regions.ModelName{"m"}},
+		o := keyedOptions(t, keyring.Key{ID: "all"}, keyring.Key{ID: "one", Models: []core.ModelName{"m"}},
 			keyring.Key{ID: "capped", Limits: quota.Limits{TokensPerDay: 30}})
 		o.Routes = []names.Route{{Name: "fast", Targets: []names.Target{{Model: "b:1b", Weight: 1}}}}
 		s := m.startOn(o, http.HandlerFunc(otherEngine),

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // TestOpenAIThroughARegion checks how chat and completion streams end, with and
@@ -44,7 +44,7 @@ func TestOpenAIThroughARegion(t *testing.T) {
 				// Crash exactly one pod, and not one that is finishing the previous
 				// request. The stream moves before a second check could run.
 				busy := func(p *tritontest.Pod) bool { return inFlightOn(p) > 0 }
-				regionstest.Eventually(t, testTimeout, func() bool {
+				rhumbtest.Eventually(t, testTimeout, func() bool {
 					return len(slices.DeleteFunc(slices.Clone(pods), func(p *tritontest.Pod) bool { return !busy(p) })) == 1
 				}, "one pod writes")
 				pods[slices.IndexFunc(pods, busy)].Crash()

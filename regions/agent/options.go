@@ -32,13 +32,13 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
@@ -48,19 +48,19 @@ import (
 // Options configure an [Agent]. Start with [DefaultOptions].
 type Options struct {
 	// Region and Location are the region's name and geographic position.
-	Region   regions.ID
-	Location regions.Location
+	Region   core.RegionID
+	Location core.Location
 	// Endpoints are the region's public addresses, in order of preference. Directors look up the host name of
 	// an endpoint that lists no addresses.
-	Endpoints []regions.Endpoint
+	Endpoints []core.Endpoint
 	// Models holds the settings of models, whose requests wait even if no pod has them.
 	Models []Model
 	// OnlyModels, unless empty, lists the only models and adapters to serve.
-	OnlyModels []regions.ModelName
+	OnlyModels []core.ModelName
 	// OwnRules repeats OnlyModels and the Routes that are not of a policy file, for operators to copy.
 	OwnRules names.Rules
 	// OfferedModels, with those of operators' changes, is the policy's list of that kind. A model must pass both lists.
-	OfferedModels []regions.ModelName
+	OfferedModels []core.ModelName
 	// Sources find the pods. Two sources must not find the same pod.
 	Sources []discovery.Source
 	// SourcesKey identifies the configuration of Sources. [Agent.Reload] replaces the running
@@ -89,7 +89,7 @@ type Options struct {
 	// Admit limits the queues in which requests wait for a slot.
 	Admit admit.Options
 	// LowShare is how full a pod may be for a request of low priority to start on it. Zero selects three quarters.
-	LowShare regions.Permille
+	LowShare core.Permille
 	// Head limits request headers and idle connections.
 	Head gateway.HeadLimits
 	// Connections limits the gateway's connections. TrustedProxies are added to
@@ -165,7 +165,7 @@ type Options struct {
 	// Countries loads a function that maps an address to its country. Client statistics use it to
 	// group low-traffic networks; if Countries is nil, those networks are reported without a
 	// location. Loading may be slow, so it happens after the agent has started.
-	Countries func() (func(netip.Addr) regions.CellID, error)
+	Countries func() (func(netip.Addr) core.CellID, error)
 	// Now returns the current time. Nil means time.Now.
 	Now      func() time.Time
 	Logger   *slog.Logger
@@ -176,12 +176,12 @@ type Options struct {
 
 // Model is the configuration of one model.
 type Model struct {
-	Name regions.ModelName
+	Name core.ModelName
 	Host string // DNS label; derived from Name if empty
 	// Balance overrides [Options.Balance] for this model.
 	Balance string
 	// Affinity selects the hash key if Balance is "hash".
-	Affinity regions.Affinity
+	Affinity core.Affinity
 	// Route controls how requests recover when a pod is lost.
 	Route proxy.Route
 	// NewestFirst changes the order of a standing queue; see [admit.Options.NewestFirst].
@@ -192,7 +192,7 @@ type Model struct {
 	CacheTokens int64
 	// Base makes this a LoRA adapter of another model, whose slots and settings it
 	// shares. It is needed only if the engine does not mark its adapters.
-	Base regions.ModelName
+	Base core.ModelName
 	// TrustVersion makes the agent assume that two pods of Triton's vLLM backend have the same
 	// weights if the model's version and configuration are equal. That backend does not report its
 	// weights, and a stream may resume only on a pod with the same ones.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
@@ -12,7 +12,7 @@ import (
 var overflowByName = map[string]conversations.Overflow{"": conversations.Spill, "spill": conversations.Spill, "wait": conversations.Wait, "ignore": conversations.Ignore}
 
 // cacheOverflow returns what happens when a model's conversations outgrow the caches. It takes no lock.
-func (a *Agent) cacheOverflow(name regions.ModelName) conversations.Overflow {
+func (a *Agent) cacheOverflow(name core.ModelName) conversations.Overflow {
 	if !a.cacheAware(name) {
 		return conversations.Ignore // no conversations are recognized, so the caches would always seem empty
 	}

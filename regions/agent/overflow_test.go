@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestCacheOverflowIsReloaded(t *testing.T) {
@@ -27,7 +27,7 @@ func TestCacheOverflowIsReloaded(t *testing.T) {
 		if err := s.Reload(o); err != nil {
 			t.Fatal(err)
 		}
-		regionstest.Eventually(t, testTimeout, func() bool {
+		rhumbtest.Eventually(t, testTimeout, func() bool {
 			models := s.Status().Models
 			return len(models) == 1 && models[0].CacheTokens == step.tokens && models[0].HoldsBack == step.holdsBack
 		}, step.name)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/overlap"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Overlap returns the means by which rhumb restart replaces a standalone agent.
@@ -67,7 +67,7 @@ func (o *overlapping) Release() error {
 
 func (o *overlapping) Report(whole bool) overlap.Update {
 	a, now := o.agent, o.agent.opts.Now()
-	u := overlap.Update{Agent: a.opts.Gossip.Name, Counts: map[string]overlap.Counts{}, Serving: map[regions.ModelName]int{}}
+	u := overlap.Update{Agent: a.opts.Gossip.Name, Counts: map[string]overlap.Counts{}, Serving: map[core.ModelName]int{}}
 	u.CacheChanges = o.caches.Changes()
 	for _, m := range a.health.Load().models {
 		if m.Pods.Taking() > 0 && m.AliasOf == "" {

@@ -6,15 +6,15 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/multidial"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 
 // withPublishedAddrs returns a dialer that uses the addresses in a region's status if its host name gives no connection
 // at once. Spillover then needs no resolver, delegated zone or live director. The name comes first, because a private
 // zone may know a better path.
-func withPublishedAddrs(dial link.DialFunc, snapshot func() regions.Snapshot) link.DialFunc {
+func withPublishedAddrs(dial link.DialFunc, snapshot func() core.Snapshot) link.DialFunc {
 	if dial == nil {
 		dial = link.Dialer().DialContext
 	}
@@ -27,9 +27,9 @@ func withPublishedAddrs(dial link.DialFunc, snapshot func() regions.Snapshot) li
 }
 
 // publishedAddrs returns the addresses of the endpoint that has the given host and port, unless several regions have it.
-func publishedAddrs(s regions.Snapshot, address string) (all []netip.Addr) {
+func publishedAddrs(s core.Snapshot, address string) (all []netip.Addr) {
 	for _, r := range s.Regions() {
-		i := slices.IndexFunc(r.Endpoints, func(e regions.Endpoint) bool { return e.HostPort() == address })
+		i := slices.IndexFunc(r.Endpoints, func(e core.Endpoint) bool { return e.HostPort() == address })
 		if i < 0 {
 			continue
 		}

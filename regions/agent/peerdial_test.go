@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestSpillOverToARegionWhoseNameDoesNotResolve(t *testing.T) {
@@ -30,7 +30,7 @@ func TestSpillOverToARegionWhoseNameDoesNotResolve(t *testing.T) {
 	o.Gossip = m.gossip("eu-west/agent-1", fleet.Request{Role: fleet.RoleRegion, Name: "eu-west", Grant: fleet.Grant{Endpoints: o.Endpoints}})
 	m.start(o, pods)
 	us := m.start(m.options("us-east", "llama"))
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		res, _, err := us.do(http.MethodPost, us.url("/v2/models/mistral/generate"), unaryPrompt("q", 2))
 		return err == nil && res.StatusCode == http.StatusOK && res.Header.Get(proxy.RegionHeader) == "eu-west"
 	}, "us-east reaches eu-west at its published address")
@@ -38,8 +38,8 @@ func TestSpillOverToARegionWhoseNameDoesNotResolve(t *testing.T) {
 
 func TestPeerIsDialedWhateverTheResolverDoes(t *testing.T) {
 	const name, published = "eu.inference.test:443", "192.0.2.1:443"
-	endpoint := regions.Endpoint{Scheme: "https", Host: "eu.inference.test", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
-	snapshot := regions.NewSnapshot([]regions.Report{{Status: &regions.Status{Agent: "eu/a", Region: "eu", Endpoints: []regions.Endpoint{endpoint}}}})
+	endpoint := core.Endpoint{Scheme: "https", Host: "eu.inference.test", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
+	snapshot := core.NewSnapshot([]core.Report{{Status: &core.Status{Agent: "eu/a", Region: "eu", Endpoints: []core.Endpoint{endpoint}}}})
 	for resolver, c := range map[string]struct {
 		resolve func(context.Context) error
 		want    string
@@ -62,7 +62,7 @@ func TestPeerIsDialedWhateverTheResolverDoes(t *testing.T) {
 				}
 				reached = address
 				return new(net.TCPConn), nil
-			}, func() regions.Snapshot { return snapshot })
+			}, func() core.Snapshot { return snapshot })
 			ctx, cancel := context.WithTimeout(t.Context(), proxy.DefaultLimits().Dial)
 			defer cancel()
 			began := time.Now()

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
@@ -22,7 +22,7 @@ const (
 )
 
 // fetchFromPeer returns a page that another region's gateway serves itself, with the rights of the caller's key.
-func (a *Agent) fetchFromPeer(ctx context.Context, region regions.ID, path string, caller regions.Request) ([]byte, error) {
+func (a *Agent) fetchFromPeer(ctx context.Context, region core.RegionID, path string, caller core.Request) ([]byte, error) {
 	peer := a.gossip.Snapshot().Region(region)
 	if !spill.MayBeUp(peer, a.opts.Now()) {
 		return nil, errors.New("the region is silent")

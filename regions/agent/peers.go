@@ -7,7 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -105,10 +105,10 @@ func (a *Agent) applyPeerLocked(agent string, w peerReport) {
 	if a.podNames == nil {
 		a.podNames = a.podNamesLocked()
 	}
-	var out []regions.PodLoad
+	var out []core.PodLoad
 	for _, l := range w.loads {
 		if id := a.podNames[l.Pod]; id != "" {
-			out = append(out, regions.PodLoad{Pod: id, Model: l.Model, InFlight: l.InFlight, Starting: l.Starting, Prefill: l.Prefill})
+			out = append(out, core.PodLoad{Pod: id, Model: l.Model, InFlight: l.InFlight, Starting: l.Starting, Prefill: l.Prefill})
 		}
 	}
 	a.pool.SetPeers(w.received, agent, out)
@@ -116,8 +116,8 @@ func (a *Agent) applyPeerLocked(agent string, w peerReport) {
 
 // podNamesLocked maps the hashes used in load reports to pod IDs. A hash shared
 // by two pods maps to "".
-func (a *Agent) podNamesLocked() map[uint32]regions.PodID {
-	out := map[uint32]regions.PodID{}
+func (a *Agent) podNamesLocked() map[uint32]core.PodID {
+	out := map[uint32]core.PodID{}
 	for _, p := range a.pods.Pods() {
 		h := wire.PodHash(p.ID)
 		if other, twice := out[h]; twice && other != p.ID {
@@ -131,7 +131,7 @@ func (a *Agent) podNamesLocked() map[uint32]regions.PodID {
 
 // peersKept is how long the report of a peer that has gone silent is stored.
 // The pool stops counting the report before that.
-const peersKept = 10 * regions.StatusEvery
+const peersKept = 10 * core.StatusEvery
 
 // forgetPeers drops the reports of peers that have left or gone silent.
 func (a *Agent) forgetPeers(now time.Time) {

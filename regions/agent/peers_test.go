@@ -17,10 +17,10 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/pool"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // siblingOptions gives the options of another agent of a region, over the same pods and
@@ -52,7 +52,7 @@ func twoAgents(t *testing.T, m *members) (one, two *site) {
 	other := m.siblingOptions(o, "agent-2")
 	one, two = m.start(o, pods), m.start(other, pods)
 	for _, s := range []*site{one, two} {
-		regionstest.Eventually(t, testTimeout, func() bool {
+		rhumbtest.Eventually(t, testTimeout, func() bool {
 			return s.gossip.Heeds(gossip.Audience{Role: gossip.RoleAgent, Region: "eu-west"})
 		}, "the agents know each other")
 	}
@@ -61,9 +61,9 @@ func twoAgents(t *testing.T, m *members) (one, two *site) {
 
 // full reports whether the agent sees no free slot, counting its peers' load.
 func (s *site) full() bool {
-	l, refusal := s.pool.Claim(time.Now(), regions.Request{Model: "llama"})
+	l, refusal := s.pool.Claim(time.Now(), core.Request{Model: "llama"})
 	if l != nil {
-		l.Done(time.Now(), regions.Outcome{End: regions.EndNotStarted})
+		l.Done(time.Now(), core.Outcome{End: core.EndNotStarted})
 	}
 	return refusal == pool.Full
 }
@@ -89,16 +89,16 @@ func TestAgentsSeeEachOthersLoad(t *testing.T) {
 	for i := range m.count * m.slots {
 		ask(one, fmt.Sprint("one-", i))
 	}
-	regionstest.Eventually(t, testTimeout, two.full, "the other agent knows that all slots are taken")
+	rhumbtest.Eventually(t, testTimeout, two.full, "the other agent knows that all slots are taken")
 	for i := range 5 {
 		ask(two, fmt.Sprint("two-", i))
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return two.proxy.Waiting()["llama"] == 5 }, "its requests wait")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return two.proxy.Waiting()["llama"] == 5 }, "its requests wait")
 	one.Kill() // also ends its requests
 	for _, p := range one.pods {
 		p.Slow(1)
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return two.proxy.Waiting()["llama"] == 0 && !two.full() }, "its requests have the slots of the dead agent")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return two.proxy.Waiting()["llama"] == 0 && !two.full() }, "its requests have the slots of the dead agent")
 }
 
 // TestOtherRegionLoadIsIgnored: another region's agent can't take slots here.
@@ -106,14 +106,14 @@ func TestOtherRegionLoadIsIgnored(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	eu, us := m.start(m.options("eu-west", "llama")), m.start(m.options("us-east", "llama"))
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		return us.gossip.Heeds(gossip.Audience{Role: gossip.RoleAgent, Region: "eu-west"})
 	}, "the agents know each other")
-	var loads []regions.PodLoad
+	var loads []core.PodLoad
 	for _, p := range eu.pool.Pods() {
-		loads = append(loads, regions.PodLoad{Pod: p.ID, Model: p.Model, InFlight: 1000})
+		loads = append(loads, core.PodLoad{Pod: p.ID, Model: p.Model, InFlight: 1000})
 	}
-	for _, region := range []regions.ID{"eu-west", "us-east"} {
+	for _, region := range []core.RegionID{"eu-west", "us-east"} {
 		payload, err := wire.EncodePods(region, loads, wire.Hints{})
 		if err != nil {
 			t.Fatal(err)
@@ -137,7 +137,7 @@ func TestOtherRegionLoadIsIgnored(t *testing.T) {
 
 // combinedLoads returns the agents' combined request count on each pod, sorted.
 func combinedLoads(sites ...*site) []int {
-	sum := map[regions.PodID]int{}
+	sum := map[core.PodID]int{}
 	for _, s := range sites {
 		for _, p := range s.pool.Pods() {
 			sum[p.ID] += p.InFlight
@@ -221,7 +221,7 @@ func TestTwoAgentsOverTheSamePods(t *testing.T) {
 	defer clients.Wait()
 	defer release()
 	var fullest []int
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		fullest = combinedLoads(one, two)
 		return fullest[0] >= slots
 	}, "all pods are full")
@@ -258,16 +258,16 @@ func TestAgentsAddUp(t *testing.T) {
 	open(two, 4)
 	sees := func(inFlight, queued int) {
 		t.Helper()
-		m.waitForRegion("eu-west", fmt.Sprint(inFlight, " in flight, ", queued, " waiting"), func(r *regions.Region) bool {
+		m.waitForRegion("eu-west", fmt.Sprint(inFlight, " in flight, ", queued, " waiting"), func(r *core.Region) bool {
 			x := r.Model("llama")
-			return x != nil && int(x.InFlight) == inFlight && int(x.Queued) == queued && x.Slots == regions.Slots(all) && int(x.Pods.Ready) == len(one.pods)
+			return x != nil && int(x.InFlight) == inFlight && int(x.Queued) == queued && x.Slots == core.Slots(all) && int(x.Pods.Ready) == len(one.pods)
 		})
 	}
 	sees(9, 0)
 	open(one, all-9)
 	sees(all, 0)
 	// The other agent gets its own report, possibly later than the director.
-	regionstest.Eventually(t, testTimeout, two.full, "the other agent knows that all slots are taken")
+	rhumbtest.Eventually(t, testTimeout, two.full, "the other agent knows that all slots are taken")
 	waits := make(chan error, 1)
 	go func() {
 		x, err := two.open("llama", "waits", 3)
@@ -297,12 +297,12 @@ func TestFloodAtOneAgentLeavesAPlaceForAnother(t *testing.T) {
 	defer leave()
 	ask := func(s *site, key string) {
 		r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/v2/models/llama/generate", strings.NewReader(`{"text_input":"a"}`))
-		clients.Go(func() { s.proxy.Forward(httptest.NewRecorder(), r, regions.Request{Model: "llama", Key: key}) })
+		clients.Go(func() { s.proxy.Forward(httptest.NewRecorder(), r, core.Request{Model: "llama", Key: key}) })
 	}
 	for range 2 * m.count * m.slots {
 		ask(one, "job")
 	}
-	regionstest.Eventually(t, testTimeout, two.full, "the other agent knows that all slots are taken")
+	rhumbtest.Eventually(t, testTimeout, two.full, "the other agent knows that all slots are taken")
 	ask(two, "app")
-	regionstest.Eventually(t, testTimeout, func() bool { return len(two.pool.Loads()) == 1 }, "the other key is next on a pod")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return len(two.pool.Loads()) == 1 }, "the other key is next on a pod")
 }

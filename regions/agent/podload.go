@@ -4,14 +4,14 @@ import (
 	"context"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // maxGaugeRequests bounds the pods that wait for an extra scrape. The pool asks again for those that find no room.
 const maxGaugeRequests = 64
 
 // wantGauges implements pool.Options.WantGauges.
-func (a *Agent) wantGauges(pod regions.PodID) {
+func (a *Agent) wantGauges(pod core.PodID) {
 	select {
 	case a.gaugeRequests <- pod:
 	default:
@@ -33,7 +33,7 @@ func (a *Agent) scrapeOnRequest(ctx context.Context) error {
 }
 
 // surveyLoaded tells the pool which models a pod has in memory.
-func (a *Agent) surveyLoaded(ctx context.Context, pod regions.PodID) {
+func (a *Agent) surveyLoaded(ctx context.Context, pod core.PodID) {
 	asked := a.opts.Now()
 	if models, known := a.inventory.Loaded(ctx, pod); known {
 		a.pool.SetLoadedModels(asked, pod, models)

@@ -14,11 +14,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // metricsPage is a metrics server with a settable response body.
@@ -58,15 +58,15 @@ nv_trt_llm_kv_cache_block_metrics{kv_cache_block_type="fraction",model="llama",v
 }
 
 // podsOf returns the pods in an agent's options.
-func podsOf(t *testing.T, o *Options) []regions.Pod {
+func podsOf(t *testing.T, o *Options) []core.Pod {
 	t.Helper()
-	sets := make(chan []regions.Pod, 1)
-	go func() { _ = o.Sources[0].Run(t.Context(), func(p []regions.Pod) { sets <- p }) }()
+	sets := make(chan []core.Pod, 1)
+	go func() { _ = o.Sources[0].Run(t.Context(), func(p []core.Pod) { sets <- p }) }()
 	return <-sets
 }
 
 // setPods sets the pods in an agent's options.
-func setPods(t *testing.T, o *Options, pods []regions.Pod) {
+func setPods(t *testing.T, o *Options, pods []core.Pod) {
 	t.Helper()
 	source, err := discovery.NewStatic(pods)
 	if err != nil {
@@ -83,11 +83,11 @@ func TestAgentShowsItsPodsMetrics(t *testing.T) {
 	o, pods := m.options("eu-west", "llama")
 	all := podsOf(t, &o)
 	all[0].Metrics = newMetricsPage(t, busyPage(.5, 3)).at()
-	all[0].Models = []regions.PodModel{{Name: "llama", Slots: 64}}
-	all[1].Models = []regions.PodModel{{Name: "llama"}}
+	all[0].Models = []core.PodModel{{Name: "llama", Slots: 64}}
+	all[1].Models = []core.PodModel{{Name: "llama"}}
 	setPods(t, &o, all)
 	s := m.start(o, pods)
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		_, text := s.get(s.adminURL("/metrics"))
 		return strings.Contains(text, `rhumb_pod_gpu_utilization_ratio{pod="eu-west-0"} 0.5`) &&
 			strings.Contains(text, `rhumb_pod_pending_requests{model="llama",pod="eu-west-0"} 3`) &&
@@ -111,7 +111,7 @@ func TestAgentShowsItsPodsMetrics(t *testing.T) {
 	if second.Slots != 64 || second.Source != "learned" || second.Waiting != nil || second.Active != nil || second.KV != nil || second.Age != nil || second.Config != first.Config {
 		t.Errorf("without: %s", text)
 	}
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		model := s.Status().Models[0]
 		return model.HasKV && model.KV == 250
 	}, "the status has the KV cache utilization of the one pod that reports it")
@@ -126,18 +126,18 @@ func TestEjectionsAreExplained(t *testing.T) {
 	for range 5 { // in a row
 		var all []*pool.Lease
 		for range 3 {
-			l, refusal := s.pool.Claim(time.Now(), regions.Request{Model: "llama"})
+			l, refusal := s.pool.Claim(time.Now(), core.Request{Model: "llama"})
 			if refusal != pool.Claimed {
 				t.Fatal(refusal)
 			}
 			all = append(all, l)
 		}
 		for _, l := range all {
-			end := regions.EndServed
+			end := core.EndServed
 			if l.Pod().ID == "eu-west-0" {
-				end = regions.EndPodError
+				end = core.EndPodError
 			}
-			l.Done(time.Now(), regions.Outcome{End: end})
+			l.Done(time.Now(), core.Outcome{End: end})
 		}
 	}
 	_, text := s.get(s.adminURL("/api/v1/pods"))
@@ -156,7 +156,7 @@ func TestAgentLearnsFromRequests(t *testing.T) {
 		p.Close()
 	}
 	pods = nil
-	var all []regions.Pod
+	var all []core.Pod
 	for _, id := range []string{"eu-west-0", "eu-west-1"} {
 		model := tritontest.DefaultModel("llama")
 		model.Flavour, model.Slots, model.PrefillPerToken, model.InterToken, model.BatchPenalty = tritontest.TRTLLM, 64, 0, 5*time.Millisecond, 0
@@ -168,7 +168,7 @@ func TestAgentLearnsFromRequests(t *testing.T) {
 		}
 		t.Cleanup(p.Close)
 		pods = append(pods, p)
-		all = append(all, regions.Pod{ID: regions.PodID(id), HTTP: netip.MustParseAddrPort(p.Addr()), Models: []regions.PodModel{{Name: "llama"}}})
+		all = append(all, core.Pod{ID: core.PodID(id), HTTP: netip.MustParseAddrPort(p.Addr()), Models: []core.PodModel{{Name: "llama"}}})
 	}
 	setPods(t, &o, all)
 	s := m.start(o, pods)
@@ -181,7 +181,7 @@ func TestAgentLearnsFromRequests(t *testing.T) {
 			}
 		})
 	}
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		for _, p := range s.adminPods() {
 			if p.Learned > 8 && p.Source == "learned" && p.Slots == p.Learned && p.KV != nil {
 				return true
@@ -210,15 +210,15 @@ func TestAgentTakesOutAZombie(t *testing.T) {
 		return n
 	}
 	pods[1].Zombie("llama", tritontest.Failing)
-	regionstest.Eventually(t, testTimeout, func() bool { return taking() == 2 }, "the zombie is out")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return taking() == 2 }, "the zombie is out")
 	if _, text := s.get(s.adminURL("/metrics")); !strings.Contains(text, `rhumb_probe_canaries_total{model="llama",pod="eu-west-1",sight="not-ready"}`) {
 		t.Error("its canaries are not counted")
 	}
 	for _, p := range s.pool.Pods() {
-		if p.ID == "eu-west-1" && p.State != regions.PodGone {
+		if p.ID == "eu-west-1" && p.State != core.PodGone {
 			t.Errorf("pod state is %v", p.State)
 		}
 	}
 	pods[1].Heal()
-	regionstest.Eventually(t, testTimeout, func() bool { return taking() == 3 }, "the pod recovers")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return taking() == 3 }, "the pod recovers")
 }

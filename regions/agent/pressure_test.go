@@ -5,18 +5,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/overload"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestForwardedRequestCountsOnceAndWithItsWait(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	us, eu := m.start(m.options("us-east", "mistral")), m.start(m.options("eu-west", "llama"))
-	req := regions.Request{Model: "llama"}
-	regionstest.Eventually(t, testTimeout, func() bool { return us.holdersOf(&req).IsAble("eu-west") }, "the other region's listing has arrived")
+	req := core.Request{Model: "llama"}
+	rhumbtest.Eventually(t, testTimeout, func() bool { return us.holdersOf(&req).IsAble("eu-west") }, "the other region's listing has arrived")
 	row := spillRowFrom("us-east", "llama", eu.target(0))
 	row.Table = 1
 	m.sends(us, row)
@@ -29,16 +29,16 @@ func TestForwardedRequestCountsOnceAndWithItsWait(t *testing.T) {
 		_, _, err := us.do(http.MethodPost, us.url("/v2/models/llama/generate_stream"), prompt("1", 3))
 		done <- err
 	}()
-	regionstest.Eventually(t, testTimeout, func() bool { return eu.proxy.WaitingFor("llama") == 1 }, "the request waits where its model is")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return eu.proxy.WaitingFor("llama") == 1 }, "the request waits where its model is")
 	modelsOf := func(s *site) []overload.Model { return s.Backends().Pressure[0].Models }
 	if from, to := modelsOf(us), modelsOf(eu); len(from) > 0 || len(to) != 1 || to[0].All() != (overload.Requests{Queued: 1}) {
 		t.Errorf("got %+v and %+v, want one queued request in the second region", from, to)
 	}
 	const waitMillis = 200
 	queued := time.Now()
-	regionstest.Eventually(t, testTimeout, func() bool { return time.Since(queued).Milliseconds() > waitMillis }, "the wait is long enough to show")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return time.Since(queued).Milliseconds() > waitMillis }, "the wait is long enough to show")
 	for _, l := range held {
-		l.Done(time.Now(), regions.Outcome{End: regions.EndClientGone})
+		l.Done(time.Now(), core.Outcome{End: core.EndClientGone})
 	}
 	if err := <-done; err != nil {
 		t.Fatal(err)

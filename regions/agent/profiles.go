@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -26,17 +26,17 @@ var errHiddenWeights = errors.New(`TensorRT-LLM's LLM API model does not report 
 // profileBook combines the configured routes with the formats of Triton's models. It is safe for concurrent use.
 type profileBook struct {
 	log        *slog.Logger
-	publish    func(map[regions.ModelName]proxy.Route)
+	publish    func(map[core.ModelName]proxy.Route)
 	choose     func(resume.Profile, []modelconfig.Format) (resume.Profile, string) // replaced in tests
 	asksEngine bool                                                                // for token counts that resuming does not need
 
 	mu       sync.Mutex
-	settings map[regions.ModelName]Model
+	settings map[core.ModelName]Model
 	// formats has an entry for each model whose configuration was asked for. A model without pods keeps its last
 	// formats, for the requests that wait or spill over.
-	formats   map[regions.ModelName]podFormats
-	routes    map[regions.ModelName]proxy.Route // as published, so never modified
-	conflicts map[regions.ModelName]string
+	formats   map[core.ModelName]podFormats
+	routes    map[core.ModelName]proxy.Route // as published, so never modified
+	conflicts map[core.ModelName]string
 }
 
 type podFormats map[netip.AddrPort]modelconfig.Format
@@ -45,7 +45,7 @@ type podFormats map[netip.AddrPort]modelconfig.Format
 func (b *profileBook) setCatalog(c *catalog) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	kept := map[regions.ModelName]podFormats{}
+	kept := map[core.ModelName]podFormats{}
 	for _, p := range c.Pods {
 		for _, m := range p.Models {
 			known := b.formats[m.Name]
@@ -65,14 +65,14 @@ func (b *profileBook) setCatalog(c *catalog) {
 		}
 	}
 	b.settings, b.formats = c.settings, kept
-	b.routes = make(map[regions.ModelName]proxy.Route, len(c.settings))
+	b.routes = make(map[core.ModelName]proxy.Route, len(c.settings))
 	for name, m := range c.settings {
 		b.routes[name] = m.Route
 	}
 	for name := range kept {
 		b.routes[name] = b.chooseLocked(name)
 	}
-	maps.DeleteFunc(b.conflicts, func(name regions.ModelName, _ string) bool { return kept[name] == nil })
+	maps.DeleteFunc(b.conflicts, func(name core.ModelName, _ string) bool { return kept[name] == nil })
 	b.publish(b.routes)
 	b.reportLocked()
 }
@@ -87,7 +87,7 @@ func (f podFormats) withoutPods() podFormats {
 }
 
 // record notes the format of a model on a pod. It is zero if it could not be read.
-func (b *profileBook) record(at netip.AddrPort, name regions.ModelName, f modelconfig.Format) {
+func (b *profileBook) record(at netip.AddrPort, name core.ModelName, f modelconfig.Format) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.formats[name] == nil {
@@ -109,14 +109,14 @@ func (b *profileBook) record(at netip.AddrPort, name regions.ModelName, f modelc
 }
 
 // format returns what is known about a model on a pod, and whether any pod has been asked about the model.
-func (b *profileBook) format(at netip.AddrPort, name regions.ModelName) (f modelconfig.Format, asked bool) {
+func (b *profileBook) format(at netip.AddrPort, name core.ModelName) (f modelconfig.Format, asked bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.formats[name][at], b.formats[name] != nil
 }
 
 // chooseLocked returns a model's route, and notes any conflict.
-func (b *profileBook) chooseLocked(name regions.ModelName) proxy.Route {
+func (b *profileBook) chooseLocked(name core.ModelName) proxy.Route {
 	route := b.settings[name].Route
 	chosen, why := b.choose(route.Profile, slices.Collect(maps.Values(b.formats[name])))
 	if why == "" {
@@ -139,7 +139,7 @@ func (b *profileBook) reportLocked() {
 }
 
 // Layout reads a model's configuration for package signals, and records its format.
-func (r podReader) Layout(ctx context.Context, at netip.AddrPort, name regions.ModelName) (modelconfig.Layout, error) {
+func (r podReader) Layout(ctx context.Context, at netip.AddrPort, name core.ModelName) (modelconfig.Layout, error) {
 	layout, err := r.Inventory.Layout(ctx, at, name)
 	r.profiles.record(at, name, layout.Format)
 	return layout, err
@@ -153,13 +153,13 @@ const (
 
 // check is a round of checks that reads a new model's configuration before it reports the model ready. The first
 // requests would otherwise lack their profile, and a gRPC stream would lack it for as long as it stays open.
-func (r podReader) check(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
+func (r podReader) check(ctx context.Context, pod core.Pod, report func(core.ModelName, core.Sight)) {
 	if !pod.HTTP.IsValid() || len(pod.Models) > maxEarlyModels {
 		r.Check(ctx, pod, report)
 		return
 	}
-	r.Check(ctx, pod, func(name regions.ModelName, sight regions.Sight) {
-		if _, asked := r.profiles.format(pod.HTTP, name); !asked && sight == regions.SawReady {
+	r.Check(ctx, pod, func(name core.ModelName, sight core.Sight) {
+		if _, asked := r.profiles.format(pod.HTTP, name); !asked && sight == core.SawReady {
 			within, cancel := context.WithTimeout(ctx, earlyReadTimeout)
 			defer cancel()
 			_, _ = r.Layout(within, pod.HTTP, name) // package signals tries again, and logs the error

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // contextPod is an engine that takes each word for a token, and answers with its name after a second for each "slow".
@@ -52,7 +52,7 @@ func (m *members) startOnContexts(pods ...*contextPod) *site {
 	specs := podsOf(m.t, &o)[:len(pods)]
 	for i, p := range pods {
 		specs[i].HTTP, specs[i].GRPC, specs[i].Metrics = netip.AddrPort{}, netip.AddrPort{}, netip.AddrPort{}
-		specs[i].OpenAI, specs[i].Models = m.serve(p), []regions.PodModel{{Name: "llama", Slots: 1}}
+		specs[i].OpenAI, specs[i].Models = m.serve(p), []core.PodModel{{Name: "llama", Slots: 1}}
 	}
 	setPods(m.t, &o, specs)
 	s := m.start(o, simulated[:len(pods)])

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // webPair is a certificate for 127.0.0.1, and a configuration that trusts it.
@@ -50,7 +50,7 @@ func TestProtocols(t *testing.T) {
 			way := &http.Transport{DisableCompression: true, Protocols: new(http.Protocols), TLSClientConfig: trust.Clone()}
 			c.choose(way.Protocols)
 			s.client.Transport, s.scheme = way, c.scheme
-			m.waitForRegion("eu-west", "it serves", func(r *regions.Region) bool { return !r.Stopping })
+			m.waitForRegion("eu-west", "it serves", func(r *core.Region) bool { return !r.Stopping })
 			const tokens = 100
 			s.slow(true)
 			x, err := s.open("llama", "long", tokens)
@@ -61,7 +61,7 @@ func TestProtocols(t *testing.T) {
 				t.Errorf("spoke %s, want %s", x.res.Proto, c.proto)
 			}
 			s.stop()
-			regionstest.Eventually(t, testTimeout, func() bool { return refused(s.Addrs()[0].String()) }, "new connections are refused")
+			rhumbtest.Eventually(t, testTimeout, func() bool { return refused(s.Addrs()[0].String()) }, "new connections are refused")
 			s.slow(false)
 			if events, err := x.readRemaining(); err != nil || events != tokens-1 {
 				t.Errorf("the stream gave %d more events, %v; want %d", events, err, tokens-1)

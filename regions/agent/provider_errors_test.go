@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // hostedReply is a provider's response. It is a stream if its body has an event.
@@ -167,7 +167,7 @@ func TestCheckUsesTheDetectedAPI(t *testing.T) {
 		engine := http.NewServeMux()
 		engine.Handle("/v1/models", &steerable{t: m.t})
 		engine.Handle(backends.ChatPath, &steerable{t: m.t})
-		setPods(m.t, &o, []regions.Pod{{ID: "pod", HTTP: m.serve(engine), Models: []regions.PodModel{{Name: "llama"}}}})
+		setPods(m.t, &o, []core.Pod{{ID: "pod", HTTP: m.serve(engine), Models: []core.PodModel{{Name: "llama"}}}})
 		s := m.start(o, pods)
 		body, reply := s.inventory.Probe(m.t.Context(), backends.Probe{Backend: s.Backends().Backends[0], Path: backends.ChatPath})
 		if !bytes.Contains(body, []byte("usage")) {
@@ -182,7 +182,7 @@ func TestFirstTokenFromAProviderIncludesTheQueue(t *testing.T) {
 	s.occupy()
 	s.ask("paid", "20s")
 	var records []usage.Request
-	regionstest.Eventually(t, time.Minute, func() bool {
+	rhumbtest.Eventually(t, time.Minute, func() bool {
 		records = s.gateway.Requests(usage.Filter{Key: "paid", Limit: 1, Minutes: 5})
 		return len(records) > 0
 	}, "the request's record")

@@ -17,11 +17,11 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 const (
@@ -66,8 +66,8 @@ func (s *hostedSite) start(m *members, providerURL string, roots *x509.CertPool)
 	o.Routes = []names.Route{alias("chat", "llama", "")}
 	o.Providers = []provider.Config{{
 		Name: "acme", URL: providerURL + "/openai/v1?api-version=1", Credential: "operator", Roots: roots,
-		Models: map[regions.ModelName]string{"llama": "acme/llama", "hosted-only": "acme/other"}, TokensPerDay: 1000,
-		Drop: []string{"top_k"}, SameModels: []regions.ModelName{"hosted-only"},
+		Models: map[core.ModelName]string{"llama": "acme/llama", "hosted-only": "acme/other"}, TokensPerDay: 1000,
+		Drop: []string{"top_k"}, SameModels: []core.ModelName{"hosted-only"},
 	}}
 	pepper := make([]byte, keyring.HashSize)
 	hash := keyring.Hash(pepper, "secret")
@@ -167,7 +167,7 @@ func TestRequestReturnsToTheQueueIfTheProviderFails(t *testing.T) {
 				got, _ := s.ask("paid", "20s")
 				result <- got
 			}()
-			regionstest.Eventually(t, testTimeout, func() bool { return s.calls.Load() > 0 && s.proxy.WaitingFor("llama") == 1 }, "the request queues again")
+			rhumbtest.Eventually(t, testTimeout, func() bool { return s.calls.Load() > 0 && s.proxy.WaitingFor("llama") == 1 }, "the request queues again")
 			before := s.calls.Load()
 			if got, text := s.ask("paid", "50ms"); got != "429 eu-west" || strings.Contains(text, "operator") {
 				t.Errorf("another request got %s: %s", got, text)
@@ -300,5 +300,5 @@ func TestAgentClosesItsConnectionsToProviders(t *testing.T) {
 	}
 	s.stop()
 	const beforeIdleTimeout = 20 * time.Second
-	regionstest.Eventually(t, beforeIdleTimeout, func() bool { return open.Load() == 0 }, "the connection is closed")
+	rhumbtest.Eventually(t, beforeIdleTimeout, func() bool { return open.Load() == 0 }, "the connection is closed")
 }

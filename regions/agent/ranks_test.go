@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // rankedServer is a vLLM server with two ranks, and with two names for its model.
@@ -60,7 +60,7 @@ func startOnRanks(t *testing.T, e *rankedServer) *site {
 	t.Cleanup(server.Close)
 	o := standaloneOptions()
 	s := startOnServers(t, &o, server)
-	regionstest.Eventually(t, testTimeout, func() bool { return s.ready() && s.adminPods()[0].Ranks == 2 }, "the ranks are known")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return s.ready() && s.adminPods()[0].Ranks == 2 }, "the ranks are known")
 	return s
 }
 
@@ -110,7 +110,7 @@ func TestNoRequestFailsIfTheServerRefusesRanks(t *testing.T) {
 func TestNamesOfOneModelHaveOneEngine(t *testing.T) {
 	t.Parallel()
 	s := startOnRanks(t, new(rankedServer))
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		first, _ := s.signals.Reading(s.pool.Pods()[0].ID, "m")
 		second, _ := s.signals.Reading(s.pool.Pods()[0].ID, "twin")
 		return first.Facts.Engine == "m" && second.Facts.Engine == "m"

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestBoundKeyDoesNotWaitForAnotherRegionsModel(t *testing.T) {
@@ -18,15 +18,15 @@ func TestBoundKeyDoesNotWaitForAnotherRegionsModel(t *testing.T) {
 	m := newMembers(t)
 	m.count = 1
 	o, pods := m.options("eu-west", "llama")
-	o.Keys = ringWith(t, keyring.Key{ID: "bound", Regions: []regions.ID{"eu-west"}})
+	o.Keys = ringWith(t, keyring.Key{ID: "bound", Regions: []core.RegionID{"eu-west"}})
 	o.Routes = []names.Route{
 		alias("far", "big", ""), alias("far-then-near", "big", "llama"), alias("near-then-far", "llama", "big"),
 		{Name: "split", Targets: []names.Target{{Model: "big", Weight: 99}, {Model: "llama", Weight: 1}}},
 	}
 	eu := m.start(o, pods)
 	m.start(m.options("us-east", "big"))
-	regionstest.Eventually(t, testTimeout, func() bool {
-		return eu.holdersOf(&regions.Request{Model: "big"}).IsAble("us-east")
+	rhumbtest.Eventually(t, testTimeout, func() bool {
+		return eu.holdersOf(&core.Request{Model: "big"}).IsAble("us-east")
 	}, "the other region's listing has arrived")
 	expect := func(model string, status int, text string, headers ...string) {
 		t.Helper()
@@ -48,10 +48,10 @@ func TestBoundKeyDoesNotWaitForAnotherRegionsModel(t *testing.T) {
 		t.Errorf("a gRPC stream got %q, %v", told, err)
 	}
 
-	regionstest.Eventually(t, testTimeout, func() bool { return len(eu.usageRows()) > 0 && eu.usageRows()[0].Requests == 2 }, "both requests have ended")
-	req := regions.Request{Model: "llama"}
+	rhumbtest.Eventually(t, testTimeout, func() bool { return len(eu.usageRows()) > 0 && eu.usageRows()[0].Requests == 2 }, "both requests have ended")
+	req := core.Request{Model: "llama"}
 	for l, _ := eu.pool.Claim(time.Now(), req); l != nil; l, _ = eu.pool.Claim(time.Now(), req) {
-		t.Cleanup(func() { l.Done(time.Now(), regions.Outcome{End: regions.EndClientGone}) })
+		t.Cleanup(func() { l.Done(time.Now(), core.Outcome{End: core.EndClientGone}) })
 	}
 	expect("near-then-far", http.StatusTooManyRequests, "busy", "Rhumb-Max-Wait", "0")
 }

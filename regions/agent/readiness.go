@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // startupWait is how long a new agent that lacks pods waits before it becomes ready. That is long enough
@@ -67,7 +67,7 @@ func (a *Agent) checkReadiness() error {
 	return err
 }
 
-func podsTaking(models []regions.ModelStatus) (pods int) {
+func podsTaking(models []core.ModelStatus) (pods int) {
 	for i := range models {
 		pods += models[i].Pods.Taking()
 	}

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestStartupCheck(t *testing.T) {
@@ -35,7 +35,7 @@ func TestReadyz(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t)
 	working := m.start(m.options("eu-west", "llama"))
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		status, _ := working.get(working.adminURL("/readyz"))
 		return status == http.StatusOK
 	}, "the working agent is ready")

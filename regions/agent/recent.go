@@ -6,9 +6,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/tenants/usagefile"
 )
@@ -82,7 +82,7 @@ func (a *Agent) listKeys(f usage.Filter) any {
 	x := a.access.Load()
 	list.GrantTeams = x.grantTeams
 	list.SetFileBook(&x.configuredBook)
-	list.RegionRules = map[regions.ID]names.Rules{a.opts.Region: x.ownRules}
+	list.RegionRules = map[core.RegionID]names.Rules{a.opts.Region: x.ownRules}
 	if totals, err := a.records.totals(); err != nil {
 		list.Warnings = []string{"the last use of keys is missing: " + err.Error()}
 	} else {
@@ -106,7 +106,7 @@ func (a *Agent) podVerdicts(f usage.Filter) any {
 	c := a.catalog.Load()
 	for _, p := range c.Pods {
 		if !listed[string(p.ID)] {
-			pods = append(pods, adminPod{ID: string(p.ID), State: regions.PodGone.String(), Verdict: "no-model", Why: a.whyLeftOut(c, p.ID, "")})
+			pods = append(pods, adminPod{ID: string(p.ID), State: core.PodGone.String(), Verdict: "no-model", Why: a.whyLeftOut(c, p.ID, "")})
 		}
 	}
 	out := []regionPod{}

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 	"github.com/rhumb-lb/rhumb/regions/engines/inventory"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 )
 
 // connections returns the connection limits, with trusted proxies exempt.

@@ -17,10 +17,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // pepper of these tests' API keys.
@@ -123,7 +123,7 @@ func (s *secure) now() behavior {
 	m.Large, _ = s.sendRequests(unaryPrompt(strings.Repeat("x", 4<<10), 1), true)
 	before, _ := s.log.last()
 	m.Keyed, m.Serial = s.sendRequests(unaryPrompt("", 1), true)
-	regionstest.Eventually(s.t, testTimeout, func() bool {
+	rhumbtest.Eventually(s.t, testTimeout, func() bool {
 		n, client := s.log.last()
 		m.Client = client
 		return n > before
@@ -141,10 +141,10 @@ func secured(t *testing.T) (s *secure, before, after Options) {
 	m := newMembers(t)
 	before, pods := m.options("eu-west", "llama")
 	log := &requestLog{}
-	before.TLS, before.Logger = regionstest.Certificate(t, 1), slog.New(slog.NewJSONHandler(log, nil))
+	before.TLS, before.Logger = rhumbtest.Certificate(t, 1), slog.New(slog.NewJSONHandler(log, nil))
 	s = &secure{site: m.start(before, pods), log: log}
 	after = before
-	after.TLS, after.Linger, after.Grace = regionstest.Certificate(t, 2), 111*time.Millisecond, testTimeout+time.Second
+	after.TLS, after.Linger, after.Grace = rhumbtest.Certificate(t, 2), 111*time.Millisecond, testTimeout+time.Second
 	after.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
 	after.Limits.Body = 1 << 10
 	after.Admin.Token = "secret"
@@ -191,7 +191,7 @@ func TestReloadChangesNothing(t *testing.T) {
 		"can change the admin listener":             func(o *Options) { o.Admin.Listen = "127.0.0.1:1" },
 		"can change the region":                     func(o *Options) { o.Location.Lat++ },
 		"does not allow the endpoint":               func(o *Options) { o.Endpoints = append(o.Endpoints[:1:1], endpointOf("us-east")) },
-		"9 addresses, at most 8":                    func(o *Options) { o.Endpoints = []regions.Endpoint{{Host: "lb.test", Addrs: make([]netip.Addr, 9)}} },
+		"9 addresses, at most 8":                    func(o *Options) { o.Endpoints = []core.Endpoint{{Host: "lb.test", Addrs: make([]netip.Addr, 9)}} },
 		"can change canaries, the region":           func(o *Options) { o.Canary.Every, o.Region = o.Canary.Every+1, "us-east" },
 		"can change gateway listeners":              func(o *Options) { o.Listen = []string{"127.0.0.1:1"} },
 		"can change standalone mode":                func(o *Options) { o.Standalone = true },
@@ -289,7 +289,7 @@ func TestHundredReloadsUnderLoad(t *testing.T) {
 	late, l := newKey(t, keyring.Key{ID: "late"})
 	first.Keys, second.Keys = newRing(t, k), newRing(t, faster, l)
 	first.Limits.Body, second.Limits.Body = 64<<10, 1<<10
-	second.TLS, second.TrustedProxies, second.Linger = regionstest.Certificate(t, 3), nil, 123*time.Millisecond
+	second.TLS, second.TrustedProxies, second.Linger = rhumbtest.Certificate(t, 3), nil, 123*time.Millisecond
 	s.token = lasting
 	if err := s.Reload(first); err != nil {
 		t.Fatal(err)
@@ -319,7 +319,7 @@ func TestHundredReloadsUnderLoad(t *testing.T) {
 		if err := s.Reload(o); err != nil {
 			t.Fatal(err)
 		}
-		regionstest.Eventually(t, testTimeout, func() bool { return traffic.done.Load() >= before+6 || traffic.failed.Load() > 0 }, "requests go on")
+		rhumbtest.Eventually(t, testTimeout, func() bool { return traffic.done.Load() >= before+6 || traffic.failed.Load() > 0 }, "requests go on")
 	}
 	close(traffic.stop)
 	traffic.all.Wait()

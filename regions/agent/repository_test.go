@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 )
 
@@ -17,7 +17,7 @@ func TestRepositoryIndexListsTheKeysModels(t *testing.T) {
 	inVirtualTime(t, func(m *members) {
 		t := m.t
 		o, pods := m.options("eu-west", "llama", "mistral")
-		o.Keys, o.Standalone = ringWith(t, keyring.Key{ID: "team", Models: []regions.ModelName{"mistral"}}), true
+		o.Keys, o.Standalone = ringWith(t, keyring.Key{ID: "team", Models: []core.ModelName{"mistral"}}), true
 		s := m.start(o, pods)
 
 		ctx := metadata.AppendToOutgoingContext(t.Context(), "x-api-key", tokenOf("team"))

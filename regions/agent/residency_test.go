@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestBoundHostsOfAllLiveDirectorsApply(t *testing.T) {
@@ -16,7 +16,7 @@ func TestBoundHostsOfAllLiveDirectorsApply(t *testing.T) {
 	for i, step := range []struct {
 		director    string
 		at          time.Duration
-		bound, want regions.Residency
+		bound, want core.Residency
 	}{
 		{"ns1", 0, "eu", "eu"},
 		{"ns2", time.Second, "", "eu"},
@@ -25,7 +25,7 @@ func TestBoundHostsOfAllLiveDirectorsApply(t *testing.T) {
 		{"retired", time.Minute, "us", "de"},
 		{"ns2", 2 * time.Hour, "", ""},
 	} {
-		b.add(step.director, hostList{wire.BoundHosts{Hosts: map[string]regions.Residency{"chat.test": step.bound}}, time.Unix(0, 0).Add(step.at)}, "berlin", nil)
+		b.add(step.director, hostList{wire.BoundHosts{Hosts: map[string]core.Residency{"chat.test": step.bound}}, time.Unix(0, 0).Add(step.at)}, "berlin", nil)
 		if hosts, known := b.get(); !known || hosts["chat.test"] != step.want {
 			t.Errorf("step %d: got %v, want %q", i, hosts, step.want)
 		}
@@ -33,11 +33,11 @@ func TestBoundHostsOfAllLiveDirectorsApply(t *testing.T) {
 }
 
 func TestUnlistedHostIsBoundLikeEveryNameThatLeadsHere(t *testing.T) {
-	hosts := map[string]regions.Residency{"chat.test": "", "eu.test": "eu", "also.eu.test": "eu", "near.test": "@berlin,@bern"}
+	hosts := map[string]core.Residency{"chat.test": "", "eu.test": "eu", "also.eu.test": "eu", "near.test": "@berlin,@bern"}
 	for _, c := range []struct {
-		region      regions.ID
+		region      core.RegionID
 		geographies []string
-		want        regions.Residency
+		want        core.Residency
 	}{
 		{"berlin", []string{"de", "eu"}, "@berlin,@bern;eu"},
 		{"paris", []string{"eu"}, "eu"},
@@ -46,7 +46,7 @@ func TestUnlistedHostIsBoundLikeEveryNameThatLeadsHere(t *testing.T) {
 	} {
 		var b boundHosts
 		b.add("ns1", hostList{BoundHosts: wire.BoundHosts{Hosts: hosts}}, c.region, c.geographies)
-		if got, _ := b.get(); got[regions.UnlistedHost] != c.want || got["near.test"] != hosts["near.test"] {
+		if got, _ := b.get(); got[core.UnlistedHost] != c.want || got["near.test"] != hosts["near.test"] {
 			t.Errorf("%s: got %v, want %q", c.region, got, string(c.want))
 		}
 	}

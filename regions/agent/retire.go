@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // applyRetirements withdraws the models that operators have retired, and restores those whose retirement has ended.
 func (a *Agent) applyRetirements(now time.Time) {
-	var retired []regions.ModelName
+	var retired []core.ModelName
 	for _, o := range override.Stand(a.gossip.Overrides(), now).Holds {
 		if o.Retires() && !a.isRouted(o.Model) {
 			retired = append(retired, o.Model)
@@ -28,10 +28,10 @@ func (a *Agent) applyRetirements(now time.Time) {
 }
 
 // isRouted reports whether a route sends requests to a model. Withdrawing the model would fail the route's clients.
-func (a *Agent) isRouted(m regions.ModelName) bool {
+func (a *Agent) isRouted(m core.ModelName) bool {
 	short := a.catalog.Load().Described[m].Short // the table lacks a model while it is retired
 	table := a.names.table.Load()
-	spells := func(name regions.ModelName) bool {
+	spells := func(name core.ModelName) bool {
 		isFreeShortName := short != "" && name == short && table.Resolve(name) == nil
 		return isFreeShortName || table.Canonical(name) == m
 	}
@@ -43,7 +43,7 @@ func (a *Agent) isRouted(m regions.ModelName) bool {
 }
 
 // withdraw removes the retired models and their adapters from a catalog that is being built.
-func (c *catalog) withdraw(retired []regions.ModelName) {
+func (c *catalog) withdraw(retired []core.ModelName) {
 	c.retired = retired
 	for _, name := range retired {
 		_, has := c.settings[name]
@@ -55,7 +55,7 @@ func (c *catalog) withdraw(retired []regions.ModelName) {
 			}
 		}
 		for i := range c.Pods {
-			if at := slices.IndexFunc(c.Pods[i].Models, func(m regions.PodModel) bool { return m.Name == name }); at >= 0 {
+			if at := slices.IndexFunc(c.Pods[i].Models, func(m core.PodModel) bool { return m.Name == name }); at >= 0 {
 				has, c.Pods[i].Models = true, slices.Delete(c.Pods[i].Models, at, at+1)
 			}
 		}

@@ -26,19 +26,19 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(400)    // fleets in virtual time allocate quickly
-	regionstest.MinParallel(6) // these tests mostly wait for probes and heartbeats
+	debug.SetGCPercent(400)  // fleets in virtual time allocate quickly
+	rhumbtest.MinParallel(6) // these tests mostly wait for probes and heartbeats
 	goleak.VerifyTestMain(gossiptest.Patient{M: m})
 }
 
@@ -47,13 +47,13 @@ const testTimeout = 20 * time.Second
 
 // epoch is the start time of tests that read no clock.
 // endpointOf returns a placeholder endpoint that is never dialed.
-func endpointOf(id regions.ID) regions.Endpoint {
-	return regions.Endpoint{Scheme: "https", Host: string(id) + ".example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
+func endpointOf(id core.RegionID) core.Endpoint {
+	return core.Endpoint{Scheme: "https", Host: string(id) + ".example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
 }
 
 // spillRowFrom is a director's row of spill targets for a source.
-func spillRowFrom(source regions.ID, m regions.ModelName, targets ...regions.SpillTarget) regions.SpillRow {
-	return regions.SpillRow{Source: source, Model: m, Targets: targets, Lifetime: director.SpillLifetime}
+func spillRowFrom(source core.RegionID, m core.ModelName, targets ...core.SpillTarget) core.SpillRow {
+	return core.SpillRow{Source: source, Model: m, Targets: targets, Lifetime: director.SpillLifetime}
 }
 
 // podSlots is how many sequences a pod of these tests runs at a time.
@@ -129,7 +129,7 @@ func (m *members) gossip(name string, r fleet.Request) gossip.Options {
 
 // region gives the director's merged picture of a region, nil before the first
 // status.
-func (m *members) region(id regions.ID) *regions.Region {
+func (m *members) region(id core.RegionID) *core.Region {
 	for _, r := range m.director.Snapshot().Regions() {
 		if r.ID == id {
 			return &r
@@ -139,9 +139,9 @@ func (m *members) region(id regions.ID) *regions.Region {
 }
 
 // waitForRegion waits until the director's picture of a region fulfils a condition.
-func (m *members) waitForRegion(id regions.ID, what string, cond func(*regions.Region) bool) {
+func (m *members) waitForRegion(id core.RegionID, what string, cond func(*core.Region) bool) {
 	m.t.Helper()
-	regionstest.Eventually(m.t, testTimeout, func() bool {
+	rhumbtest.Eventually(m.t, testTimeout, func() bool {
 		r := m.region(id)
 		return r != nil && cond(r)
 	}, fmt.Sprintf("the director sees of %s: %s", id, what))
@@ -163,7 +163,7 @@ type site struct {
 
 // options starts pods for the models and returns agent options for them, on
 // free ports.
-func (m *members) options(id regions.ID, models ...string) (Options, []*tritontest.Pod) {
+func (m *members) options(id core.RegionID, models ...string) (Options, []*tritontest.Pod) {
 	m.t.Helper()
 	l, err := m.memory.listen(m.t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -173,8 +173,8 @@ func (m *members) options(id regions.ID, models ...string) (Options, []*tritonte
 	m.t.Cleanup(func() { _ = l.Close() })
 	addr := l.Addr().(*net.TCPAddr).AddrPort()
 	o := DefaultOptions()
-	o.Region, o.Location = id, regions.Location{Lat: 53_350_000, Lon: -6_260_000}
-	o.Endpoints = []regions.Endpoint{{Scheme: "http", Host: addr.Addr().String(), Port: addr.Port(), Addrs: []netip.Addr{addr.Addr()}}}
+	o.Region, o.Location = id, core.Location{Lat: 53_350_000, Lon: -6_260_000}
+	o.Endpoints = []core.Endpoint{{Scheme: "http", Host: addr.Addr().String(), Port: addr.Port(), Addrs: []netip.Addr{addr.Addr()}}}
 	o.Listen, o.Admin.Listen = []string{addr.String()}, "127.0.0.1:0"
 	// The endpoint must be known before the agent is made.
 	o.ListenStream = func(context.Context, string, string) (net.Listener, error) { return l, nil }
@@ -187,7 +187,7 @@ func (m *members) options(id regions.ID, models ...string) (Options, []*tritonte
 	o.Registry = prometheus.NewRegistry()
 	pods, found := m.pods(id, models...)
 	for _, name := range models {
-		o.Models = append(o.Models, Model{Name: regions.ModelName(name)})
+		o.Models = append(o.Models, Model{Name: core.ModelName(name)})
 	}
 	source, err := discovery.NewStatic(found)
 	if err != nil {
@@ -198,7 +198,7 @@ func (m *members) options(id regions.ID, models ...string) (Options, []*tritonte
 }
 
 // pods starts pods that are quick: 5 ms between two tokens, unless told otherwise.
-func (m *members) pods(id regions.ID, models ...string) (pods []*tritontest.Pod, found []regions.Pod) {
+func (m *members) pods(id core.RegionID, models ...string) (pods []*tritontest.Pod, found []core.Pod) {
 	m.t.Helper()
 	for k := range m.count {
 		o := tritontest.DefaultOptions()
@@ -206,7 +206,7 @@ func (m *members) pods(id regions.ID, models ...string) (pods []*tritontest.Pod,
 		if m.memory != nil {
 			o.Listen = m.memory.listen
 		}
-		spec := regions.Pod{ID: regions.PodID(o.Name)}
+		spec := core.Pod{ID: core.PodID(o.Name)}
 		for _, name := range models {
 			model := tritontest.DefaultModel(name)
 			model.Slots, model.PrefillPerToken, model.InterToken, model.BatchPenalty = m.slots, 0, m.token, 0
@@ -217,7 +217,7 @@ func (m *members) pods(id regions.ID, models ...string) (pods []*tritontest.Pod,
 				model.Checkpoint = m.checkpoint
 			}
 			o.Models = append(o.Models, model)
-			spec.Models = append(spec.Models, regions.PodModel{Name: regions.ModelName(name), Slots: m.slots})
+			spec.Models = append(spec.Models, core.PodModel{Name: core.ModelName(name), Slots: m.slots})
 		}
 		p := tritontest.New(o)
 		if err := p.Start(m.t.Context()); err != nil {
@@ -259,7 +259,7 @@ func (m *members) start(o Options, pods []*tritontest.Pod) *site {
 			m.t.Errorf("the agent of %s ended with %v", o.Region, err)
 		}
 	})
-	regionstest.Eventually(m.t, testTimeout, func() bool {
+	rhumbtest.Eventually(m.t, testTimeout, func() bool {
 		for _, model := range a.pool.Models(time.Now(), nil) {
 			if pods != nil && int(model.Pods.Ready) != len(pods) {
 				return false
@@ -270,10 +270,10 @@ func (m *members) start(o Options, pods []*tritontest.Pod) *site {
 	// A fingerprint is read just after its pod is found ready. The streams of a pod that fails sooner cannot be resumed.
 	lacksFingerprint := func(p pool.PodInfo) bool {
 		reading, _ := a.signals.Reading(p.ID, p.Model)
-		return reading.Facts.Fingerprint == regions.Fingerprint{}
+		return reading.Facts.Fingerprint == core.Fingerprint{}
 	}
 	if pods != nil {
-		regionstest.Eventually(m.t, testTimeout, func() bool { return !slices.ContainsFunc(a.pool.Pods(), lacksFingerprint) }, "all pods have a fingerprint")
+		rhumbtest.Eventually(m.t, testTimeout, func() bool { return !slices.ContainsFunc(a.pool.Pods(), lacksFingerprint) }, "all pods have a fingerprint")
 	}
 	return s
 }
@@ -311,7 +311,7 @@ func (s *site) do(method, url, body string, fields ...string) (*http.Response, s
 		return nil, "", err
 	}
 	defer func() { _ = res.Body.Close() }()
-	text, err := regionstest.ReadEvents(res)
+	text, err := rhumbtest.ReadEvents(res)
 	return res, text, err
 }
 
@@ -362,7 +362,7 @@ func refused(address string) bool {
 func awaitClosed(t *testing.T, addresses ...string) {
 	t.Helper()
 	for _, address := range addresses {
-		regionstest.Eventually(t, testTimeout, func() bool { return refused(address) }, address+" is closed")
+		rhumbtest.Eventually(t, testTimeout, func() bool { return refused(address) }, address+" is closed")
 	}
 }
 

@@ -6,15 +6,15 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 )
 
 // publishStatus gossips a status, whose entries are those of all models and routes. Adapters and most idle models go
 // into its roster.
-func (a *Agent) publishStatus(now time.Time, folder *roster.Folder, s regions.Status, adapters *adapterStatuses) {
+func (a *Agent) publishStatus(now time.Time, folder *roster.Folder, s core.Status, adapters *adapterStatuses) {
 	current := a.catalog.Load()
 	names := roster.Names{Models: s.Models, Withdrawn: current.withdrawn, Listing: current.listing}
 	names.Adapters, names.LeadingAdapters = adapters.followers()
@@ -41,7 +41,7 @@ func (a *Agent) publishStatus(now time.Time, folder *roster.Folder, s regions.St
 }
 
 // handleSpillRow applies a director's spillover plan for one model.
-func (a *Agent) handleSpillRow(heard time.Time, row *regions.SpillRow) {
+func (a *Agent) handleSpillRow(heard time.Time, row *core.SpillRow) {
 	a.spill.Heard(heard, *row)
 	a.records.outages.Heard()
 	if row.Source == a.opts.Region {
@@ -59,7 +59,7 @@ func (a *Agent) moveFollowerConnections(now time.Time) {
 }
 
 // moveConnections closes the connections that a row sends elsewhere.
-func (a *Agent) moveConnections(row *regions.SpillRow) {
+func (a *Agent) moveConnections(row *core.SpillRow) {
 	a.guard.Leave(row.Model, row.Leave, guard.LeaveOver)
 	a.guard.Rehome(row.Model, row.Rehome, guard.LeaveOver)
 }

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
@@ -62,7 +62,7 @@ func watchPipePod(t *testing.T, owner string, models int, checks Probe) (*Agent,
 		pod.pages.Store(path, "{}")
 	}
 	pod.pages.Store("/metrics", "vllm:num_requests_running 0\nsglang:num_running_reqs 0\nllamacpp:requests_processing 0\n")
-	source, err := discovery.NewStatic([]regions.Pod{{ID: "p", HTTP: netip.MustParseAddrPort("192.0.2.1:8000"), Models: []regions.PodModel{{Name: regions.AnyModel}}}})
+	source, err := discovery.NewStatic([]core.Pod{{ID: "p", HTTP: netip.MustParseAddrPort("192.0.2.1:8000"), Models: []core.PodModel{{Name: core.AnyModel}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func watchPipePod(t *testing.T, owner string, models int, checks Probe) (*Agent,
 		}
 	})
 	<-time.After(time.Second)
-	if got := a.pool.Models(time.Now(), nil); len(got) != models || got[models-1].Pods.Ready != 1 || got[models-1].Fingerprint == (regions.Fingerprint{}) {
+	if got := a.pool.Models(time.Now(), nil); len(got) != models || got[models-1].Pods.Ready != 1 || got[models-1].Fingerprint == (core.Fingerprint{}) {
 		t.Fatalf("after a second, the models are %+v", got)
 	}
 	return a, pod

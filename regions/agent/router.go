@@ -3,11 +3,11 @@ package agent
 import (
 	"context"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // surveyWorkers tells the pool of the workers behind a pod, if it is a router.
-func (a *Agent) surveyWorkers(ctx context.Context, pod regions.PodID) {
+func (a *Agent) surveyWorkers(ctx context.Context, pod core.PodID) {
 	byModel, known := a.inventory.Survey(ctx, pod)
 	if !known {
 		return
@@ -15,7 +15,7 @@ func (a *Agent) surveyWorkers(ctx context.Context, pod regions.PodID) {
 	c := a.catalog.Load()
 	for name, w := range byModel {
 		if configured := c.model(name).WorkerSlots; configured > 0 && (w.Slots == 0 || configured < w.Slots) {
-			w.Slots, w.Source = configured, regions.SlotsConfigured
+			w.Slots, w.Source = configured, core.SlotsConfigured
 			byModel[name] = w
 		}
 	}
@@ -23,7 +23,7 @@ func (a *Agent) surveyWorkers(ctx context.Context, pod regions.PodID) {
 }
 
 // routerSlots implements signals.Options.RouterSlots.
-func (a *Agent) routerSlots(pod regions.PodID, model regions.ModelName) (int, regions.SlotsSource) {
+func (a *Agent) routerSlots(pod core.PodID, model core.ModelName) (int, core.SlotsSource) {
 	if info, _ := a.pool.Pod(pod, model); info.Workers > 0 {
 		return info.Slots, info.Source
 	}

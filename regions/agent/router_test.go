@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // dynamoFrontend returns an unstarted frontend of two workers. Its completions echo the headers that steer a router,
@@ -38,12 +38,12 @@ func TestBehindARouter(t *testing.T) {
 	o := standaloneOptions()
 	o.Models = []Model{{Name: "m", WorkerSlots: 3}}
 	s := startOnServers(t, &o, dynamoFrontend(t, true), dynamoFrontend(t, false))
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		_, pods := s.get(s.adminURL("/api/v1/pods"))
 		pods = strings.Join(strings.Fields(pods), "")
-		return s.pool.Models(time.Now(), nil)[0].Slots == regions.Slots(6) && strings.Count(pods, `"slots":3,"slots_source":"configured"`) == 2
+		return s.pool.Models(time.Now(), nil)[0].Slots == core.Slots(6) && strings.Count(pods, `"slots":3,"slots_source":"configured"`) == 2
 	}, "the frontends share their workers' slots")
-	for _, class := range []regions.Class{regions.ClassLow, regions.ClassNormal} {
+	for _, class := range []core.Class{core.ClassLow, core.ClassNormal} {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, s.url("/v1/completions"), strings.NewReader(`{"model":"m","prompt":"hi"}`))
 		if err != nil {
 			t.Fatal(err)

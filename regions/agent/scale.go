@@ -6,17 +6,17 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/scale"
 )
 
 // scaleFacts collects the inputs of the autoscaling metrics.
-func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.Facts {
+func (a *Agent) scaleFacts(now time.Time, models []core.ModelStatus) *scale.Facts {
 	a.clients.Forget(now)
-	out, adapters := map[regions.ModelName]regions.MilliSlots{}, a.catalog.Load().Adapters
-	var diverted, failover map[regions.ModelName]regions.MilliSlots
-	var failoverContexts func(time.Time, regions.ModelName) uint64
+	out, adapters := map[core.ModelName]core.MilliSlots{}, a.catalog.Load().Adapters
+	var diverted, failover map[core.ModelName]core.MilliSlots
+	var failoverContexts func(time.Time, core.ModelName) uint64
 	if a.spill != nil {
 		failoverContexts = a.spill.FailoverContexts
 		diverted, failover = a.spill.Diverted(now), a.spill.Failover(now)
@@ -24,15 +24,15 @@ func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.F
 			out[cmp.Or(adapters[name].Base, name)] += n
 		}
 	}
-	lowOut := map[regions.ModelName]regions.MilliSlots{}
-	if a.spill != nil && a.pool.UsesSpareCapacity(regions.ClassLow) {
+	lowOut := map[core.ModelName]core.MilliSlots{}
+	if a.spill != nil && a.pool.UsesSpareCapacity(core.ClassLow) {
 		for name, n := range a.spill.LowOut() {
 			lowOut[cmp.Or(adapters[name].Base, name)] += n
 		}
 	}
 	for name, n := range a.providers.Running() {
 		name = a.names.table.Load().Canonical(name)
-		out[cmp.Or(adapters[name].Base, name)] += regions.Slots(n)
+		out[cmp.Or(adapters[name].Base, name)] += core.Slots(n)
 	}
 	refused := a.proxy.Refused()
 	return scale.NewFacts(now, a.foundAll(), a.withAwaited(models, refused), scale.Traffic{
@@ -45,13 +45,13 @@ func (a *Agent) scaleFacts(now time.Time, models []regions.ModelStatus) *scale.F
 
 // withAwaited adds the models for which clients wait although no region lists them: those that have left with their last
 // pod, perhaps before this agent started. Only their demand brings a pod back.
-func (a *Agent) withAwaited(models []regions.ModelStatus, refused map[regions.ModelName]int) []regions.ModelStatus {
+func (a *Agent) withAwaited(models []core.ModelStatus, refused map[core.ModelName]int) []core.ModelStatus {
 	if a.spill == nil {
 		return models
 	}
 	table := a.names.table.Load()
 	queued, low := a.proxy.Queued()
-	awaited := map[regions.ModelName]regions.ModelStatus{}
+	awaited := map[core.ModelName]core.ModelStatus{}
 	for name, n := range queued {
 		e := table.Model(name)
 		isListed := e != nil && len(e.Holders) > 0
@@ -61,7 +61,7 @@ func (a *Agent) withAwaited(models []regions.ModelStatus, refused map[regions.Mo
 		base := cmp.Or(table.BaseOf(name), name)
 		if roster.FindEntry(models, base) == nil {
 			m := awaited[base]
-			awaited[base] = regions.ModelStatus{Name: base, Queued: m.Queued + uint32(n), LowQueued: m.LowQueued + uint32(low[name])}
+			awaited[base] = core.ModelStatus{Name: base, Queued: m.Queued + uint32(n), LowQueued: m.LowQueued + uint32(low[name])}
 		}
 	}
 	return slices.AppendSeq(slices.Clip(models), maps.Values(awaited))

@@ -12,11 +12,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/agent/scale"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // demands returns the demand metric by model.
@@ -43,7 +43,7 @@ const inUse = 0.001
 // waitForDemand waits until a site's demand for llama is as given.
 func (s *site) waitForDemand(slots float64) {
 	s.t.Helper()
-	regionstest.Eventually(s.t, testTimeout, func() bool {
+	rhumbtest.Eventually(s.t, testTimeout, func() bool {
 		got, ok := demands(s.t, s.opts.Registry)["llama"]
 		return ok && got == slots
 	}, fmt.Sprintf("%s has a demand of %v slots", s.opts.Region, slots))
@@ -85,7 +85,7 @@ func TestDemandOfARegion(t *testing.T) {
 	for _, p := range us.pods {
 		p.Crash()
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return !us.ready() }, "us-east has no pod left")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return !us.ready() }, "us-east has no pod left")
 	row := spillRowFrom("us-east", "llama", eu.target(8))
 	row.Table = 1
 	m.sends(us, row)
@@ -103,7 +103,7 @@ func TestDemandOfARegion(t *testing.T) {
 	endUS()
 	us.waitForDemand(inUse)
 	eu.waitForDemand(4)
-	row.Diverted = regions.Slots(6)
+	row.Diverted = core.Slots(6)
 	m.sends(us, row)
 	us.waitForDemand(6)
 	endEU()
@@ -138,15 +138,15 @@ func TestDemandIsAbsentWhileUnknown(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- a.Run(ctx) }()
-	regionstest.Eventually(t, testTimeout, func() bool { return a.facts.Load() != nil }, "the agent counts")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return a.facts.Load() != nil }, "the agent counts")
 	none("before a source has reported")
 	a.found(0, nil)
 	a.requestPublish()
 	before := time.Now()
-	regionstest.Eventually(t, testTimeout, func() bool { return a.facts.Load().At.After(before) }, "it counts again")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return a.facts.Load().At.After(before) }, "it counts again")
 	none("before the other source has reported")
 	a.found(1, nil)
-	regionstest.Eventually(t, testTimeout, func() bool { return len(demands(t, o.Registry)) == 1 }, "there is a demand")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return len(demands(t, o.Registry)) == 1 }, "there is a demand")
 	cancel()
 	if err := <-ended; err != nil {
 		t.Error(err)
@@ -172,7 +172,7 @@ func TestDemandIncludesQueuedRequests(t *testing.T) {
 	for _, p := range s.pods {
 		p.Crash()
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return !s.ready() }, "no pod is left")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return !s.ready() }, "no pod is left")
 	ctx, leave := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
 	for range 3 {
@@ -254,7 +254,7 @@ func TestShortRequestKeepsDemandAboveZero(t *testing.T) {
 			t.Fatalf("%s: %v %s", path, err, text)
 		}
 		ended := o.Now()
-		regionstest.Eventually(t, testTimeout, func() bool { return s.facts.Load().At.After(ended) }, "the agent counts again")
+		rhumbtest.Eventually(t, testTimeout, func() bool { return s.facts.Load().At.After(ended) }, "the agent counts again")
 		return demands(t, o.Registry)["llama"]
 	}
 	if got := demandAfter(http.MethodGet, "/v2/models/llama/ready", ""); got != 0 {
@@ -272,7 +272,7 @@ func TestDemandForAModelThatLeftBeforeTheAgentStarted(t *testing.T) {
 	m.count = 0
 	s := m.start(m.options("eu-west"))
 	m.sends(s, spillRowFrom("eu-west", "llama"))
-	regionstest.Eventually(t, testTimeout, func() bool { return s.spill.Knows("llama") }, "the plan arrives")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return s.spill.Knows("llama") }, "the plan arrives")
 	var client sync.WaitGroup
 	defer client.Wait()
 	ctx, leave := context.WithCancel(t.Context())

@@ -10,10 +10,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding/gzip"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestServeAsOnEveryAPI(t *testing.T) {
@@ -81,7 +81,7 @@ func TestServeAsKeepsNamesakesApart(t *testing.T) {
 	o := standaloneOptions()
 	s := startOnServers(t, &o, start("tiny"), start("large-v3"))
 	for _, name := range []string{"tiny", "large-v3"} {
-		regionstest.Eventually(t, testTimeout, func() bool { return s.pool.HasPodInRotation(regions.ModelName(name)) }, name+" is served")
+		rhumbtest.Eventually(t, testTimeout, func() bool { return s.pool.HasPodInRotation(core.ModelName(name)) }, name+" is served")
 		const part = "--b\r\nContent-Disposition: form-data; name=%q\r\n\r\n%s\r\n"
 		form := fmt.Sprintf(part+part+"--b--\r\n", "model", name, "file", strings.Repeat("x", 3_000_000))
 		_, got, err := s.do("POST", s.url("/v1/audio/transcriptions"), form, "Content-Type", "multipart/form-data; boundary=b")

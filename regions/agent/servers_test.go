@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // llamaServer returns a stand-in for llama.cpp with its default flags, whose chats are served by chat.
@@ -38,9 +38,9 @@ func llamaServer(t *testing.T, chat http.HandlerFunc) *httptest.Server {
 
 func (s *site) awaitSlots(pods int) {
 	s.t.Helper()
-	regionstest.Eventually(s.t, testTimeout, func() bool {
+	rhumbtest.Eventually(s.t, testTimeout, func() bool {
 		m := s.pool.Models(time.Now(), nil)
-		return len(m) == 1 && m[0].Slots == regions.Slots(4*pods) && m[0].Fingerprint != regions.Fingerprint{}
+		return len(m) == 1 && m[0].Slots == core.Slots(4*pods) && m[0].Fingerprint != core.Fingerprint{}
 	}, "the pods report their slots")
 }
 
@@ -109,7 +109,7 @@ func TestStatusCountsASilentConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = silent.Close() }()
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		causes := s.gateway.Activity(usage.Filter{Minutes: 5}).Causes
 		return len(causes) == 1 && causes[0].Outcome == "connection closed" && strings.Contains(causes[0].Reason, "agent.limits.header_timeout")
 	}, "status counts the connection")

@@ -17,8 +17,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
@@ -31,14 +31,14 @@ type simRegion struct {
 	t      *testing.T
 	net    *gossiptest.Network
 	agents []*simAgent
-	specs  []regions.Pod
+	specs  []core.Pod
 	rng    *rand.Rand
 	wg     sync.WaitGroup
 
 	mu   sync.Mutex
-	mean time.Duration         // mean request duration; an hour if zero; guarded by mu
-	on   map[regions.PodID]int // requests of all agents; guarded by mu
-	peak map[regions.PodID]int // maximum of on; guarded by mu
+	mean time.Duration      // mean request duration; an hour if zero; guarded by mu
+	on   map[core.PodID]int // requests of all agents; guarded by mu
+	peak map[core.PodID]int // maximum of on; guarded by mu
 }
 
 // simAgent is one simulated agent with its request queue.
@@ -62,20 +62,20 @@ func inSimRegion(t *testing.T, agents, pods, slots int, finding verdict.Finding,
 	virtualtime.Test(t, func(t *testing.T) {
 		c := &simRegion{
 			t: t, net: gossiptest.NewNetwork(1), rng: rand.New(rand.NewPCG(3, 4)),
-			on: map[regions.PodID]int{}, peak: map[regions.PodID]int{},
+			on: map[core.PodID]int{}, peak: map[core.PodID]int{},
 		}
 		c.net.Delay(func(netip.AddrPort, netip.AddrPort) time.Duration { return time.Millisecond })
 		for i := range pods {
-			c.specs = append(c.specs, regions.Pod{
-				ID: regions.PodID(fmt.Sprintf("pod-%02d", i)), HTTP: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 1, 0, byte(i)}), 8000),
-				Models: []regions.PodModel{{Name: crewModel, Slots: slots}},
+			c.specs = append(c.specs, core.Pod{
+				ID: core.PodID(fmt.Sprintf("pod-%02d", i)), HTTP: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 1, 0, byte(i)}), 8000),
+				Models: []core.PodModel{{Name: crewModel, Slots: slots}},
 			})
 		}
 		fleets, err := fleet.NewAuthority("test", time.Now(), time.Hour)
 		if err != nil {
 			t.Fatal(err)
 		}
-		id, err := fleets.Issue(fleet.Request{Role: fleet.RoleRegion, Name: "eu-west", Grant: fleet.Grant{Endpoints: []regions.Endpoint{endpointOf("eu-west")}}}, time.Now())
+		id, err := fleets.Issue(fleet.Request{Role: fleet.RoleRegion, Name: "eu-west", Grant: fleet.Grant{Endpoints: []core.Endpoint{endpointOf("eu-west")}}}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -120,8 +120,8 @@ func (c *simRegion) join(i int, id *fleet.Identity, roots *fleet.Roots, finding 
 	}
 	h.gossip = node
 	pools := pool.DefaultOptions()
-	pools.Seed, pools.Models = uint64(i), []regions.ModelName{crewModel}
-	pools.OnFree = func(regions.ModelName) { h.serveQueue() }
+	pools.Seed, pools.Models = uint64(i), []core.ModelName{crewModel}
+	pools.OnFree = func(core.ModelName) { h.serveQueue() }
 	h.pool = pool.New(pools)
 	h.proxy = proxy.New(proxy.DefaultOptions("eu-west", h.pool))
 	h.pool.SetPods(time.Now(), c.specs)
@@ -180,7 +180,7 @@ func (h *simAgent) serveQueue() {
 	for h.again && h.queued > 0 {
 		h.again = false
 		h.mu.Unlock()
-		lease, refusal := h.pool.Claim(time.Now(), regions.Request{Model: crewModel})
+		lease, refusal := h.pool.Claim(time.Now(), core.Request{Model: crewModel})
 		if refusal == pool.Claimed {
 			h.crew.begin(lease)
 		}
@@ -221,7 +221,7 @@ func (c *simRegion) end(lease *pool.Lease) {
 	c.mu.Lock()
 	c.on[lease.Pod().ID]--
 	c.mu.Unlock()
-	lease.Done(time.Now(), regions.Outcome{End: regions.EndServed, TTFT: 100 * time.Millisecond, Took: time.Second})
+	lease.Done(time.Now(), core.Outcome{End: core.EndServed, TTFT: 100 * time.Millisecond, Took: time.Second})
 }
 
 // state returns the current and peak requests per pod, each sorted.
@@ -256,7 +256,7 @@ func TestBurst(t *testing.T) {
 	// its peer has assigned 125 more requests, over ten pods.
 	const lost = 13
 	for _, x := range []struct {
-		loss regions.Permille
+		loss core.Permille
 		deaf bool
 		each []int
 		most int // on one pod
@@ -404,7 +404,7 @@ func TestDepartedPeerReleasesSlots(t *testing.T) {
 					}
 				}
 				t.Log("the first slot after", first, "the last after", time.Since(at))
-				if first < x.from-regions.StatusEvery || time.Since(at) > x.all {
+				if first < x.from-core.StatusEvery || time.Since(at) > x.all {
 					t.Errorf("the first slot after %v, the last after %v", first, time.Since(at))
 				}
 			})
@@ -416,14 +416,14 @@ func TestDepartedPeerReleasesSlots(t *testing.T) {
 func (h *simAgent) freeSlots() int {
 	var held []*pool.Lease
 	for {
-		l, refusal := h.pool.Claim(time.Now(), regions.Request{Model: crewModel})
+		l, refusal := h.pool.Claim(time.Now(), core.Request{Model: crewModel})
 		if refusal != pool.Claimed {
 			break
 		}
 		held = append(held, l)
 	}
 	for _, l := range held {
-		l.Done(time.Now(), regions.Outcome{End: regions.EndNotStarted})
+		l.Done(time.Now(), core.Outcome{End: core.EndNotStarted})
 	}
 	return len(held)
 }
@@ -434,7 +434,7 @@ func TestPeerLoadAppliesToNewPod(t *testing.T) {
 	const slots = 8
 	inSimRegion(t, 2, 2, slots, verdict.Passing, func(c *simRegion) {
 		late := c.agents[1]
-		sees := func(pods []regions.Pod) {
+		sees := func(pods []core.Pod) {
 			late.podsMu.Lock()
 			defer late.podsMu.Unlock()
 			late.pool.SetPods(time.Now(), pods)

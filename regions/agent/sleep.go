@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/probe"
 )
 
@@ -19,13 +19,13 @@ func (a *Agent) letSleep(probes *probe.Options) {
 	a.sleepers = &sleepers{}
 	probes.Round = a.checkUnlessAsleep
 	for i, work := range probes.After {
-		probes.After[i] = func(ctx context.Context, pod regions.PodID) {
+		probes.After[i] = func(ctx context.Context, pod core.PodID) {
 			if a.sleepers.phase(pod) != asleep {
 				work(ctx, pod)
 			}
 		}
 	}
-	a.canary.generate = func(ctx context.Context, pod regions.Pod, model regions.ModelName, text string) (regions.Sight, error) {
+	a.canary.generate = func(ctx context.Context, pod core.Pod, model core.ModelName, text string) (core.Sight, error) {
 		if a.sleepers.phase(pod.ID) != awake {
 			return 0, errMaySleep
 		}
@@ -34,7 +34,7 @@ func (a *Agent) letSleep(probes *probe.Options) {
 }
 
 // checkUnlessAsleep is a round of checks on a pod that may sleep.
-func (a *Agent) checkUnlessAsleep(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
+func (a *Agent) checkUnlessAsleep(ctx context.Context, pod core.Pod, report func(core.ModelName, core.Sight)) {
 	d := demandOnPod{running: a.requestsOn(pod.ID) > 0, queued: a.hasQueued(&pod)}
 	a.sleepers.update(pod.ID, func(s sleeper) sleeper { return s.advance(a.opts.Now(), d) })
 	if a.sleepers.phase(pod.ID) == asleep {
@@ -42,8 +42,8 @@ func (a *Agent) checkUnlessAsleep(ctx context.Context, pod regions.Pod, report f
 		return
 	}
 	var passed atomic.Bool
-	a.inventory.Check(ctx, pod, func(model regions.ModelName, sight regions.Sight) {
-		if sight == regions.SawReady {
+	a.inventory.Check(ctx, pod, func(model core.ModelName, sight core.Sight) {
+		if sight == core.SawReady {
 			passed.Store(true)
 		}
 		report(model, sight)
@@ -52,18 +52,18 @@ func (a *Agent) checkUnlessAsleep(ctx context.Context, pod regions.Pod, report f
 }
 
 // hasQueued reports whether requests that a pod might serve are queued, or were just turned away.
-func (a *Agent) hasQueued(pod *regions.Pod) bool {
+func (a *Agent) hasQueued(pod *core.Pod) bool {
 	refused := a.proxy.Refused()
-	isQueued := func(name regions.ModelName) bool { return a.proxy.WaitingFor(name)+refused[name] > 0 }
+	isQueued := func(name core.ModelName) bool { return a.proxy.WaitingFor(name)+refused[name] > 0 }
 	if len(pod.Models) == 0 {
 		return slices.ContainsFunc(a.models(), isQueued)
 	}
-	return slices.ContainsFunc(pod.Models, func(m regions.PodModel) bool { return isQueued(m.Name) })
+	return slices.ContainsFunc(pod.Models, func(m core.PodModel) bool { return isQueued(m.Name) })
 }
 
 // observe implements proxy.Options.Observe.
-func (a *Agent) observe(obs regions.Observation) {
-	if obs.Sight == regions.SawServed {
+func (a *Agent) observe(obs core.Observation) {
+	if obs.Sight == core.SawServed {
 		a.sleepers.record(a.opts.Now, obs.Pod, sleeper.afterOutput)
 	} else {
 		a.sleepers.record(a.opts.Now, obs.Pod, sleeper.wake)
@@ -72,7 +72,7 @@ func (a *Agent) observe(obs regions.Observation) {
 }
 
 // checkPod implements proxy.Options.Check.
-func (a *Agent) checkPod(ctx context.Context, pod regions.PodID) {
+func (a *Agent) checkPod(ctx context.Context, pod core.PodID) {
 	a.sleepers.record(a.opts.Now, pod, sleeper.wake)
 	a.runner.Check(ctx, pod)
 }

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -87,7 +87,7 @@ func TestFirstClientsWakeASleepingBackend(t *testing.T) {
 
 				before := g.requests.Load()
 				pod.HTTP = netip.MustParseAddrPort("192.0.2.9:8000")
-				g.pods <- []regions.Pod{pod}
+				g.pods <- []core.Pod{pod}
 				<-time.After(time.Second)
 				if _, passes := g.checkHealth("m", ""); !passes || g.requests.Load() != before {
 					t.Error("a new address has woken the pod, or taken it out")

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -77,19 +77,19 @@ func (s sleeper) afterCheck(now time.Time, passed bool) sleeper {
 // sleepers holds the state of each pod. A nil *sleepers records nothing.
 type sleepers struct {
 	mu      sync.Mutex
-	pods    map[regions.PodID]sleeper
-	unknown []regions.PodID // those without models
+	pods    map[core.PodID]sleeper
+	unknown []core.PodID // those without models
 }
 
 // setPods replaces the pods. A new one is woken, to find its engine and models.
-func (s *sleepers) setPods(now time.Time, pods []regions.Pod) {
+func (s *sleepers) setPods(now time.Time, pods []core.Pod) {
 	if s == nil {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	last := s.pods
-	s.pods, s.unknown = make(map[regions.PodID]sleeper, len(pods)), nil
+	s.pods, s.unknown = make(map[core.PodID]sleeper, len(pods)), nil
 	for _, p := range pods {
 		state, known := last[p.ID]
 		if !known {
@@ -115,13 +115,13 @@ func (s *sleepers) wakeUnknown(now time.Time) {
 }
 
 // record applies an event on the request path to a pod.
-func (s *sleepers) record(now func() time.Time, id regions.PodID, event func(sleeper, time.Time) sleeper) {
+func (s *sleepers) record(now func() time.Time, id core.PodID, event func(sleeper, time.Time) sleeper) {
 	if s != nil {
 		s.update(id, func(state sleeper) sleeper { return event(state, now()) })
 	}
 }
 
-func (s *sleepers) update(id regions.PodID, change func(sleeper) sleeper) {
+func (s *sleepers) update(id core.PodID, change func(sleeper) sleeper) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if state, known := s.pods[id]; known {
@@ -129,7 +129,7 @@ func (s *sleepers) update(id regions.PodID, change func(sleeper) sleeper) {
 	}
 }
 
-func (s *sleepers) phase(id regions.PodID) sleepPhase {
+func (s *sleepers) phase(id core.PodID) sleepPhase {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.pods[id].phase

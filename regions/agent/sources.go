@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
@@ -18,7 +18,7 @@ func (a *Agent) discover(ctx context.Context) error {
 		var all sync.WaitGroup
 		for i, s := range sources {
 			all.Go(func() {
-				err := s.Run(running, func(pods []regions.Pod) { a.found(i, pods) })
+				err := s.Run(running, func(pods []core.Pod) { a.found(i, pods) })
 				if err != nil && initial {
 					failed <- err
 				} else if err != nil {
@@ -58,7 +58,7 @@ func (a *Agent) instrument(sources []discovery.Source) {
 
 // found records the pods that one discovery source has found, replacing its
 // previous set.
-func (a *Agent) found(source int, pods []regions.Pod) {
+func (a *Agent) found(source int, pods []core.Pod) {
 	a.podsMu.Lock()
 	defer a.podsMu.Unlock()
 	a.pods.Set(source, pods)

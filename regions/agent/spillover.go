@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/voucher"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
@@ -24,7 +24,7 @@ type spillover struct {
 }
 
 // Forward implements place.Spiller.
-func (s spillover) Forward(now time.Time, req regions.Request) (*place.QueueLease, bool) {
+func (s spillover) Forward(now time.Time, req core.Request) (*place.QueueLease, bool) {
 	if !s.Knows(req.Model) {
 		return nil, false
 	}
@@ -33,7 +33,7 @@ func (s spillover) Forward(now time.Time, req regions.Request) (*place.QueueLeas
 
 // issueVoucher signs a single-use token for a request that spills over to
 // another region.
-func (a *Agent) issueVoucher(to regions.ID, req regions.Request) string {
+func (a *Agent) issueVoucher(to core.RegionID, req core.Request) string {
 	req.Model = cmp.Or(req.Adapter, req.Model) // the other region routes by the adapter's name
 	return voucher.Issue(a.gossip.Identity(), to, req, a.opts.Now())
 }
@@ -68,10 +68,10 @@ func (o *Options) serverTLS() *tls.Config {
 // spillVerifier returns a function that verifies the token of a request spilled over from another
 // region. The client certificate, which is present unless a load balancer terminates TLS, must
 // belong to the region that signed the token.
-func (a *Agent) spillVerifier(vouchers *voucher.Checker) func(*http.Request, time.Time) (regions.Guest, error) {
+func (a *Agent) spillVerifier(vouchers *voucher.Checker) func(*http.Request, time.Time) (core.Guest, error) {
 	roots := a.opts.Gossip.Roots
 	certs := fleet.NewTokenVerifier(roots)
-	return func(r *http.Request, now time.Time) (regions.Guest, error) {
+	return func(r *http.Request, now time.Time) (core.Guest, error) {
 		v, err := vouchers.Check(strings.Join(r.Header[proxy.SpillHeader], ","), now)
 		if err != nil || r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
 			return v.Guest(), err
@@ -82,10 +82,10 @@ func (a *Agent) spillVerifier(vouchers *voucher.Checker) func(*http.Request, tim
 			peer, err = certs.Cert(presented, fleet.LastValid(presented, roots, now))
 		}
 		if err != nil {
-			return regions.Guest{}, err
+			return core.Guest{}, err
 		}
 		if peer.Role != fleet.RoleRegion || peer.Name != string(v.From) {
-			return regions.Guest{}, fmt.Errorf("client certificate belongs to %s %q, but the spillover token is from region %q", peer.Role, peer.Name, v.From)
+			return core.Guest{}, fmt.Errorf("client certificate belongs to %s %q, but the spillover token is from region %q", peer.Role, peer.Name, v.From)
 		}
 		return v.Guest(), nil
 	}

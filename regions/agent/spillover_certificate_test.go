@@ -9,7 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/fleet/certmanagertest"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/voucher"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -47,7 +47,7 @@ func TestSpilloverConnectionOutlastsItsCertificate(t *testing.T) {
 	} {
 		chain, _ := x509.ParseCertificates(c.connection.Cert.DER)
 		r := &http.Request{TLS: &tls.ConnectionState{PeerCertificates: chain}, Header: http.Header{}}
-		r.Header.Set(proxy.SpillHeader, voucher.Issue(c.token, "us", regions.Request{Model: "llama"}, now))
+		r.Header.Set(proxy.SpillHeader, voucher.Issue(c.token, "us", core.Request{Model: "llama"}, now))
 		if _, err := verify(r, now); (err == nil) != c.accepted {
 			t.Errorf("%s: %v", name, err)
 		}

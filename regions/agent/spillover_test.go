@@ -11,26 +11,26 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent/voucher"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // target returns the site as a spillover target.
-func (s *site) target(slots int) regions.SpillTarget {
-	return regions.SpillTarget{Region: s.opts.Region, Endpoint: s.opts.Endpoints[0], Budget: regions.Slots(slots)}
+func (s *site) target(slots int) core.SpillTarget {
+	return core.SpillTarget{Region: s.opts.Region, Endpoint: s.opts.Endpoints[0], Budget: core.Slots(slots)}
 }
 
 // sends publishes a spillover plan from the director until the region receives
 // it.
-func (m *members) sends(to *site, row regions.SpillRow) {
+func (m *members) sends(to *site, row core.SpillRow) {
 	m.t.Helper()
 	payload, err := wire.EncodeSpillRow(&row)
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	regionstest.Eventually(m.t, testTimeout, func() bool {
+	rhumbtest.Eventually(m.t, testTimeout, func() bool {
 		err := m.director.Publish(gossip.Record{
 			Kind: wire.Kind_SPILL, Key: string(row.Source) + "/" + string(row.Model), Payload: payload,
 			Audience: gossip.Audience{Role: gossip.RoleAgent, Region: row.Source},
@@ -101,7 +101,7 @@ func TestSpillOverByADirectorsRow(t *testing.T) {
 	eu.checkSpilled("in", 2)
 
 	// One hop and no more: what was spilled once is not spilled again.
-	word := voucher.Issue(eu.opts.Gossip.Identity, "us-east", regions.Request{Model: "mistral"}, time.Now())
+	word := voucher.Issue(eu.opts.Gossip.Identity, "us-east", core.Request{Model: "mistral"}, time.Now())
 	if res, text := ask(proxy.SpillHeader, word); res.StatusCode != http.StatusServiceUnavailable ||
 		res.Header.Get(proxy.RegionHeader) != "us-east" || res.Header.Get(proxy.NotStartedHeader) == "" {
 		t.Errorf("a request on its second hop: %s from %q: %s", res.Status, res.Header.Get(proxy.RegionHeader), text)
@@ -119,7 +119,7 @@ func TestSpillOverByADirectorsRow(t *testing.T) {
 	for _, p := range eu.pods {
 		p.Crash()
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return !eu.ready() }, "eu-west has no pod left")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return !eu.ready() }, "eu-west has no pod left")
 	eu.spill.Heard(time.Now(), spillRowFrom("eu-west", "mistral", us.target(8)))
 	if res, text := ask("Rhumb-Max-Wait", "0.3"); res.StatusCode != http.StatusServiceUnavailable || res.Header.Get(proxy.RegionHeader) != "us-east" {
 		t.Errorf("with no pod anywhere: %s from %q: %s", res.Status, res.Header.Get(proxy.RegionHeader), text)
@@ -129,7 +129,7 @@ func TestSpillOverByADirectorsRow(t *testing.T) {
 	if us.compareSpilled("out", 3) != nil {
 		us.checkSpilled("out", 4)
 	}
-	regionstest.Eventually(t, testTimeout, func() bool { return len(us.spill.Out()) == 0 }, "no place stays taken")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return len(us.spill.Out()) == 0 }, "no place stays taken")
 }
 
 // TestSpillOverPassesOverALostRegion has the row's first region refuse
@@ -140,8 +140,8 @@ func TestSpillOverPassesOverALostRegion(t *testing.T) {
 	us := m.start(m.options("us-east", "llama"))
 	eu := m.start(m.options("eu-west", "mistral"))
 	dead := free(t)
-	row := spillRowFrom("us-east", "mistral", regions.SpillTarget{
-		Region: "ap-northeast", Endpoint: regions.Endpoint{Scheme: "http", Host: dead.Addr().String(), Port: dead.Port()}, Budget: regions.Slots(8),
+	row := spillRowFrom("us-east", "mistral", core.SpillTarget{
+		Region: "ap-northeast", Endpoint: core.Endpoint{Scheme: "http", Host: dead.Addr().String(), Port: dead.Port()}, Budget: core.Slots(8),
 	}, eu.target(8))
 	row.Table = 1
 	m.sends(us, row)
@@ -160,7 +160,7 @@ func TestSpillOverWithoutDirectors(t *testing.T) {
 	m := newMembers(t)
 	eu := m.start(m.options("eu-west", "llama", "mistral"))
 	us := m.start(m.options("us-east", "llama"))
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		res, _, err := us.do(http.MethodPost, us.url("/v2/models/mistral/generate"), unaryPrompt("q", 2))
 		if err != nil {
 			t.Error(err)
@@ -183,7 +183,7 @@ func TestSpillOverWithoutDirectors(t *testing.T) {
 		p.Crash()
 	}
 	// Until the crashes are noticed a request may try three dead pods and give up.
-	regionstest.Eventually(t, testTimeout, func() bool { return from() == "eu-west" }, "requests spill over once no local pod is left")
+	rhumbtest.Eventually(t, testTimeout, func() bool { return from() == "eu-west" }, "requests spill over once no local pod is left")
 	if eu.pool.Models(time.Now(), nil)[0].Arrivals == 0 {
 		t.Error("eu-west had no arrivals")
 	}
@@ -200,7 +200,7 @@ func TestRequestRecordSaysWhyItLeft(t *testing.T) {
 	if err != nil || res.StatusCode != http.StatusOK {
 		t.Fatal(text, err)
 	}
-	regionstest.Eventually(t, testTimeout, func() bool {
+	rhumbtest.Eventually(t, testTimeout, func() bool {
 		_, record := us.get(us.adminURL("/api/v1/requests"))
 		return strings.Contains(record, `"no-local-pod"`)
 	}, "the record gives the reason")

@@ -5,14 +5,14 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Status returns the region's current status, as this agent sees it.
-func (a *Agent) Status() regions.Status {
+func (a *Agent) Status() core.Status {
 	s, adapters := a.status(a.modelStatuses(a.opts.Now()))
 	s.Models = append(s.Models, adapters.besides(s.Models)...)
 	roster.SortEntries(s.Models)
@@ -20,7 +20,7 @@ func (a *Agent) Status() regions.Status {
 }
 
 // StatusUpTo is like [Agent.Status], but leaves out the LoRA adapters if the region has more than so many names.
-func (a *Agent) StatusUpTo(names int) regions.Status {
+func (a *Agent) StatusUpTo(names int) core.Status {
 	if len(a.models()) <= names {
 		return a.Status()
 	}
@@ -29,7 +29,7 @@ func (a *Agent) StatusUpTo(names int) regions.Status {
 }
 
 // modelStatuses describes each model's pods and queue.
-func (a *Agent) modelStatuses(now time.Time) []regions.ModelStatus {
+func (a *Agent) modelStatuses(now time.Time) []core.ModelStatus {
 	queued, low := a.proxy.Queued()
 	models := a.pool.Models(now, queued)
 	a.pool.AddLowQueued(models, low)
@@ -42,7 +42,7 @@ func (a *Agent) modelStatuses(now time.Time) []regions.ModelStatus {
 
 // status builds the region's current status, with entries for the models and routes, and describes the adapters apart.
 // Gossip fills in Agent, Epoch and Version.
-func (a *Agent) status(models []regions.ModelStatus) (regions.Status, *adapterStatuses) {
+func (a *Agent) status(models []core.ModelStatus) (core.Status, *adapterStatuses) {
 	current := a.catalog.Load()
 	a.addIndicators(models)
 	for _, configured := range current.configured {
@@ -53,7 +53,7 @@ func (a *Agent) status(models []regions.ModelStatus) (regions.Status, *adapterSt
 	access, adapters := a.access.Load(), a.describeAdapters(current.adapterGroups, models)
 	models = withAliases(a.namesUnder(access), current.listing, models, adapters, a.isDownEverywhere)
 	geographies, drain := a.geographies(a.opts.Region), a.drainedBy()
-	return regions.Status{
+	return core.Status{
 		Region: a.opts.Region, Location: a.opts.Location, Endpoints: a.currentEndpoints(), Models: models,
 		Draining: drain.Draining, LastingDrain: drain.isLasting, Stopping: a.stopped.Load() != 0,
 		TicketKey: a.ticketKey(), ExtraPaths: *a.extraPaths.Load(), ConfigHash: access.digest, Spills: a.largestSpills(),
@@ -80,9 +80,9 @@ func (a *Agent) statusResponder() func(question string, now time.Time) []byte {
 // publish updates the region's status for gossip twice a second, and
 // immediately when a pod or the drain state changes.
 func (a *Agent) publish(ctx context.Context) error {
-	tick := time.NewTicker(regions.StatusEvery)
+	tick := time.NewTicker(core.StatusEvery)
 	defer tick.Stop()
-	conditions, changed := map[regions.ModelName]condition{}, false
+	conditions, changed := map[core.ModelName]condition{}, false
 	var folder roster.Folder
 	for {
 		now := a.opts.Now()

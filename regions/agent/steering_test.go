@@ -14,7 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -53,7 +53,7 @@ func (e *steerable) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // steeringRegion starts a region with two steerable pods, and a provider of the model "hosted".
-func (m *members) steeringRegion(id regions.ID, e *steerable) *site {
+func (m *members) steeringRegion(id core.RegionID, e *steerable) *site {
 	o, pods := m.options(id, "llama")
 	specs := podsOf(m.t, &o)
 	for i := range specs {
@@ -62,10 +62,10 @@ func (m *members) steeringRegion(id regions.ID, e *steerable) *site {
 	setPods(m.t, &o, specs)
 	o.Controls = []string{"x-smg-tenant-id"}
 	o.Providers = []provider.Config{{
-		Name: "acme", URL: "http://" + m.serve(e).String(), Models: map[regions.ModelName]string{"hosted": "llama"}, TokensPerDay: 20_000_000,
+		Name: "acme", URL: "http://" + m.serve(e).String(), Models: map[core.ModelName]string{"hosted": "llama"}, TokensPerDay: 20_000_000,
 	}}
 	key := func(id string, limits quota.Limits) keyring.Key {
-		return keyring.Key{ID: id, Models: []regions.ModelName{"llama", "hosted"}, Providers: []string{"acme"}, Limits: limits}
+		return keyring.Key{ID: id, Models: []core.ModelName{"llama", "hosted"}, Providers: []string{"acme"}, Limits: limits}
 	}
 	limits := quota.Limits{TokensPerDay: 1_000_000}
 	o.Keys = ringWith(m.t, key("good", quota.Limits{}), key("bad", limits), key("worse", limits), key("spent", quota.Limits{RequestsPerMinute: 1}))
@@ -101,7 +101,7 @@ func testSteering(m *members) {
 				}
 			}
 			// Directors choose a region by these figures.
-			if s := us.pool.Models(time.Now(), nil)[0]; s.Slots != regions.Slots(32) || s.Failing != 0 || s.Speed.Usual != 0 || s.StartSpeed.Usual != 0 || s.StartSpeed.Took > 130_000 {
+			if s := us.pool.Models(time.Now(), nil)[0]; s.Slots != core.Slots(32) || s.Failing != 0 || s.Speed.Usual != 0 || s.StartSpeed.Usual != 0 || s.StartSpeed.Took > 130_000 {
 				m.t.Errorf("beside %.60s: the region reports %+v", beside, s)
 			}
 			<-time.After(250 * time.Millisecond)

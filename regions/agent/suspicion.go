@@ -5,8 +5,8 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -61,7 +61,7 @@ func (a *Agent) sendCanary(ctx context.Context, c pool.Canary) {
 		return // the result reflects the agent's shutdown
 	}
 	if refused, ok := errors.AsType[*triton.StatusError](err); ok && resume.NewPodError(refused.Message).Retryable && !engine.SaysFull(refused.Message) {
-		sight = regions.SawNotReady // Triton reports a dead engine with status 400
+		sight = core.SawNotReady // Triton reports a dead engine with status 400
 	}
 	a.log.Debug("sent a canary on suspicion", "pod", c.Pod.ID, "model", c.Model, "result", sight, "error", err)
 	a.pool.CanaryDone(a.opts.Now(), c, sight)
@@ -69,7 +69,7 @@ func (a *Agent) sendCanary(ctx context.Context, c pool.Canary) {
 
 // logFailing logs the models that have begun or ceased to fail or to be silent. was holds their last condition, and is
 // updated.
-func (a *Agent) logFailing(was map[regions.ModelName]condition, models []regions.ModelStatus) {
+func (a *Agent) logFailing(was map[core.ModelName]condition, models []core.ModelStatus) {
 	for i := range models {
 		name, is := models[i].Name, serviceOf(&models[i])
 		switch {

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -19,12 +19,12 @@ func TestRegionIsLeftAndRegained(t *testing.T) {
 	slowtest.SkipSlow(t, "it is a long run of daemons that shorter tests cover")
 	for name, c := range map[string]struct {
 		breakPod func(*tritontest.Pod)
-		failing  regions.Permille
+		failing  core.Permille
 		// unproven is the time in which requests reach the broken pods and must wait there, as for a long prompt.
 		unproven time.Duration
 	}{
-		"errors":       {func(p *tritontest.Pod) { p.DeadRate(1000) }, regions.Whole, 0},
-		"dead backend": {func(p *tritontest.Pod) { p.Zombie("llama", tritontest.Failing) }, regions.Whole, 0},
+		"errors":       {func(p *tritontest.Pod) { p.DeadRate(1000) }, core.Whole, 0},
+		"dead backend": {func(p *tritontest.Pod) { p.Zombie("llama", tritontest.Failing) }, core.Whole, 0},
 		"stall":        {func(p *tritontest.Pod) { p.Zombie("llama", tritontest.Hanging) }, evict.SilentShare, 9 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -43,7 +43,7 @@ func TestRegionIsLeftAndRegained(t *testing.T) {
 					}
 					return region
 				}
-				check := func(when, region string, failing regions.Permille, d time.Duration) {
+				check := func(when, region string, failing core.Permille, d time.Duration) {
 					m.t.Helper()
 					if got, reported := requestsFor(d), m.region("eu-west").Model("llama").Failing; got != region || reported != failing {
 						m.t.Fatalf("%s: served by %s, and failing is %d; want %s and %d", when, got, reported, region, failing)

@@ -4,15 +4,15 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // This file answers the gateway's questions about the targets of a route.
 
 // IsDown reports whether no region that may serve a request has a pod in rotation for it.
-func (p *forwarder) IsDown(req regions.Request) bool { return p.agent.isDown(req) }
+func (p *forwarder) IsDown(req core.Request) bool { return p.agent.isDown(req) }
 
-func (a *Agent) isDown(req regions.Request) bool {
+func (a *Agent) isDown(req core.Request) bool {
 	if adapter, ok := a.catalog.Load().Adapters[req.Model]; ok {
 		req.Adapter, req.Model, req.Pods = req.Model, adapter.Base, adapter.Pods
 	}
@@ -20,7 +20,7 @@ func (a *Agent) isDown(req regions.Request) bool {
 }
 
 // ShowDemand makes a request that another model serves count as demand where it would have waited for a pod.
-func (p *forwarder) ShowDemand(req regions.Request) {
+func (p *forwarder) ShowDemand(req core.Request) {
 	a := p.agent
 	model := cmp.Or(a.catalog.Load().Adapters[req.Model].Base, req.Model)
 	switch entry := a.names.table.Load().Model(req.Model); {
@@ -35,8 +35,8 @@ func (p *forwarder) ShowDemand(req regions.Request) {
 }
 
 // isDownEverywhere reports whether no region has a pod in rotation for a model, with any API.
-func (a *Agent) isDownEverywhere(model regions.ModelName) bool {
-	return !slices.ContainsFunc([]regions.Frontend{regions.OpenAI, regions.HTTP, regions.GRPC}, func(f regions.Frontend) bool {
-		return !a.isDown(regions.Request{Model: model, Frontend: f})
+func (a *Agent) isDownEverywhere(model core.ModelName) bool {
+	return !slices.ContainsFunc([]core.Frontend{core.OpenAI, core.HTTP, core.GRPC}, func(f core.Frontend) bool {
+		return !a.isDown(core.Request{Model: model, Frontend: f})
 	})
 }

@@ -14,8 +14,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 )
@@ -35,22 +35,22 @@ func weights(old, canary int) []names.Route {
 	return []names.Route{{Name: "chat", Targets: []names.Target{{Model: "old", Weight: old}, {Model: "new", Weight: canary}, {Model: "idle"}}}}
 }
 
-func (m *members) startRollout(id regions.ID, routes []names.Route, change func(*Options), models ...string) *rollout {
+func (m *members) startRollout(id core.RegionID, routes []names.Route, change func(*Options), models ...string) *rollout {
 	m.t.Helper()
 	m.count = 0
 	o, _ := m.options(id, models...)
 	m.count = 1
 	r := &rollout{pod: map[string]*tritontest.Pod{}}
-	var specs []regions.Pod
+	var specs []core.Pod
 	for _, model := range models {
-		pods, found := m.pods(id+regions.ID("-"+model), model)
+		pods, found := m.pods(id+core.RegionID("-"+model), model)
 		r.pod[model], specs = pods[0], append(specs, found...)
 	}
 	setPods(m.t, &o, specs)
 	o.resumes(m.t)
 	o.Routes = routes
-	o.Keys = ringWith(m.t, keyring.Key{ID: "all"}, keyring.Key{ID: "canary", Models: []regions.ModelName{"new"}},
-		keyring.Key{ID: "home", Regions: []regions.ID{"eu-west"}}, keyring.Key{ID: "paying", Team: "research"})
+	o.Keys = ringWith(m.t, keyring.Key{ID: "all"}, keyring.Key{ID: "canary", Models: []core.ModelName{"new"}},
+		keyring.Key{ID: "home", Regions: []core.RegionID{"eu-west"}}, keyring.Key{ID: "paying", Team: "research"})
 	if change != nil {
 		change(&o)
 	}
@@ -151,10 +151,10 @@ func (r *rollout) wantAfter(change func(), model string, requests map[string]fun
 }
 
 // fill takes all slots of a model until the test ends.
-func (r *rollout) fill(model regions.ModelName) {
-	req := regions.Request{Model: model}
+func (r *rollout) fill(model core.ModelName) {
+	req := core.Request{Model: model}
 	for l, _ := r.pool.Claim(time.Now(), req); l != nil; l, _ = r.pool.Claim(time.Now(), req) {
-		r.t.Cleanup(func() { l.Done(time.Now(), regions.Outcome{End: regions.EndClientGone}) })
+		r.t.Cleanup(func() { l.Done(time.Now(), core.Outcome{End: core.EndClientGone}) })
 	}
 }
 
@@ -281,7 +281,7 @@ func TestTargetInAnotherRegion(t *testing.T) {
 		us := m.startRollout("us-east", weights(1, 1<<30), nil, "new")
 		eu := m.startRollout("eu-west", weights(1, 1<<30), nil, "old", "new")
 		ap := m.startRollout("ap-south", weights(1, 1<<30), nil, "old")
-		wantAlias := func(model regions.ModelName) {
+		wantAlias := func(model core.ModelName) {
 			m.t.Helper()
 			if got := m.region("eu-west").Model("chat").AliasOf; got != model {
 				m.t.Errorf("directors judge the route by %s, want %s", got, model)

@@ -14,8 +14,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 )
 
@@ -329,7 +329,7 @@ func TestProvidersCacheShowsInNoOtherTenantsBill(t *testing.T) {
 		m.count = 1
 		o, pods := m.options("eu-west", "llama")
 		o.Standalone = true
-		o.Providers = []provider.Config{{Name: "acme", URL: url, Credential: "operator", Models: map[regions.ModelName]string{"m": "m"}}}
+		o.Providers = []provider.Config{{Name: "acme", URL: url, Credential: "operator", Models: map[core.ModelName]string{"m": "m"}}}
 		o.Keys = ringWith(t, keyring.Key{ID: "a", Providers: []string{"acme"}}, keyring.Key{ID: "b", Providers: []string{"acme"}})
 		s := m.start(o, pods)
 		for i, key := range []string{"a", "b", "b"} {

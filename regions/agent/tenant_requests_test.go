@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // binaryTensor looks like the start of an ID, which an editor of JSON would hold back.
@@ -110,7 +110,7 @@ func TestTenantsHaveTheirOwnRequestIDs(t *testing.T) {
 	setPods(t, &member, specs)
 	member.Keys = ringOf(t, "red")
 	s := m.start(member, nil)
-	regionstest.Eventually(t, testTimeout, s.ready, "the pod is ready")
+	rhumbtest.Eventually(t, testTimeout, s.ready, "the pod is ready")
 	if alone := s.requestIDs("red", "7"); !slices.Equal(alone, []string{"7"}) {
 		t.Errorf("the pod got the IDs %q from the only tenant", alone)
 	}

@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // echoSequence responds to each request with the sequence ID that it got: over gRPC as the response's ID.
@@ -112,7 +112,7 @@ func TestTenantsHaveTheirOwnSequences(t *testing.T) {
 		member.Keys = ringOf(t, "red", "blue")
 		member.ShareSequences = share
 		s := m.start(member, nil)
-		regionstest.Eventually(t, testTimeout, s.ready, "the pod is ready")
+		rhumbtest.Eventually(t, testTimeout, s.ready, "the pod is ready")
 		red, blue := s.sequenceIDs("red"), s.sequenceIDs("blue")
 		isConsistent := len(slices.Compact(slices.Clone(red))) == 1 && len(slices.Compact(slices.Clone(blue))) == 1
 		if !isConsistent || (red[0] == blue[0]) != share || (red[0] == "1") != share {

@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/access/ticket"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // Tickets sealed to the key that a director receives work once, including those
@@ -31,7 +31,7 @@ func TestTicketsAcrossCertificateRenewal(t *testing.T) {
 	var public []byte
 	sealToNewKey := func() string {
 		old := public
-		regionstest.Eventually(t, testTimeout, func() bool {
+		rhumbtest.Eventually(t, testTimeout, func() bool {
 			for _, r := range m.director.Snapshot().Reports {
 				public = r.Status.TicketKey
 			}

@@ -24,9 +24,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestUsageSurvivesRestart(t *testing.T) {
@@ -101,7 +101,7 @@ func TestSpilledRequestIsBilledOnceWhicheverRegionHasTheProfile(t *testing.T) {
 					t.Fatal(err)
 				}
 				m.coupled = true
-				start := func(region regions.ID, model string, listed ...Model) *site {
+				start := func(region core.RegionID, model string, listed ...Model) *site {
 					o, _ := m.options(region, model)
 					o.Keys, o.Models = ring, append(o.Models, listed...)
 					if listed == nil || name == "with a profile" {
@@ -110,7 +110,7 @@ func TestSpilledRequestIsBilledOnceWhicheverRegionHasTheProfile(t *testing.T) {
 					return m.start(o, nil)
 				}
 				us, eu := start("us-east", "llama", listed...), start("eu-west", "mistral")
-				regionstest.Eventually(t, testTimeout, eu.ready, "the target has a pod")
+				rhumbtest.Eventually(t, testTimeout, eu.ready, "the target has a pod")
 				row := spillRowFrom("us-east", "mistral", eu.target(8))
 				row.Table = 1
 				m.sends(us, row)

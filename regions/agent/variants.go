@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/variants"
 )
 
@@ -22,7 +22,7 @@ const (
 
 // modelOnEngine names the pods whose fingerprints can be compared. Those of two engines differ even for equal weights.
 type modelOnEngine struct {
-	model  regions.ModelName
+	model  core.ModelName
 	engine string
 }
 
@@ -55,8 +55,8 @@ func (a *Agent) watchVariants(ctx context.Context) error {
 }
 
 // weightsOfPods returns the known weights of the pods that stay.
-func (a *Agent) weightsOfPods() map[modelOnEngine]map[regions.PodID]variants.Pod {
-	sources := map[regions.PodID]int{}
+func (a *Agent) weightsOfPods() map[modelOnEngine]map[core.PodID]variants.Pod {
+	sources := map[core.PodID]int{}
 	a.podsMu.Lock()
 	for source, pods := range a.podsBySource {
 		for _, p := range pods {
@@ -64,17 +64,17 @@ func (a *Agent) weightsOfPods() map[modelOnEngine]map[regions.PodID]variants.Pod
 		}
 	}
 	a.podsMu.Unlock()
-	all := map[modelOnEngine]map[regions.PodID]variants.Pod{}
+	all := map[modelOnEngine]map[core.PodID]variants.Pod{}
 	for _, p := range a.catalog.Load().Pods {
 		engine := a.engine(p.ID)
 		for _, m := range p.Models {
 			reading, _ := a.signals.Reading(p.ID, m.Name)
-			if p.Terminating || reading.Facts.Fingerprint == (regions.Fingerprint{}) {
+			if p.Terminating || reading.Facts.Fingerprint == (core.Fingerprint{}) {
 				continue
 			}
 			key := modelOnEngine{m.Name, engine}
 			if all[key] == nil {
-				all[key] = map[regions.PodID]variants.Pod{}
+				all[key] = map[core.PodID]variants.Pod{}
 			}
 			all[key][p.ID] = variants.Pod{Source: sources[p.ID], Weights: reading.Facts.Fingerprint}
 		}
@@ -83,8 +83,8 @@ func (a *Agent) weightsOfPods() map[modelOnEngine]map[regions.PodID]variants.Pod
 }
 
 // describeVariants names two of the pods, which must not all be alike.
-func describeVariants(model regions.ModelName, pods map[regions.PodID]variants.Pod) string {
+func describeVariants(model core.ModelName, pods map[core.PodID]variants.Pod) string {
 	ids := slices.Sorted(maps.Keys(pods))
-	other := slices.IndexFunc(ids, func(id regions.PodID) bool { return pods[id].Weights != pods[ids[0]].Weights })
+	other := slices.IndexFunc(ids, func(id core.PodID) bool { return pods[id].Weights != pods[ids[0]].Weights })
 	return fmt.Sprintf("%s has other weights or settings on %s than on %s", model, ids[other], ids[0])
 }

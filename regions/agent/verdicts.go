@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
@@ -21,15 +21,15 @@ type verdicts struct {
 	pool *pool.Pool
 	log  *slog.Logger
 	// setOut tells the proxy whether requests that stall on a pod should leave it.
-	setOut func(regions.PodID, regions.ModelName, bool)
+	setOut func(core.PodID, core.ModelName, bool)
 
 	mu   sync.Mutex // also orders the calls of setOut
-	last map[regions.Seat]standing
+	last map[core.Seat]standing
 }
 
 // standing is the part of a verdict whose change is worth a log line.
 type standing struct {
-	state regions.PodState
+	state core.PodState
 	kind  verdict.Kind
 	why   string
 }
@@ -50,7 +50,7 @@ func (v *verdicts) update(now time.Time) {
 	defer v.mu.Unlock()
 	known := 0
 	for i := range pods {
-		at := regions.Seat{Pod: pods[i].ID, Model: pods[i].Model}
+		at := core.Seat{Pod: pods[i].ID, Model: pods[i].Model}
 		last, seen := v.last[at]
 		if !seen {
 			continue
@@ -62,11 +62,11 @@ func (v *verdicts) update(now time.Time) {
 	if known == len(v.last) {
 		return
 	}
-	current := make(map[regions.Seat]bool, len(pods))
+	current := make(map[core.Seat]bool, len(pods))
 	for i := range pods {
-		current[regions.Seat{Pod: pods[i].ID, Model: pods[i].Model}] = true
+		current[core.Seat{Pod: pods[i].ID, Model: pods[i].Model}] = true
 	}
-	maps.DeleteFunc(v.last, func(at regions.Seat, _ standing) bool { return !current[at] })
+	maps.DeleteFunc(v.last, func(at core.Seat, _ standing) bool { return !current[at] })
 }
 
 // reportSlowPods names the slow pods among the agent's problems, which rhumb status shows.
@@ -84,18 +84,18 @@ func (v *verdicts) reportSlowPods(pods []pool.PodInfo) {
 }
 
 // follow follows a change to one pod at once.
-func (v *verdicts) follow(now time.Time, at regions.Seat) {
+func (v *verdicts) follow(now time.Time, at core.Seat) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.followLocked(now, at)
 }
 
-func (v *verdicts) followLocked(now time.Time, at regions.Seat) {
+func (v *verdicts) followLocked(now time.Time, at core.Seat) {
 	p, known := v.pool.Pod(at.Pod, at.Model)
 	if !known {
 		return
 	}
-	v.setOut(at.Pod, at.Model, p.State == regions.PodGone)
+	v.setOut(at.Pod, at.Model, p.State == core.PodGone)
 	last, seen := v.last[at]
 	next := standingOf(&p)
 	if seen && next == last {
@@ -121,14 +121,14 @@ func (v *verdicts) followLocked(now time.Time, at regions.Seat) {
 
 // podChecked passes a new result of a pod's health checks to the pool, and acts on the verdict. It closes idle
 // connections when a pod drains, because they would delay the pod's exit.
-func (a *Agent) podChecked(pod regions.PodID, model regions.ModelName, checks verdict.Checks) {
+func (a *Agent) podChecked(pod core.PodID, model core.ModelName, checks verdict.Checks) {
 	now := a.opts.Now()
 	if restarted := a.pool.SetChecks(now, pod, model, checks); restarted {
-		a.signals.Changed(pod, model, regions.PodGone)
+		a.signals.Changed(pod, model, core.PodGone)
 	}
-	a.verdicts.follow(now, regions.Seat{Pod: pod, Model: model})
+	a.verdicts.follow(now, core.Seat{Pod: pod, Model: model})
 	if checks.Pass() {
-		a.signals.Changed(pod, model, regions.PodReady)
+		a.signals.Changed(pod, model, core.PodReady)
 	}
 	if checks.Finding != verdict.Unanswered {
 		a.inventory.Refresh(pod)

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
@@ -21,8 +21,8 @@ func TestVerdictsAreLoggedOnceAndPassedOn(t *testing.T) {
 	}}
 	now, out, p := time.Unix(100, 0), false, pool.New(pool.DefaultOptions())
 	v := &verdicts{
-		pool: p, log: slog.New(slog.NewTextHandler(&log, withoutTime)), last: map[regions.Seat]standing{},
-		setOut: func(_ regions.PodID, _ regions.ModelName, is bool) { out = is },
+		pool: p, log: slog.New(slog.NewTextHandler(&log, withoutTime)), last: map[core.Seat]standing{},
+		setOut: func(_ core.PodID, _ core.ModelName, is bool) { out = is },
 	}
 	want := func(line string, wantOut bool) {
 		t.Helper()
@@ -37,13 +37,13 @@ func TestVerdictsAreLoggedOnceAndPassedOn(t *testing.T) {
 	}
 	check := func(c verdict.Checks) {
 		p.SetChecks(now, "a", "m", c)
-		v.follow(now, regions.Seat{Pod: "a", Model: "m"})
+		v.follow(now, core.Seat{Pod: "a", Model: "m"})
 	}
-	p.SetPods(now, []regions.Pod{{ID: "a", Models: []regions.PodModel{{Name: "m", Slots: 1}}}})
+	p.SetPods(now, []core.Pod{{ID: "a", Models: []core.PodModel{{Name: "m", Slots: 1}}}})
 	want("", false)
 	check(verdict.Checks{Finding: verdict.Passing})
 	want("level=INFO pod=a model=m from=new to=ready verdict=serving", false)
-	lease, _ := p.Claim(now, regions.Request{Model: "m"})
+	lease, _ := p.Claim(now, core.Request{Model: "m"})
 	want("", false) // being full is routine
 	check(verdict.Checks{Finding: verdict.Unanswered, Since: now})
 	want(`level=INFO pod=a model=m from=ready to=gone verdict=paused why="health checks time out, and it delivers nothing"`, true)

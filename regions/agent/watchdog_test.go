@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestHealthzFailsWhileTheStatusLoopIsStalled(t *testing.T) {
@@ -15,7 +15,7 @@ func TestHealthzFailsWhileTheStatusLoopIsStalled(t *testing.T) {
 	s := m.start(m.options("eu-west", "llama"))
 	await := func(want int, what string) {
 		t.Helper()
-		regionstest.Eventually(t, 2*time.Minute, func() bool {
+		rhumbtest.Eventually(t, 2*time.Minute, func() bool {
 			status, _ := s.get(s.adminURL("/healthz"))
 			return status == want
 		}, what)

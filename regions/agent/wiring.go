@@ -10,15 +10,17 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip"
+	"github.com/rhumb-lb/rhumb/gossip/checkpass"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
-	"github.com/rhumb-lb/rhumb/internal/access/checkpass"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
+	"github.com/rhumb-lb/rhumb/internal/transport/http1"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/agent/probe"
 	"github.com/rhumb-lb/rhumb/regions/agent/signals"
@@ -26,7 +28,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/engines/inventory"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -35,7 +36,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/transport/http1"
 )
 
 // ledgerWait is the time that a new agent allows for joining the fleet and receiving the keys' daily
@@ -80,21 +80,21 @@ func (a *Agent) assemblePods(parts *slog.Logger) {
 	pools := pool.DefaultOptions()
 	pools.Registry = o.Registry
 	pools.Seed = rand.Uint64()
-	pools.OnFree = func(m regions.ModelName) { a.proxy.Free(m) }
+	pools.OnFree = func(m core.ModelName) { a.proxy.Free(m) }
 	pools.Infer = !o.FixedSlots
 	pools.Prefixes = &a.prefixes
 	pools.CacheOverflow = a.cacheOverflow
-	pools.CacheTokens = func(m regions.ModelName) int64 { return a.catalog.Load().model(m).CacheTokens }
+	pools.CacheTokens = func(m core.ModelName) int64 { return a.catalog.Load().model(m).CacheTokens }
 	pools.ReuseWithin = http1.SafeIdle
-	pools.Selector = func(regions.ModelName) balance.Selector { return newSelector(*a.balance.Load()) }
-	a.gaugeRequests = make(chan regions.PodID, maxGaugeRequests)
+	pools.Selector = func(core.ModelName) balance.Selector { return newSelector(*a.balance.Load()) }
+	a.gaugeRequests = make(chan core.PodID, maxGaugeRequests)
 	pools.WantGauges = a.wantGauges
 	a.pool = pool.New(pools)
 	a.loadProofs()
 	a.pool.SetLowShare(o.LowShare)
 	a.sourceMetrics = discovery.NewMetrics(o.Registry)
 	a.pods = discovery.NewUnion(len(o.Sources), parts, a.sourceMetrics)
-	a.sources, a.podsBySource = o.Sources, map[int][]regions.Pod{}
+	a.sources, a.podsBySource = o.Sources, map[int][]core.Pod{}
 	a.instrument(o.Sources)
 	a.assembleProbes()
 }
@@ -117,7 +117,7 @@ func (a *Agent) assembleProbes() {
 	}
 	a.inventory = inventory.New(dial, a.requestsOn, inventory.Access(o.Upstream), o.probeTimeouts(), a.log)
 	a.inventory.OnCacheUse = a.countScrapedHits
-	a.inventory.OnRanks = func(pod regions.PodID, loads []capacity.Load) { a.pool.SetRanks(o.Now(), pod, loads) }
+	a.inventory.OnRanks = func(pod core.PodID, loads []capacity.Load) { a.pool.SetRanks(o.Now(), pod, loads) }
 	a.inventory.ExtraPaths = func() []string { return *a.extraPaths.Load() }
 
 	scrapes := signals.DefaultOptions()
@@ -129,13 +129,13 @@ func (a *Agent) assembleProbes() {
 	scrapes.Now = o.Now
 	scrapes.Logger = a.log
 	scrapes.Registry = o.Registry
-	scrapes.ReportedSlots = func(pod regions.PodID) int { return a.inventory.Server(pod).Slots }
+	scrapes.ReportedSlots = func(pod core.PodID) int { return a.inventory.Server(pod).Slots }
 	scrapes.RouterSlots = a.routerSlots
 	scrapes.Timeout = time.Minute // the inventory sets a shorter one, by the pod's distance
 	scrapes.Pause = a.scrapePause
 	a.profiles = &profileBook{
-		log: a.log, choose: resume.ChooseProfile, asksEngine: o.Usage.AskEngine, conflicts: map[regions.ModelName]string{},
-		publish: func(routes map[regions.ModelName]proxy.Route) { a.proxy.SetRoutes(routes) },
+		log: a.log, choose: resume.ChooseProfile, asksEngine: o.Usage.AskEngine, conflicts: map[core.ModelName]string{},
+		publish: func(routes map[core.ModelName]proxy.Route) { a.proxy.SetRoutes(routes) },
 	}
 	reader := podReader{a.inventory, a.catalog.Load, a.profiles}
 	a.signals = signals.New(scrapes, reader)
@@ -143,7 +143,7 @@ func (a *Agent) assembleProbes() {
 	probes := probe.DefaultOptions()
 	probes.Policy.Every = cmp.Or(o.Probe.Interval, probes.Policy.Every)
 	probes.Round = reader.check
-	probes.Activity = func(pod regions.PodID) (int, time.Duration) { return a.pool.Activity(o.Now(), pod) }
+	probes.Activity = func(pod core.PodID) (int, time.Duration) { return a.pool.Activity(o.Now(), pod) }
 	probes.After = append(probes.After, a.inventory.Inspect, a.signals.Refresh, a.surveyWorkers, a.surveyLoaded)
 	probes.Policy.Canary = o.Canary.Every
 	a.canary = &canary{generate: a.inventory.Canary, requestsOn: a.requestsOn, text: cmp.Or(o.Canary.Text, defaultCanaryText), log: a.log}
@@ -176,7 +176,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	if !o.Standalone {
 		to.Dial = withPublishedAddrs(o.Dial, a.gossip.Snapshot)
 		a.spill = spill.New(spill.Options{
-			Region: o.Region, Agent: regions.AgentID(o.Gossip.Name), Names: a.names.table.Load,
+			Region: o.Region, Agent: core.AgentID(o.Gossip.Name), Names: a.names.table.Load,
 			Snapshot: a.gossip.Snapshot, Followers: a.gossip.Followers, Trips: a.gossip.Trips, Prefixes: &a.prefixes,
 		})
 		to.Spill = spillover{a.spill, a}
@@ -194,18 +194,18 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	to.Prepare = a.inventory.Prepare
 	to.Prioritize = a.inventory.Prioritize
 	to.Engine = a.engine
-	to.FinishesStreams = func(pod regions.PodID) bool { return a.inventory.Server(pod).FinishesStreams }
+	to.FinishesStreams = func(pod core.PodID) bool { return a.inventory.Server(pod).FinishesStreams }
 	to.Loading = a.loading
 	to.AdapterPods, to.Prefixes = a.podsWith, &a.prefixes
 	to.AskUsage = o.Usage.AskEngine
 	to.Limits = o.Limits
 	to.Admit = o.Admit
 	to.Now = o.Now
-	to.Admit.NewestFirst = func(m regions.ModelName) bool { return a.catalog.Load().model(m).NewestFirst }
+	to.Admit.NewestFirst = func(m core.ModelName) bool { return a.catalog.Load().model(m).NewestFirst }
 	to.Logger = parts
 	to.Registry = o.Registry
 	a.proxy = proxy.New(to)
-	a.verdicts = &verdicts{pool: a.pool, log: a.log, setOut: a.proxy.PodOut, last: map[regions.Seat]standing{}}
+	a.verdicts = &verdicts{pool: a.pool, log: a.log, setOut: a.proxy.PodOut, last: map[core.Seat]standing{}}
 	gw := gateway.DefaultOptions(a.newForwarder())
 	gw.Ready = a.ready
 	gw.Health = a.checkHealth
@@ -279,8 +279,8 @@ func (a *Agent) ready() bool {
 }
 
 // inFlight returns this agent's request count on each pod.
-func (a *Agent) inFlight() map[regions.PodID]int {
-	out := map[regions.PodID]int{}
+func (a *Agent) inFlight() map[core.PodID]int {
+	out := map[core.PodID]int{}
 	for _, l := range a.pool.Loads() {
 		out[l.Pod] += int(l.InFlight)
 	}
@@ -288,27 +288,27 @@ func (a *Agent) inFlight() map[regions.PodID]int {
 }
 
 // requestsOn returns the number of requests that the region's agents have on a pod.
-func (a *Agent) requestsOn(pod regions.PodID) int {
+func (a *Agent) requestsOn(pod core.PodID) int {
 	requests, _ := a.pool.Activity(a.opts.Now(), pod)
 	return requests
 }
 
 // applyFacts passes a pod's reported capacity and load to the pool.
-func (a *Agent) applyFacts(pod regions.PodID, model regions.ModelName, facts regions.Facts) {
+func (a *Agent) applyFacts(pod core.PodID, model core.ModelName, facts core.Facts) {
 	a.pool.SetFacts(a.opts.Now(), pod, model, facts)
 }
 
 // handleLoadReport records the load report from a pod's response header.
-func (a *Agent) handleLoadReport(pod regions.PodID, model regions.ModelName, report string) {
+func (a *Agent) handleLoadReport(pod core.PodID, model core.ModelName, report string) {
 	a.signals.Heard(pod, model, report, a.opts.Now())
 }
 
 // engine returns the name of the server on a pod's OpenAI port, or "".
-func (a *Agent) engine(pod regions.PodID) string { return a.inventory.Server(pod).Engine.Name }
+func (a *Agent) engine(pod core.PodID) string { return a.inventory.Server(pod).Engine.Name }
 
 // scrapePause leaves quiet seconds to an engine that needs them, even if two agents scrape it. It would
 // otherwise keep generating for clients that have left.
-func (a *Agent) scrapePause(pod regions.PodID) time.Duration {
+func (a *Agent) scrapePause(pod core.PodID) time.Duration {
 	if a.inventory.Server(pod).Engine.NeedsQuiet {
 		return 3 * time.Second
 	}
@@ -325,13 +325,13 @@ type podReader struct {
 }
 
 // Fingerprint implements signals.Asker.
-func (r podReader) Fingerprint(ctx context.Context, at netip.AddrPort, name regions.ModelName) (regions.Fingerprint, error) {
+func (r podReader) Fingerprint(ctx context.Context, at netip.AddrPort, name core.ModelName) (core.Fingerprint, error) {
 	if m := r.catalog().model(name); !m.TrustVersion && !m.Route.NoResume {
 		if f, _ := r.profiles.format(at, name); f.HidesWeights && m.Route.Profile.Name != string(f.Family) {
-			return regions.Fingerprint{}, errHiddenWeights
+			return core.Fingerprint{}, errHiddenWeights
 		}
 		if err := r.CheckWeights(ctx, at, name); err != nil {
-			return regions.Fingerprint{}, err
+			return core.Fingerprint{}, err
 		}
 	}
 	return r.Inventory.Fingerprint(ctx, at, name)

@@ -5,10 +5,10 @@ import (
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 )
 
@@ -16,7 +16,7 @@ import (
 // header and would run the base model, which the key may not be allowed to use. Other models are not added to a
 // body, because a pod runs the right one anyway, and strict engines reject unknown fields.
 func (g *Gateway) omitsAdapter(inbound *requestState, r *http.Request) bool {
-	if inbound.route.frontend != regions.OpenAI || !inbound.isSpilledIn() && len(r.Header[modelHeader]) == 0 {
+	if inbound.route.frontend != core.OpenAI || !inbound.isSpilledIn() && len(r.Header[modelHeader]) == 0 {
 		return false
 	}
 	if inbound.names.BaseOf(inbound.route.model) == "" || r.Method != http.MethodPost || inbound.route.response != "" {
@@ -42,7 +42,7 @@ func (g *Gateway) checkAdapters(key *keyring.Key, table *names.Table, to route, 
 		return &refusal{status: http.StatusBadRequest, text: "the request is malformed, or has too many or too large parameters to check against the API key"}
 	}
 	for _, name := range f.Adapters {
-		adapter := regions.ModelName(name)
+		adapter := core.ModelName(name)
 		rights := rightsOf(key, table)
 		if !rights.Model(adapter) && !rights.Model(engine.SGLangAdapterName(adapter, to.model)) {
 			return &refusal{

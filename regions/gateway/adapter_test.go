@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
 
@@ -46,7 +46,7 @@ func TestAdapterFromAHeaderReachesThePod(t *testing.T) {
 }
 
 func TestKeyMustListTheAdaptersInLoraPath(t *testing.T) {
-	e := newEngines(t, gateway.Policy{}, keyring.Key{ID: "any"}, keyring.Key{ID: "listed", Models: []regions.ModelName{"v1", "own", "v1:sql"}})
+	e := newEngines(t, gateway.Policy{}, keyring.Key{ID: "any"}, keyring.Key{ID: "listed", Models: []core.ModelName{"v1", "own", "v1:sql"}})
 	for _, c := range []struct{ key, fields, want string }{
 		{"any", `"lora_path":"other"`, "v1"},
 		{"listed", `"lora_path":null`, "v1"},
@@ -65,7 +65,7 @@ func TestKeyMustListTheAdaptersInLoraPath(t *testing.T) {
 }
 
 func TestPaddingHidesNoAdapterOnTheGenerateRoutes(t *testing.T) {
-	keys := map[string]keyring.Key{"any": {ID: "any"}, "listed": {ID: "listed", Models: []regions.ModelName{"v1"}}}
+	keys := map[string]keyring.Key{"any": {ID: "any"}, "listed": {ID: "listed", Models: []core.ModelName{"v1"}}}
 	padded := `{"n":1.` + strings.Repeat("0", 300) + `,"lora_name":"other"}`
 	for _, c := range []struct{ key, route, want string }{
 		{"listed", "generate", "400"},

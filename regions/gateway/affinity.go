@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // This file derives the key by which related requests are routed to the same pod.
@@ -18,7 +18,7 @@ const affinityPromptBytes = 256
 
 // affinityOf returns the request's affinity key, or "" if it has none. key is the ID of its API key and
 // prompt its prompt prefix; both may be empty.
-func affinityOf(a regions.Affinity, r *http.Request, client netip.Addr, key string, prompt []byte) string {
+func affinityOf(a core.Affinity, r *http.Request, client netip.Addr, key string, prompt []byte) string {
 	switch a.By {
 	case "header":
 		return strings.Join(r.Header.Values(a.Name), ",")

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestOf(t *testing.T) {
@@ -18,7 +18,7 @@ func TestOf(t *testing.T) {
 		"": "", "header:x-session": "s1", "header:X-None": "", "cookie:user": "u1", "cookie:none": "", "key": "team-a",
 		"uri": "/v2/models/llama/generate?x=1", "client": "2001:db8::1", "prompt": `"Once`,
 	} {
-		a, err := regions.ParseAffinity(text)
+		a, err := core.ParseAffinity(text)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -26,7 +26,7 @@ func TestOf(t *testing.T) {
 			t.Errorf("%s: %q, want %q", text, got, want)
 		}
 	}
-	if got := affinityOf(regions.Affinity{By: "client"}, req, netip.Addr{}, "", nil); got != "" {
+	if got := affinityOf(core.Affinity{By: "client"}, req, netip.Addr{}, "", nil); got != "" {
 		t.Errorf("no address: %q", got)
 	}
 }

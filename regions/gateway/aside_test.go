@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/formats/apipath"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requestrecords"
-	"github.com/rhumb-lb/rhumb/regions/formats/apipath"
 )
 
 // Directors and drills know only a record's route.

@@ -6,12 +6,12 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/internal/access/checkpass"
+	"github.com/rhumb-lb/rhumb/gossip/checkpass"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/access/ticket"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
-	"github.com/rhumb-lb/rhumb/regions/transport/heads"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 )
 
 // keyHeader carries an API key, as an alternative to Authorization.
@@ -76,7 +76,7 @@ func (g *Gateway) bearerToken(inbound *requestState, r *http.Request, sealed str
 		token, err = g.opts.Redeem(sealed, r, inbound.begun)
 	}
 	if values := r.Header["Authorization"]; len(values) > 0 {
-		token, _ = regions.Bearer(values[0]) // another scheme is for another service
+		token, _ = core.Bearer(values[0]) // another scheme is for another service
 		return token, nil
 	}
 	if err != nil {
@@ -189,8 +189,8 @@ func (g *Gateway) identify(policy *accessPolicy, inbound *requestState, r *http.
 		}
 	}
 	inbound.spilled = guest
-	if value := r.Header.Get("X-Forwarded-For"); regions.ParseHop(value).IsValid() {
-		inbound.client = regions.ParseHop(value)
+	if value := r.Header.Get("X-Forwarded-For"); core.ParseHop(value).IsValid() {
+		inbound.client = core.ParseHop(value)
 	}
 	return nil
 }

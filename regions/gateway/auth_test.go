@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
 
@@ -39,21 +39,21 @@ func ring(tb testing.TB, keys ...keyring.Key) (r *keyring.Ring, tokens []string)
 // TestRegionRestrictedKeys checks that a region-restricted key is rejected elsewhere, and that its
 // requests carry the restriction.
 func TestRegionRestrictedKeys(t *testing.T) {
-	r, tokens := ring(t, keyring.Key{ID: "eu", Regions: []regions.ID{"eu-west", "eu-north"}})
-	for here, want := range map[regions.ID]int{"eu-west": 200, "us-east": 421} {
+	r, tokens := ring(t, keyring.Key{ID: "eu", Regions: []core.RegionID{"eu-west", "eu-north"}})
+	for here, want := range map[core.RegionID]int{"eu-west": 200, "us-east": 421} {
 		d := open(t, func(o *gateway.Options) { o.Policy.Keys, o.Region = r, here })
 		res, body := d.do("POST", "/v2/models/llama/generate", "X-API-Key", tokens[0])
 		if res.StatusCode != want || want == 421 && !strings.Contains(body, "served in eu-west, eu-north only") {
 			t.Errorf("%s: %d: %s", here, res.StatusCode, body)
 		}
-		if want == 200 && !slices.Equal(d.notes.reqs[0].Only, []regions.ID{"eu-west", "eu-north"}) {
+		if want == 200 && !slices.Equal(d.notes.reqs[0].Only, []core.RegionID{"eu-west", "eu-north"}) {
 			t.Errorf("it may be sent to %v", d.notes.reqs[0].Only)
 		}
 	}
 }
 
 func TestKeys(t *testing.T) {
-	r, tokens := ring(t, keyring.Key{ID: "all"}, keyring.Key{ID: "one", Models: []regions.ModelName{"llama"}})
+	r, tokens := ring(t, keyring.Key{ID: "all"}, keyring.Key{ID: "one", Models: []core.ModelName{"llama"}})
 	all, one := "Bearer "+tokens[0], "bearer "+tokens[1]
 	d := open(t, func(o *gateway.Options) { o.Policy.Keys = r })
 	const wrong = "Bearer rhumb_one_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
@@ -174,9 +174,9 @@ func (g *Gateway) poll(inbound *requestState, id string) *polled {
 		return p
 	}
 	r.RequestURI = path
-	g.forwarder.Forward(p, r, regions.Request{
-		Model: inbound.route.model, Client: inbound.client, URI: path, Frontend: regions.OpenAI, Aside: true,
-		State: regions.State{Kind: regions.StateResponse, ID: id}, Key: keyLabel(inbound.key), Only: inbound.key.Bound(),
+	g.forwarder.Forward(p, r, core.Request{
+		Model: inbound.route.model, Client: inbound.client, URI: path, Frontend: core.OpenAI, Aside: true,
+		State: core.State{Kind: core.StateResponse, ID: id}, Key: keyLabel(inbound.key), Only: inbound.key.Bound(),
 		Residency: g.spillResidency(inbound),
 	})
 	return p

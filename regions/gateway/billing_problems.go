@@ -7,8 +7,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -20,7 +20,7 @@ const (
 
 // modelUse holds all that decides a request's price.
 type modelUse struct {
-	model, asked regions.ModelName
+	model, asked core.ModelName
 	provider     string
 }
 

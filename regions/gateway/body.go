@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
 	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -46,7 +46,7 @@ func (g *Gateway) read(policy *accessPolicy, inbound *requestState, r *http.Requ
 		err = inbound.readStream(r, limits, g.checkLaterInput)
 	} else {
 		limits.Until = earliest(limits.Until, deadline)
-		inbound.needsHashes = inbound.route.frontend != regions.GRPC && g.needsHashes(inbound)
+		inbound.needsHashes = inbound.route.frontend != core.GRPC && g.needsHashes(inbound)
 		err = inbound.readBody(r, limits)
 	}
 	inbound.takeUserFromBody()
@@ -67,7 +67,7 @@ func (g *Gateway) read(policy *accessPolicy, inbound *requestState, r *http.Requ
 		})
 	case errors.Is(err, client.ErrOverdue) && limits.Until.Equal(deadline):
 		no.reason = "deadline"
-	case errors.Is(err, peek.ErrEncoding) && inbound.route.frontend == regions.GRPC:
+	case errors.Is(err, peek.ErrEncoding) && inbound.route.frontend == core.GRPC:
 		no.status = http.StatusNotImplemented
 		no.accept = peek.Encodings
 	}
@@ -77,7 +77,7 @@ func (g *Gateway) read(policy *accessPolicy, inbound *requestState, r *http.Requ
 // bodyLimits returns the limits for a request's body.
 func (g *Gateway) bodyLimits(inbound *requestState) client.Limits {
 	l := g.forwarder.BodyLimits()
-	l.Sender = uint64(sender.Of(&regions.Request{Key: keyLabel(inbound.key), Client: inbound.client}))
+	l.Sender = uint64(sender.Of(&core.Request{Key: keyLabel(inbound.key), Client: inbound.client}))
 	return l
 }
 
@@ -91,7 +91,7 @@ func (inbound *requestState) readBody(r *http.Request, limits client.Limits) err
 	inbound.release = body.Release
 	inbound.promptBytes = int(body.Length())
 	switch {
-	case inbound.route.frontend == regions.GRPC:
+	case inbound.route.frontend == core.GRPC:
 		return inbound.readMessage(r, body, limits)
 	case r.Method != http.MethodPost, inbound.route.response != "":
 		return nil
@@ -102,7 +102,7 @@ func (inbound *requestState) readBody(r *http.Request, limits client.Limits) err
 			r.Header.Set("Content-Type", mime.FormatMediaType("multipart/form-data", map[string]string{"boundary": boundary}))
 			inbound.isForm = true
 			form, err := peek.ScanForm(body.Content(), boundary, inbound.fields.FormField())
-			inbound.route.model = regions.ModelName(form.Model)
+			inbound.route.model = core.ModelName(form.Model)
 			inbound.streams = form.Stream
 			return err
 		}
@@ -192,7 +192,7 @@ func (inbound *requestState) scanJSON(body *client.Body) error {
 	case !o.Enough():
 		return peek.BodyError("the body must be a JSON object, but it is empty or truncated")
 	}
-	inbound.route.model = regions.ModelName(o.Model)
+	inbound.route.model = core.ModelName(o.Model)
 	inbound.streams = o.Stream
 	if inbound.route.isOllama() {
 		inbound.applyOllama(native)
@@ -209,7 +209,7 @@ func (inbound *requestState) readMessage(r *http.Request, body *client.Body, lim
 	if !m.Enough() {
 		return errTruncatedCall
 	}
-	inbound.route.model = regions.ModelName(m.Model)
+	inbound.route.model = core.ModelName(m.Model)
 	inbound.measureMessage(body.Content, body.Length()-messagePrefix)
 	inbound.state.decodeMessage()
 	namesSequence := (inbound.state.mentionsSequence || m.HasLargeParameter) && !inbound.fields.Sequences.IsShared()
@@ -231,12 +231,12 @@ func (g *Gateway) defaultModel(inbound *requestState, r *http.Request) error {
 	switch {
 	case inbound.route.model != "", inbound.route.asksStatistics():
 		return nil
-	case inbound.route.frontend == regions.GRPC:
+	case inbound.route.frontend == core.GRPC:
 		return badRequest("the gRPC message must set model_name")
 	case len(r.Header.Get(modelHeader)) > 255:
 		return badHeader(modelHeader, "a model name of at most 255 bytes")
 	}
-	inbound.route.model = cmp.Or(inbound.spilled.Model, regions.ModelName(r.Header.Get(modelHeader)))
+	inbound.route.model = cmp.Or(inbound.spilled.Model, core.ModelName(r.Header.Get(modelHeader)))
 	needsSearch := inbound.route.response != "" && len(inbound.names.Entries()) > 1
 	if inbound.route.model != "" || needsSearch {
 		return nil

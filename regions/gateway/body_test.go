@@ -16,12 +16,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 func encode(encoding, text string) io.Reader {
@@ -78,7 +78,7 @@ func TestModelRoutes(t *testing.T) {
 	for _, path := range []string{"/v1/responses", "/v1/messages", "/v1/messages/count_tokens", "/v1/rerank", "/v2/rerank", "/v1/audio/speech", "/tokenize", "/score"} {
 		_, text := d.post(path, strings.NewReader(`{"model":"llama"}`))
 		got := pods.last()
-		if !strings.HasPrefix(text, path+" ") || got.Frontend != regions.OpenAI || got.Aside != strings.Contains(path, "token") || got.Replayable == (path == "/score") {
+		if !strings.HasPrefix(text, path+" ") || got.Frontend != core.OpenAI || got.Aside != strings.Contains(path, "token") || got.Replayable == (path == "/score") {
 			t.Errorf("%s: %s, %+v", path, text, got)
 		}
 	}
@@ -100,7 +100,7 @@ func TestModelRoutes(t *testing.T) {
 func TestSingleModelWithASlash(t *testing.T) {
 	pods := &echo{}
 	d := open(t, func(o *gateway.Options) {
-		o.Forward, o.Models = pods, func() []regions.ModelName { return []regions.ModelName{"org/m:q4"} }
+		o.Forward, o.Models = pods, func() []core.ModelName { return []core.ModelName{"org/m:q4"} }
 	})
 	for _, path := range []string{"/v1/models/org/m:q4", "/v1/models/org%2Fm%3Aq4"} {
 		if _, text := d.do("GET", path); !strings.Contains(text, `"id":"org/m:q4"`) {
@@ -132,22 +132,22 @@ func TestStateOfHTTPRequests(t *testing.T) {
 	const infer, generate = "/v2/models/llama/infer", "/v2/models/llama/generate"
 	for _, tt := range []struct {
 		path, body string
-		want       regions.State
+		want       core.State
 	}{
-		{infer, `{"inputs":[{"data":[NaN,-Infinity]}],"parameters":{"sequence_id":7,"sequence_start":true}}` + "\x00\x01", regions.State{Kind: regions.StateSequence, ID: "7", Creates: true}},
-		{generate, `{"model":1,"sequence_id":"a"}`, regions.State{Kind: regions.StateSequence, ID: "a"}},
-		{infer, `{"parameters":{"sequence_id":0}}`, regions.State{}},
-		{generate, `{"id":"1","stop":["."]}`, regions.State{Kind: regions.StateRequest, ID: "1", Creates: true}},
-		{generate, `{"id":"1","stop":true}`, regions.State{Kind: regions.StateRequest, ID: "1"}},
-		{infer, `{"id":"1","inputs":[{"name":"stop","data":[true]}]}`, regions.State{Kind: regions.StateRequest, ID: "1"}},
-		{infer, `{"id":"1","inputs":[{"name":"stop","data":[false]}]}`, regions.State{Kind: regions.StateRequest, ID: "1", Creates: true}},
-		{infer, `{"id":"1","inputs":[{"name":"stop","parameters":{"binary_data_size":1}}]}` + "\x01", regions.State{Kind: regions.StateRequest, ID: "1"}},
-		{"/v1/responses", `{"model":"llama","previous_response_id":null}`, regions.State{Kind: regions.StateResponse, Creates: true}},
-		{"/v1/responses", `{"model":"llama","store":false}`, regions.State{}},
-		{"/v1/responses", `{"model":"llama","store":false,"previous_response_id":"r"}`, regions.State{Kind: regions.StateResponse, ID: "r"}},
+		{infer, `{"inputs":[{"data":[NaN,-Infinity]}],"parameters":{"sequence_id":7,"sequence_start":true}}` + "\x00\x01", core.State{Kind: core.StateSequence, ID: "7", Creates: true}},
+		{generate, `{"model":1,"sequence_id":"a"}`, core.State{Kind: core.StateSequence, ID: "a"}},
+		{infer, `{"parameters":{"sequence_id":0}}`, core.State{}},
+		{generate, `{"id":"1","stop":["."]}`, core.State{Kind: core.StateRequest, ID: "1", Creates: true}},
+		{generate, `{"id":"1","stop":true}`, core.State{Kind: core.StateRequest, ID: "1"}},
+		{infer, `{"id":"1","inputs":[{"name":"stop","data":[true]}]}`, core.State{Kind: core.StateRequest, ID: "1"}},
+		{infer, `{"id":"1","inputs":[{"name":"stop","data":[false]}]}`, core.State{Kind: core.StateRequest, ID: "1", Creates: true}},
+		{infer, `{"id":"1","inputs":[{"name":"stop","parameters":{"binary_data_size":1}}]}` + "\x01", core.State{Kind: core.StateRequest, ID: "1"}},
+		{"/v1/responses", `{"model":"llama","previous_response_id":null}`, core.State{Kind: core.StateResponse, Creates: true}},
+		{"/v1/responses", `{"model":"llama","store":false}`, core.State{}},
+		{"/v1/responses", `{"model":"llama","store":false,"previous_response_id":"r"}`, core.State{Kind: core.StateResponse, ID: "r"}},
 	} {
 		status, _ := d.post(tt.path, strings.NewReader(tt.body))
-		if got := pods.last(); status != http.StatusOK || got.State != tt.want || got.Replayable && tt.want.Kind == regions.StateSequence {
+		if got := pods.last(); status != http.StatusOK || got.State != tt.want || got.Replayable && tt.want.Kind == core.StateSequence {
 			t.Errorf("%s: %d, %+v; want %+v", tt.body, status, got, tt.want)
 		}
 	}
@@ -161,13 +161,13 @@ func TestCompressedSequenceOverGRPC(t *testing.T) {
 	size := 5 + proto.Size(request)
 	received := make(chan int, 2)
 	d := open(t, func(o *gateway.Options) {
-		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req regions.Request) {
+		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req core.Request) {
 			body, err := io.ReadAll(r.Body)
 			var got inferencepb.ModelInferRequest
 			if err != nil || len(body) < size || proto.Unmarshal(body[len(body)-size+5:], &got) != nil || !proto.Equal(&got, request) {
 				t.Errorf("the message changed: %d bytes, %v", len(body), err)
 			}
-			if req.State != (regions.State{Kind: regions.StateSequence, ID: "7"}) || r.Header.Get(rpc.EncodingHeader) != "" {
+			if req.State != (core.State{Kind: core.StateSequence, ID: "7"}) || r.Header.Get(rpc.EncodingHeader) != "" {
 				t.Errorf("state %+v, header %v", req.State, r.Header)
 			}
 			received <- len(body)
@@ -189,10 +189,10 @@ func TestCompressedSequenceOverGRPC(t *testing.T) {
 }
 
 func TestStoredResponseIsFoundAmongAllowedModels(t *testing.T) {
-	keys, tokens := ring(t, keyring.Key{ID: "all"}, keyring.Key{ID: "one", Models: []regions.ModelName{"llama"}})
+	keys, tokens := ring(t, keyring.Key{ID: "all"}, keyring.Key{ID: "one", Models: []core.ModelName{"llama"}})
 	d := open(t, func(o *gateway.Options) {
 		o.Policy.Keys, o.Policy.ShareResponses = keys, true
-		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req regions.Request) {
+		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req core.Request) {
 			if req.Model != "mistral" {
 				http.NotFound(w, r)
 				return
@@ -210,7 +210,7 @@ func TestStoredResponseIsFoundAmongAllowedModels(t *testing.T) {
 
 func TestFormRedirectedByNode(t *testing.T) {
 	d := open(t, func(o *gateway.Options) {
-		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req regions.Request) {
+		o.Forward = gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, req core.Request) {
 			fmt.Fprintf(w, "%s %s", req.Model, r.FormValue("model"))
 		})
 	})

@@ -11,9 +11,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
 
@@ -101,7 +101,7 @@ func TestBudgetDoesNotStopAFreeModel(t *testing.T) {
 		g.edit(func(p *gateway.Policy) {
 			p.Book.Prices[budget.Item{Model: "free"}] = budget.Price{}
 			p.Book.Prices[budget.Item{Model: "down"}] = budget.Price{}
-			for _, fallback := range []regions.ModelName{"llama", "free", "unpriced"} {
+			for _, fallback := range []core.ModelName{"llama", "free", "unpriced"} {
 				p.Routes = append(p.Routes, names.Route{Name: "or-" + fallback, Targets: []names.Target{{Model: "down", Weight: 1}}, Fallback: fallback})
 			}
 		})

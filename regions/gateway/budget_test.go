@@ -20,11 +20,11 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -63,7 +63,7 @@ var jobModels = names.Of("", listing.Model{Name: "tuned", Base: "llama"}, listin
 
 func (jobPods) Names() *names.Table { return jobModels }
 
-func (p jobPods) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+func (p jobPods) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
 	if q := meter.FromContext(r.Context()).Quota; q != nil && !p.queue.AwaitQuota(r.Context(), req, q) {
 		reason, text, _ := q.Refuse()
 		w.Header().Set("Rhumb-Reason", reason)
@@ -266,12 +266,12 @@ func TestRefusalByOneAccountCountsInNoOther(t *testing.T) {
 
 func TestWhichPriceApplies(t *testing.T) {
 	withTeam(t, quota.Limits{Budget: 100 * cent}, quota.Limits{}, func(t *testing.T, g *teamGateway) {
-		route := func(name, model, fallback regions.ModelName) names.Route {
+		route := func(name, model, fallback core.ModelName) names.Route {
 			return names.Route{Name: name, Targets: []names.Target{{Model: model, Weight: 1}}, Fallback: fallback}
 		}
 		g.edit(func(p *gateway.Policy) {
 			p.Routes = []names.Route{route("falls-back", "down", "llama"), route("to-unpriced", "down", "new"), route("alias", "new", "")}
-			for model, cents := range map[regions.ModelName]usage.Money{"down": 5, "alias": 7, "free": 0} {
+			for model, cents := range map[core.ModelName]usage.Money{"down": 5, "alias": 7, "free": 0} {
 				p.Book.Prices[budget.Item{Model: model}] = budget.Price{Output: 1e6 * cents * cent}
 			}
 		})

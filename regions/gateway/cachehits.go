@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/internal/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // This file sets to zero every count in a response that shows how much of its prompt was cached. In a cache that

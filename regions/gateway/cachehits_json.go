@@ -3,7 +3,7 @@ package gateway
 import (
 	"strconv"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/jsontext"
+	"github.com/rhumb-lb/rhumb/internal/formats/jsontext"
 )
 
 // This file reads and writes the small objects that cachehits.go edits. It keeps the order of their members.

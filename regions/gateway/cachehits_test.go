@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/internal/formats/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 

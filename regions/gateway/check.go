@@ -2,7 +2,7 @@ package gateway
 
 import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // checkKeyID names an operator's test requests in the log. No real key can have it.
@@ -16,6 +16,6 @@ func (g *Gateway) identifyCheck(inbound *requestState, pass string) error {
 		return unauthenticated("the operator's pass is not valid: " + err.Error())
 	}
 	inbound.rec.IsCheck = true
-	inbound.key = &keyring.Key{ID: checkKeyID, Models: []regions.ModelName{model}, Regions: []regions.ID{g.opts.Region}}
+	inbound.key = &keyring.Key{ID: checkKeyID, Models: []core.ModelName{model}, Regions: []core.RegionID{g.opts.Region}}
 	return nil
 }

@@ -10,13 +10,13 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
-	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // IsControl reports whether name is a field or a header that [Policy.Controls] can allow.
@@ -28,8 +28,8 @@ func IsControl(name string) bool {
 
 // fieldsFor returns an empty set of fields, with the rights of a key. Without keys there are no tenants to keep
 // apart, so every field passes.
-func (policy *accessPolicy) fieldsFor(key *keyring.Key, class regions.Class, frontend regions.Frontend) fields.Request {
-	f := fields.Request{Triton: frontend != regions.OpenAI}
+func (policy *accessPolicy) fieldsFor(key *keyring.Key, class core.Class, frontend core.Frontend) fields.Request {
+	f := fields.Request{Triton: frontend != core.OpenAI}
 	if key == nil {
 		return f
 	}
@@ -40,7 +40,7 @@ func (policy *accessPolicy) fieldsFor(key *keyring.Key, class regions.Class, fro
 		case fields.NamesSharedState(name, kind) && policy.tenancy.hasSeveral:
 			return false
 		case kind == fields.Priority: // engines differ in whether high or low values come first
-			return class == regions.ClassHigh
+			return class == core.ClassHigh
 		default:
 			return kind == fields.Shared || kind == fields.UnnamedAdapter && !listsModels(key)
 		}
@@ -104,7 +104,7 @@ func (inbound *requestState) dropControls(r *http.Request, body *client.Body, li
 // dropQueryFields removes the query parameters that some servers prefer to the body's fields. One that names another
 // model is an error.
 func (inbound *requestState) dropQueryFields(r *http.Request) error {
-	if r.URL.RawQuery == "" || r.Method != http.MethodPost || inbound.route.frontend != regions.OpenAI {
+	if r.URL.RawQuery == "" || r.Method != http.MethodPost || inbound.route.frontend != core.OpenAI {
 		return nil
 	}
 	query := r.URL.Query()

@@ -9,9 +9,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -19,9 +19,9 @@ import (
 
 func tenantEngines(t *testing.T, controls ...string) *engines {
 	e := newEngines(t, gateway.Policy{Controls: controls},
-		keyring.Key{ID: "any"}, keyring.Key{ID: "high", Class: regions.ClassHigh},
-		keyring.Key{ID: "listed", Models: []regions.ModelName{"v1", "own"}})
-	e.gateway = gateway.New(gateway.Options{Forward: e, Policy: e.policy, HashPrompts: true, Generates: func(regions.ModelName) bool { return true }})
+		keyring.Key{ID: "any"}, keyring.Key{ID: "high", Class: core.ClassHigh},
+		keyring.Key{ID: "listed", Models: []core.ModelName{"v1", "own"}})
+	e.gateway = gateway.New(gateway.Options{Forward: e, Policy: e.policy, HashPrompts: true, Generates: func(core.ModelName) bool { return true }})
 	return e
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/cors"
 	"github.com/rhumb-lb/rhumb/internal/net/localname"
-	"github.com/rhumb-lb/rhumb/regions/transport/heads"
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 )
 
 // routePreflight is the route name of CORS preflight requests.

@@ -4,15 +4,15 @@ import (
 	"cmp"
 	"net/http"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // details returns the engines' fields for a name in /v1/models. A route has those of the targets that the
 // request's key may reach.
-func (g *Gateway) details(inbound *requestState, name regions.ModelName) (merged listing.Details) {
+func (g *Gateway) details(inbound *requestState, name core.ModelName) (merged listing.Details) {
 	route := inbound.rights().Route(name)
 	if route == nil {
 		model, _ := g.lookUp(inbound, inbound.names.Canonical(name))
@@ -47,7 +47,7 @@ func (g *Gateway) statistics(inbound *requestState, r *http.Request) bool {
 	switch {
 	case len(selected.Models) == 0 && inbound.route.model != "":
 		return false
-	case inbound.route.frontend != regions.GRPC:
+	case inbound.route.frontend != core.GRPC:
 		writeJSON(inbound, selected)
 	default:
 		if message, err := selected.Proto(); err != nil {

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -20,7 +20,7 @@ import (
 
 type describingForwarder struct {
 	recordingForwarder
-	region regions.ID
+	region core.RegionID
 }
 
 func (f *describingForwarder) Names() *names.Table {
@@ -38,7 +38,7 @@ func (*describingForwarder) Statistics(context.Context) (modelstats.Report, erro
 
 // openDescribed returns a gateway, and the tokens of a key for all models and of one for llama.
 func openDescribed(t *testing.T) (d *testGateway, all, one string) {
-	keys, tokens := ring(t, keyring.Key{ID: "all"}, keyring.Key{ID: "one", Models: []regions.ModelName{"llama"}})
+	keys, tokens := ring(t, keyring.Key{ID: "all"}, keyring.Key{ID: "one", Models: []core.ModelName{"llama"}})
 	split := names.Route{Name: "split", Targets: []names.Target{{Model: "llama", Version: 2, Weight: 9}, {Model: "mistral", Weight: 1}}}
 	return open(t, func(o *gateway.Options) {
 		o.Forward, o.Policy.Keys, o.Policy.Routes = &describingForwarder{region: o.Region}, keys, []names.Route{split}

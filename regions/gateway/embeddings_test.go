@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
 
@@ -18,9 +18,9 @@ var (
 
 func TestOneNameNeverHasTheVectorsOfTwoModels(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	models := []regions.ModelName{"small", "v1", "v2"}
+	models := []core.ModelName{"small", "v1", "v2"}
 	for range 200 {
-		route := names.Route{Name: []regions.ModelName{"alias", "v1"}[random.IntN(2)], Fallback: []regions.ModelName{"", "small"}[random.IntN(2)]}
+		route := names.Route{Name: []core.ModelName{"alias", "v1"}[random.IntN(2)], Fallback: []core.ModelName{"", "small"}[random.IntN(2)]}
 		for _, model := range models {
 			if random.IntN(3) > 0 {
 				route.Targets = append(route.Targets, names.Target{Model: model, Weight: random.IntN(3)})
@@ -48,7 +48,7 @@ func TestWhichModelsServeEmbeddings(t *testing.T) {
 	fallback := names.Route{Name: "v1", Targets: []names.Target{{Model: "v1", Weight: 1}}, Fallback: "small"}
 	for name, c := range map[string]struct {
 		route      names.Route
-		down       regions.ModelName
+		down       core.ModelName
 		want, same string // without and with SameModel
 	}{
 		"a fallback":               {fallback, "v1", "503", "small"},

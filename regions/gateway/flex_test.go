@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
 
@@ -16,13 +16,13 @@ func TestFlexTierMeansLow(t *testing.T) {
 	for _, c := range []struct {
 		member  string
 		headers []string
-		class   regions.Class
+		class   core.Class
 		wait    time.Duration
 	}{
-		{`"service_tier":"flex"`, nil, regions.ClassLow, 9 * time.Minute},
-		{`"service_tier":"flex"`, []string{"Rhumb-Max-Wait", "5"}, regions.ClassLow, 5 * time.Second},
-		{`"service_tier":"priority"`, nil, regions.ClassNormal, 0},
-		{`"metadata":{"service_tier":"flex"}`, nil, regions.ClassNormal, 0},
+		{`"service_tier":"flex"`, nil, core.ClassLow, 9 * time.Minute},
+		{`"service_tier":"flex"`, []string{"Rhumb-Max-Wait", "5"}, core.ClassLow, 5 * time.Second},
+		{`"service_tier":"priority"`, nil, core.ClassNormal, 0},
+		{`"metadata":{"service_tier":"flex"}`, nil, core.ClassNormal, 0},
 	} {
 		status, text := d.post("/v1/chat/completions", strings.NewReader(`{"model":"llama",`+c.member+`}`), c.headers...)
 		if got := pods.last(); status != http.StatusOK || got.Class != c.class || got.MaxWait != c.wait {

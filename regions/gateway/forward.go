@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/internal/formats/rewrite"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
-	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/gateway/lanes"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
@@ -34,7 +34,7 @@ type itinerary struct {
 	inbound *requestState
 	r       *http.Request
 
-	req      regions.Request
+	req      core.Request
 	original *client.Body // nil for a gRPC stream
 	stream   *watchedBody
 	leg      leg
@@ -52,7 +52,7 @@ const maxMoves = 4
 // forward passes a request to the Forwarder. If the model cannot take the request, it then passes the request on for
 // the target that its route has by then, or else for the route's fallback. Hosted providers come last.
 func (g *Gateway) forward(policy *accessPolicy, inbound *requestState, r *http.Request) {
-	var req regions.Request
+	var req core.Request
 	if it := g.plan(policy, inbound, r, &req); it != nil {
 		it.run()
 		return
@@ -61,7 +61,7 @@ func (g *Gateway) forward(policy *accessPolicy, inbound *requestState, r *http.R
 }
 
 // plan fills in req, and returns the request's itinerary, or nil if the request is sent once and as it is.
-func (g *Gateway) plan(policy *accessPolicy, inbound *requestState, r *http.Request, req *regions.Request) *itinerary {
+func (g *Gateway) plan(policy *accessPolicy, inbound *requestState, r *http.Request, req *core.Request) *itinerary {
 	*req = g.request(inbound, r)
 	if !inbound.isSpilledIn() && !inbound.rec.IsCheck && req.IsListed {
 		g.opts.Arrived(r, *req, inbound.direct)
@@ -76,7 +76,7 @@ func (g *Gateway) plan(policy *accessPolicy, inbound *requestState, r *http.Requ
 	keepsName := inbound.asked == "" || engineResolves
 	unchanged := keepsName && inbound.resort == nil && inbound.routing.stored.engine == "" && !g.addsModel(inbound, r)
 	// Triton's HTTP routes name the model only in the path, so their body is copied only to send it twice.
-	onlyPathChanges := inbound.route.frontend == regions.HTTP && first == toLastModel && !mayMove
+	onlyPathChanges := inbound.route.frontend == core.HTTP && first == toLastModel && !mayMove
 	if unchanged || onlyPathChanges {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (g *Gateway) plan(policy *accessPolicy, inbound *requestState, r *http.Requ
 }
 
 // planLegs finds the providers for a request's model, and returns its first leg.
-func (g *Gateway) planLegs(inbound *requestState, req *regions.Request) leg {
+func (g *Gateway) planLegs(inbound *requestState, req *core.Request) leg {
 	fallback := mayFallBack(inbound, *req) && g.affords(inbound, "", inbound.routing.route.Fallback)
 	inbound.resort = g.providersFor(inbound, req, fallback)
 	// The refusal of a fallback that is out of reach would be final, although the chosen model may only be busy.
@@ -307,7 +307,7 @@ func (it *itinerary) releaseBody() {
 
 // mayFallBack reports whether a request may go to its route's fallback. The key must list that model
 // itself, and the request must not depend on state that the chosen model holds.
-func mayFallBack(inbound *requestState, req regions.Request) bool {
+func mayFallBack(inbound *requestState, req core.Request) bool {
 	route := inbound.routing.route
 	if route == nil || route.Fallback == "" || !inbound.rights().Model(route.Fallback) || inbound.routing.version != "" {
 		return false
@@ -316,8 +316,8 @@ func mayFallBack(inbound *requestState, req regions.Request) bool {
 }
 
 // isStateless reports whether a request needs nothing that a model holds.
-func isStateless(state regions.State) bool {
-	return state.ID == "" || state.Kind == regions.StateRequest && state.Creates
+func isStateless(state core.State) bool {
+	return state.ID == "" || state.Kind == core.StateRequest && state.Creates
 }
 
 // unavailable reports whether the reason for a refusal is that no pod could take the request.
@@ -327,7 +327,7 @@ func unavailable(reason string) bool {
 
 // forwardRewritten forwards a copy of the request that names the serving model and the engine's response ID. It
 // calls copied when the original body is no longer needed.
-func (it *itinerary) forwardRewritten(w http.ResponseWriter, req regions.Request, copied func()) {
+func (it *itinerary) forwardRewritten(w http.ResponseWriter, req core.Request, copied func()) {
 	g := it.g
 	inbound := it.inbound
 	original := it.original
@@ -372,9 +372,9 @@ func (inbound *requestState) rewriteBody(to io.Writer, from *client.Body, h http
 	model := string(inbound.route.model)
 	boundary := inbound.formBoundary(h)
 	switch {
-	case inbound.route.frontend == regions.GRPC:
+	case inbound.route.frontend == core.GRPC:
 		_, err = io.Copy(to, inbound.renameMessages(from.Content()))
-	case inbound.route.frontend == regions.HTTP: // the path names the model
+	case inbound.route.frontend == core.HTTP: // the path names the model
 		_, err = from.WriteTo(to)
 	case boundary != "":
 		err = rewrite.Form(to, from.Content(), boundary, model)

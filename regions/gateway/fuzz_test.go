@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 )
@@ -82,7 +82,7 @@ type bodyConsumer struct {
 	paths []string // with method; under mu
 }
 
-func (e *bodyConsumer) Forward(w http.ResponseWriter, r *http.Request, _ regions.Request) {
+func (e *bodyConsumer) Forward(w http.ResponseWriter, r *http.Request, _ core.Request) {
 	e.mu.Lock()
 	e.paths = append(e.paths, r.Method+" "+r.URL.Path)
 	e.mu.Unlock()

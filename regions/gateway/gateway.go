@@ -48,21 +48,21 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/transport/deadlines"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 	"github.com/rhumb-lb/rhumb/regions/agent/requestlog"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/lanes"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/transport/deadlines"
 )
 
 // Sender passes requests on.
@@ -71,7 +71,7 @@ type Sender interface {
 	// [http.ErrAbortHandler] to abort the response. The path is already rewritten for the pod, and
 	// X-Forwarded-Proto and X-Forwarded-Host are present only if a trusted proxy set them.
 	// The gateway has received and decompressed the body, except that of a gRPC stream.
-	Forward(w http.ResponseWriter, r *http.Request, req regions.Request)
+	Forward(w http.ResponseWriter, r *http.Request, req core.Request)
 	// BodyLimits returns the limits under which the gateway receives that body.
 	BodyLimits() client.Limits
 }
@@ -80,25 +80,25 @@ type Sender interface {
 type Forwarder interface {
 	Sender
 	// Relay is like Forward for a request to a hosted provider.
-	Relay(w http.ResponseWriter, r *http.Request, req regions.Request, fleet proxy.Fleet)
+	Relay(w http.ResponseWriter, r *http.Request, req core.Request, fleet proxy.Fleet)
 	// Names returns the models of the whole fleet. It must be cheap, and return the same table until they change.
 	Names() *names.Table
 	// Loading reports whether a model that is unknown now may be that of a pod that is still starting.
 	Loading() bool
 	// RouteOf returns how a model recovers from a lost pod.
-	RouteOf(regions.ModelName) proxy.Route
+	RouteOf(core.ModelName) proxy.Route
 	// IsDown reports whether no region that may serve the request has a pod for it, not even a busy one.
-	IsDown(regions.Request) bool
+	IsDown(core.Request) bool
 	// ShowDemand tells autoscalers of a request that another model serves for that reason.
-	ShowDemand(regions.Request)
+	ShowDemand(core.Request)
 	// AwaitQuota queues a request that is not forwarded by itself until it has its reservation, and reports whether it has.
-	AwaitQuota(context.Context, regions.Request, regions.Quota) bool
+	AwaitQuota(context.Context, core.Request, core.Quota) bool
 	// FreeLimit tells the queue that a request of a key and its team has ended its reservation.
 	FreeLimit(team, key string)
 	// Statistics returns what the pods report about their models.
 	Statistics(context.Context) (modelstats.Report, error)
 	// OllamaPages returns the responses of the given regions' Ollama pods to a GET request.
-	OllamaPages(ctx context.Context, path string, from []regions.ID, caller regions.Request) ([][]byte, error)
+	OllamaPages(ctx context.Context, path string, from []core.RegionID, caller core.Request) ([][]byte, error)
 }
 
 // spillHeader carries the signed token of a request spilled over from another
@@ -113,43 +113,43 @@ const notStartedHeader = "Rhumb-Not-Started"
 type Options struct {
 	Forward Forwarder
 	// Region is the local region, checked against keys that are restricted to certain regions.
-	Region regions.ID
+	Region core.RegionID
 	// Geographies returns the labels of a region, which may be the local one. If it is nil, no region has any.
-	Geographies func(regions.ID) []string
+	Geographies func(core.RegionID) []string
 	// BoundHosts returns the restrictions of host names, which are in lower case and have no final dot. known is false
 	// until they have been received. If it is nil, no name is restricted.
-	BoundHosts func() (hosts map[string]regions.Residency, known bool)
+	BoundHosts func() (hosts map[string]core.Residency, known bool)
 	// Ready reports whether the region accepts requests, for /v2/health/ready. If
 	// it is nil, the region is always ready.
 	Ready func() bool
 	// Health returns the region's state for a model, or for all models if the name is empty, and whether a global balancer
 	// should send it clients that are bound to within. state is empty for an unknown model. If it is nil, all are unknown.
-	Health func(model regions.ModelName, within regions.Residency) (state string, passes bool)
+	Health func(model core.ModelName, within core.Residency) (state string, passes bool)
 	// Models returns the region's models. Only these names become metric labels. The function must be cheap. If
 	// it is nil, the region has no models.
-	Models func() []regions.ModelName
+	Models func() []core.ModelName
 	// Generates reports whether a model generates text statelessly, so that a gRPC stream may be
 	// retried before its first response. Nil means that none does.
-	Generates func(regions.ModelName) bool
+	Generates func(core.ModelName) bool
 	// Affinity returns a model's session affinity setting. Nil disables affinity.
-	Affinity func(regions.ModelName) regions.Affinity
-	// CacheAware reports whether a model's requests need [regions.Request.Prefix]. An empty name asks
+	Affinity func(core.ModelName) core.Affinity
+	// CacheAware reports whether a model's requests need [core.Request.Prefix]. An empty name asks
 	// whether any model's do. Nil means that none do.
-	CacheAware func(regions.ModelName) bool
-	// HashPrompts sets [regions.Request.Blocks] for the prompts of all models.
+	CacheAware func(core.ModelName) bool
+	// HashPrompts sets [core.Request.Blocks] for the prompts of all models.
 	HashPrompts bool
 	// Guest verifies the Rhumb-Spill token of a request spilled over from another
 	// region. If it is nil, all such requests are rejected.
-	Guest func(r *http.Request, now time.Time) (regions.Guest, error)
+	Guest func(r *http.Request, now time.Time) (core.Guest, error)
 	// Check verifies the pass of an operator's test request, and returns its model. If it is nil, passes are ignored.
-	Check func(pass string, now time.Time) (regions.ModelName, error)
+	Check func(pass string, now time.Time) (core.ModelName, error)
 	// Redeem decrypts the ticket that the HTTP redirector added to a request and
 	// returns the API key in the ticket. If it is nil, tickets are rejected.
 	Redeem func(ticket string, r *http.Request, now time.Time) (token string, err error)
 	// Arrived is called for each accepted client request before it is forwarded.
 	// direct is false if the request came through a proxy. Arrived must not
 	// block, and may be nil.
-	Arrived func(r *http.Request, req regions.Request, direct bool)
+	Arrived func(r *http.Request, req core.Request, direct bool)
 	// Status returns the response to a director's status probe, or nil if the probe is invalid. A
 	// nil function rejects all probes.
 	Status func(question string, now time.Time) []byte
@@ -197,31 +197,31 @@ func (o Options) withDefaults() Options {
 		o.Ready = func() bool { return true }
 	}
 	if o.Health == nil {
-		o.Health = func(regions.ModelName, regions.Residency) (string, bool) { return "", false }
+		o.Health = func(core.ModelName, core.Residency) (string, bool) { return "", false }
 	}
 	if o.Geographies == nil {
-		o.Geographies = func(regions.ID) []string { return nil }
+		o.Geographies = func(core.RegionID) []string { return nil }
 	}
 	if o.BoundHosts == nil {
-		o.BoundHosts = func() (map[string]regions.Residency, bool) { return nil, true }
+		o.BoundHosts = func() (map[string]core.Residency, bool) { return nil, true }
 	}
 	if o.Models == nil {
-		o.Models = func() []regions.ModelName { return nil }
+		o.Models = func() []core.ModelName { return nil }
 	}
 	if o.Generates == nil {
-		o.Generates = func(regions.ModelName) bool { return false }
+		o.Generates = func(core.ModelName) bool { return false }
 	}
 	if o.CacheAware == nil {
-		o.CacheAware = func(regions.ModelName) bool { return false }
+		o.CacheAware = func(core.ModelName) bool { return false }
 	}
 	if o.Affinity == nil {
-		o.Affinity = func(regions.ModelName) regions.Affinity { return regions.Affinity{} }
+		o.Affinity = func(core.ModelName) core.Affinity { return core.Affinity{} }
 	}
 	if o.Guest == nil {
-		o.Guest = func(*http.Request, time.Time) (regions.Guest, error) { return regions.Guest{}, errNoSpillover }
+		o.Guest = func(*http.Request, time.Time) (core.Guest, error) { return core.Guest{}, errNoSpillover }
 	}
 	if o.Arrived == nil {
-		o.Arrived = func(*http.Request, regions.Request, bool) {}
+		o.Arrived = func(*http.Request, core.Request, bool) {}
 	}
 	if o.Status == nil {
 		o.Status = func(string, time.Time) []byte { return nil }
@@ -279,7 +279,7 @@ type Policy struct {
 type accessPolicy struct {
 	servesKeyless func(*http.Request) bool
 
-	trusted    regions.TrustedProxies
+	trusted    core.TrustedProxies
 	extraPaths []string
 	controls   []string
 	keys       *keyring.Ring
@@ -291,7 +291,7 @@ type accessPolicy struct {
 	routes         []names.Route
 	names          atomic.Pointer[routedNames]
 	book           budget.Book
-	teamClasses    map[string]regions.Class // the highest priority among each team's keys
+	teamClasses    map[string]core.Class // the highest priority among each team's keys
 	responses      *idSealer
 	shareResponses bool
 	tenancy        tenancy
@@ -346,7 +346,7 @@ func New(o Options) *Gateway {
 
 // SetPolicy replaces the policy for new requests. Keys that remain keep their rate limit state.
 func (g *Gateway) SetPolicy(p Policy) {
-	policy := &accessPolicy{trusted: regions.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, pending: p.KeysPending, extraPaths: p.ExtraPaths}
+	policy := &accessPolicy{trusted: core.NewTrustedProxies(p.TrustedProxies), keys: p.Keys, pending: p.KeysPending, extraPaths: p.ExtraPaths}
 	policy.controls = p.Controls
 	policy.servesKeyless = p.ServesKeyless
 	policy.book = p.Book
@@ -536,9 +536,9 @@ func (g *Gateway) admit(policy *accessPolicy, inbound *requestState, r *http.Req
 }
 
 // request collects the inputs for choosing a pod.
-func (g *Gateway) request(inbound *requestState, r *http.Request) regions.Request {
+func (g *Gateway) request(inbound *requestState, r *http.Request) core.Request {
 	state := inbound.state.of(inbound.route)
-	req := regions.Request{
+	req := core.Request{
 		MaxTokens:   inbound.fields.MaxTokens(),
 		State:       state,
 		Model:       inbound.route.model,
@@ -555,7 +555,7 @@ func (g *Gateway) request(inbound *requestState, r *http.Request) regions.Reques
 		UsesReserve: inbound.usesReserve,
 		MaxWait:     inbound.maxWait,
 		Until:       inbound.deadline(),
-		Replayable:  inbound.route.replayable(g.opts.Generates) && state.Kind != regions.StateSequence,
+		Replayable:  inbound.route.replayable(g.opts.Generates) && state.Kind != core.StateSequence,
 		Streams:     inbound.streams || inbound.route.name == routeGenerateStream || inbound.route.name == callStreamInfer,
 		From:        inbound.spilled.From,
 		Same:        cmp.Or(inbound.spilled.Same, inbound.continues.Weights),

@@ -18,8 +18,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/apipath"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/apipath"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 )
@@ -34,11 +34,11 @@ type recordingForwarder struct {
 	gatewaytest.NoPods
 	mu    sync.Mutex
 	paths []string
-	reqs  []regions.Request
+	reqs  []core.Request
 	heads []http.Header
 }
 
-func (n *recordingForwarder) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+func (n *recordingForwarder) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.paths = append(n.paths, r.Method+" "+r.URL.RequestURI())
@@ -60,7 +60,7 @@ func open(tb testing.TB, tune func(*gateway.Options)) *testGateway {
 	tb.Helper()
 	d := &testGateway{tb: tb, notes: &recordingForwarder{}, reg: prometheus.NewRegistry(), log: &strings.Builder{}}
 	o := gateway.DefaultOptions(d.notes)
-	o.Models = func() []regions.ModelName { return []regions.ModelName{"llama", "mistral"} }
+	o.Models = func() []core.ModelName { return []core.ModelName{"llama", "mistral"} }
 	o.Registry, o.Version = d.reg, "1.2.3"
 	o.Logger = slog.New(slog.NewTextHandler(d.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	if tune != nil {
@@ -193,7 +193,7 @@ func TestForwardedRequestAttributes(t *testing.T) {
 	d := open(t, nil)
 	for _, tt := range []struct {
 		method, path        string
-		model               regions.ModelName
+		model               core.ModelName
 		replayable, streams bool
 		aside               bool
 	}{
@@ -207,11 +207,11 @@ func TestForwardedRequestAttributes(t *testing.T) {
 	} {
 		d.notes.reqs = nil
 		d.do(tt.method, tt.path)
-		want := regions.Request{Model: tt.model, IsListed: tt.model != "nope", Client: netip.MustParseAddr("127.0.0.1"), URI: tt.path, Replayable: tt.replayable, Streams: tt.streams, Aside: tt.aside}
+		want := core.Request{Model: tt.model, IsListed: tt.model != "nope", Client: netip.MustParseAddr("127.0.0.1"), URI: tt.path, Replayable: tt.replayable, Streams: tt.streams, Aside: tt.aside}
 		if strings.Contains(tt.path, "/versions/1/") {
 			want.Version = 1
 		}
-		if got := fmt.Sprint(d.notes.reqs); got != fmt.Sprint([]regions.Request{want}) {
+		if got := fmt.Sprint(d.notes.reqs); got != fmt.Sprint([]core.Request{want}) {
 			t.Errorf("%s: got %v, want %v", tt.path, got, want)
 		}
 	}
@@ -355,7 +355,7 @@ rhumb_gateway_requests_total{code="404",key="",model="",route="none"} 1
 // abortingForwarder is a Forwarder that aborts mid-response.
 type abortingForwarder struct{ gatewaytest.NoPods }
 
-func (abortingForwarder) Forward(w http.ResponseWriter, _ *http.Request, _ regions.Request) {
+func (abortingForwarder) Forward(w http.ResponseWriter, _ *http.Request, _ core.Request) {
 	_, _ = io.WriteString(w, "half")
 	_ = http.NewResponseController(w).Flush()
 	panic(http.ErrAbortHandler)
@@ -387,7 +387,7 @@ func TestArrivals(t *testing.T) {
 	var told []string
 	d := open(t, func(o *gateway.Options) {
 		o.Policy.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
-		o.Arrived = func(_ *http.Request, req regions.Request, direct bool) {
+		o.Arrived = func(_ *http.Request, req core.Request, direct bool) {
 			told = append(told, fmt.Sprint(req.Model, " ", req.Client, " ", direct))
 		}
 	})
@@ -396,7 +396,7 @@ func TestArrivals(t *testing.T) {
 	d.do("POST", "/v2/models/made-up/generate")
 	d.do("GET", "/v2/health/ready")
 	d = open(t, func(o *gateway.Options) {
-		o.Arrived = func(_ *http.Request, req regions.Request, direct bool) {
+		o.Arrived = func(_ *http.Request, req core.Request, direct bool) {
 			told = append(told, fmt.Sprint(req.Model, " ", req.Client, " ", direct))
 		}
 	})

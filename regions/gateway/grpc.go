@@ -3,7 +3,7 @@ package gateway
 import (
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 )
 
 // Route names of gRPC methods.

@@ -13,12 +13,12 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/deadlines"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/transport/spool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/transport/deadlines"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
-	"github.com/rhumb-lb/rhumb/regions/transport/spool"
 )
 
 const (
@@ -159,7 +159,7 @@ func (s *limitedStream) nextMessage() error {
 		}
 		s.message = head.Reader()
 	}
-	f := s.gateway.policy.Load().fieldsFor(key, key.Class, regions.GRPC)
+	f := s.gateway.policy.Load().fieldsFor(key, key.Class, core.GRPC)
 	cancels := readCall(&f, head.Reader(), size)
 	if no := s.gateway.checkAdapters(key, s.gateway.namesUnder(s.gateway.policy.Load()), s.route, &f); no != nil {
 		return s.refuse(no)
@@ -256,7 +256,7 @@ func (s *limitedStream) checkLimits(number int, size quota.Size) (time.Duration,
 // awaitQuota queues the current message until it has its reservation, and reports whether it has.
 func (s *limitedStream) awaitQuota(q *reservation) bool {
 	defer q.stopWaiting()
-	req := regions.Request{Model: s.route.model, Class: q.inbound.class, Key: keyLabel(q.key), Team: q.key.Team, User: q.inbound.user}
+	req := core.Request{Model: s.route.model, Class: q.inbound.class, Key: keyLabel(q.key), Team: q.key.Team, User: q.inbound.user}
 	s.mu.Lock()
 	if s.head != nil {
 		req.Memory = int64(cap(s.head.Bytes()))

@@ -8,13 +8,13 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/spool"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 	"github.com/rhumb-lb/rhumb/regions/gateway/tenant"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/transport/spool"
 )
 
 // The inputs that hold a prompt. Encoders take tokenInput too, but only TensorRT-LLM's engine takes outputLengthInput.
@@ -41,7 +41,7 @@ func (g *Gateway) hashCall(inbound *requestState, r *http.Request) {
 		return
 	}
 	inbound.blocks = hashMessage(inbound.stream.firstMessage, inbound.fields.Caches)
-	inbound.rec.SetPrompt = func(req *regions.Request, later []byte) {
+	inbound.rec.SetPrompt = func(req *core.Request, later []byte) {
 		blocks := hashMessage(io.NewSectionReader(bytes.NewReader(later), 0, int64(len(later))), inbound.fields.Caches)
 		g.setPrompt(req, inbound, len(later), blocks)
 	}

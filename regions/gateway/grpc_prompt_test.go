@@ -11,7 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/gateway/tenant"
@@ -73,15 +73,15 @@ func encodeCall(tb testing.TB, call *pb.ModelInferRequest) []byte {
 type hashingGateway struct {
 	NoFleet
 	gateway   *Gateway
-	forwarded regions.Request
+	forwarded core.Request
 }
 
 func newHashingGateway() *hashingGateway {
 	h := new(hashingGateway)
 	h.gateway = New(Options{
 		Forward:    h,
-		CacheAware: func(regions.ModelName) bool { return true },
-		Generates:  func(model regions.ModelName) bool { return model == "llama" },
+		CacheAware: func(core.ModelName) bool { return true },
+		Generates:  func(model core.ModelName) bool { return model == "llama" },
 	})
 	return h
 }
@@ -91,7 +91,7 @@ func (*hashingGateway) BodyLimits() client.Limits {
 	return client.Limits{Size: l.Body, Buffer: l.Buffer, Stall: l.BodyStall}
 }
 
-func (h *hashingGateway) Forward(_ http.ResponseWriter, _ *http.Request, req regions.Request) {
+func (h *hashingGateway) Forward(_ http.ResponseWriter, _ *http.Request, req core.Request) {
 	h.forwarded = req
 }
 
@@ -101,7 +101,7 @@ func (h *hashingGateway) hashesOf(tb testing.TB, method string, message []byte) 
 	r.ProtoMajor = 2
 	r.Header.Set("Content-Type", "application/grpc")
 	w := httptest.NewRecorder()
-	h.forwarded = regions.Request{}
+	h.forwarded = core.Request{}
 	h.gateway.ServeHTTP(w, r)
 	if h.forwarded.Model == "" {
 		tb.Fatalf("the call was refused: %v", w.Header())

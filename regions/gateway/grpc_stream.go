@@ -10,11 +10,11 @@ import (
 	"os"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/transport/spool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
-	"github.com/rhumb-lb/rhumb/regions/transport/spool"
 )
 
 // streamIdle is how long the gateway waits for the first message of a gRPC
@@ -59,7 +59,7 @@ func (inbound *requestState) readStream(r *http.Request, limits client.Limits, c
 		scanner.Input = checkInput
 	}
 	inbound.state.decodeMessage()
-	inbound.route.model = regions.ModelName(scanner.Model)
+	inbound.route.model = core.ModelName(scanner.Model)
 	size := int64(binary.BigEndian.Uint32(prefix.Bytes()[1:]))
 	inbound.measureMessage(first.Reader, size)
 	messages = inbound.lanes.Divert(messages, scanner.Model, max(0, size-limits.Size))

@@ -24,17 +24,17 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // grpcEchoer is a Forwarder that echoes the ID of each gRPC message.
 type grpcEchoer struct{ echo }
 
-func (s *grpcEchoer) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+func (s *grpcEchoer) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
 	s.mu.Lock()
 	s.reqs = append(s.reqs, req)
 	s.mu.Unlock()
@@ -95,8 +95,8 @@ func TestCalls(t *testing.T) {
 	ready := true
 	d := open(t, func(o *gateway.Options) {
 		o.Forward, o.Ready = pods, func() bool { return ready }
-		o.Generates = func(m regions.ModelName) bool { return m == "llama" }
-		o.Affinity = func(regions.ModelName) regions.Affinity { return regions.Affinity{By: "header", Name: "X-Session"} }
+		o.Generates = func(m core.ModelName) bool { return m == "llama" }
+		o.Affinity = func(core.ModelName) core.Affinity { return core.Affinity{By: "header", Name: "X-Session"} }
 	})
 	conn := d.grpcClient()
 	triton, ctx := inferencepb.NewGRPCInferenceServiceClient(conn), t.Context()
@@ -112,10 +112,10 @@ func TestCalls(t *testing.T) {
 		if err != nil || out.GetId() != id {
 			t.Errorf("%s: %v, %v", id, out, err)
 		}
-		want := regions.Request{Model: "mistral", IsListed: true, URI: "/inference.GRPCInferenceService/ModelInfer", Frontend: regions.GRPC, Affinity: "s1", Class: regions.ClassLow}
+		want := core.Request{Model: "mistral", IsListed: true, URI: "/inference.GRPCInferenceService/ModelInfer", Frontend: core.GRPC, Affinity: "s1", Class: core.ClassLow}
 		got := pods.last()
 		want.Client, want.PromptBytes = got.Client, 5+proto.Size(in)
-		want.State = regions.State{Kind: regions.StateRequest, ID: id, Creates: true}
+		want.State = core.State{Kind: core.StateRequest, ID: id, Creates: true}
 		if fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("%+v, want %+v", got, want)
 		}
@@ -172,7 +172,7 @@ func TestCalls(t *testing.T) {
 func TestGRPCStreamRouting(t *testing.T) {
 	pods := &grpcEchoer{}
 	d := open(t, func(o *gateway.Options) {
-		o.Forward, o.Generates = pods, func(m regions.ModelName) bool { return m == "llama" }
+		o.Forward, o.Generates = pods, func(m core.ModelName) bool { return m == "llama" }
 	})
 	triton := inferencepb.NewGRPCInferenceServiceClient(d.grpcClient())
 	stream, err := triton.ModelStreamInfer(t.Context())
@@ -190,7 +190,7 @@ func TestGRPCStreamRouting(t *testing.T) {
 			t.Fatalf("%s: %v, %v", id, out, err)
 		}
 	}
-	if got := pods.last(); got.Model != "llama" || !got.Streams || !got.Replayable || got.Frontend != regions.GRPC {
+	if got := pods.last(); got.Model != "llama" || !got.Streams || !got.Replayable || got.Frontend != core.GRPC {
 		t.Errorf("%+v", got)
 	}
 	if err := stream.CloseSend(); err != nil {
@@ -367,7 +367,7 @@ func TestRawGRPCExchanges(t *testing.T) {
 
 // TestGRPCAuthentication checks that all methods but health checks fail identically without a key.
 func TestGRPCAuthentication(t *testing.T) {
-	r, tokens := ring(t, keyring.Key{ID: "one", Models: []regions.ModelName{"llama"}}, keyring.Key{ID: "slow", Rate: 0.001, Burst: 1, Class: regions.ClassHigh})
+	r, tokens := ring(t, keyring.Key{ID: "one", Models: []core.ModelName{"llama"}}, keyring.Key{ID: "slow", Rate: 0.001, Burst: 1, Class: core.ClassHigh})
 	pods := &grpcEchoer{}
 	d := open(t, func(o *gateway.Options) { o.Forward, o.Policy.Keys = pods, r })
 	conn := d.grpcClient()
@@ -413,7 +413,7 @@ func TestGRPCAuthentication(t *testing.T) {
 			t.Errorf("%s: %v %s %v, want %v", tt.model, code, text, said, tt.want)
 		}
 	}
-	if got := pods.last(); got.Class != regions.ClassHigh || got.Key == "" {
+	if got := pods.last(); got.Class != core.ClassHigh || got.Key == "" {
 		t.Errorf("%+v", got)
 	}
 	d.server.Close()

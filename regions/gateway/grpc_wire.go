@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
 )
 
 // Field numbers in a ModelInferRequest, in its input tensors, and in their typed contents.

@@ -1,7 +1,7 @@
 package gateway
 
 import (
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 )
 
@@ -18,7 +18,7 @@ func (g *Gateway) needsHashes(inbound *requestState) bool {
 }
 
 // hashesPromptsOf reports whether a model's prompts are hashed or, for an empty name, whether any model's are.
-func (g *Gateway) hashesPromptsOf(model regions.ModelName) bool {
+func (g *Gateway) hashesPromptsOf(model core.ModelName) bool {
 	return g.opts.HashPrompts || g.opts.CacheAware(model)
 }
 
@@ -32,7 +32,7 @@ func partition(blocks []uint64, settings *fields.Request) []uint64 {
 }
 
 // setPrompt fills in the fields of req that describe a prompt of the given size and hashes.
-func (g *Gateway) setPrompt(req *regions.Request, inbound *requestState, size int, blocks []uint64) {
+func (g *Gateway) setPrompt(req *core.Request, inbound *requestState, size int, blocks []uint64) {
 	req.PromptBytes = size
 	req.Blocks = blocks
 	req.Prefix = nil

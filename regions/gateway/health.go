@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // regionHealthPath is the health check for a global balancer. A slash and a model's name may follow.
@@ -12,12 +12,12 @@ const regionHealthPath = "/rhumb/health"
 
 // regionHealthModel returns the model that a region health check names, which is empty for all models. ok is false
 // for any other request.
-func regionHealthModel(method, path string) (model regions.ModelName, ok bool) {
+func regionHealthModel(method, path string) (model core.ModelName, ok bool) {
 	rest, ok := strings.CutPrefix(path, regionHealthPath)
 	if !ok || rest != "" && rest[0] != '/' || method != http.MethodGet && method != http.MethodHead {
 		return "", false
 	}
-	return regions.ModelName(strings.TrimPrefix(rest, "/")), true
+	return core.ModelName(strings.TrimPrefix(rest, "/")), true
 }
 
 // isBalancersCheck reports whether a request may be the default health check of a cloud's load balancer.
@@ -37,7 +37,7 @@ func (g *Gateway) serveRoot(inbound *requestState, text []byte) {
 }
 
 // serveRegionHealth tells a global balancer whether to send a model's clients here. It needs no key.
-func (g *Gateway) serveRegionHealth(inbound *requestState, r *http.Request, model regions.ModelName) error {
+func (g *Gateway) serveRegionHealth(inbound *requestState, r *http.Request, model core.ModelName) error {
 	inbound.route.name = routeHealth
 	inbound.Header().Set("Cache-Control", "no-store")
 	if err := g.checkResidency(inbound, r); err != nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
 
@@ -14,12 +14,12 @@ func TestRegionHealth(t *testing.T) {
 	keys, _ := ring(t, keyring.Key{ID: "any"})
 	g := gateway.New(gateway.Options{
 		Forward: &recordingForwarder{}, Policy: gateway.Policy{Keys: keys},
-		Geographies: func(regions.ID) []string { return []string{"eu"} },
-		BoundHosts: func() (map[string]regions.Residency, bool) {
-			return map[string]regions.Residency{"eu.test": "eu", "us.test": "us"}, true
+		Geographies: func(core.RegionID) []string { return []string{"eu"} },
+		BoundHosts: func() (map[string]core.Residency, bool) {
+			return map[string]core.Residency{"eu.test": "eu", "us.test": "us"}, true
 		},
-		Health: func(model regions.ModelName, within regions.Residency) (string, bool) {
-			return map[regions.ModelName]string{"": "serving", "org/m": "draining"}[model], model == "" || within == "eu"
+		Health: func(model core.ModelName, within core.Residency) (string, bool) {
+			return map[core.ModelName]string{"": "serving", "org/m": "draining"}[model], model == "" || within == "eu"
 		},
 	})
 	for _, c := range []struct {

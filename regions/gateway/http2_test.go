@@ -18,8 +18,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -92,9 +92,9 @@ func inBubble(t *testing.T, test func(*bubble)) {
 				podServer := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { b.pod(w, r) })}
 				pods := pool.New(pool.DefaultOptions())
 				now := time.Now()
-				pods.SetPods(now, []regions.Pod{{
+				pods.SetPods(now, []core.Pod{{
 					ID: "a", HTTP: netip.MustParseAddrPort("10.0.0.1:8000"),
-					Models: []regions.PodModel{{Name: "llama", Slots: 128}},
+					Models: []core.PodModel{{Name: "llama", Slots: 128}},
 				}})
 				pods.SetChecks(now, "a", "llama", verdict.Checks{Finding: verdict.Passing})
 				o := proxy.DefaultOptions("here", pods)

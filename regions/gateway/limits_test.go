@@ -12,17 +12,17 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // limitedPod returns a Forwarder that calls a function in place of a pod.
 func limitedPod(pod http.HandlerFunc) gateway.Forwarder {
-	return gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, _ regions.Request) { pod(w, r) })
+	return gatewaytest.Func(func(w http.ResponseWriter, r *http.Request, _ core.Request) { pod(w, r) })
 }
 
 // limitedGateway has one key, whose ID is "team", and a clock that the test sets.
@@ -39,8 +39,8 @@ func newLimitedGateway(t *testing.T, limits quota.Limits) *limitedGateway {
 	g.pod = func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }
 	o := gateway.DefaultOptions(limitedPod(func(w http.ResponseWriter, r *http.Request) { g.pod(w, r) }))
 	o.Policy.Keys, o.Now = keys, func() time.Time { return g.now }
-	o.Guest = func(*http.Request, time.Time) (regions.Guest, error) {
-		return regions.Guest{From: "us", Model: "llama", Key: "team"}, nil
+	o.Guest = func(*http.Request, time.Time) (core.Guest, error) {
+		return core.Guest{From: "us", Model: "llama", Key: "team"}, nil
 	}
 	g.Gateway = gateway.New(o)
 	return g

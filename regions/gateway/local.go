@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -83,15 +83,15 @@ func (g *Gateway) status(inbound *requestState, r *http.Request) bool {
 
 // listed is a model in OpenAI's list.
 type listed struct {
-	ID      regions.ModelName `json:"id"`
-	Object  string            `json:"object"`
-	Created int64             `json:"created"`
-	OwnedBy string            `json:"owned_by,omitempty"`
-	Stats   *struct{}         `json:"stats,omitempty"`
+	ID      core.ModelName `json:"id"`
+	Object  string         `json:"object"`
+	Created int64          `json:"created"`
+	OwnedBy string         `json:"owned_by,omitempty"`
+	Stats   *struct{}      `json:"stats,omitempty"`
 	listing.Details
 }
 
-func (g *Gateway) listed(inbound *requestState, m regions.ModelName) listed {
+func (g *Gateway) listed(inbound *requestState, m core.ModelName) listed {
 	return listed{ID: m, Object: "model", Created: g.started.Unix(), OwnedBy: "rhumb", Details: g.details(inbound, m)}
 }
 

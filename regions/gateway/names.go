@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // routedNames is a table with a policy's routes, and what it was made from.
@@ -53,24 +53,24 @@ func (g *Gateway) scopeOf(inbound *requestState) names.Scope {
 }
 
 // lookUp describes a model as the regions that may serve a request have it, and reports whether any does.
-func (g *Gateway) lookUp(inbound *requestState, model regions.ModelName) (_ listing.Model, listed bool) {
+func (g *Gateway) lookUp(inbound *requestState, model core.ModelName) (_ listing.Model, listed bool) {
 	return inbound.names.Model(model).Within(g.scopeOf(inbound))
 }
 
 // isInFleet reports whether a region that may serve a request lists a model.
-func (g *Gateway) isInFleet(inbound *requestState, model regions.ModelName) bool {
+func (g *Gateway) isInFleet(inbound *requestState, model core.ModelName) bool {
 	_, listed := g.lookUp(inbound, model)
 	return listed
 }
 
 // isOutOfReach reports whether only regions that may not serve a request have a model. It ignores what
 // [Gateway.spillResidency] adds, which is temporary.
-func (g *Gateway) isOutOfReach(inbound *requestState, model regions.ModelName) bool {
+func (g *Gateway) isOutOfReach(inbound *requestState, model core.ModelName) bool {
 	return inbound.names.IsOutOfReach(model, inbound.key.Bound(), inbound.residency, g.opts.Geographies)
 }
 
 // fleetModels returns the models of the regions that may serve a request.
-func (g *Gateway) fleetModels(inbound *requestState) (models []regions.ModelName) {
+func (g *Gateway) fleetModels(inbound *requestState) (models []core.ModelName) {
 	scope := g.scopeOf(inbound)
 	for _, e := range inbound.names.Entries() {
 		if slices.ContainsFunc(e.Holders, func(h names.Holder) bool { return scope(h.Region) }) {
@@ -81,7 +81,7 @@ func (g *Gateway) fleetModels(inbound *requestState) (models []regions.ModelName
 }
 
 // usableNames returns the names under which the fleet and the key's providers would serve a request.
-func (g *Gateway) usableNames(inbound *requestState) []regions.ModelName {
+func (g *Gateway) usableNames(inbound *requestState) []core.ModelName {
 	models := g.fleetModels(inbound)
 	if inbound.key != nil && g.opts.Providers != nil {
 		for _, name := range g.opts.Providers.Models(inbound.key.Providers, inbound.residency, false) {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -22,22 +22,22 @@ func (NoFleet) Names() *names.Table { return noNames }
 func (NoFleet) Loading() bool { return false }
 
 // RouteOf implements [Forwarder].
-func (NoFleet) RouteOf(regions.ModelName) proxy.Route { return proxy.Route{} }
+func (NoFleet) RouteOf(core.ModelName) proxy.Route { return proxy.Route{} }
 
 // IsDown implements [Forwarder].
-func (NoFleet) IsDown(regions.Request) bool { return false }
+func (NoFleet) IsDown(core.Request) bool { return false }
 
 // ShowDemand implements [Forwarder].
-func (NoFleet) ShowDemand(regions.Request) {}
+func (NoFleet) ShowDemand(core.Request) {}
 
 // AwaitQuota implements [Forwarder]. There is no queue.
-func (NoFleet) AwaitQuota(context.Context, regions.Request, regions.Quota) bool { return false }
+func (NoFleet) AwaitQuota(context.Context, core.Request, core.Quota) bool { return false }
 
 // FreeLimit implements [Forwarder].
 func (NoFleet) FreeLimit(_, _ string) {}
 
 // Relay implements [Forwarder].
-func (NoFleet) Relay(w http.ResponseWriter, _ *http.Request, _ regions.Request, _ proxy.Fleet) {
+func (NoFleet) Relay(w http.ResponseWriter, _ *http.Request, _ core.Request, _ proxy.Fleet) {
 	w.WriteHeader(http.StatusBadGateway)
 }
 
@@ -47,6 +47,6 @@ func (NoFleet) Statistics(context.Context) (modelstats.Report, error) {
 }
 
 // OllamaPages implements [Forwarder].
-func (NoFleet) OllamaPages(context.Context, string, []regions.ID, regions.Request) ([][]byte, error) {
+func (NoFleet) OllamaPages(context.Context, string, []core.RegionID, core.Request) ([][]byte, error) {
 	return nil, nil
 }

@@ -3,9 +3,9 @@ package gateway
 import (
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/ollama"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
 )
 
 // This file has what is particular to Ollama's own API. Its requests use a pod's OpenAI port.
@@ -37,7 +37,7 @@ func findOllama(path string) (r route, allow string, ok bool) {
 	if purpose == ollama.ListModels || purpose == ollama.DescribeServer {
 		return route{name: name, fixed: path, gather: (*Gateway).describeOllama}, "GET, HEAD", true
 	}
-	return route{name: name, frontend: regions.OpenAI, fixed: path, engine: engine.Ollama}, http.MethodPost, purpose != 0
+	return route{name: name, frontend: core.OpenAI, fixed: path, engine: engine.Ollama}, http.MethodPost, purpose != 0
 }
 
 // isOllama reports whether the route belongs to Ollama's API.
@@ -45,13 +45,13 @@ func (r route) isOllama() bool { return ollama.Has(r.fixed) }
 
 // isOllamaSpelling reports whether Ollama itself would run model for a request with the given name. The body then
 // keeps that name, because the response repeats it.
-func (r route) isOllamaSpelling(name, model regions.ModelName) bool {
+func (r route) isOllamaSpelling(name, model core.ModelName) bool {
 	return r.isOllama() && name != "" && name == engine.OllamaShortName(model)
 }
 
 // ollamaFields are the fields that Ollama reads differently from OpenAI.
 type ollamaFields struct {
-	name      regions.ModelName // the old spelling of "model"
+	name      core.ModelName // the old spelling of "model"
 	hasStream bool
 }
 
@@ -59,7 +59,7 @@ type ollamaFields struct {
 func (f *ollamaFields) set(key, value string) {
 	switch key {
 	case "name":
-		f.name = regions.ModelName(value)
+		f.name = core.ModelName(value)
 	case "stream":
 		f.hasStream = true
 	}

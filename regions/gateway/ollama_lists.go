@@ -4,9 +4,9 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/ollama"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
 )
 
 // describeOllama answers for all Ollama pods as one server would. A fleet without any lacks these paths, because
@@ -38,9 +38,9 @@ func (g *Gateway) describeOllama(inbound *requestState, r *http.Request) error {
 }
 
 // ollamaRegions returns the regions whose Ollama pods may serve a request. Another region asks only about this one.
-func (g *Gateway) ollamaRegions(inbound *requestState) []regions.ID {
+func (g *Gateway) ollamaRegions(inbound *requestState) []core.RegionID {
 	found := inbound.names.RegionsWith(engine.Ollama, g.scopeOf(inbound))
-	return slices.DeleteFunc(found, func(region regions.ID) bool { return inbound.isSpilledIn() && region != g.opts.Region })
+	return slices.DeleteFunc(found, func(region core.RegionID) bool { return inbound.isSpilledIn() && region != g.opts.Region })
 }
 
 // usableEntries returns an entry for each name that the request's key may use, in the order of the pods' entries.
@@ -57,10 +57,10 @@ func (g *Gateway) usableEntries(inbound *requestState, entries []ollama.Model) [
 
 // namesByModel returns the names to list for each Ollama model, in one spelling each. A route counts for its heaviest
 // target. Another region gets the models' own names, and applies the routes itself.
-func (g *Gateway) namesByModel(inbound *requestState) map[regions.ModelName][]regions.ModelName {
-	namesOf := map[regions.ModelName][]regions.ModelName{}
+func (g *Gateway) namesByModel(inbound *requestState) map[core.ModelName][]core.ModelName {
+	namesOf := map[core.ModelName][]core.ModelName{}
 	rights := inbound.rights()
-	add := func(model, name regions.ModelName) {
+	add := func(model, name core.ModelName) {
 		if described, _ := g.lookUp(inbound, model); slices.Contains(described.APIs, engine.Ollama) {
 			namesOf[model] = append(namesOf[model], name)
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/prometheus/common/expfmt"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 )
@@ -26,10 +26,10 @@ import (
 type echo struct {
 	gatewaytest.NoPods
 	mu   sync.Mutex
-	reqs []regions.Request // under mu
+	reqs []core.Request // under mu
 }
 
-func (e *echo) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+func (e *echo) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
 	e.mu.Lock()
 	e.reqs = append(e.reqs, req)
 	e.mu.Unlock()
@@ -42,11 +42,11 @@ func (e *echo) Forward(w http.ResponseWriter, r *http.Request, req regions.Reque
 }
 
 // last returns the latest request.
-func (e *echo) last() regions.Request {
+func (e *echo) last() core.Request {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if len(e.reqs) == 0 {
-		return regions.Request{}
+		return core.Request{}
 	}
 	return e.reqs[len(e.reqs)-1]
 }
@@ -79,7 +79,7 @@ func TestOpenAI(t *testing.T) {
 	fill := strings.Repeat("x", 100<<10)
 	for _, tt := range []struct {
 		path, body string
-		model      regions.ModelName
+		model      core.ModelName
 		streams    bool
 		prompt     int
 	}{
@@ -99,7 +99,7 @@ func TestOpenAI(t *testing.T) {
 				t.Errorf("%s: %d %.200s, want %.200s", tt.path, status, text, want)
 			}
 			got := pods.last()
-			want := regions.Request{Model: tt.model, IsListed: tt.model != "a/b c", Client: got.Client, URI: tt.path, Frontend: regions.OpenAI, Replayable: true, Streams: tt.streams, PromptBytes: tt.prompt}
+			want := core.Request{Model: tt.model, IsListed: tt.model != "a/b c", Client: got.Client, URI: tt.path, Frontend: core.OpenAI, Replayable: true, Streams: tt.streams, PromptBytes: tt.prompt}
 			want.NoText = tt.path == "/v1/embeddings"
 			if fmt.Sprint(got) != fmt.Sprint(want) {
 				t.Errorf("%s: %+v, want %+v", tt.path, got, want)
@@ -155,7 +155,7 @@ func TestOpenAIRefuses(t *testing.T) {
 }
 
 func TestAKeyOfLowPriorityCannotTakeTheReserve(t *testing.T) {
-	r, tokens := ring(t, keyring.Key{ID: "app"}, keyring.Key{ID: "job", Class: regions.ClassLow})
+	r, tokens := ring(t, keyring.Key{ID: "app"}, keyring.Key{ID: "job", Class: core.ClassLow})
 	pods := &echo{}
 	d := open(t, func(o *gateway.Options) { o.Policy.Keys, o.Forward = r, pods })
 	for _, token := range tokens {
@@ -168,7 +168,7 @@ func TestAKeyOfLowPriorityCannotTakeTheReserve(t *testing.T) {
 
 // TestKeyRestrictsModelInBody checks that a key's model list applies to the model in the body.
 func TestKeyRestrictsModelInBody(t *testing.T) {
-	r, tokens := ring(t, keyring.Key{ID: "one", Models: []regions.ModelName{"llama"}})
+	r, tokens := ring(t, keyring.Key{ID: "one", Models: []core.ModelName{"llama"}})
 	d := open(t, func(o *gateway.Options) { o.Policy.Keys, o.Forward = r, &echo{} })
 	key := []string{"Authorization", "Bearer " + tokens[0]}
 	for body, want := range map[string]int{
@@ -196,28 +196,28 @@ func TestKeyRestrictsModelInBody(t *testing.T) {
 }
 
 func TestClassAndWait(t *testing.T) {
-	r, tokens := ring(t, keyring.Key{ID: "low", Class: regions.ClassLow}, keyring.Key{ID: "plain"}, keyring.Key{ID: "high", Class: regions.ClassHigh})
+	r, tokens := ring(t, keyring.Key{ID: "low", Class: core.ClassLow}, keyring.Key{ID: "plain"}, keyring.Key{ID: "high", Class: core.ClassHigh})
 	free, kept := &echo{}, &echo{}
 	without := open(t, func(o *gateway.Options) { o.Forward = free })
 	with := open(t, func(o *gateway.Options) { o.Forward, o.Policy.Keys = kept, r })
 	for _, tt := range []struct {
 		key    int // -1: the gateway has none
 		fields []string
-		class  regions.Class
+		class  core.Class
 		wait   time.Duration
 		bad    string
 	}{
-		{-1, nil, regions.ClassNormal, 0, ""},
-		{-1, []string{"Rhumb-Priority", "high"}, regions.ClassNormal, 0, ""},
-		{-1, []string{"rhumb-priority", "low"}, regions.ClassLow, 0, ""},
-		{0, nil, regions.ClassLow, 0, ""},
-		{0, []string{"Rhumb-Priority", "high"}, regions.ClassLow, 0, ""},
-		{1, nil, regions.ClassNormal, 0, ""},
-		{1, []string{"Rhumb-Priority", "high"}, regions.ClassNormal, 0, ""},
-		{1, []string{"Rhumb-Priority", "low"}, regions.ClassLow, 0, ""},
-		{2, nil, regions.ClassHigh, 0, ""},
-		{2, []string{"Rhumb-Priority", "normal"}, regions.ClassNormal, 0, ""},
-		{2, []string{"Rhumb-Priority", "high"}, regions.ClassHigh, 0, ""},
+		{-1, nil, core.ClassNormal, 0, ""},
+		{-1, []string{"Rhumb-Priority", "high"}, core.ClassNormal, 0, ""},
+		{-1, []string{"rhumb-priority", "low"}, core.ClassLow, 0, ""},
+		{0, nil, core.ClassLow, 0, ""},
+		{0, []string{"Rhumb-Priority", "high"}, core.ClassLow, 0, ""},
+		{1, nil, core.ClassNormal, 0, ""},
+		{1, []string{"Rhumb-Priority", "high"}, core.ClassNormal, 0, ""},
+		{1, []string{"Rhumb-Priority", "low"}, core.ClassLow, 0, ""},
+		{2, nil, core.ClassHigh, 0, ""},
+		{2, []string{"Rhumb-Priority", "normal"}, core.ClassNormal, 0, ""},
+		{2, []string{"Rhumb-Priority", "high"}, core.ClassHigh, 0, ""},
 
 		{-1, []string{"Rhumb-Max-Wait", "5s"}, 0, 5 * time.Second, ""},
 		{-1, []string{"Rhumb-Max-Wait", "5"}, 0, 5 * time.Second, ""},
@@ -255,13 +255,13 @@ func TestClassAndWait(t *testing.T) {
 func TestAffinity(t *testing.T) {
 	r, tokens := ring(t, keyring.Key{ID: "team-a"})
 	pods := &echo{}
-	rules := map[regions.ModelName]regions.Affinity{
+	rules := map[core.ModelName]core.Affinity{
 		"header": {By: "header", Name: "X-Session"}, "cookie": {By: "cookie", Name: "user"}, "key": {By: "key"},
 		"uri": {By: "uri"}, "client": {By: "client"}, "prompt": {By: "prompt"},
 	}
 	d := open(t, func(o *gateway.Options) {
 		o.Forward, o.Policy.Keys = pods, r
-		o.Affinity = func(m regions.ModelName) regions.Affinity { return rules[m] }
+		o.Affinity = func(m core.ModelName) core.Affinity { return rules[m] }
 	})
 	long := strings.Repeat("x", 1<<20)
 	for _, tt := range []struct{ path, body, want string }{
@@ -293,7 +293,7 @@ func TestAffinity(t *testing.T) {
 // slowForwarder is a forwarder that waits for a minute before it wants the body.
 type slowForwarder struct{ echo }
 
-func (p *slowForwarder) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+func (p *slowForwarder) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 	wait(time.Minute)
 	p.echo.Forward(w, r, req)

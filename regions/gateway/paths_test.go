@@ -8,14 +8,14 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/apipath"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/formats/apipath"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
 
 func TestEveryPathNeedsAKeyForItsModel(t *testing.T) {
-	e := newEngines(t, gateway.Policy{}, keyring.Key{ID: "one", Models: []regions.ModelName{"v2"}}, keyring.Key{ID: "two", Models: []regions.ModelName{"v1", "v2"}})
+	e := newEngines(t, gateway.Policy{}, keyring.Key{ID: "one", Models: []core.ModelName{"v2"}}, keyring.Key{ID: "two", Models: []core.ModelName{"v1", "v2"}})
 	for _, path := range append(apipath.All(), "/") {
 		for _, c := range []struct{ key, body, want string }{
 			{"", `{"model":"v2"}`, "401"},
@@ -62,7 +62,7 @@ func TestTextCountsInEachServersFields(t *testing.T) {
 }
 
 func TestImageEditNamesItsModelInAForm(t *testing.T) {
-	e := newEngines(t, gateway.Policy{}, keyring.Key{ID: "k", Models: []regions.ModelName{"v2"}})
+	e := newEngines(t, gateway.Policy{}, keyring.Key{ID: "k", Models: []core.ModelName{"v2"}})
 	for model, want := range map[string]int{"v2": 200, "v1": 403} {
 		r := httptest.NewRequest(http.MethodPost, "/v1/images/edits", strings.NewReader("--b\r\nContent-Disposition: form-data; name=\"model\"\r\n\r\n"+model+"\r\n--b--\r\n"))
 		r.Header = http.Header{"Content-Type": {"multipart/form-data; boundary=b"}, "Authorization": {"Bearer " + e.tokens["k"]}}
@@ -75,7 +75,7 @@ func TestImageEditNamesItsModelInAForm(t *testing.T) {
 
 // Another server might have its administration there.
 func TestTEIsGeneralPathsReachOnlyTEI(t *testing.T) {
-	e := newEngines(t, gateway.Policy{}, keyring.Key{ID: "k", Models: []regions.ModelName{"v2"}})
+	e := newEngines(t, gateway.Policy{}, keyring.Key{ID: "k", Models: []core.ModelName{"v2"}})
 	for request, body := range map[string]string{"GET /info": "", "POST /": "{}"} {
 		if got := e.served("k", request, body); got != "v2" || e.reqs[len(e.reqs)-1].Engine != engine.TEI {
 			t.Errorf("%s: got %s for %+v", request, got, e.reqs)
@@ -106,7 +106,7 @@ func TestRefusedPathNamesTheSetting(t *testing.T) {
 }
 
 func TestListWithoutV1SuitsInfinitysClient(t *testing.T) {
-	e := newEngines(t, gateway.Policy{}, keyring.Key{ID: "k", Models: []regions.ModelName{"v2"}})
+	e := newEngines(t, gateway.Policy{}, keyring.Key{ID: "k", Models: []core.ModelName{"v2"}})
 	got := e.send("k", "GET /models", "").Body.String()
 	if strings.Count(got, `"id"`) != 1 || !strings.Contains(got, `"id":"v2"`) || !strings.Contains(got, `"stats":{}`) || strings.Contains(got, "owned_by") {
 		t.Errorf("got %s", got)

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -21,19 +21,19 @@ import (
 // fakeSpiller is a Spiller with one peer region.
 type fakeSpiller struct {
 	place.NoTargets
-	ends chan regions.End
+	ends chan core.End
 }
 
-func (a fakeSpiller) Forward(time.Time, regions.Request) (*place.QueueLease, bool) {
+func (a fakeSpiller) Forward(time.Time, core.Request) (*place.QueueLease, bool) {
 	return &place.QueueLease{SpillLease: a}, true
 }
-func (a fakeSpiller) Region() regions.ID { return "there" }
-func (fakeSpiller) Uploaded(time.Time)   {}
+func (a fakeSpiller) Region() core.RegionID { return "there" }
+func (fakeSpiller) Uploaded(time.Time)      {}
 
-func (a fakeSpiller) Endpoint() regions.Endpoint {
-	return regions.Endpoint{Scheme: "http", Host: "there", Port: 8080}
+func (a fakeSpiller) Endpoint() core.Endpoint {
+	return core.Endpoint{Scheme: "http", Host: "there", Port: 8080}
 }
-func (a fakeSpiller) Done(_ time.Time, out regions.Outcome) { a.ends <- out.End }
+func (a fakeSpiller) Done(_ time.Time, out core.Outcome) { a.ends <- out.End }
 
 // link is a connection that can be black-holed.
 type link struct {
@@ -82,7 +82,7 @@ func TestBlackHoledRegionEndsStream(t *testing.T) {
 		g.Go(func() { _ = there.Serve(door) })
 		var dead atomic.Bool
 		o := proxy.DefaultOptions("here", pool.New(pool.DefaultOptions()))
-		o.Spill = fakeSpiller{ends: make(chan regions.End, 1)}
+		o.Spill = fakeSpiller{ends: make(chan core.End, 1)}
 		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := door.dial(ctx, network, addr)
 			return &link{Conn: c, dead: &dead, cut: make(chan struct{})}, err
@@ -91,7 +91,7 @@ func TestBlackHoledRegionEndsStream(t *testing.T) {
 		front, client := listenInMemory(), &http.Transport{}
 		client.DialContext = front.dial
 		here := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			forward.Forward(w, r, regions.Request{Model: "llama", Replayable: true, Streams: true})
+			forward.Forward(w, r, core.Request{Model: "llama", Replayable: true, Streams: true})
 		})}
 		g.Go(func() { _ = here.Serve(front) })
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://here/v2/models/llama/generate_stream", strings.NewReader("{}"))
@@ -114,7 +114,7 @@ func TestBlackHoledRegionEndsStream(t *testing.T) {
 		if took := time.Since(at); took < 11*time.Second || took > 12*time.Second {
 			t.Errorf("it ended after %v", took)
 		}
-		if end := <-o.Spill.(fakeSpiller).ends; end != regions.EndPodLost {
+		if end := <-o.Spill.(fakeSpiller).ends; end != core.EndPodLost {
 			t.Errorf("it ended as %v", end)
 		}
 		_ = res.Body.Close()

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 )
 
 // Request headers that set the queue priority and the queue timeout.
@@ -25,7 +25,7 @@ const longestWait = 24 * time.Hour
 // The priority is capped at the API key's priority, or at normal if keys are
 // not in use, since every client could otherwise claim the highest.
 func (inbound *requestState) parseOptions(h http.Header) error {
-	most := regions.ClassNormal
+	most := core.ClassNormal
 	if inbound.key != nil {
 		most = inbound.key.Class
 	}
@@ -33,7 +33,7 @@ func (inbound *requestState) parseOptions(h http.Header) error {
 	if inbound.isSpilledIn() {
 		inbound.class = inbound.spilled.Class // validated by the source region
 	} else if values, ok := h[classHeader]; ok {
-		c, known := regions.ParseClass(values[0])
+		c, known := core.ParseClass(values[0])
 		if !known || len(values) > 1 {
 			return badHeader(classHeader, "high, normal or low")
 		}
@@ -43,7 +43,7 @@ func (inbound *requestState) parseOptions(h http.Header) error {
 		if values[0] != "use" || len(values) > 1 {
 			return badHeader(reserveHeader, "use")
 		}
-		inbound.usesReserve = most >= regions.ClassNormal // such a client could take those slots anyway
+		inbound.usesReserve = most >= core.ClassNormal // such a client could take those slots anyway
 	}
 	if values, ok := h[resumeoffer.Header]; ok {
 		inbound.continues = resumeoffer.Parse(values[0])
@@ -55,7 +55,7 @@ func (inbound *requestState) parseOptions(h http.Header) error {
 		}
 		inbound.maxWait = d
 	}
-	if values, ok := h[rpc.TimeoutHeader]; ok && inbound.route.frontend == regions.GRPC {
+	if values, ok := h[rpc.TimeoutHeader]; ok && inbound.route.frontend == core.GRPC {
 		d, err := rpc.ParseTimeout(values[0])
 		if err != nil {
 			return badRequest(err.Error())
@@ -74,8 +74,8 @@ const flexWait = 9 * time.Minute
 
 // applyServiceTier gives low priority to a request whose body, which has been read, asks for the flex tier.
 func (inbound *requestState) applyServiceTier() {
-	if inbound.state.flex && inbound.route.frontend == regions.OpenAI {
-		inbound.class = regions.ClassLow
+	if inbound.state.flex && inbound.route.frontend == core.OpenAI {
+		inbound.class = core.ClassLow
 		inbound.maxWait = cmp.Or(inbound.maxWait, flexWait)
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
-	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
@@ -26,7 +26,7 @@ func (g *Gateway) mayUseProviders(inbound *requestState) bool {
 }
 
 // providersFor returns the hosted providers that may serve a request, or nil.
-func (g *Gateway) providersFor(inbound *requestState, req *regions.Request, fallback bool) *provider.Resort {
+func (g *Gateway) providersFor(inbound *requestState, req *core.Request, fallback bool) *provider.Resort {
 	if !g.mayUseProviders(inbound) {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (g *Gateway) providersFor(inbound *requestState, req *regions.Request, fall
 		need.Models = append(need.Models, inbound.names.SpellingsOf(inbound.routing.route.Fallback)...)
 	}
 	isTooCostly := func(name string) bool {
-		return slices.ContainsFunc(need.Models, func(m regions.ModelName) bool { return !g.affords(inbound, name, inbound.names.Canonical(m)) })
+		return slices.ContainsFunc(need.Models, func(m core.ModelName) bool { return !g.affords(inbound, name, inbound.names.Canonical(m)) })
 	}
 	need.Providers = slices.DeleteFunc(slices.Clone(need.Providers), isTooCostly)
 	return g.opts.Providers.For(need)
@@ -85,8 +85,8 @@ func (it *itinerary) sendToProvider(w *missFilter) {
 		}
 	}()
 	defer w.catchAbort()
-	g.forwarder.Relay(w, r, regions.Request{
-		Model: ours, Frontend: regions.OpenAI, Streams: req.Streams, Replayable: true, PromptBytes: req.PromptBytes, Until: req.Until,
+	g.forwarder.Relay(w, r, core.Request{
+		Model: ours, Frontend: core.OpenAI, Streams: req.Streams, Replayable: true, PromptBytes: req.PromptBytes, Until: req.Until,
 		Only: req.Only, Residency: req.Residency, CacheSalt: req.CacheSalt, Blocks: req.Blocks,
 	}, claim)
 }

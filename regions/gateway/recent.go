@@ -4,13 +4,13 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // remember adds a request that has ended to the recent ones. keep says whether it gets a record.
 func (g *Gateway) remember(inbound *requestState, model string, keep bool) {
 	inbound.rec.Aside = inbound.route.takesNoSlot()
-	inbound.rec.LowPriority = inbound.class == regions.ClassLow
+	inbound.rec.LowPriority = inbound.class == core.ClassLow
 	g.recent.Add(&inbound.rec, model, keep)
 	g.countUse(inbound, &inbound.rec.Record)
 	if inbound.allowance == nil {

@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/shape"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/shape"
+	"github.com/rhumb-lb/rhumb/internal/transport/deadlines"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/gateway/lanes"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/transport/deadlines"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // NewRelay returns the handler of a proxy that runs beside a client. It describes each request as a region's gateway
@@ -22,7 +22,7 @@ func NewRelay(to Sender) http.Handler {
 		Sender
 		NoFleet
 	}{Sender: to}
-	return relay{New(Options{Forward: forwarder, Generates: func(regions.ModelName) bool { return true }})}
+	return relay{New(Options{Forward: forwarder, Generates: func(core.ModelName) bool { return true }})}
 }
 
 type relay struct{ gateway *Gateway }
@@ -63,33 +63,33 @@ func (h relay) serve(w http.ResponseWriter, r *http.Request, whole *lanes.Stream
 }
 
 // describe receives the body of a known route, and returns what decides about retries.
-func (h relay) describe(inbound *requestState, r *http.Request) (regions.Request, error) {
+func (h relay) describe(inbound *requestState, r *http.Request) (core.Request, error) {
 	path, err := validate(r)
 	if err != nil {
-		return regions.Request{}, err
+		return core.Request{}, err
 	}
 	if err := inbound.bindRequest(r); err != nil {
-		return regions.Request{}, err
+		return core.Request{}, err
 	}
 	if inbound.route, err = routeOf(r, path, nil); err != nil && rpc.IsCall(r) {
-		return regions.Request{}, err // the request may be a stream, whose body never ends
+		return core.Request{}, err // the request may be a stream, whose body never ends
 	}
 	if err != nil || inbound.route.isLocal() {
 		safe := err == nil || r.Method == http.MethodGet || r.Method == http.MethodOptions
-		return regions.Request{Frontend: shape.FrontendOf(r), Aside: safe, Replayable: safe, Residency: inbound.residency}, nil
+		return core.Request{Frontend: shape.FrontendOf(r), Aside: safe, Replayable: safe, Residency: inbound.residency}, nil
 	}
 	if err := inbound.parseOptions(r.Header); err != nil {
-		return regions.Request{}, err
+		return core.Request{}, err
 	}
 	g := h.gateway
 	err = g.read(g.policy.Load(), inbound, r)
 	if no, ok := errors.AsType[*refusal](err); err != nil && (!ok || no.param != "model") { // a region may have a default model
-		return regions.Request{}, err
+		return core.Request{}, err
 	}
 	req := g.request(inbound, r)
-	req.Same = regions.Fingerprint{}
+	req.Same = core.Fingerprint{}
 	state := req.State
-	stateful := inbound.fields.Background || state.ID != "" && (state.Kind != regions.StateRequest || !state.Creates)
+	stateful := inbound.fields.Background || state.ID != "" && (state.Kind != core.StateRequest || !state.Creates)
 	req.Replayable = (req.Replayable || req.Aside) && !stateful
 	return req, nil
 }

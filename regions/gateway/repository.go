@@ -4,14 +4,14 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 )
 
 // indexEntry is a model in Triton's repository index. It has no version, because pods may differ in that.
 type indexEntry struct {
-	Name  regions.ModelName `json:"name"`
-	State string            `json:"state"`
+	Name  core.ModelName `json:"name"`
+	State string         `json:"state"`
 }
 
 // index lists the names in /v1/models. All are ready, since a request for one without a pod may wait or spill over.

@@ -9,15 +9,15 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/transport/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
-	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 	"github.com/rhumb-lb/rhumb/regions/gateway/lanes"
 	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/transport/deadlines"
 )
 
 // requestState holds the state of one request and wraps its ResponseWriter.
@@ -33,7 +33,7 @@ type requestState struct {
 	permit      permit
 	user        string            // empty unless that key names its users
 	tokens      [2]string         // the credentials that gave that key; empty for a spilled request and the default key
-	spilled     regions.Guest     // From is set if another region spilled the request over
+	spilled     core.Guest        // From is set if another region spilled the request over
 	continues   resumeoffer.Offer // of the stream that the client continues, if any
 	mover       *mover            // nil unless the client can move the request to another region
 	route       route
@@ -43,8 +43,8 @@ type requestState struct {
 	state       stateFields
 	fields      fields.Request
 	release     func() // frees the stored body
-	class       regions.Class
-	usesReserve bool // see [regions.Request.UsesReserve]
+	class       core.Class
+	usesReserve bool // see [core.Request.UsesReserve]
 	// maxWait is the client's queue timeout, and timeout its overall one. Zero means unset.
 	maxWait, timeout time.Duration
 	streams          bool   // the client asked for an event stream
@@ -53,18 +53,18 @@ type requestState struct {
 	prompt           []byte // prefix of the prompt
 	promptBytes      int    // size of the text that the model reads or, if the body has none, of the body
 	needsHashes      bool
-	blocks           []uint64 // see regions.Request.Blocks
+	blocks           []uint64 // see core.Request.Blocks
 	done             bool     // the handler returned without a panic
 	refusalText      string   // what the client was told, if the gateway refused the request
 
 	isOneOfSeveral  bool // the request is of one of several tenants
 	keepsCacheApart bool // the request is of one of several tenants, which do not share caches
 
-	residency    regions.Residency // of the host name, the key and the request
-	confinement  regions.Residency // applies because the host name is unlisted; see [Gateway.bindHost]
-	hostsUnknown bool              // the restrictions of host names have not been received
+	residency    core.Residency // of the host name, the key and the request
+	confinement  core.Residency // applies because the host name is unlisted; see [Gateway.bindHost]
+	hostsUnknown bool           // the restrictions of host names have not been received
 
-	asked        regions.ModelName // the name that the client sent, if routing replaced it
+	asked        core.ModelName // the name that the client sent, if routing replaced it
 	rec          meter.Account
 	reported     usage.Tokens        // tokens of a gRPC stream that interim records have covered
 	reportedCost usage.Money         // of the reported tokens
@@ -72,7 +72,7 @@ type requestState struct {
 	grant        *accounts.Grant     // nil unless the request counts toward fleet-wide limits
 	reservation  *reservation        // has that grant, also after a gRPC stream has taken it over
 	book         *budget.Book        // the teams and prices at its admission
-	chosen       regions.ModelName   // the model or target, which a fallback may have replaced
+	chosen       core.ModelName      // the model or target, which a fallback may have replaced
 	resort       *provider.Resort    // nil unless a hosted provider may serve the request
 
 	stream     *limitedStream    // nil unless the request is a gRPC stream
@@ -89,7 +89,7 @@ type recorder struct {
 	// allowance is the state of the key's fleet-wide limits, if they were checked.
 	allowance *accounts.Decision
 	// enforced is the restriction that the response confirms to the client.
-	enforced regions.Residency
+	enforced core.Residency
 }
 
 // Unwrap lets http.ResponseController reach the server's writer.

@@ -7,12 +7,12 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
 )
 
 // reservation lets the queue reserve a request's tokens and their cost when the request gets a slot. It implements
-// [regions.Quota].
+// [core.Quota].
 type reservation struct {
 	gateway *Gateway
 	inbound *requestState
@@ -27,8 +27,8 @@ type reservation struct {
 	waitsFor budget.Account    // under which Gateway.waiting counts the request, if at all
 }
 
-// Reserve implements [regions.Quota]. It applies the limits as they are now.
-func (q *reservation) Reserve(now time.Time) regions.Reservation {
+// Reserve implements [core.Quota]. It applies the limits as they are now.
+func (q *reservation) Reserve(now time.Time) core.Reservation {
 	if !q.grant.IsReserved() {
 		policy := q.gateway.policy.Load()
 		t := tariff{q.key, &policy.book}
@@ -40,22 +40,22 @@ func (q *reservation) Reserve(now time.Time) regions.Reservation {
 	switch {
 	case q.grant.IsReserved():
 		q.stopWaiting()
-		return regions.Reserved
+		return core.Reserved
 	case q.last.IsFinal():
-		return regions.LimitUsedUp
+		return core.LimitUsedUp
 	default:
 		q.waitFor(budget.Account{Name: q.last.By.Name, IsTeam: q.last.By.IsTeam, User: q.last.By.User})
-		return regions.LimitBusy
+		return core.LimitBusy
 	}
 }
 
-// Release implements [regions.Quota].
+// Release implements [core.Quota].
 func (q *reservation) Release(now time.Time) { q.grant.Release(now) }
 
-// MaxWait implements [regions.Quota].
+// MaxWait implements [core.Quota].
 func (q *reservation) MaxWait() time.Duration { return q.inbound.maxWait }
 
-// Refuse implements [regions.Quota].
+// Refuse implements [core.Quota].
 func (q *reservation) Refuse() (reason, text string, retryAfter time.Duration) {
 	q.last.Requests, q.last.Tokens = q.shown.Requests, q.shown.Tokens
 	q.shown = q.last
@@ -82,7 +82,7 @@ func (q *reservation) payerUnder(policy *accessPolicy, t tariff) accounts.Payer 
 			p.User.Limits = latest.UserLimits
 		}
 	}
-	outranked := func(highest regions.Class) int { return max(0, int(highest-q.inbound.class)) }
+	outranked := func(highest core.Class) int { return max(0, int(highest-q.inbound.class)) }
 	p.Key.Outranked = outranked(q.key.Class)
 	p.User.Outranked = p.Key.Outranked
 	if team := q.key.Team; team != "" {
@@ -96,8 +96,8 @@ func (q *reservation) payerUnder(policy *accessPolicy, t tariff) accounts.Payer 
 }
 
 // teamClassesOf returns the highest priority among each team's keys. keys may be nil.
-func teamClassesOf(keys *keyring.Ring) map[string]regions.Class {
-	classes := map[string]regions.Class{}
+func teamClassesOf(keys *keyring.Ring) map[string]core.Class {
+	classes := map[string]core.Class{}
 	if keys == nil {
 		return classes
 	}
@@ -119,7 +119,7 @@ func (q *reservation) becomesFree(t tariff) bool {
 	}
 	q.isFree.Store(true)
 	if q == inbound.reservation {
-		inbound.resort.Exclude(func(provider string, model regions.ModelName) bool {
+		inbound.resort.Exclude(func(provider string, model core.ModelName) bool {
 			return !g.affords(inbound, provider, inbound.names.Canonical(model))
 		})
 	}
@@ -144,5 +144,5 @@ func (q *reservation) changeModel() {
 
 // mayStart reports whether the request has its reservation or can get it now. q may be nil.
 func (q *reservation) mayStart(now time.Time) bool {
-	return q == nil || q.Reserve(now) == regions.Reserved
+	return q == nil || q.Reserve(now) == core.Reserved
 }

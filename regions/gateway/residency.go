@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // residencyReason is the Rhumb-Reason for a request that has reached a region that may not serve it.
@@ -23,9 +23,9 @@ func (g *Gateway) bindHost(inbound *requestState, r *http.Request) {
 	if len(hosts) == 0 {
 		return
 	}
-	inbound.confinement = hosts[regions.UnlistedHost]
+	inbound.confinement = hosts[core.UnlistedHost]
 	bind := func(host string) {
-		if residency, isListed := hosts[regions.HostName(host)]; isListed {
+		if residency, isListed := hosts[core.HostName(host)]; isListed {
 			inbound.residency = inbound.residency.And(residency)
 			inbound.confinement = ""
 		}
@@ -41,7 +41,7 @@ func (g *Gateway) bindHost(inbound *requestState, r *http.Request) {
 // bindRequest adds the restrictions of the key, the request and the region that spilled it over. It confines a request
 // for an unlisted host, unless a director or another region has routed it.
 func (inbound *requestState) bindRequest(r *http.Request) error {
-	asked, namesRegions, err := regions.RequestedResidency(r.Header, r.URL.RawQuery)
+	asked, namesRegions, err := core.RequestedResidency(r.Header, r.URL.RawQuery)
 	if err != nil {
 		return badRequest(err.Error())
 	}
@@ -53,12 +53,12 @@ func (inbound *requestState) bindRequest(r *http.Request) error {
 }
 
 // confirm adds a request's restriction to the headers of its response.
-func confirm(h http.Header, residency regions.Residency) {
+func confirm(h http.Header, residency core.Residency) {
 	if geographies := residency.Geographies(); geographies != "" {
-		h[regions.GeographyHeader] = []string{string(geographies)}
+		h[core.GeographyHeader] = []string{string(geographies)}
 	}
 	if only := residency.Only(); only != "" {
-		h[regions.OnlyHeader] = []string{only}
+		h[core.OnlyHeader] = []string{only}
 	}
 }
 
@@ -85,14 +85,14 @@ func (g *Gateway) checkResidency(inbound *requestState, r *http.Request) error {
 
 // spillResidency returns the restriction on the other regions that may serve the request. While the restrictions of host
 // names are unknown, only a region that has all of this one's labels is certain to meet them.
-func (g *Gateway) spillResidency(inbound *requestState) regions.Residency {
+func (g *Gateway) spillResidency(inbound *requestState) core.Residency {
 	if !inbound.hostsUnknown {
 		return inbound.residency
 	}
-	return inbound.residency.And(regions.Residency(strings.Join(g.opts.Geographies(g.opts.Region), ";")))
+	return inbound.residency.And(core.Residency(strings.Join(g.opts.Geographies(g.opts.Region), ";")))
 }
 
 // servingGeography returns the labels of the last region in which a request was tried.
 func (g *Gateway) servingGeography(rec *usage.Record) string {
-	return strings.Join(g.opts.Geographies(cmp.Or(regions.ID(rec.SpilledTo), g.opts.Region)), ",")
+	return strings.Join(g.opts.Geographies(cmp.Or(core.RegionID(rec.SpilledTo), g.opts.Region)), ",")
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
 
@@ -21,10 +21,10 @@ func TestResidency(t *testing.T) {
 		name, host   string
 		key          int
 		header       []string
-		spilled      regions.Residency
+		spilled      core.Residency
 		unknownHosts bool
 		status       int
-		want         regions.Residency // of the forwarded request
+		want         core.Residency // of the forwarded request
 	}{
 		{name: "unrestricted", status: 200},
 		{name: "key", key: euKey, status: 200, want: "eu,ch"},
@@ -55,15 +55,15 @@ func TestResidency(t *testing.T) {
 			to := &recordingForwarder{}
 			g := gateway.New(gateway.Options{
 				Forward: to, Region: "berlin", Policy: gateway.Policy{Keys: keys},
-				Geographies: func(regions.ID) []string { return []string{"de", "eu"} },
-				BoundHosts: func() (map[string]regions.Residency, bool) {
-					return map[string]regions.Residency{
+				Geographies: func(core.RegionID) []string { return []string{"de", "eu"} },
+				BoundHosts: func() (map[string]core.Residency, bool) {
+					return map[string]core.Residency{
 						"example.com": "", "eu.example.test": "eu", "us.example.test": "us",
-						"near.example.test": "@berlin,@paris", "far.example.test": "@paris", regions.UnlistedHost: confined,
+						"near.example.test": "@berlin,@paris", "far.example.test": "@paris", core.UnlistedHost: confined,
 					}, !c.unknownHosts
 				},
-				Guest: func(*http.Request, time.Time) (regions.Guest, error) {
-					return regions.Guest{From: "paris", Model: "llama", Key: "any", Residency: c.spilled}, nil
+				Guest: func(*http.Request, time.Time) (core.Guest, error) {
+					return core.Guest{From: "paris", Model: "llama", Key: "any", Residency: c.spilled}, nil
 				},
 			})
 			r, w := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/completions", strings.NewReader(`{"model":"llama"}`)), httptest.NewRecorder()
@@ -82,7 +82,7 @@ func TestResidency(t *testing.T) {
 			if c.status == 200 && to.reqs[0].Residency != c.want {
 				t.Errorf("forwarded with %q, want %q", to.reqs[0].Residency, c.want)
 			}
-			got := regions.Residency(w.Header().Get("Rhumb-Geography")).And(regions.FromOnly(w.Header().Get("Rhumb-Only")))
+			got := core.Residency(w.Header().Get("Rhumb-Geography")).And(core.FromOnly(w.Header().Get("Rhumb-Only")))
 			if c.spilled == "" && !c.unknownHosts && got != c.want {
 				t.Errorf("the response confirms %q", got)
 			}

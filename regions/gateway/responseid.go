@@ -11,7 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // This file binds the ID of a stored response to the caller that created it and to the model
@@ -30,7 +30,7 @@ type modelHint uint32
 const modelHintSize = 4
 
 // modelHintOf returns a model's hint.
-func modelHintOf(model regions.ModelName) modelHint {
+func modelHintOf(model core.ModelName) modelHint {
 	return modelHint(xxhash.Sum64String(string(model)))
 }
 

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/rewrite"
 )
 
 // storedID is the ID of the stored response that a request names, after it has been decrypted.
@@ -15,7 +15,7 @@ type storedID struct {
 }
 
 // heldBy reports whether model may hold the response.
-func (id storedID) heldBy(model regions.ModelName) bool {
+func (id storedID) heldBy(model core.ModelName) bool {
 	return id.engine == "" || id.model == modelHintOf(model)
 }
 
@@ -34,7 +34,7 @@ func (policy *accessPolicy) openResponseID(inbound *requestState) error {
 	if *id == "" {
 		id = &inbound.state.previousResponse
 	}
-	if *id == "" || inbound.route.frontend != regions.OpenAI || inbound.isSpilledIn() {
+	if *id == "" || inbound.route.frontend != core.OpenAI || inbound.isSpilledIn() {
 		return nil
 	}
 	engineID, model, ok := policy.responses.Open(policy.owner(inbound), *id)

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/apipath"
+	"github.com/rhumb-lb/rhumb/internal/formats/ollama"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
-	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
-	"github.com/rhumb-lb/rhumb/regions/formats/apipath"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // Route names used in logs and metrics. Those of gRPC methods are in grpc.go.
@@ -73,12 +73,12 @@ var adminPath = regexp.MustCompile(`^/(v2/(repository|logging|trace|\w+sharedmem
 // route describes how a request is served.
 type route struct {
 	name     string
-	frontend regions.Frontend  // selects the pod's port and the error format
-	model    regions.ModelName // empty for routes without a model, or until the body is read
-	version  string            // model version; empty for the latest
-	fixed    string            // upstream path, if it does not contain the model
-	response string            // ID of the stored response that the path names
-	engine   string            // the kind of server that the pod must be; empty for any
+	frontend core.Frontend  // selects the pod's port and the error format
+	model    core.ModelName // empty for routes without a model, or until the body is read
+	version  string         // model version; empty for the latest
+	fixed    string         // upstream path, if it does not contain the model
+	response string         // ID of the stored response that the path names
+	engine   string         // the kind of server that the pod must be; empty for any
 	// serve is set for routes that the gateway serves itself, and gather for those that first read a body or ask the pods.
 	serve  func(*Gateway, *requestState)
 	gather func(*Gateway, *requestState, *http.Request) error
@@ -109,7 +109,7 @@ func (r route) path() string {
 
 // replayable reports whether the request is stateless and so may be retried before its first
 // response byte. For a gRPC stream that depends on the model.
-func (r route) replayable(generates func(regions.ModelName) bool) bool {
+func (r route) replayable(generates func(core.ModelName) bool) bool {
 	switch r.name {
 	case routeGenerate, routeGenerateStream, routeChat, routeCompletions, routeEmbeddings,
 		routeResponses, routeMessages, routeDecisions, routeRerank, routeClassify, routeAudio, routeImages, routeTokenize, routeShow:
@@ -154,9 +154,9 @@ func routeOf(r *http.Request, path string, extraPaths []string) (route, error) {
 	switch isCall := rpc.IsCall(r); {
 	case err != nil && asksForWebSocket(r):
 		return found, noWebSockets()
-	case isCall && found.frontend != regions.GRPC:
+	case isCall && found.frontend != core.GRPC:
 		return route{name: routeNone}, unimplemented()
-	case !isCall && found.frontend == regions.GRPC && err == nil:
+	case !isCall && found.frontend == core.GRPC && err == nil:
 		return found, notCall(r)
 	default:
 		return found, err
@@ -174,7 +174,7 @@ func parse(method, path string, extraPaths []string) (route, error) {
 	isAllowed := method == allow || slices.Contains(strings.Split(allow, ", "), method)
 	switch isListed := slices.Contains(extraPaths, path); {
 	case isListed && (!ok || r.response != "" || !isAllowed || apipath.Of(path).MayBeExtra):
-		r = route{name: routeExtra, frontend: regions.OpenAI, fixed: path}
+		r = route{name: routeExtra, frontend: core.OpenAI, fixed: path}
 		allow = http.MethodPost
 		ok = true
 		isAllowed = method == allow
@@ -183,7 +183,7 @@ func parse(method, path string, extraPaths []string) (route, error) {
 	case ollama.Administers(path):
 		return route{name: routeAdmin}, &refusal{status: http.StatusNotFound, text: ollamaAdminText}
 	case path == "/" && method == http.MethodPost: // Hugging Face's InferenceClient posts to a server's URL
-		return route{name: routeEmbeddings, frontend: regions.OpenAI, fixed: path, engine: engine.TEI}, nil
+		return route{name: routeEmbeddings, frontend: core.OpenAI, fixed: path, engine: engine.TEI}, nil
 	case path == "/":
 		ok = isAllowed
 	}
@@ -212,21 +212,21 @@ func find(path string) (r route, allow string, ok bool) {
 	case "/v2/repository/index":
 		return route{name: routeList, gather: (*Gateway).repositoryIndex}, http.MethodPost, true
 	case apipath.Models:
-		return route{name: routeList, frontend: regions.OpenAI, serve: (*Gateway).listLikeInfinity}, http.MethodGet, true
+		return route{name: routeList, frontend: core.OpenAI, serve: (*Gateway).listLikeInfinity}, http.MethodGet, true
 	case "/v1/models":
-		return route{name: routeList, frontend: regions.OpenAI, serve: (*Gateway).list}, http.MethodGet, true
+		return route{name: routeList, frontend: core.OpenAI, serve: (*Gateway).list}, http.MethodGet, true
 	case apipath.Info:
-		return route{name: routeShow, frontend: regions.OpenAI, fixed: path, engine: engine.TEI}, http.MethodGet, true
+		return route{name: routeShow, frontend: core.OpenAI, fixed: path, engine: engine.TEI}, http.MethodGet, true
 	case healthPath:
 		return route{name: routeHealth, serve: (*Gateway).health}, http.MethodGet, true
 	case modelstats.Path: // all models, not the metadata of a model named "stats"
 		return route{name: routeStats}, http.MethodGet, true
 	}
 	if kind := apipath.Of(path).Kind; kind != "" {
-		return route{name: string(kind), frontend: regions.OpenAI, fixed: path}, http.MethodPost, true
+		return route{name: string(kind), frontend: core.OpenAI, fixed: path}, http.MethodPost, true
 	}
 	if r, ok := grpcRoutes[path]; ok {
-		r.frontend = regions.GRPC
+		r.frontend = core.GRPC
 		r.fixed = path
 		return r, http.MethodPost, true
 	}
@@ -235,7 +235,7 @@ func find(path string) (r route, allow string, ok bool) {
 	}
 	if strings.HasPrefix(path, "/v1/responses/") {
 		if m := storedResponse().FindStringSubmatch(path); m != nil {
-			return route{name: routeStoredResponse, frontend: regions.OpenAI, fixed: path, response: m[1]}, responseMethods[m[2]], true
+			return route{name: routeStoredResponse, frontend: core.OpenAI, fixed: path, response: m[1]}, responseMethods[m[2]], true
 		}
 	}
 	family, rest, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/models/")
@@ -244,7 +244,7 @@ func find(path string) (r route, allow string, ok bool) {
 	}
 	r, ok = findModel(strings.Split(rest, "/"))
 	if family == "v1" && rest != "" && (!ok || r.name == routeMetadata && r.version == "") {
-		return route{name: routeList, frontend: regions.OpenAI, model: regions.ModelName(rest), serve: (*Gateway).show}, http.MethodGet, true
+		return route{name: routeList, frontend: core.OpenAI, model: core.ModelName(rest), serve: (*Gateway).show}, http.MethodGet, true
 	}
 	if !ok {
 		return route{}, "", false
@@ -257,7 +257,7 @@ func findModel(part []string) (route, bool) {
 	if part[0] == "" {
 		return route{}, false
 	}
-	r := route{name: routeMetadata, model: regions.ModelName(part[0])}
+	r := route{name: routeMetadata, model: core.ModelName(part[0])}
 	part = part[1:]
 	if len(part) >= 2 && part[0] == "versions" {
 		if strings.Trim(part[1], "0123456789") != "" || part[1] == "" {

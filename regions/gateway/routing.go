@@ -10,8 +10,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 	lru "github.com/hashicorp/golang-lru/v2"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
 
@@ -105,10 +105,10 @@ func versionOf(t names.Target) string {
 func (inbound *requestState) stateHash() (hash uint64, ok bool) {
 	state := inbound.state.of(inbound.route)
 	owner := ""
-	if state.Kind != regions.StateSequence && state.Kind != regions.StateRequest {
+	if state.Kind != core.StateSequence && state.Kind != core.StateRequest {
 		return 0, false
 	}
-	if state.Kind == regions.StateRequest {
+	if state.Kind == core.StateRequest {
 		owner = "\x00" + keyLabel(inbound.key) // different clients often use the same request IDs
 	}
 	return xxhash.Sum64String(string(inbound.asked) + "\x00" + state.ID + owner), true
@@ -133,7 +133,7 @@ func (g *Gateway) holder(inbound *requestState) (names.Target, bool) {
 	}
 	// A response ID that is not encrypted was issued before the route existed. If the route is named after
 	// one of its targets, that model holds the response.
-	if state := inbound.state.of(inbound.route); state.Kind == regions.StateResponse && state.ID != "" {
+	if state := inbound.state.of(inbound.route); state.Kind == core.StateResponse && state.ID != "" {
 		return route.Find(inbound.rights().Via(route), func(t names.Target) bool { return t.Model == inbound.names.Canonical(route.Name) })
 	}
 	return names.Target{}, false
@@ -147,7 +147,7 @@ func (g *Gateway) splitHash(inbound *requestState, r *http.Request) uint64 {
 	switch {
 	case route.SplitBy == names.ByKey && inbound.key != nil:
 		return xxhash.Sum64String(caller)
-	case inbound.state.of(inbound.route).Kind == regions.StateSequence:
+	case inbound.state.of(inbound.route).Kind == core.StateSequence:
 		hash, _ := inbound.stateHash()
 		return hash
 	case route.SplitBy == names.ByConversation && chat:
@@ -177,7 +177,7 @@ func (inbound *requestState) versionAt(t names.Target) int64 {
 // versionOr returns the model version that a gRPC message names, or else the given one, or 0 if there is none.
 func (inbound *requestState) versionOr(inPath string) int64 {
 	text := cmp.Or(inbound.state.version, inPath)
-	if text == "" || inbound.route.frontend == regions.OpenAI {
+	if text == "" || inbound.route.frontend == core.OpenAI {
 		return 0
 	}
 	version, _ := strconv.ParseInt(text, 10, 64) // the pod rejects one that is no number

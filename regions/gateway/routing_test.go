@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 )
@@ -26,15 +26,15 @@ type engines struct {
 	t          *testing.T
 	gateway    *gateway.Gateway
 	policy     gateway.Policy
-	tokens     map[string]string            // by key ID
-	refuse     map[regions.ModelName]string // the Rhumb-Reason with which a model refuses requests
-	stored     map[string]string            // "MODEL ID" to the previous response's ID
-	reqs       []regions.Request
+	tokens     map[string]string         // by key ID
+	refuse     map[core.ModelName]string // the Rhumb-Reason with which a model refuses requests
+	stored     map[string]string         // "MODEL ID" to the previous response's ID
+	reqs       []core.Request
 	last       string // path and body of the last forwarded request
 }
 
 func newEngines(t *testing.T, policy gateway.Policy, keys ...keyring.Key) *engines {
-	e := &engines{t: t, policy: policy, tokens: map[string]string{}, refuse: map[regions.ModelName]string{}, stored: map[string]string{}}
+	e := &engines{t: t, policy: policy, tokens: map[string]string{}, refuse: map[core.ModelName]string{}, stored: map[string]string{}}
 	if len(keys) > 0 {
 		var tokens []string
 		e.policy.Keys, tokens = ring(t, keys...)
@@ -48,9 +48,9 @@ func newEngines(t *testing.T, policy gateway.Policy, keys ...keyring.Key) *engin
 
 // restart replaces the gateway by one that remembers nothing, like another agent of the region.
 func (e *engines) restart() {
-	models := []regions.ModelName{"small", "v1", "v2"}
+	models := []core.ModelName{"small", "v1", "v2"}
 	e.gateway = gateway.New(gateway.Options{
-		Forward: gatewaytest.WithModels(e, "eu", models...), Region: "eu", Policy: e.policy, Models: func() []regions.ModelName { return models },
+		Forward: gatewaytest.WithModels(e, "eu", models...), Region: "eu", Policy: e.policy, Models: func() []core.ModelName { return models },
 	})
 }
 
@@ -59,7 +59,7 @@ func (e *engines) setRoutes(routes ...names.Route) {
 	e.gateway.SetPolicy(e.policy)
 }
 
-func (e *engines) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+func (e *engines) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
 	body, _ := io.ReadAll(r.Body)
 	e.reqs, e.last = append(e.reqs, req), r.URL.Path+" "+string(body)
 	e.lastOrigin = r.Header.Get("Origin")
@@ -69,7 +69,7 @@ func (e *engines) Forward(w http.ResponseWriter, r *http.Request, req regions.Re
 		http.Error(w, "refused", http.StatusServiceUnavailable)
 		return
 	}
-	if req.State.Kind != regions.StateResponse {
+	if req.State.Kind != core.StateResponse {
 		_, _ = io.WriteString(w, "{}")
 		return
 	}
@@ -131,11 +131,11 @@ func (e *engines) respond(key, request, body string) (r response) {
 	return r
 }
 
-func split(name regions.ModelName, v1, v2 int) names.Route {
+func split(name core.ModelName, v1, v2 int) names.Route {
 	return names.Route{Name: name, Targets: []names.Target{{Model: "v1", Weight: v1}, {Model: "v2", Weight: v2}}}
 }
 
-func keyFor(id string, models ...regions.ModelName) keyring.Key {
+func keyFor(id string, models ...core.ModelName) keyring.Key {
 	return keyring.Key{ID: id, Models: models}
 }
 
@@ -167,7 +167,7 @@ func TestAliasIsReplacedInPathAndBody(t *testing.T) {
 func TestKeyRestrictionsHoldThroughRoutes(t *testing.T) {
 	chat := split("chat", 1, 0)
 	chat.Fallback = "small"
-	eu := keyring.Key{ID: "eu", Regions: []regions.ID{"eu"}}
+	eu := keyring.Key{ID: "eu", Regions: []core.RegionID{"eu"}}
 	e := newEngines(t, gateway.Policy{Routes: []names.Route{chat, split("v1", 1, 1<<30)}},
 		keyFor("alias", "chat"), keyFor("both", "chat", "small"), keyFor("v1", "v1"), keyFor("v2", "v2"), keyFor("small", "small"), eu)
 	for _, tt := range []struct{ key, model, healthy, v1Down, listed string }{
@@ -234,13 +234,13 @@ type failingEngines struct {
 	*engines
 	status      int
 	shouldRetry string
-	down        map[regions.ModelName]bool
+	down        map[core.ModelName]bool
 }
 
-func (e *failingEngines) IsDown(req regions.Request) bool { return e.down[req.Model] }
-func (e *failingEngines) ShowDemand(regions.Request)      {}
+func (e *failingEngines) IsDown(req core.Request) bool { return e.down[req.Model] }
+func (e *failingEngines) ShowDemand(core.Request)      {}
 
-func (e *failingEngines) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+func (e *failingEngines) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
 	if e.refuse[req.Model] == "" {
 		e.engines.Forward(w, r, req)
 		return
@@ -270,7 +270,7 @@ func TestWhenToLeaveATargetThatHasDied(t *testing.T) {
 	} {
 		e := newEngines(t, gateway.Policy{Routes: []names.Route{route}}, keyFor("all"), keyFor("narrow", "v2", "small"))
 		e.refuse["v2"] = tt.reason
-		e.gateway = gateway.New(gateway.Options{Forward: &failingEngines{e, tt.status, tt.shouldRetry, map[regions.ModelName]bool{}}, Policy: e.policy})
+		e.gateway = gateway.New(gateway.Options{Forward: &failingEngines{e, tt.status, tt.shouldRetry, map[core.ModelName]bool{}}, Policy: e.policy})
 		if got := e.served(tt.key, tt.request, tt.body); got != tt.want {
 			t.Errorf("%+v: got %s", tt, got)
 		}

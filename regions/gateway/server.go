@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 )
 
 // HeadLimits bounds request headers, idle connections and HTTP/2 streams.

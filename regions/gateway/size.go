@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway/fields"
 	"github.com/rhumb-lb/rhumb/regions/gateway/prompthash"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -37,7 +37,7 @@ func (inbound *requestState) measureText(body *client.Body) {
 
 // sizeOf returns the tokens that a request can use.
 func (g *Gateway) sizeOf(inbound *requestState) quota.Size {
-	if tensors := inbound.route.name == routeInfer || inbound.route.frontend == regions.GRPC; tensors && !g.opts.Generates(inbound.route.model) {
+	if tensors := inbound.route.name == routeInfer || inbound.route.frontend == core.GRPC; tensors && !g.opts.Generates(inbound.route.model) {
 		return quota.Size{}
 	}
 	s := sizeFrom(&inbound.fields, inbound.promptBytes)

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 	"github.com/rhumb-lb/rhumb/regions/gateway/tenant"
 )
 
@@ -132,22 +132,22 @@ func (f *stateFields) decodeInfer(body []byte) {
 
 // of returns the state stored on a pod, such as a Triton sequence or a stored response, that a
 // request with these fields uses or creates on route r.
-func (f *stateFields) of(r route) regions.State {
+func (f *stateFields) of(r route) core.State {
 	switch {
 	case r.response != "":
-		return regions.State{Kind: regions.StateResponse, ID: r.response}
+		return core.State{Kind: core.StateResponse, ID: r.response}
 	case r.name == routeResponses && !f.noStore:
-		return regions.State{Kind: regions.StateResponse, ID: f.previousResponse, Creates: true}
-	case r.frontend == regions.OpenAI && f.previousResponse != "":
-		return regions.State{Kind: regions.StateResponse, ID: f.previousResponse}
-	case r.frontend == regions.OpenAI, r.takesNoSlot():
-		return regions.State{}
+		return core.State{Kind: core.StateResponse, ID: f.previousResponse, Creates: true}
+	case r.frontend == core.OpenAI && f.previousResponse != "":
+		return core.State{Kind: core.StateResponse, ID: f.previousResponse}
+	case r.frontend == core.OpenAI, r.takesNoSlot():
+		return core.State{}
 	case f.isInSequence():
-		return regions.State{Kind: regions.StateSequence, ID: f.sequence, Creates: f.start}
+		return core.State{Kind: core.StateSequence, ID: f.sequence, Creates: f.start}
 	case f.id != "":
-		return regions.State{Kind: regions.StateRequest, ID: f.id, Creates: !f.stop}
+		return core.State{Kind: core.StateRequest, ID: f.id, Creates: !f.stop}
 	default:
-		return regions.State{}
+		return core.State{}
 	}
 }
 
@@ -177,13 +177,13 @@ func (g *Gateway) findResponse(policy *accessPolicy, inbound *requestState, r *h
 }
 
 // mayHoldResponse reports whether to ask a model for the stored response that a request names.
-func (g *Gateway) mayHoldResponse(inbound *requestState, model regions.ModelName) bool {
+func (g *Gateway) mayHoldResponse(inbound *requestState, model core.ModelName) bool {
 	if inbound.routing.stored.engine != "" {
 		return inbound.routing.stored.heldBy(model) && inbound.rights().Reaches(model)
 	}
 	m, _ := g.lookUp(inbound, model)
 	isAskedAsBase := m.Base != "" && inbound.rights().Reaches(m.Base)
-	lacksAPI := m.IsOnPods() && !slices.Contains(m.APIs, regions.OpenAI.String())
+	lacksAPI := m.IsOnPods() && !slices.Contains(m.APIs, core.OpenAI.String())
 	return !isAskedAsBase && !lacksAPI && inbound.rights().Reaches(model)
 }
 

@@ -3,8 +3,8 @@ package gateway
 import (
 	"maps"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 )
 
@@ -19,7 +19,7 @@ func (g *Gateway) trackSubjects(sweeper *metricseries.Sweeper) {
 
 // modelExists reports whether a label names a route, or a model of any region or provider, with or without pods.
 func (g *Gateway) modelExists(label string) bool {
-	name := regions.ModelName(label)
+	name := core.ModelName(label)
 	table := g.namesUnder(g.policy.Load())
 	isHosted := g.opts.Providers != nil && provider.Lists(g.opts.Providers, name)
 	return label == otherModel || isHosted || table.Resolve(name) != nil || table.Routes()[name] != nil
@@ -42,8 +42,8 @@ func (g *Gateway) keyExists(label string) bool {
 func (g *Gateway) forget(ended metricseries.Ended) {
 	m := g.metrics
 	g.paces.Forget(ended.Model)
-	m.ended.Forget(func(l endLabels) bool { return ended.Key(l.key) || ended.Model(regions.ModelName(l.model)) })
-	m.counts.Forget(func(l tokenLabels) bool { return ended.Key(l.key) || ended.Model(regions.ModelName(l.model)) })
+	m.ended.Forget(func(l endLabels) bool { return ended.Key(l.key) || ended.Model(core.ModelName(l.model)) })
+	m.counts.Forget(func(l tokenLabels) bool { return ended.Key(l.key) || ended.Model(core.ModelName(l.model)) })
 	// A key whose series have all ended with their models never ends itself.
 	counted := map[string]bool{}
 	for _, l := range m.counts.Keys() {

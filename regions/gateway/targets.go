@@ -3,8 +3,8 @@ package gateway
 import (
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // This file chooses a route's target by which targets are up: when a request arrives, and again while it waits.
@@ -44,21 +44,21 @@ func (g *Gateway) isUp(inbound *requestState, t names.Target) bool {
 	if !g.isOutOfReach(inbound, t.Model) && !g.forwarder.IsDown(g.needsOf(inbound, t)) {
 		return true
 	}
-	isTarget := func(name regions.ModelName) bool { return inbound.names.Canonical(name) == t.Model }
+	isTarget := func(name core.ModelName) bool { return inbound.names.Canonical(name) == t.Model }
 	return inbound.routing.mayBeHosted &&
 		slices.ContainsFunc(g.opts.Providers.Models(inbound.key.Providers, g.spillResidency(inbound), inbound.route.embeds()), isTarget)
 }
 
 // needsOf returns the part of a request for a target that decides which pods and regions may serve it.
-func (g *Gateway) needsOf(inbound *requestState, t names.Target) regions.Request {
-	return regions.Request{
+func (g *Gateway) needsOf(inbound *requestState, t names.Target) core.Request {
+	return core.Request{
 		Model: t.Model, Version: inbound.versionAt(t), Frontend: inbound.route.frontend, Engine: inbound.route.engine,
 		Key: keyLabel(inbound.key), Team: g.tariffOf(inbound).team(), Only: inbound.key.Bound(), Residency: g.spillResidency(inbound),
 	}
 }
 
 // canCharge reports whether a request's budgets, if it has any, could pay for a model.
-func (g *Gateway) canCharge(inbound *requestState, model regions.ModelName) bool {
+func (g *Gateway) canCharge(inbound *requestState, model core.ModelName) bool {
 	t := g.tariffOf(inbound)
 	if payer := t.payer(inbound.user); !payer.HasBudget() {
 		return true
@@ -105,7 +105,7 @@ func rightsNow(policy *accessPolicy, inbound *requestState, table *names.Table) 
 		return rightsOf(inbound.key, table)
 	}
 	latest := inbound.permit.keyUnder(policy)
-	return table.RightsOf(func(name regions.ModelName) bool {
+	return table.RightsOf(func(name core.ModelName) bool {
 		return latest != nil && latest.Allows(name) && inbound.key.Allows(name)
 	})
 }

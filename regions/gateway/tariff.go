@@ -8,8 +8,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/tenants/accounts"
 )
 
@@ -67,7 +67,7 @@ func (g *Gateway) quote(inbound *requestState, t tariff) (highest budget.Price, 
 }
 
 // quoteRoute is like quote for a model and the fallback of its route, which may be nil.
-func (g *Gateway) quoteRoute(inbound *requestState, t tariff, route *names.Route, model regions.ModelName) (highest budget.Price, priced bool) {
+func (g *Gateway) quoteRoute(inbound *requestState, t tariff, route *names.Route, model core.ModelName) (highest budget.Price, priced bool) {
 	if len(t.book.Prices) == 0 {
 		return highest, false
 	}
@@ -80,7 +80,7 @@ func (g *Gateway) quoteRoute(inbound *requestState, t tariff, route *names.Route
 }
 
 // quoteModel is like quote for one model. at is the last provider that has raised the price, or "".
-func (g *Gateway) quoteModel(inbound *requestState, t tariff, model regions.ModelName) (highest budget.Price, at string, priced bool) {
+func (g *Gateway) quoteModel(inbound *requestState, t tariff, model core.ModelName) (highest budget.Price, at string, priced bool) {
 	highest, priced = inbound.names.PriceOf(t.book, "", model, inbound.asked)
 	if t.key == nil || len(t.key.Providers) == 0 {
 		return highest, "", priced

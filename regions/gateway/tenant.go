@@ -5,9 +5,9 @@ import (
 	"io"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
-	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/formats/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/gateway/tenant"
 )
 
@@ -77,7 +77,7 @@ func (t *tenancy) separate(inbound *requestState) {
 // takesSalt reports whether a request is for the cache of one of several tenants, and is a JSON object with a prompt or reads a
 // stored response. A single tenant gets no salt, because some routers cannot find the cached prompts of salted requests.
 func (inbound *requestState) takesSalt() bool {
-	hasPrompt := inbound.fields.HasMembers && !inbound.route.takesNoSlot() && inbound.route.frontend == regions.OpenAI
+	hasPrompt := inbound.fields.HasMembers && !inbound.route.takesNoSlot() && inbound.route.frontend == core.OpenAI
 	return inbound.keepsCacheApart && (hasPrompt || inbound.route.name == routeStoredResponse)
 }
 

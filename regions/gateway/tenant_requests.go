@@ -10,11 +10,11 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/transport/heads"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // This file gives a Triton response the ID that its client has sent, by which clients match the two. The pod gets the ID after
@@ -30,7 +30,7 @@ func (inbound *requestState) restoreRequestIDs(r *http.Request) {
 	}
 	w := &idRestorer{ResponseWriter: inbound.ResponseWriter, prefix: []byte(inbound.fields.RequestIDs.Prefix()), left: math.MaxInt64}
 	inbound.ResponseWriter = w
-	if inbound.route.frontend != regions.GRPC {
+	if inbound.route.frontend != core.GRPC {
 		r.Header.Set("Accept-Encoding", "identity")
 		w.editor = &rewrite.JSON{To: w.ResponseWriter, Edits: []rewrite.Edit{{Key: "id", ReplaceValue: w.restoreInJSON}}}
 		return

@@ -3,7 +3,7 @@ package gateway
 import (
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
@@ -14,9 +14,9 @@ const termsPath = "/rhumb/terms"
 // terms is the response at termsPath.
 type terms struct {
 	// Regions are those that the key is restricted to, if any.
-	Regions []regions.ID `json:"regions,omitempty"`
+	Regions []core.RegionID `json:"regions,omitempty"`
 	// Geography is the key's restriction to geographies, if any.
-	Geography regions.Residency `json:"geography,omitempty"`
+	Geography core.Residency `json:"geography,omitempty"`
 	// Profile, NoReplay and NoResume are the model's settings; see [proxy.Route].
 	Profile  string `json:"profile,omitempty"`
 	NoReplay bool   `json:"no_replay,omitempty"`
@@ -35,7 +35,7 @@ func (g *Gateway) serveTerms(policy *accessPolicy, inbound *requestState, r *htt
 			return err
 		}
 	}
-	route := g.recoveryOf(inbound, regions.ModelName(r.URL.Query().Get("model")))
+	route := g.recoveryOf(inbound, core.ModelName(r.URL.Query().Get("model")))
 	inbound.Header().Set("Cache-Control", "no-store")
 	writeJSON(inbound, terms{
 		Regions: inbound.key.Bound(), Geography: inbound.key.Residency(),
@@ -45,7 +45,7 @@ func (g *Gateway) serveTerms(policy *accessPolicy, inbound *requestState, r *htt
 }
 
 // recoveryOf returns the settings that hold for every model that may serve the key's requests for name.
-func (g *Gateway) recoveryOf(inbound *requestState, name regions.ModelName) proxy.Route {
+func (g *Gateway) recoveryOf(inbound *requestState, name core.ModelName) proxy.Route {
 	switch route := inbound.rights().Route(name); {
 	case !inbound.rights().MaySend(name):
 		return proxy.Route{}

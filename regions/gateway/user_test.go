@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 )
@@ -22,7 +22,7 @@ const userHeader = "X-OpenWebUI-User-Email"
 // userEcho is a Forwarder that responds with the request's user.
 type userEcho struct{ gatewaytest.NoPods }
 
-func (userEcho) Forward(w http.ResponseWriter, _ *http.Request, req regions.Request) {
+func (userEcho) Forward(w http.ResponseWriter, _ *http.Request, req core.Request) {
 	_, _ = w.Write([]byte(req.User))
 }
 
@@ -51,8 +51,8 @@ func TestWhereARequestNamesItsUser(t *testing.T) {
 		var recorded string
 		g := gateway.New(gateway.Options{
 			Forward: userEcho{}, Policy: gateway.Policy{Keys: keys}, Record: func(r *usage.Record) { recorded = r.User },
-			Guest: func(*http.Request, time.Time) (regions.Guest, error) {
-				return regions.Guest{From: "eu", Model: "llama", Key: "app", User: "guest"}, nil
+			Guest: func(*http.Request, time.Time) (core.Guest, error) {
+				return core.Guest{From: "eu", Model: "llama", Key: "app", User: "guest"}, nil
 			},
 		})
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, c.path, strings.NewReader(`{"model":"llama",`+c.members+"}"))

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // countUse records what a client's request needed of a region, if the fleet's pods have served it.
@@ -28,12 +28,12 @@ func (g *Gateway) countUse(inbound *requestState, rec *usage.Record) {
 		need.Adapter = entry.Name
 	}
 	tokens := rec.Input + max(rec.Output, inbound.fields.MaxTokens())
-	if server := entry.In(regions.ID(cmp.Or(rec.SpilledTo, rec.Region))); server != nil {
+	if server := entry.In(core.RegionID(cmp.Or(rec.SpilledTo, rec.Region))); server != nil {
 		tokens = withinContext(tokens, server.Contexts)
 	}
 	need.Exceeds = largestContextBelow(entry, tokens)
 	var work float64
-	if inbound.class != regions.ClassLow { // the key of a load test may be bound to the region that it tests
+	if inbound.class != core.ClassLow { // the key of a load test may be bound to the region that it tests
 		work = requirements.Work(float64(max(1, rec.Input)), float64(max(1, rec.Output)))
 		need.Only = joinRegions(inbound.key.Bound())
 	}
@@ -59,7 +59,7 @@ func largestContextBelow(entry *names.Entry, tokens int64) (largest int64) {
 	return largest
 }
 
-func joinRegions(all []regions.ID) string {
+func joinRegions(all []core.RegionID) string {
 	texts := make([]string, len(all))
 	for i, id := range all {
 		texts[i] = string(id)

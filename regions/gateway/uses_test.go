@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 )
 
@@ -34,7 +34,7 @@ func TestUsesAreCounted(t *testing.T) {
 	} {
 		g := gateway.New(gateway.Options{
 			Region: "de", Forward: unlikePods{limitedPod(func(http.ResponseWriter, *http.Request) {})},
-			Geographies: func(regions.ID) []string { return []string{"eu"} },
+			Geographies: func(core.RegionID) []string { return []string{"eu"} },
 		})
 		g.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, c.path, strings.NewReader(c.body)))
 		var got []string

@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 )
 
 // maxHeaders is how many header fields a request may have. Browsers and SDKs

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -49,16 +49,16 @@ func newWire(tb testing.TB) *wire {
 	tb.Cleanup(pod.Close)
 	pods := pool.New(pool.DefaultOptions())
 	now := time.Now()
-	pods.SetPods(now, []regions.Pod{{
+	pods.SetPods(now, []core.Pod{{
 		ID: "a", HTTP: netip.MustParseAddrPort(pod.Listener.Addr().String()),
-		Models: []regions.PodModel{{Name: "llama", Slots: 8}},
+		Models: []core.PodModel{{Name: "llama", Slots: 8}},
 	}})
 	pods.SetChecks(now, "a", "llama", verdict.Checks{Finding: verdict.Passing})
 	o := proxy.DefaultOptions("here", pods)
-	o.Observe = func(seen regions.Observation) {
+	o.Observe = func(seen core.Observation) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if seen.Sight != regions.SawServed {
+		if seen.Sight != core.SawServed {
 			w.sights = append(w.sights, seen.Sight.String())
 		}
 	}

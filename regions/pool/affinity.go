@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
@@ -17,7 +17,7 @@ import (
 
 // describeCacheLocked fills in the fields of c, the description of b as a candidate, that say how much of req's prompt b has
 // cached and what that is worth.
-func (p *Pool) describeCacheLocked(now time.Time, b *backend, req *regions.Request, c *balance.Candidate) {
+func (p *Pool) describeCacheLocked(now time.Time, b *backend, req *core.Request, c *balance.Candidate) {
 	if len(req.Prefix) == 0 {
 		return
 	}
@@ -31,7 +31,7 @@ func (p *Pool) describeCacheLocked(now time.Time, b *backend, req *regions.Reque
 // describeSharingLocked fills in, for each candidate, how much of req's prompt other conversations share, and how much other
 // text has recently been used in the candidate's cache. It returns the longest leading part of the prompt that any candidate
 // has been sent before.
-func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *regions.Request) (longest prefix.Match) {
+func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *core.Request) (longest prefix.Match) {
 	if len(req.Prefix) == 0 {
 		return longest
 	}
@@ -57,7 +57,7 @@ func (p *Pool) describeSharingLocked(now time.Time, choice *podChoice, req *regi
 // addWarmPodsLocked adds to the candidates each full pod that has more of req's prompt cached than any pod with room. If
 // the selector picks such a pod, the request waits in the engine's own queue, where all agents count it. If that pod must
 // not be sent another request, the request waits in the gateway instead; choice.awaited lists those pods.
-func (p *Pool) addWarmPodsLocked(now time.Time, choice *podChoice, req *regions.Request) {
+func (p *Pool) addWarmPodsLocked(now time.Time, choice *podChoice, req *core.Request) {
 	choice.awaited = choice.awaited[:0]
 	if len(req.Prefix) == 0 || len(req.Tried) > 0 || p.reserves.restrains(now, req) {
 		return
@@ -100,7 +100,7 @@ const (
 // crowdedFactor), and nothing else is known about the pod. Without first tokens, gauges or reported cache hits, the pod may
 // have a long queue and no cache at all. The candidates from index withRoom on are full and were added only for their
 // caches, so such a pod among them is removed.
-func (choice *podChoice) discountCrowdedCaches(now time.Time, req *regions.Request, withRoom int) {
+func (choice *podChoice) discountCrowdedCaches(now time.Time, req *core.Request, withRoom int) {
 	if len(req.Prefix) == 0 || req.Streams {
 		return
 	}
@@ -124,7 +124,7 @@ func (choice *podChoice) discountCrowdedCaches(now time.Time, req *regions.Reque
 // CachedPrefix returns how much of req's prompt the model's pods in rotation are expected to have cached, for comparing this
 // region with others. The result is zero if the caches of all the pods are off. Other regions probably run the same engine,
 // so their caches then attract no requests either.
-func (p *Pool) CachedPrefix(now time.Time, req regions.Request) prefix.Outlook {
+func (p *Pool) CachedPrefix(now time.Time, req core.Request) prefix.Outlook {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var out prefix.Outlook
@@ -160,7 +160,7 @@ func (p *Pool) CachedPrefix(now time.Time, req regions.Request) prefix.Outlook {
 // Backlog returns the time that the least busy of the named model's pods needs to read the prompts that it has not read
 // yet, less the time that its cache saves on a new prompt. cached is the number of bytes of that prompt that are in the
 // cache. The result is 0 if the time is unknown.
-func (p *Pool) Backlog(now time.Time, name regions.ModelName, cached int) time.Duration {
+func (p *Pool) Backlog(now time.Time, name core.ModelName, cached int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
@@ -22,7 +22,7 @@ func BenchmarkClaim(b *testing.B) {
 	for _, name := range balance.Names() {
 		b.Run(name, func(b *testing.B) {
 			o := pool.DefaultOptions()
-			o.Selector = func(regions.ModelName) balance.Selector {
+			o.Selector = func(core.ModelName) balance.Selector {
 				s, err := balance.ByName(name, rand.New(rand.NewPCG(1, 2)))
 				if err != nil {
 					b.Fatal(err)
@@ -30,8 +30,8 @@ func BenchmarkClaim(b *testing.B) {
 				return s
 			}
 			p := readyWith(o, text)
-			req := regions.Request{Model: "llama", Affinity: "session-7", Client: netip.MustParseAddr("192.0.2.7"), URI: "/v2/models/llama/generate"}
-			out := regions.Outcome{End: regions.EndServed, TTFT: 200 * time.Millisecond, Took: 4 * time.Second, Prompt: 2000}
+			req := core.Request{Model: "llama", Affinity: "session-7", Client: netip.MustParseAddr("192.0.2.7"), URI: "/v2/models/llama/generate"}
+			out := core.Outcome{End: core.EndServed, TTFT: 200 * time.Millisecond, Took: 4 * time.Second, Prompt: 2000}
 			now := epoch
 			b.ReportAllocs()
 			for b.Loop() {
@@ -47,17 +47,17 @@ func BenchmarkClaim(b *testing.B) {
 }
 
 // numbered returns n pods of the model llama in the notation of [pods], and their IDs.
-func numbered(n, slots int) (text string, ids []regions.PodID) {
+func numbered(n, slots int) (text string, ids []core.PodID) {
 	var all strings.Builder
 	for i := range n {
-		ids = append(ids, regions.PodID(fmt.Sprintf("llama-%04d", i)))
+		ids = append(ids, core.PodID(fmt.Sprintf("llama-%04d", i)))
 		fmt.Fprintf(&all, "%s=llama:%d ", ids[i], slots)
 	}
 	return all.String(), ids
 }
 
 // setPrompt gives req a prompt whose first 48 blocks (14 kB) depend on system, and the rest on user.
-func setPrompt(req *regions.Request, system, user uint64, blocks int) {
+func setPrompt(req *core.Request, system, user uint64, blocks int) {
 	req.Prefix = req.Prefix[:0]
 	for i := range uint64(blocks) {
 		id := system
@@ -75,22 +75,22 @@ func BenchmarkPoolSize(b *testing.B) {
 	for _, c := range []struct {
 		name string
 		pool func(pods string) *pool.Pool
-		fill func(req *regions.Request, n uint64, ids []regions.PodID)
+		fill func(req *core.Request, n uint64, ids []core.PodID)
 	}{
-		{"plain", ready, func(*regions.Request, uint64, []regions.PodID) {}},
-		{"lora", ready, func(req *regions.Request, _ uint64, ids []regions.PodID) {
+		{"plain", ready, func(*core.Request, uint64, []core.PodID) {}},
+		{"lora", ready, func(req *core.Request, _ uint64, ids []core.PodID) {
 			req.Adapter, req.Pods = "sql", ids[len(ids)/2:]
 		}},
-		{"new-prompts", caching, func(req *regions.Request, n uint64, _ []regions.PodID) { setPrompt(req, n, n, 72) }},
-		{"conversations", caching, func(req *regions.Request, n uint64, _ []regions.PodID) {
+		{"new-prompts", caching, func(req *core.Request, n uint64, _ []core.PodID) { setPrompt(req, n, n, 72) }},
+		{"conversations", caching, func(req *core.Request, n uint64, _ []core.PodID) {
 			setPrompt(req, 0, 1+n/4000*1000+n%1000, 69+int(n/1000%4)) // 1,000 at a time, of four turns each
 		}},
 	} {
 		for _, size := range []int{10, 100, 1000} {
 			b.Run(fmt.Sprint(c.name, "/", size), func(b *testing.B) {
 				text, ids := numbered(size, 8)
-				p, now, req := c.pool(text), epoch, regions.Request{Model: "llama"}
-				out := regions.Outcome{End: regions.EndServed, TTFT: 200 * time.Millisecond, Took: 4 * time.Second, Prompt: 2000}
+				p, now, req := c.pool(text), epoch, core.Request{Model: "llama"}
+				out := core.Outcome{End: core.EndServed, TTFT: 200 * time.Millisecond, Took: 4 * time.Second, Prompt: 2000}
 				b.ReportAllocs()
 				for n := uint64(0); b.Loop(); n++ {
 					now = now.Add(time.Millisecond)

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/cachedtokens"
 	"github.com/rhumb-lb/rhumb/regions/caches/cachesize"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
@@ -88,7 +88,7 @@ func (c *modelCaches) sizeFor(reported int64) *cachesize.Estimate {
 
 // applyCacheFacts records what f, a new report from the pod, says about the pod's cache, and passes the counts of hits to
 // the meter that measures the cache's real size.
-func (b *backend) applyCacheFacts(now time.Time, f *regions.Facts) {
+func (b *backend) applyCacheFacts(now time.Time, f *core.Facts) {
 	c := &b.cache
 	c.reported = f.CacheTokens
 	c.isOff = f.CacheOff
@@ -118,7 +118,7 @@ func (b *backend) sharesCacheWith(other *backend) bool {
 
 // matchLocked returns the leading part of req's prompt that b's pod has been sent since its cache was last emptied. The
 // match is empty if the pod's cache is off.
-func (p *Pool) matchLocked(now time.Time, b *backend, req *regions.Request) prefix.Match {
+func (p *Pool) matchLocked(now time.Time, b *backend, req *core.Request) prefix.Match {
 	if !b.mayCache() {
 		return prefix.Match{}
 	}
@@ -131,7 +131,7 @@ func (p *Pool) matchLocked(now time.Time, b *backend, req *regions.Request) pref
 
 // recordPrompt records that req's prompt is being sent to the lease's pod, which is expected to have cached that many bytes
 // of it.
-func (l *Lease) recordPrompt(now time.Time, req *regions.Request, cached int) {
+func (l *Lease) recordPrompt(now time.Time, req *core.Request, cached int) {
 	if len(req.Prefix) > 0 {
 		l.indexPrompt(now, req)
 	}
@@ -145,7 +145,7 @@ func (l *Lease) recordPrompt(now time.Time, req *regions.Request, cached int) {
 }
 
 // endPrompt removes the lease's request, which has ended with out, from the backend's book and the model's ledger.
-func (l *Lease) endPrompt(now time.Time, out *regions.Outcome) {
+func (l *Lease) endPrompt(now time.Time, out *core.Outcome) {
 	if out.NoneCached {
 		l.backend.cache.book.ReportNone(l.prompt.entry)
 	}
@@ -156,7 +156,7 @@ func (l *Lease) endPrompt(now time.Time, out *regions.Outcome) {
 }
 
 // indexPrompt records the hashes of req's prompt, so that later requests can find it in the cache of the lease's pod.
-func (l *Lease) indexPrompt(now time.Time, req *regions.Request) {
+func (l *Lease) indexPrompt(now time.Time, req *core.Request) {
 	b := l.backend
 	l.pool.options.Prefixes.Add(now, string(b.pod.id), req)
 	l.pool.recordHintsLocked(now, b, req)
@@ -189,7 +189,7 @@ func (l *Lease) mayHaveOvertaken() bool {
 
 // learnRetention corrects the estimates of how long the pod's and the model's caches keep text. It compares the expected
 // cache hit with the cached tokens that the engine has reported for a completed request.
-func (l *Lease) learnRetention(now time.Time, out regions.Outcome) {
+func (l *Lease) learnRetention(now time.Time, out core.Outcome) {
 	if l.prompt.forecast == nil {
 		return
 	}
@@ -209,8 +209,8 @@ func (l *Lease) OwnTokens() cachedtokens.Quote { return l.prompt.own }
 
 // quoteCachedTokens enters req in the backend's book. seen is the bytes of it that the pod was sent before, if the model has no
 // cache-aware balancing.
-func (l *Lease) quoteCachedTokens(now time.Time, req *regions.Request, seen int) {
-	if req.Frontend != regions.OpenAI {
+func (l *Lease) quoteCachedTokens(now time.Time, req *core.Request, seen int) {
+	if req.Frontend != core.OpenAI {
 		return
 	}
 	b := l.backend
@@ -227,7 +227,7 @@ func (l *Lease) quoteCachedTokens(now time.Time, req *regions.Request, seen int)
 }
 
 // countCachedTokens passes a new report from the pod to its book.
-func (b *backend) countCachedTokens(now time.Time, f *regions.Facts) {
+func (b *backend) countCachedTokens(now time.Time, f *core.Facts) {
 	reading := cachedtokens.Engine{Queries: f.CacheQueries, Hits: f.CacheHits, Size: f.CacheTokens, Block: f.CacheBlock, IsOff: f.CacheOff}
 	if meter := b.cache.sharedMeter(); meter != nil {
 		reading.Size = meter.Estimate.Tokens(f.CacheTokens)
@@ -292,7 +292,7 @@ const anyPod = 1 << 63
 // unseenBytes records that b's pod is sent req's prompt, and returns how many bytes of the prompt the pod was sent before, and
 // how many it has probably not cached. The latter is 0 if that is in doubt: the prompt begins like one that went to another
 // pod, so another agent may have sent the same text to this pod too.
-func (b *backend) unseenBytes(req *regions.Request, tables *seenTables) (seen, unseen int) {
+func (b *backend) unseenBytes(req *core.Request, tables *seenTables) (seen, unseen int) {
 	if len(req.Blocks) == 0 {
 		return 0, max(1, req.PromptBytes)
 	}

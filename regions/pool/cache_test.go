@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
@@ -15,13 +15,13 @@ func caching(text string) *pool.Pool {
 	o := pool.DefaultOptions()
 	o.Infer = true
 	o.Prefixes = new(prefix.Index)
-	o.Selector = func(regions.ModelName) balance.Selector { return balance.CacheAware{} }
+	o.Selector = func(core.ModelName) balance.Selector { return balance.CacheAware{} }
 	return readyWith(o, text)
 }
 
 // conversation returns a turn whose prompt has that many blocks: 5 KB for 32, and 60 KB for 72.
-func conversation(id uint64, blocks int) regions.Request {
-	req := regions.Request{Model: "llama", Streams: true, PromptBytes: prefix.Bytes(blocks)}
+func conversation(id uint64, blocks int) core.Request {
+	req := core.Request{Model: "llama", Streams: true, PromptBytes: prefix.Bytes(blocks)}
 	for i := range uint64(blocks) {
 		req.Prefix = append(req.Prefix, (id<<8+i)*0x2545f4914f6cdd1d)
 	}
@@ -30,7 +30,7 @@ func conversation(id uint64, blocks int) regions.Request {
 
 // complete runs a turn on the given pod, or on any. Its first token takes a second and the response
 // four, and the engine reports that cached of 1,000 prompt tokens were in its cache.
-func complete(t *testing.T, p *pool.Pool, now time.Time, req regions.Request, cached int, on ...regions.PodID) regions.PodID {
+func complete(t *testing.T, p *pool.Pool, now time.Time, req core.Request, cached int, on ...core.PodID) core.PodID {
 	t.Helper()
 	req.Pods = on
 	l, refusal := p.Claim(now, req)
@@ -38,12 +38,12 @@ func complete(t *testing.T, p *pool.Pool, now time.Time, req regions.Request, ca
 		t.Fatalf("claim: %v", refusal)
 	}
 	l.RecordFirstToken(now, time.Second, req.PromptBytes)
-	l.Done(now, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: 4 * time.Second, Parts: true, PromptTokens: 1000, CachedTokens: cached})
+	l.Done(now, core.Outcome{End: core.EndServed, TTFT: time.Second, Took: 4 * time.Second, Parts: true, PromptTokens: 1000, CachedTokens: cached})
 	return l.Pod().ID
 }
 
 func TestEvictedConversationDoesNotWaitForItsPod(t *testing.T) {
-	for cached, want := range map[int]regions.PodID{1000: "a", 1: "b", 0: "a"} { // 0 is an engine without counts
+	for cached, want := range map[int]core.PodID{1000: "a", 1: "b", 0: "a"} { // 0 is an engine without counts
 		p := caching("a=llama:64 b=llama:64")
 		for id := range uint64(10) {
 			complete(t, p, epoch, conversation(id, 72), 0, "a")
@@ -54,7 +54,7 @@ func TestEvictedConversationDoesNotWaitForItsPod(t *testing.T) {
 			complete(t, p, now, conversation(id, 73), cached, "a")
 			complete(t, p, now, conversation(200+id, 73), 0, "b")
 		}
-		p.SetPeers(now, "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 1, Starting: 1, Prefill: 200_000}})
+		p.SetPeers(now, "two", []core.PodLoad{{Pod: "a", Model: "llama", InFlight: 1, Starting: 1, Prefill: 200_000}})
 		if got := complete(t, p, now, conversation(9, 73), 0); got != want {
 			t.Errorf("after reports of %d cached tokens: got pod %s, want %s", cached, got, want)
 		}
@@ -90,7 +90,7 @@ func TestConversationWaitsForItsFullPod(t *testing.T) {
 		pods      string
 		running   uint32 // on pod a, which has memory for 8
 		overtakes bool
-		want      regions.PodID
+		want      core.PodID
 	}{
 		"a short wait":        {"a=llama b=llama", 8, false, "a"},
 		"a long wait":         {"a=llama b=llama", 16, false, "b"},
@@ -100,9 +100,9 @@ func TestConversationWaitsForItsFullPod(t *testing.T) {
 	} {
 		p := caching(c.pods)
 		complete(t, p, epoch, conversation(1, 72), 0, "a")
-		p.SetFacts(epoch, "a", "llama", regions.Facts{Active: 8, KV: 900, At: epoch})
-		p.SetPeers(epoch, "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: c.running}})
-		p.SetPeers(epoch, "three", []regions.PodLoad{{Pod: "b", Model: "llama", InFlight: 4}})
+		p.SetFacts(epoch, "a", "llama", core.Facts{Active: 8, KV: 900, At: epoch})
+		p.SetPeers(epoch, "two", []core.PodLoad{{Pod: "a", Model: "llama", InFlight: c.running}})
+		p.SetPeers(epoch, "three", []core.PodLoad{{Pod: "b", Model: "llama", InFlight: 4}})
 		if got := complete(t, p, epoch, conversation(2, 72), 0); got != "b" {
 			t.Errorf("%s: a new conversation got the full pod", name)
 		}
@@ -129,7 +129,7 @@ func TestConversationIsHeldForAPodAtItsMaximum(t *testing.T) {
 		p := caching("a=llama:8 b=llama:8")
 		complete(t, p, epoch, conversation(1, 72), 0, "a")
 		complete(t, p, epoch, conversation(2, 72), 0, "b")
-		p.SetPeers(at(c.held), "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: c.onA}, {Pod: "b", Model: "llama", InFlight: c.onB}})
+		p.SetPeers(at(c.held), "two", []core.PodLoad{{Pod: "a", Model: "llama", InFlight: c.onA}, {Pod: "b", Model: "llama", InFlight: c.onB}})
 		next := conversation(1, 73)
 		next.HeldSince = epoch
 		if _, got := p.Claim(at(c.held), next); got != c.want {
@@ -140,24 +140,24 @@ func TestConversationIsHeldForAPodAtItsMaximum(t *testing.T) {
 
 func TestOnlyAMuchSmallerBatchLowersAPodsWeight(t *testing.T) {
 	for name, c := range map[string]struct {
-		gauges regions.Facts // of pod a, while b runs 32
-		want   int           // of the next 10 requests
+		gauges core.Facts // of pod a, while b runs 32
+		want   int        // of the next 10 requests
 	}{
-		"long prompts filled its memory": {regions.Facts{Active: 8, KV: 890}, 5},
-		"it stopped at 24":               {regions.Facts{Active: 24, Waiting: 9, KV: 100}, 5},
-		"it stopped at 8":                {regions.Facts{Active: 8, Waiting: 9, KV: 100}, 2},
+		"long prompts filled its memory": {core.Facts{Active: 8, KV: 890}, 5},
+		"it stopped at 24":               {core.Facts{Active: 24, Waiting: 9, KV: 100}, 5},
+		"it stopped at 8":                {core.Facts{Active: 8, Waiting: 9, KV: 100}, 2},
 	} {
 		p := caching("a=llama b=llama")
 		for i := range 5 {
 			c.gauges.At = at(time.Duration(1+i) * time.Second)
 			p.SetFacts(c.gauges.At, "a", "llama", c.gauges)
-			p.SetFacts(c.gauges.At, "b", "llama", regions.Facts{Active: 32, KV: 100, At: c.gauges.At})
+			p.SetFacts(c.gauges.At, "b", "llama", core.Facts{Active: 32, KV: 100, At: c.gauges.At})
 		}
 		now := at(6 * time.Second)
-		p.SetFacts(now, "a", "llama", regions.Facts{At: now})
-		p.SetFacts(now, "b", "llama", regions.Facts{At: now})
+		p.SetFacts(now, "a", "llama", core.Facts{At: now})
+		p.SetFacts(now, "b", "llama", core.Facts{At: now})
 		for range 10 {
-			p.Claim(now, regions.Request{Model: "llama"})
+			p.Claim(now, core.Request{Model: "llama"})
 		}
 		if a, _ := p.Pod("a", "llama"); a.InFlight != c.want {
 			t.Errorf("%s: the pod got %d requests, want %d", name, a.InFlight, c.want)
@@ -186,7 +186,7 @@ func TestEvictionsDoNotMakeAPodLookSlow(t *testing.T) {
 func TestCachesThatAreOffAreNotComparedWithOtherRegions(t *testing.T) {
 	for _, isOff := range []bool{false, true} {
 		p := caching("a=llama:64")
-		p.SetFacts(epoch, "a", "llama", regions.Facts{CacheOff: isOff, At: epoch})
+		p.SetFacts(epoch, "a", "llama", core.Facts{CacheOff: isOff, At: epoch})
 		complete(t, p, epoch, conversation(1, 72), 0)
 		if got := p.CachedPrefix(epoch, conversation(1, 73)); (got.BytesPerSecond == 0) != isOff {
 			t.Errorf("cache off %t: got %+v", isOff, got)
@@ -200,16 +200,16 @@ func TestQueueSeenTwiceByChanceDoesNotStarveAPod(t *testing.T) {
 	var now time.Time
 	for i := range 60 {
 		now = at(time.Duration(1+i) * time.Second)
-		onA, onB := regions.Facts{At: now}, regions.Facts{At: now}
+		onA, onB := core.Facts{At: now}, core.Facts{At: now}
 		if i < 2 {
-			onA = regions.Facts{Active: 1, Waiting: 1, KV: 50, At: now}
-			onB = regions.Facts{Active: 12, KV: 300, At: now}
+			onA = core.Facts{Active: 1, Waiting: 1, KV: 50, At: now}
+			onB = core.Facts{Active: 12, KV: 300, At: now}
 		}
 		p.SetFacts(now, "a", "llama", onA)
 		p.SetFacts(now, "b", "llama", onB)
 	}
 	for range 8 {
-		p.Claim(now, regions.Request{Model: "llama"})
+		p.Claim(now, core.Request{Model: "llama"})
 	}
 	if a, _ := p.Pod("a", "llama"); a.InFlight != 4 {
 		t.Errorf("the pod got %d of 8 requests: %+v", a.InFlight, a)
@@ -221,25 +221,25 @@ func TestCachedTokensFollowTheIndexAndTheCounters(t *testing.T) {
 	all := pods("a=llama:8")
 	all[0].OpenAI = all[0].HTTP
 	p.SetPods(at(0), all)
-	p.SetChecks(at(0), "a", "llama", checksFor[regions.PodReady])
+	p.SetChecks(at(0), "a", "llama", checksFor[core.PodReady])
 	req := conversation(1, 32)
-	req.Frontend = regions.OpenAI
+	req.Frontend = core.OpenAI
 	var queries uint64
 	// The engine finds nothing, so the one estimate is not repeated.
 	for i, want := range []int64{0, 992, 0, 0} {
 		now := at(time.Duration(i+1) * time.Second)
-		p.SetFacts(now, "a", "llama", regions.Facts{At: now, CacheBlock: 16, CacheQueries: queries})
+		p.SetFacts(now, "a", "llama", core.Facts{At: now, CacheBlock: 16, CacheQueries: queries})
 		l, _ := p.Claim(now, req)
 		if got := l.CachedTokens().Tokens(1000); got != want {
 			t.Errorf("request %d: %d cached tokens, want %d", i, got, want)
 		}
-		l.Done(now, regions.Outcome{End: regions.EndServed, PromptTokens: 1000})
+		l.Done(now, core.Outcome{End: core.EndServed, PromptTokens: 1000})
 		queries += 1000
 	}
 }
 
 // converse has each of n conversations of 50,000 tokens take two turns, and returns the statuses soon after.
-func converse(t *testing.T, p *pool.Pool, n uint64, models ...regions.ModelName) []regions.ModelStatus {
+func converse(t *testing.T, p *pool.Pool, n uint64, models ...core.ModelName) []core.ModelStatus {
 	t.Helper()
 	for second := range 2 {
 		now := at(time.Duration(second) * time.Second)
@@ -248,7 +248,7 @@ func converse(t *testing.T, p *pool.Pool, n uint64, models ...regions.ModelName)
 				req := conversation(id, 90+second)
 				req.Model = model
 				l, _ := startOnRank(t, p, now, req)
-				l.Done(now, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: time.Second, PromptTokens: 50_000})
+				l.Done(now, core.Outcome{End: core.EndServed, TTFT: time.Second, Took: time.Second, PromptTokens: 50_000})
 			}
 		}
 	}
@@ -258,19 +258,19 @@ func converse(t *testing.T, p *pool.Pool, n uint64, models ...regions.ModelName)
 
 func TestConversationsCountWhateverIsKnownOfTheCache(t *testing.T) {
 	for name, c := range map[string]struct {
-		facts                  regions.Facts
+		facts                  core.Facts
 		stated                 int64
 		size, proven, contexts uint64
 		isUnproven             bool
 	}{
-		"no size":         {regions.Facts{}, 0, 0, 0, 200_000, true},
-		"a reported size": {regions.Facts{CacheTokens: 1_000_000}, 0, 1_000_000, 100_000, 200_000, true},
-		"a stated size":   {regions.Facts{CacheTokens: 1_000_000}, 300_000, 300_000, 300_000, 200_000, false},
-		"no cache":        {regions.Facts{CacheOff: true}, 0, 0, 0, 0, false},
+		"no size":         {core.Facts{}, 0, 0, 0, 200_000, true},
+		"a reported size": {core.Facts{CacheTokens: 1_000_000}, 0, 1_000_000, 100_000, 200_000, true},
+		"a stated size":   {core.Facts{CacheTokens: 1_000_000}, 300_000, 300_000, 300_000, 200_000, false},
+		"no cache":        {core.Facts{CacheOff: true}, 0, 0, 0, 0, false},
 	} {
 		o := pool.DefaultOptions()
 		o.Prefixes = new(prefix.Index)
-		o.CacheTokens = func(regions.ModelName) int64 { return c.stated }
+		o.CacheTokens = func(core.ModelName) int64 { return c.stated }
 		p := readyWith(o, "a=llama:64")
 		c.facts.At = epoch
 		p.SetFacts(epoch, "a", "llama", c.facts)
@@ -283,8 +283,8 @@ func TestConversationsCountWhateverIsKnownOfTheCache(t *testing.T) {
 
 func TestNamesOfOneModelShareItsCache(t *testing.T) {
 	p := caching("a=big,llama")
-	for _, name := range []regions.ModelName{"big", "llama"} {
-		p.SetFacts(epoch, "a", name, regions.Facts{At: epoch, Engine: "llama", CacheTokens: 500_000})
+	for _, name := range []core.ModelName{"big", "llama"} {
+		p.SetFacts(epoch, "a", name, core.Facts{At: epoch, Engine: "llama", CacheTokens: 500_000})
 	}
 	for _, got := range converse(t, p, 8, "big", "llama") {
 		if got.ContextTokens != 400_000 || got.CacheTokens != 250_000 {
@@ -296,7 +296,7 @@ func TestNamesOfOneModelShareItsCache(t *testing.T) {
 func TestMeasuredCacheOutlastsTheAgentAndItsPods(t *testing.T) {
 	const cache = `{"model":"llama","reported":8000000,"proven":900000,"limit":1000000}`
 	p, err := restored([]byte(`{"version":1,"proofs":[],"caches":[`+cache+`]}`), "a")
-	p.SetFacts(epoch, "a", "llama", regions.Facts{At: epoch, CacheTokens: 8_010_000})
+	p.SetFacts(epoch, "a", "llama", core.Facts{At: epoch, CacheTokens: 8_010_000})
 	if got := p.Models(at(time.Second), nil)[0]; err != nil || got.CacheTokens != 1_000_000 || got.ProvenCache != 900_000 {
 		t.Errorf("got %+v, %v", got, err)
 	}
@@ -313,7 +313,7 @@ func TestRestartedPodGetsItsShareOfALightLoad(t *testing.T) {
 	wereFull := func() *pool.Pool {
 		p := caching("a=llama b=llama")
 		for i := range 5 {
-			full := regions.Facts{Active: 32, Waiting: 9, KV: 100, At: at(time.Duration(1+i) * time.Second)}
+			full := core.Facts{Active: 32, Waiting: 9, KV: 100, At: at(time.Duration(1+i) * time.Second)}
 			p.SetFacts(full.At, "a", "llama", full)
 			p.SetFacts(full.At, "b", "llama", full)
 		}
@@ -322,8 +322,8 @@ func TestRestartedPodGetsItsShareOfALightLoad(t *testing.T) {
 	for name, restart := range map[string]func() *pool.Pool{
 		"the pod": func() *pool.Pool {
 			p := wereFull()
-			p.SetChecks(at(6*time.Second), "a", "llama", checksFor[regions.PodGone])
-			p.SetChecks(at(7*time.Second), "a", "llama", checksFor[regions.PodWarming])
+			p.SetChecks(at(6*time.Second), "a", "llama", checksFor[core.PodGone])
+			p.SetChecks(at(7*time.Second), "a", "llama", checksFor[core.PodWarming])
 			return p
 		},
 		"the agent": func() *pool.Pool {
@@ -332,20 +332,20 @@ func TestRestartedPodGetsItsShareOfALightLoad(t *testing.T) {
 				t.Fatal(err)
 			}
 			p.SetPods(epoch, pods("a=llama b=llama"))
-			p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady])
-			p.SetChecks(epoch, "b", "llama", checksFor[regions.PodReady])
+			p.SetChecks(epoch, "a", "llama", checksFor[core.PodReady])
+			p.SetChecks(epoch, "b", "llama", checksFor[core.PodReady])
 			return p
 		},
 	} {
 		p, now := restart(), at(5*time.Minute)
 		for _, running := range [][2]int{{1, 5}, {0, 0}} {
 			now = now.Add(time.Second)
-			p.SetFacts(now, "a", "llama", regions.Facts{Active: running[0], At: now})
-			p.SetFacts(now, "b", "llama", regions.Facts{Active: running[1], At: now})
+			p.SetFacts(now, "a", "llama", core.Facts{Active: running[0], At: now})
+			p.SetFacts(now, "b", "llama", core.Facts{Active: running[1], At: now})
 			p.Tick(now)
 		}
 		for range 10 {
-			p.Claim(now, regions.Request{Model: "llama"})
+			p.Claim(now, core.Request{Model: "llama"})
 		}
 		if a, _ := p.Pod("a", "llama"); a.InFlight != 5 {
 			t.Errorf("after a restart of %s: %s", name, show(p))

@@ -3,7 +3,7 @@ package pool
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -21,8 +21,8 @@ const (
 
 // Canary tells the caller to have a pod generate one token, as a test, because the pod or its model is under suspicion.
 type Canary struct {
-	Pod   regions.Pod
-	Model regions.ModelName
+	Pod   core.Pod
+	Model core.ModelName
 
 	backend  *backend
 	began    time.Time
@@ -70,16 +70,16 @@ func (c *modelCanaries) suspect() { c.suspected = true }
 // finish records sight, the result of a canary, and reports whether the canary failed. After a failure the model stays under
 // suspicion, and further canaries follow at once, until one does not fail, the breaker is open, or more than
 // [sender.PerSender] have failed in a row.
-func (c *modelCanaries) finish(now time.Time, sight regions.Sight, isBreakerOpen bool) (failed bool) {
+func (c *modelCanaries) finish(now time.Time, sight core.Sight, isBreakerOpen bool) (failed bool) {
 	c.running = false
-	failed = sight != 0 && sight != regions.SawReady && sight != regions.SawTimeout // a timeout may only mean a long queue
+	failed = sight != 0 && sight != core.SawReady && sight != core.SawTimeout // a timeout may only mean a long queue
 	c.suspected = failed && !isBreakerOpen && c.failed < sender.PerSender
 	if !c.suspected {
 		c.next = now.Add(canaryPause)
 	}
 	if failed {
 		c.failed++
-	} else if sight != regions.SawTimeout {
+	} else if sight != core.SawTimeout {
 		c.failed = 0
 	}
 	return failed
@@ -142,21 +142,21 @@ func (m *model) nextToCheck(now time.Time) *backend {
 }
 
 // CanaryDone records a canary's result, which confirms or clears the suspicion of its pod or model. sight is
-// [regions.SawReady] if the pod generated a token, zero if the result is inconclusive, and otherwise the kind of failure.
-func (p *Pool) CanaryDone(now time.Time, c Canary, sight regions.Sight) {
+// [core.SawReady] if the pod generated a token, zero if the result is inconclusive, and otherwise the kind of failure.
+func (p *Pool) CanaryDone(now time.Time, c Canary, sight core.Sight) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := c.backend
 	p.wakeLocked(b)
 	b.watchProgress(now, 0)
-	if sight == regions.SawTimeout && (b.stall.lastOutput.After(c.began) || b.explainsSilence(now)) {
+	if sight == core.SawTimeout && (b.stall.lastOutput.After(c.began) || b.explainsSilence(now)) {
 		sight = 0 // the pod is busy
 	}
-	if sight == regions.SawReady {
+	if sight == core.SawReady {
 		b.recordOvertaking(c.held, c.ended)
 	}
 	p.applyPodCanaryLocked(now, b, sight)
-	if sight == regions.SawTimeout {
+	if sight == core.SawTimeout {
 		p.checkHungLocked(now, b, c)
 	}
 	switch {
@@ -170,16 +170,16 @@ func (p *Pool) CanaryDone(now time.Time, c Canary, sight regions.Sight) {
 }
 
 // applyPodCanaryLocked decides from a canary's result whether a pod has stalled.
-func (p *Pool) applyPodCanaryLocked(now time.Time, b *backend, sight regions.Sight) {
-	if sight == regions.SawTimeout {
+func (p *Pool) applyPodCanaryLocked(now time.Time, b *backend, sight core.Sight) {
+	if sight == core.SawTimeout {
 		b.stall.canary.timedOut = now
 	}
 	switch {
-	case sight == regions.SawReady:
+	case sight == core.SawReady:
 		b.model.health.canaries.valid = true
 		b.recordStart(now)
 	case !b.responsive():
-	case sight == regions.SawTimeout, b.requests.inFlight > 0 && b.isOverdue() && !b.explainsSilence(now):
+	case sight == core.SawTimeout, b.requests.inFlight > 0 && b.isOverdue() && !b.explainsSilence(now):
 		p.markStalledLocked(now, b)
 	case sight != 0 && now.Sub(b.stall.canary.timedOut) < evidenceFor:
 		// An error does not show that the pod has recovered from a recent timeout. If only errors follow, though, the model
@@ -192,14 +192,14 @@ func (p *Pool) applyPodCanaryLocked(now time.Time, b *backend, sight regions.Sig
 }
 
 // applyModelCanaryLocked adds sight, the result of a canary, to the evidence about m.
-func (p *Pool) applyModelCanaryLocked(now time.Time, m *model, sight regions.Sight) {
+func (p *Pool) applyModelCanaryLocked(now time.Time, m *model, sight core.Sight) {
 	h := &m.health
 	failed := h.canaries.finish(now, sight, h.breaker.open)
 	if failed {
 		h.evidence.Add(now, sender.Agent, FailedHere)
-	} else if sight == regions.SawReady {
+	} else if sight == core.SawReady {
 		h.evidence.Add(now, sender.Agent, Served)
 	}
-	h.breaker.recordCanary(!failed && sight != regions.SawTimeout)
+	h.breaker.recordCanary(!failed && sight != core.SawTimeout)
 	p.evaluateHealthLocked(now, m)
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
@@ -45,7 +45,7 @@ func (c *checks) timeOut() bool { return c.latest.Finding == verdict.Unanswered 
 // SetChecks records c, the result of the health checks of the named model on the pod id, which may put the pod into rotation
 // or take it out. It reports whether the pod may have restarted, in which case what the caller knows about the pod is out of
 // date. Unknown pods and models are ignored.
-func (p *Pool) SetChecks(now time.Time, id regions.PodID, name regions.ModelName, c verdict.Checks) (restarted bool) {
+func (p *Pool) SetChecks(now time.Time, id core.PodID, name core.ModelName, c verdict.Checks) (restarted bool) {
 	defer p.notifyFree(name) // after the unlock
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,7 +70,7 @@ func (p *Pool) SetChecks(now time.Time, id regions.PodID, name regions.ModelName
 func (b *backend) applyChecks(now time.Time, c verdict.Checks, o *Options) (restarted bool) {
 	b.noteDeath(now, c)
 	b.sampleOutput(now)
-	wasUp := b.ejection.state.Pod() != regions.PodGone
+	wasUp := b.ejection.state.Pod() != core.PodGone
 	wasUnanswered := b.checks.timeOut()
 	survived := wasUp && wasUnanswered && b.stall.delivered.After(b.checks.latest.Since)
 	b.checks.record(now, c)
@@ -97,9 +97,9 @@ func (b *backend) admit(now time.Time, recovered bool, o *Options) {
 		b.stepOutlier(now, verdict.EventKnown, o)
 		return
 	}
-	wasWarming := b.ejection.state.Pod() == regions.PodWarming
+	wasWarming := b.ejection.state.Pod() == core.PodWarming
 	b.stepOutlier(now, verdict.EventUp, o)
-	if !wasWarming && b.ejection.state.Pod() == regions.PodWarming {
+	if !wasWarming && b.ejection.state.Pod() == core.PodWarming {
 		// A recovered pod is a new process, so earlier failures do not count against it.
 		b.ejection.record.Forget()
 		b.pace = pace{}
@@ -140,7 +140,7 @@ func (b *backend) responsive() bool {
 
 // state returns whether the backend is ready, in slow start, ejected, draining or gone, from discovery, health checks and
 // the results of requests.
-func (b *backend) state() regions.PodState {
+func (b *backend) state() core.PodState {
 	if b.discovery.listed && verdict.Untroubled(b.discovery.terminating || b.discovery.unready, b.checks.latest.Finding) {
 		return b.ejection.state.Pod()
 	}
@@ -198,7 +198,7 @@ func (b *backend) trusted() bool {
 
 // SetSuspect sets whether a pod is suspected of having failed. A suspect pod
 // gets requests only when no other pod has a free slot.
-func (p *Pool) SetSuspect(id regions.PodID, name regions.ModelName, suspect bool) {
+func (p *Pool) SetSuspect(id core.PodID, name core.ModelName, suspect bool) {
 	p.mu.Lock()
 	if b := p.backendLocked(id, name); b != nil {
 		b.checks.suspect = suspect
@@ -210,7 +210,7 @@ func (p *Pool) SetSuspect(id regions.PodID, name regions.ModelName, suspect bool
 }
 
 // MarkSuspect marks the pod as suspect while a request that ended with
-// [regions.EndFailed] is retried elsewhere. Other pods are preferred until
+// [core.EndFailed] is retried elsewhere. Other pods are preferred until
 // [Lease.RecordFailure] or [Lease.ClearSuspicion]. A pod that fails immediately always has free
 // slots, and would otherwise attract all new requests.
 func (l *Lease) MarkSuspect() { l.setSuspect(true) }

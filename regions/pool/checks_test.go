@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
@@ -28,7 +28,7 @@ func (r *region) timeOut(meanwhile func()) {
 	}
 }
 
-func (r *region) wantVerdict(when string, kind verdict.Kind, state regions.PodState) pool.PodInfo {
+func (r *region) wantVerdict(when string, kind verdict.Kind, state core.PodState) pool.PodInfo {
 	r.t.Helper()
 	got, _ := r.pool.Pod("a", "llama")
 	if got.Verdict != kind || got.State != state {
@@ -39,33 +39,33 @@ func (r *region) wantVerdict(when string, kind verdict.Kind, state regions.PodSt
 
 func TestBusyPodStaysIn(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
-	stream := r.start(regions.Request{Streams: true})
+	stream := r.start(core.Request{Streams: true})
 	r.timeOut(stream.Progress().Mark)
 	for range 60 {
-		r.wantVerdict("while it delivers", verdict.Serving, regions.PodReady)
+		r.wantVerdict("while it delivers", verdict.Serving, core.PodReady)
 		stream.Progress().Mark()
 		r.wait(1500 * time.Millisecond)
 	}
 	r.wait(time.Second)
-	r.wantVerdict("once it is silent", verdict.Paused, regions.PodGone)
-	if _, refusal := r.pool.Claim(r.now, regions.Request{Model: "llama"}); refusal != pool.NoPod || stream.PodWentDown() {
+	r.wantVerdict("once it is silent", verdict.Paused, core.PodGone)
+	if _, refusal := r.pool.Claim(r.now, core.Request{Model: "llama"}); refusal != pool.NoPod || stream.PodWentDown() {
 		t.Errorf("paused: claim %v, lost %v", refusal, stream.PodWentDown())
 	}
 	stream.Progress().Mark()
 	r.wait(pool.CanariesEvery)
-	r.wantVerdict("when it goes on", verdict.Serving, regions.PodReady)
+	r.wantVerdict("when it goes on", verdict.Serving, core.PodReady)
 	if r.checked(recovered) {
 		t.Error("a pod that kept streaming counts as restarted")
 	}
-	r.wantVerdict("when it answers again", verdict.Serving, regions.PodReady)
+	r.wantVerdict("when it answers again", verdict.Serving, core.PodReady)
 }
 
 func TestBusyPodIsChosenLast(t *testing.T) {
 	r := newRegion(t, "a=llama:8 b=llama:4")
-	r.timeOut(r.start(regions.Request{Pods: []regions.PodID{"a"}}).Progress().Mark)
+	r.timeOut(r.start(core.Request{Pods: []core.PodID{"a"}}).Progress().Mark)
 	got := ""
 	for range 6 {
-		got += string(r.start(regions.Request{}).Pod().ID)
+		got += string(r.start(core.Request{}).Pod().ID)
 	}
 	if got != "bbbbaa" {
 		t.Errorf("requests went to %s", got)
@@ -74,47 +74,47 @@ func TestBusyPodIsChosenLast(t *testing.T) {
 
 func TestFrozenPodIsPausedAtOnce(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
-	stream := r.start(regions.Request{Streams: true})
+	stream := r.start(core.Request{Streams: true})
 	stream.Progress().Mark()
 	r.wait(pool.CanariesEvery)
 	r.timeOut(func() {})
-	r.wantVerdict("after the timeout", verdict.Paused, regions.PodGone)
+	r.wantVerdict("after the timeout", verdict.Paused, core.PodGone)
 	if !r.checked(recovered) {
 		t.Error("a pod that delivered nothing may have restarted")
 	}
-	r.wantVerdict("when it answers again", verdict.Serving, regions.PodWarming)
+	r.wantVerdict("when it answers again", verdict.Serving, core.PodWarming)
 }
 
 func TestLeavingAPausedPodDoesNotEjectIt(t *testing.T) {
 	r := newRegion(t, "a=llama:64 b=llama:64")
 	var running []*pool.Lease
 	for range 20 {
-		running = append(running, r.start(regions.Request{Pods: []regions.PodID{"a"}}))
+		running = append(running, r.start(core.Request{Pods: []core.PodID{"a"}}))
 	}
 	r.timeOut(func() {})
 	for _, l := range running[1:] {
-		l.Done(r.now, regions.Outcome{End: regions.EndPodLost})
+		l.Done(r.now, core.Outcome{End: core.EndPodLost})
 	}
 	running[0].Progress().Mark()
 	r.wait(time.Second)
-	r.wantVerdict("when it goes on", verdict.Serving, regions.PodReady)
+	r.wantVerdict("when it goes on", verdict.Serving, core.PodReady)
 }
 
 func TestRequestsOfADeadPodAreLost(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
-	early, late := r.start(regions.Request{}), r.start(regions.Request{Streams: true})
+	early, late := r.start(core.Request{}), r.start(core.Request{Streams: true})
 	r.wait(time.Second)
 	r.checked(verdict.Checks{Finding: verdict.NotReady})
 	if !early.PodWentDown() || early.Verdict(r.now).Kind != verdict.Dead {
 		t.Errorf("lost %v, verdict %+v", early.PodWentDown(), early.Verdict(r.now))
 	}
-	early.Done(r.now, regions.Outcome{End: regions.EndFailed})
-	if got := r.wantVerdict("dead", verdict.Dead, regions.PodGone); got.Failed != 1 {
+	early.Done(r.now, core.Outcome{End: core.EndFailed})
+	if got := r.wantVerdict("dead", verdict.Dead, core.PodGone); got.Failed != 1 {
 		t.Errorf("%d failures are attributed to the pod, want 1", got.Failed)
 	}
 	r.wait(time.Second)
 	r.checked(recovered)
-	if next := r.start(regions.Request{}); !late.PodWentDown() || next.PodWentDown() {
+	if next := r.start(core.Request{}); !late.PodWentDown() || next.PodWentDown() {
 		t.Errorf("after the restart: an old request is lost %v, a new one %v", late.PodWentDown(), next.PodWentDown())
 	}
 }
@@ -122,7 +122,7 @@ func TestRequestsOfADeadPodAreLost(t *testing.T) {
 // fill offers pod a requests for as long as the pool has room. The pod refuses all beyond capacity.
 func (r *region) fill(running *[]*pool.Lease, capacity int) (refused int) {
 	for {
-		l, refusal := r.pool.Claim(r.now, regions.Request{Model: "llama", Pods: []regions.PodID{"a"}})
+		l, refusal := r.pool.Claim(r.now, core.Request{Model: "llama", Pods: []core.PodID{"a"}})
 		switch {
 		case refusal != pool.Claimed:
 			return refused
@@ -131,7 +131,7 @@ func (r *region) fill(running *[]*pool.Lease, capacity int) (refused int) {
 		default:
 			refused++
 			l.RecordRefusal()
-			l.Done(r.now, regions.Outcome{End: regions.EndPodError})
+			l.Done(r.now, core.Outcome{End: core.EndPodError})
 		}
 	}
 }
@@ -143,7 +143,7 @@ func TestRefusalLowersSlotsAndEjectsNothing(t *testing.T) {
 		refused := 0
 		for range 240 {
 			refused += r.fill(&running, capacity)
-			if got := r.wantVerdict("at capacity", verdict.Full, regions.PodReady); got.Slots != cmp.Or(capacity, 64) || got.Failed != 0 {
+			if got := r.wantVerdict("at capacity", verdict.Full, core.PodReady); got.Slots != cmp.Or(capacity, 64) || got.Failed != 0 {
 				t.Fatalf("capacity %d: %d slots and %d failures", capacity, got.Slots, got.Failed)
 			}
 			r.wait(pool.CanariesEvery)
@@ -164,60 +164,60 @@ func TestRefusalLowersSlotsAndEjectsNothing(t *testing.T) {
 func TestRefusalsOfOneSenderLimitNoOther(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
 	refuse := func(key string) (asked bool) {
-		l, refusal := r.pool.Claim(r.now, regions.Request{Model: "llama", Key: key})
+		l, refusal := r.pool.Claim(r.now, core.Request{Model: "llama", Key: key})
 		if refusal == pool.Claimed {
 			l.RecordRefusal()
-			l.Done(r.now, regions.Outcome{End: regions.EndPodError})
+			l.Done(r.now, core.Outcome{End: core.EndPodError})
 		}
 		return refusal == pool.Claimed
 	}
 	asked := 0
 	for range 40 {
-		r.start(regions.Request{Key: "good"})
+		r.start(core.Request{Key: "good"})
 		for refuse("bad") {
 			asked++
 		}
-		if r.pool.AllServe("llama", regions.HTTP) {
+		if r.pool.AllServe("llama", core.HTTP) {
 			t.Fatal("the queue may hold other senders behind the refused one")
 		}
 		r.wait(pool.CanariesEvery)
 	}
-	if got := r.wantVerdict("one sender refused", verdict.Serving, regions.PodReady); got.Slots != 64 || asked == 0 || asked > 10 {
+	if got := r.wantVerdict("one sender refused", verdict.Serving, core.PodReady); got.Slots != 64 || asked == 0 || asked > 10 {
 		t.Errorf("%d slots after %d refusals in 10 s; want 64, and at most one refusal a second", got.Slots, asked)
 	}
 	refuse("good")
-	if got := r.wantVerdict("two senders refused", verdict.Full, regions.PodReady); got.Slots != 40 {
+	if got := r.wantVerdict("two senders refused", verdict.Full, core.PodReady); got.Slots != 40 {
 		t.Errorf("%d slots, want 40", got.Slots)
 	}
 }
 
 func TestRefusalsOfTwoSendersLimitNoOther(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
-	refuse := func(key string, from regions.ID) {
-		if l, refusal := r.pool.Claim(r.now, regions.Request{Model: "llama", Key: key, From: from}); refusal == pool.Claimed {
+	refuse := func(key string, from core.RegionID) {
+		if l, refusal := r.pool.Claim(r.now, core.Request{Model: "llama", Key: key, From: from}); refusal == pool.Claimed {
 			l.RecordRefusal()
-			l.Done(r.now, regions.Outcome{End: regions.EndPodError})
+			l.Done(r.now, core.Outcome{End: core.EndPodError})
 		}
 	}
 	var running []*pool.Lease
 	for range 20 {
-		running = append(running, r.start(regions.Request{Key: "good"}))
-		for _, from := range []regions.ID{"", "us", "ap"} {
+		running = append(running, r.start(core.Request{Key: "good"}))
+		for _, from := range []core.RegionID{"", "us", "ap"} {
 			refuse("bad", from)
 			refuse("worse", from)
 		}
 		r.wait(pool.CanariesEvery)
 	}
-	if got := r.wantVerdict("two senders refused", verdict.Serving, regions.PodReady); got.Slots != 64 {
+	if got := r.wantVerdict("two senders refused", verdict.Serving, core.PodReady); got.Slots != 64 {
 		t.Errorf("%d slots, want 64", got.Slots)
 	}
 	refuse("good", "")
 	for _, l := range running[1:] {
-		l.Done(r.now, regions.Outcome{End: regions.EndServed})
+		l.Done(r.now, core.Outcome{End: core.EndServed})
 	}
 	refuse("bad", "")
 	refuse("worse", "")
-	if got := r.wantVerdict("all senders refused", verdict.Serving, regions.PodReady); got.Slots != 20 {
+	if got := r.wantVerdict("all senders refused", verdict.Serving, core.PodReady); got.Slots != 20 {
 		t.Errorf("%d slots, want the 20 at which the third sender was refused", got.Slots)
 	}
 }
@@ -226,30 +226,30 @@ func TestRefusalIsForgottenWithoutLoad(t *testing.T) {
 	r := newRegion(t, "a=llama:64")
 	var running []*pool.Lease
 	r.fill(&running, 1)
-	running[0].Done(r.now, regions.Outcome{End: regions.EndClientGone})
+	running[0].Done(r.now, core.Outcome{End: core.EndClientGone})
 	r.wait(time.Second)
 	r.fill(new([]*pool.Lease), 0)
 	r.wait(4 * time.Minute)
-	if got := r.wantVerdict("idle", verdict.Serving, regions.PodReady); got.Slots != 64 {
+	if got := r.wantVerdict("idle", verdict.Serving, core.PodReady); got.Slots != 64 {
 		t.Errorf("%d slots, want 64", got.Slots)
 	}
 }
 
 func TestOnlyPodIsShownAsStalled(t *testing.T) {
 	r := newRegion(t, "a=llama:8")
-	r.canariesGet(regions.SawTimeout)
-	r.start(regions.Request{Streams: true})
+	r.canariesGet(core.SawTimeout)
+	r.start(core.Request{Streams: true})
 	r.wait(10 * time.Second)
-	r.wantVerdict("silent", verdict.Full, regions.PodReady)
+	r.wantVerdict("silent", verdict.Full, core.PodReady)
 	r.wait(10 * time.Minute)
-	if got := r.wantVerdict("stalled", verdict.Failing, regions.PodEjected); !strings.HasPrefix(got.Why, "stalled") {
+	if got := r.wantVerdict("stalled", verdict.Failing, core.PodEjected); !strings.HasPrefix(got.Why, "stalled") {
 		t.Errorf("the reason is %q", got.Why)
 	}
-	r.start(regions.Request{}) // it remains the last resort
+	r.start(core.Request{}) // it remains the last resort
 }
 
 // markUnready lists the pods of text again, with the given ones unready.
-func markUnready(p *pool.Pool, text string, unready ...regions.PodID) {
+func markUnready(p *pool.Pool, text string, unready ...core.PodID) {
 	set := pods(text)
 	for i := range set {
 		set[i].Unready = slices.Contains(unready, set[i].ID)
@@ -277,7 +277,7 @@ func TestUnreadyPodGetsOnlyWhatReadyPodsCannotTake(t *testing.T) {
 	wantStatus := func(slots, pods int) {
 		t.Helper()
 		m := p.Models(epoch, nil)[0]
-		if _, counted, _ := p.Occupancy(epoch, "llama"); m.Slots != regions.Slots(slots) || m.Pods.Ready != 1 || m.Pods.Warming != 1 || counted != pods {
+		if _, counted, _ := p.Occupancy(epoch, "llama"); m.Slots != core.Slots(slots) || m.Pods.Ready != 1 || m.Pods.Warming != 1 || counted != pods {
 			t.Errorf("%v slots on %+v, of which %d count; want %d slots and %d pods", m.Slots, m.Pods, counted, slots, pods)
 		}
 	}
@@ -285,7 +285,7 @@ func TestUnreadyPodGetsOnlyWhatReadyPodsCannotTake(t *testing.T) {
 	if info, _ := p.Pod("a", "llama"); !strings.Contains(info.Why, "not ready in Kubernetes") {
 		t.Errorf("the reason is %q", info.Why)
 	}
-	if l, _ := p.Claim(epoch, regions.Request{Model: "llama", Aside: true}); l.Pod().ID != "b" {
+	if l, _ := p.Claim(epoch, core.Request{Model: "llama", Aside: true}); l.Pod().ID != "b" {
 		t.Error("a request without a slot went to the unready pod")
 	}
 	if got := claimedPods(t, p, 5); got != "bbbaa" {
@@ -299,17 +299,17 @@ func TestUnreadyPodGetsOnlyWhatReadyPodsCannotTake(t *testing.T) {
 func TestReadinessMakesNoDifferenceWithoutAReadyPod(t *testing.T) {
 	const text = "a=llama:8 b=llama:8 c=llama:8"
 	for name, c := range map[string]struct {
-		unready []regions.PodID
-		dead    regions.PodID
+		unready []core.PodID
+		dead    core.PodID
 		slots   int
 	}{
-		"all are unready":       {[]regions.PodID{"a", "b", "c"}, "", 24},
-		"the ready pod is dead": {[]regions.PodID{"a", "b"}, "c", 16},
+		"all are unready":       {[]core.PodID{"a", "b", "c"}, "", 24},
+		"the ready pod is dead": {[]core.PodID{"a", "b"}, "c", 16},
 	} {
 		p := ready(text)
 		markUnready(p, text, c.unready...)
-		p.SetChecks(epoch, c.dead, "llama", checksFor[regions.PodGone])
-		if got := p.Models(epoch, nil)[0].Slots; got != regions.Slots(c.slots) {
+		p.SetChecks(epoch, c.dead, "llama", checksFor[core.PodGone])
+		if got := p.Models(epoch, nil)[0].Slots; got != core.Slots(c.slots) {
 			t.Errorf("%s: %v slots, want %d", name, got, c.slots)
 		}
 		if got := claimedPods(t, p, 6); !strings.Contains(got, "a") || !strings.Contains(got, "b") {
@@ -322,7 +322,7 @@ func TestPodThatTurnsUnreadyKeepsItsRequestsAndState(t *testing.T) {
 	const text = "a=llama:8 b=llama:8"
 	p := caching(text)
 	complete(t, p, epoch, turn(1, 1), 0, "a")
-	pinned := regions.Request{Model: "llama", Pods: []regions.PodID{"a"}}
+	pinned := core.Request{Model: "llama", Pods: []core.PodID{"a"}}
 	running, _ := p.Claim(epoch, pinned)
 	before := running.Condition(epoch)
 	markUnready(p, text, "a")
@@ -344,7 +344,7 @@ func TestBurstWaitsForTheGuessOfAReadyPod(t *testing.T) {
 	markUnready(p, text, "a")
 	claimed := 0
 	for step := time.Duration(0); claimed < 200; step += 10 * time.Millisecond {
-		l, refusal := p.Claim(at(step), regions.Request{Model: "llama"})
+		l, refusal := p.Claim(at(step), core.Request{Model: "llama"})
 		switch {
 		case step > time.Minute || l == nil && refusal != pool.Full:
 			t.Fatalf("after %v and %d requests: %v", step, claimed, refusal)

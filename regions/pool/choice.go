@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
@@ -76,7 +76,7 @@ func (b *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 		}
 	}
 	c.Slots += others
-	if isIdleBatcher := b.facts.Batch > 0 && c.InFlight == 0; isIdleBatcher && open == b.size.Slots && b.pace.slowdown <= regions.Whole {
+	if isIdleBatcher := b.facts.Batch > 0 && c.InFlight == 0; isIdleBatcher && open == b.size.Slots && b.pace.slowdown <= core.Whole {
 		c.ModelSlots *= idleBatcherWeight
 	}
 	isBelowLimit := c.ModelInFlight < admits
@@ -90,12 +90,12 @@ func (b *backend) candidate(now time.Time, open int) (c balance.Candidate, room 
 const idleBatcherWeight = 4
 
 // weight returns the backend's weight for balancing, which slow start lowers in proportion to open, its number of open slots.
-func (b *backend) weight(open int) regions.MilliSlots {
-	whole := regions.Slots(b.size.Weight)
+func (b *backend) weight(open int) core.MilliSlots {
+	whole := core.Slots(b.size.Weight)
 	if open == b.size.Slots {
 		return whole
 	}
-	return max(1, whole*regions.MilliSlots(open)/regions.MilliSlots(b.size.Slots))
+	return max(1, whole*core.MilliSlots(open)/core.MilliSlots(b.size.Slots))
 }
 
 const (
@@ -108,7 +108,7 @@ const (
 )
 
 // eachAllowedLocked yields the model's backends on the given pods, or on all if pods is nil.
-func (p *Pool) eachAllowedLocked(m *model, pods []regions.PodID) iter.Seq[*backend] {
+func (p *Pool) eachAllowedLocked(m *model, pods []core.PodID) iter.Seq[*backend] {
 	return func(yield func(*backend) bool) {
 		if pods == nil {
 			slices.Values(m.backends)(yield)
@@ -123,7 +123,7 @@ func (p *Pool) eachAllowedLocked(m *model, pods []regions.PodID) iter.Seq[*backe
 
 // allowedLocked returns the model's backends on the given pods, or on all pods if pods is nil, sorted by pod ID. The result
 // is valid only until p.scratch.shortlist is filled again.
-func (p *Pool) allowedLocked(m *model, pods []regions.PodID) []*backend {
+func (p *Pool) allowedLocked(m *model, pods []core.PodID) []*backend {
 	if pods == nil {
 		return m.backends
 	}
@@ -134,7 +134,7 @@ func (p *Pool) allowedLocked(m *model, pods []regions.PodID) []*backend {
 
 // maySample reports whether req has enough pods to choose from that a random sample of them should be tried first.
 // Selectors that hash or go round-robin need all pods, and never get a sample.
-func (m *model) maySample(req *regions.Request) bool {
+func (m *model) maySample(req *core.Request) bool {
 	if len(m.backends) <= scanLimit || req.Pods != nil && len(req.Pods) <= 2*sampleSize {
 		return false
 	}
@@ -148,7 +148,7 @@ func (m *model) maySample(req *regions.Request) bool {
 
 // hintedLocked returns the backends that may have req's prompt cached according to p.scratch.hints, which readHintsLocked
 // must have filled, and that req is allowed to use. The result is valid only until p.scratch.shortlist is filled again.
-func (p *Pool) hintedLocked(m *model, req *regions.Request) []*backend {
+func (p *Pool) hintedLocked(m *model, req *core.Request) []*backend {
 	p.scratch.shortlist = p.scratch.shortlist[:0]
 	for _, holder := range p.scratch.hints.Holders {
 		if b := p.holders[holder].backend(m.name); b.allowed(req) {
@@ -159,14 +159,14 @@ func (p *Pool) hintedLocked(m *model, req *regions.Request) []*backend {
 }
 
 // allowed reports whether b is not nil and req may use b's pod according to req.Pods.
-func (b *backend) allowed(req *regions.Request) bool {
+func (b *backend) allowed(req *core.Request) bool {
 	return b != nil && (req.Pods == nil || slices.Contains(req.Pods, b.pod.id))
 }
 
 // sampleLocked returns a random sample of the backends that req is allowed to use. It adds the backends that may have req's
 // prompt cached, and one that has a connection which req could reuse. The result is valid only until p.scratch.shortlist is
 // filled again.
-func (p *Pool) sampleLocked(now time.Time, m *model, req *regions.Request) []*backend {
+func (p *Pool) sampleLocked(now time.Time, m *model, req *core.Request) []*backend {
 	p.scratch.shortlist = p.hintedLocked(m, req)
 	add := func(b *backend) {
 		if b != nil && !slices.Contains(p.scratch.shortlist, b) {
@@ -188,7 +188,7 @@ func (p *Pool) sampleLocked(now time.Time, m *model, req *regions.Request) []*ba
 
 // readHintsLocked fills p.scratch.hints with the pods that may have req's prompt cached, so that a large pool need not
 // examine every pod to find them. Only a pool with more than scanLimit pods uses hints.
-func (p *Pool) readHintsLocked(now time.Time, m *model, req *regions.Request) {
+func (p *Pool) readHintsLocked(now time.Time, m *model, req *core.Request) {
 	if len(m.backends) <= scanLimit || len(req.Prefix) == 0 {
 		p.scratch.hints.Holders = p.scratch.hints.Holders[:0]
 		return
@@ -201,7 +201,7 @@ func (p *Pool) isHolderLocked(h prefix.Holder) bool { return p.holders[h] != nil
 // recordHintsLocked records that req's prompt went to b's pod in the hints, by which a pool too large to scan finds the pods
 // that have a prompt cached. Recording begins at half of scanLimit pods, well before the hints are needed, so that
 // conversations keep their pods when the pool grows past that limit.
-func (p *Pool) recordHintsLocked(now time.Time, b *backend, req *regions.Request) {
+func (p *Pool) recordHintsLocked(now time.Time, b *backend, req *core.Request) {
 	if len(b.model.backends) > scanLimit/2 {
 		p.options.Prefixes.AddHints(now, b.pod.holder, req)
 	}
@@ -266,8 +266,8 @@ func (c *connected) take(now time.Time, b *backend, maxIdle time.Duration) bool 
 }
 
 // prefersConnected reports whether req should go to a pod with a recent connection when several pods are equally loaded.
-func (p *Pool) prefersConnected(m *model, req *regions.Request) bool {
-	if p.options.ReuseWithin <= 0 || req.Replayable || req.Frontend != regions.HTTP || len(req.Prefix) > 0 {
+func (p *Pool) prefersConnected(m *model, req *core.Request) bool {
+	if p.options.ReuseWithin <= 0 || req.Replayable || req.Frontend != core.HTTP || len(req.Prefix) > 0 {
 		return false
 	}
 	switch m.selector.(type) {
@@ -299,5 +299,5 @@ func (p *Pool) preferConnectedLocked(now time.Time, choice *podChoice, m *model,
 
 func equallyLoaded(a, b *balance.Candidate) bool {
 	return a.InFlight == b.InFlight && a.Slots == b.Slots && a.ModelInFlight == b.ModelInFlight && a.ModelSlots == b.ModelSlots &&
-		a.Prefill == b.Prefill && max(a.Pace, regions.Whole) == max(b.Pace, regions.Whole)
+		a.Prefill == b.Prefill && max(a.Pace, core.Whole) == max(b.Pace, core.Whole)
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
@@ -14,7 +14,7 @@ import (
 // countingSelector records the most candidates that it was given.
 type countingSelector struct{ most *int }
 
-func (s countingSelector) Select(_ time.Time, _ regions.Request, among []balance.Candidate) int {
+func (s countingSelector) Select(_ time.Time, _ core.Request, among []balance.Candidate) int {
 	*s.most = max(*s.most, len(among))
 	return 0
 }
@@ -22,7 +22,7 @@ func (s countingSelector) Select(_ time.Time, _ regions.Request, among []balance
 func TestOtherSelectorsSeeAllPodsOfALargePool(t *testing.T) {
 	text, _ := numbered(300, 8)
 	o, most := pool.DefaultOptions(), 0
-	o.Selector = func(regions.ModelName) balance.Selector { return countingSelector{&most} }
+	o.Selector = func(core.ModelName) balance.Selector { return countingSelector{&most} }
 	claim(t, readyWith(o, text), "llama")
 	if most != 300 {
 		t.Errorf("the selector saw %d of 300 pods", most)
@@ -31,9 +31,9 @@ func TestOtherSelectorsSeeAllPodsOfALargePool(t *testing.T) {
 
 func TestLargePoolFillsEvenlyAndCompletely(t *testing.T) {
 	text, ids := numbered(400, 8)
-	for name, allowed := range map[string][]regions.PodID{"all pods": nil, "an adapter's": ids[100:300], "a few": ids[7:10]} {
-		p, held := ready(text), map[regions.PodID]int{}
-		req, size := regions.Request{Model: "llama", Adapter: "sql", Pods: allowed}, len(allowed)
+	for name, allowed := range map[string][]core.PodID{"all pods": nil, "an adapter's": ids[100:300], "a few": ids[7:10]} {
+		p, held := ready(text), map[core.PodID]int{}
+		req, size := core.Request{Model: "llama", Adapter: "sql", Pods: allowed}, len(allowed)
 		if allowed == nil {
 			size = len(ids)
 		}
@@ -73,7 +73,7 @@ func TestLargePoolFindsItsOnlyTrustedPod(t *testing.T) {
 func cachingWith(index *prefix.Index, seed uint64, text string) *pool.Pool {
 	o := pool.DefaultOptions()
 	o.Prefixes, o.Seed = index, seed
-	o.Selector = func(regions.ModelName) balance.Selector { return balance.CacheAware{} }
+	o.Selector = func(core.ModelName) balance.Selector { return balance.CacheAware{} }
 	return readyWith(o, text)
 }
 
@@ -82,7 +82,7 @@ func TestConversationsKeepTheirPodsInALargePool(t *testing.T) {
 	text, _ := numbered(500, 8)
 	var here, there prefix.Index
 	first, second := cachingWith(&here, 1, text), cachingWith(&there, 2, text)
-	req, homes, used := regions.Request{Model: "llama"}, map[uint64]regions.PodID{}, map[regions.PodID]bool{}
+	req, homes, used := core.Request{Model: "llama"}, map[uint64]core.PodID{}, map[core.PodID]bool{}
 	for user := range uint64(conversations) {
 		setPrompt(&req, 0, 1+user, 70)
 		homes[user] = complete(t, first, epoch, req, 0)
@@ -113,7 +113,7 @@ func TestConversationKeepsItsPodWhileThePoolGrows(t *testing.T) {
 	home := complete(t, p, epoch, conversation(1, 70), 0)
 	p.SetPods(epoch, pods(large))
 	for _, id := range ids {
-		p.SetChecks(epoch, id, "llama", checksFor[regions.PodReady])
+		p.SetChecks(epoch, id, "llama", checksFor[core.PodReady])
 	}
 	if got := complete(t, p, epoch, conversation(1, 72), 0); got != home {
 		t.Errorf("the conversation moved from %s to %s", home, got)
@@ -133,24 +133,24 @@ func TestTrickleReusesConnections(t *testing.T) {
 	for name, c := range map[string]struct {
 		pods, requests     int
 		replayable         bool
-		end                regions.End
+		end                core.End
 		maxDials, wantUsed int
 	}{
-		"two pods":           {2, 200, false, regions.EndServed, 2, 2},
-		"twenty pods":        {20, 400, false, regions.EndServed, 25, 20},
-		"a large pool":       {500, 400, false, regions.EndServed, 25, 25},
-		"repeatable":         {20, 20, true, regions.EndServed, 20, 20},
-		"failures take none": {20, 20, false, regions.EndFailed, 20, 20},
+		"two pods":           {2, 200, false, core.EndServed, 2, 2},
+		"twenty pods":        {20, 400, false, core.EndServed, 25, 20},
+		"a large pool":       {500, 400, false, core.EndServed, 25, 25},
+		"repeatable":         {20, 20, true, core.EndServed, 20, 20},
+		"failures take none": {20, 20, false, core.EndFailed, 20, 20},
 	} {
-		p, last, dials := reusing(c.pods), map[regions.PodID]time.Time{}, 0
+		p, last, dials := reusing(c.pods), map[core.PodID]time.Time{}, 0
 		for n := range c.requests {
 			now := at(time.Duration(n) * 20 * time.Millisecond)
-			l, _ := p.Claim(now, regions.Request{Model: "llama", Replayable: c.replayable})
+			l, _ := p.Claim(now, core.Request{Model: "llama", Replayable: c.replayable})
 			if now.Sub(last[l.Pod().ID]) > reuseWithin {
 				dials++
 			}
 			last[l.Pod().ID] = now
-			l.Done(now, regions.Outcome{End: c.end})
+			l.Done(now, core.Outcome{End: c.end})
 		}
 		if dials > c.maxDials || len(last) != c.wantUsed {
 			t.Errorf("%s: %d connections to %d pods, want at most %d to %d", name, dials, len(last), c.maxDials, c.wantUsed)
@@ -161,8 +161,8 @@ func TestTrickleReusesConnections(t *testing.T) {
 func TestConnectionDoesNotOutweighLoad(t *testing.T) {
 	p := reusing(3)
 	l := claim(t, p, "llama")
-	l.Done(epoch, regions.Outcome{End: regions.EndServed})
-	p.SetPeers(epoch, "two", []regions.PodLoad{{Pod: l.Pod().ID, Model: "llama", InFlight: 1}})
+	l.Done(epoch, core.Outcome{End: core.EndServed})
+	p.SetPeers(epoch, "two", []core.PodLoad{{Pod: l.Pod().ID, Model: "llama", InFlight: 1}})
 	if claim(t, p, "llama").Pod().ID == l.Pod().ID {
 		t.Error("a busy pod was preferred to idle ones")
 	}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
@@ -73,7 +73,7 @@ func (p *Pool) contextLimitLocked(b *backend) int64 {
 }
 
 // expectedTokens returns how much of a shared context of the size limit req is expected to need on b.
-func (b *backend) expectedTokens(req *regions.Request, limit int64) int64 {
+func (b *backend) expectedTokens(req *core.Request, limit int64) int64 {
 	switch {
 	case req.Overflowed: // the estimate has failed, so assume the worst: a token has at least one byte
 		return min(limit, int64(max(req.PromptBytes, req.BodyBytes))+min(limit, cmp.Or(req.MaxTokens, limit)))
@@ -95,7 +95,7 @@ func (b *backend) expectedTokens(req *regions.Request, limit int64) int64 {
 }
 
 // hasContextForLocked reports whether req fits in b's context, beside the requests that the pod holds.
-func (p *Pool) hasContextForLocked(now time.Time, b *backend, req *regions.Request) bool {
+func (p *Pool) hasContextForLocked(now time.Time, b *backend, req *core.Request) bool {
 	limit := p.contextLimitLocked(b)
 	if limit == 0 {
 		return true
@@ -110,13 +110,13 @@ func (p *Pool) hasContextForLocked(now time.Time, b *backend, req *regions.Reque
 }
 
 // isOvertaken reports whether req would pass a request that waits for room in b's context.
-func (c *modelContexts) isOvertaken(now time.Time, b *backend, req *regions.Request) bool {
+func (c *modelContexts) isOvertaken(now time.Time, b *backend, req *core.Request) bool {
 	return req.Overtakes && c.awaited == b && now.Sub(c.awaitedAt) < freshFor
 }
 
 // awaitContextLocked records that req has found the pods in choice.full without room. If it is first in the queue, it gets
 // a claim on the emptiest shared context, so that a stream of small requests cannot keep it waiting.
-func (p *Pool) awaitContextLocked(now time.Time, choice *podChoice, m *model, req *regions.Request) {
+func (p *Pool) awaitContextLocked(now time.Time, choice *podChoice, m *model, req *core.Request) {
 	if req.Overtakes {
 		return
 	}
@@ -130,7 +130,7 @@ func (p *Pool) awaitContextLocked(now time.Time, choice *podChoice, m *model, re
 }
 
 // holdContext counts req in the context of the lease's pod.
-func (l *Lease) holdContext(now time.Time, req *regions.Request) {
+func (l *Lease) holdContext(now time.Time, req *core.Request) {
 	b := l.backend
 	if b.context.sharing == engine.NeverShared {
 		return
@@ -147,11 +147,11 @@ func (l *Lease) holdContext(now time.Time, req *regions.Request) {
 }
 
 // releaseContext frees the lease's part of its pod's context, and learns from the sizes in out.
-func (l *Lease) releaseContext(now time.Time, out *regions.Outcome) {
+func (l *Lease) releaseContext(now time.Time, out *core.Outcome) {
 	b := l.backend
 	b.context.held -= l.context.tokens
 	b.context.overtaking -= l.context.overtaking
-	if b.context.sharing == engine.NeverShared || out.End != regions.EndServed || l.context.tokens == 0 || out.PromptTokens == 0 || out.Resumed {
+	if b.context.sharing == engine.NeverShared || out.End != core.EndServed || l.context.tokens == 0 || out.PromptTokens == 0 || out.Resumed {
 		return
 	}
 	c := &b.model.contexts

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -15,21 +15,21 @@ const contextSize = 32_000
 
 // withContexts gives each pod of p a context of contextSize tokens.
 func withContexts(p *pool.Pool, sharing engine.Sharing) *pool.Pool {
-	sizes, shared := map[regions.Seat]int64{}, map[regions.Seat]engine.Sharing{}
+	sizes, shared := map[core.Seat]int64{}, map[core.Seat]engine.Sharing{}
 	for _, pod := range p.Pods() {
-		seat := regions.Seat{Pod: pod.ID, Model: pod.Model}
+		seat := core.Seat{Pod: pod.ID, Model: pod.Model}
 		sizes[seat], shared[seat] = contextSize, sharing
 	}
 	p.SetContextSizes(sizes, shared)
 	return p
 }
 
-func asking(promptTokens int) regions.Request {
-	return regions.Request{Model: "llama", Streams: true, PromptBytes: 4 * promptTokens, MaxTokens: 100}
+func asking(promptTokens int) core.Request {
+	return core.Request{Model: "llama", Streams: true, PromptBytes: 4 * promptTokens, MaxTokens: 100}
 }
 
 // admitted returns the leases of as many copies of req as the pool takes.
-func admitted(p *pool.Pool, req regions.Request) (leases []*pool.Lease) {
+func admitted(p *pool.Pool, req core.Request) (leases []*pool.Lease) {
 	for {
 		l, refusal := p.Claim(epoch, req)
 		if refusal != pool.Claimed {
@@ -57,7 +57,7 @@ func TestSharedContextsAreNeverOverfilled(t *testing.T) {
 			if l, refusal := p.Claim(now, req); refusal == pool.Claimed {
 				all = append(all, running{l, int(float64(req.PromptBytes) / bytesPerToken)})
 			}
-			held, count := map[regions.PodID]int{}, map[regions.PodID]int{}
+			held, count := map[core.PodID]int{}, map[core.PodID]int{}
 			for _, r := range all {
 				id := r.lease.Pod().ID
 				held[id] += r.prompt + 100
@@ -68,7 +68,7 @@ func TestSharedContextsAreNeverOverfilled(t *testing.T) {
 			most = max(most, len(all))
 			if step == 0 || len(all) > 0 && rng.IntN(2) == 0 { // the first response shows how long the prompts are
 				i := rng.IntN(len(all))
-				all[i].lease.Done(now, regions.Outcome{End: regions.EndServed, Took: time.Second, PromptTokens: all[i].prompt, OutputTokens: 100})
+				all[i].lease.Done(now, core.Outcome{End: core.EndServed, Took: time.Second, PromptTokens: all[i].prompt, OutputTokens: 100})
 				all = slices.Delete(all, i, i+1)
 			}
 		}
@@ -82,14 +82,14 @@ func TestWhichContextsAreCounted(t *testing.T) {
 	for name, c := range map[string]struct {
 		sharing engine.Sharing
 		stated  int64
-		req     regions.Request
+		req     core.Request
 		want    int
 	}{
 		"default flags":               {engine.ProbablyShared, 0, asking(12_000), 2},
 		"too long for an idle pod":    {engine.ProbablyShared, 0, asking(50_000), 1},
-		"short chats without a limit": {engine.ProbablyShared, 0, regions.Request{Model: "llama", PromptBytes: 200}, 4},
-		"a limit that is not reached": {engine.ProbablyShared, 0, regions.Request{Model: "llama", PromptBytes: 200, MaxTokens: 32_000}, 4},
-		"batches of embeddings":       {engine.ProbablyShared, 0, regions.Request{Model: "llama", PromptBytes: 1 << 20, NoText: true}, 4},
+		"short chats without a limit": {engine.ProbablyShared, 0, core.Request{Model: "llama", PromptBytes: 200}, 4},
+		"a limit that is not reached": {engine.ProbablyShared, 0, core.Request{Model: "llama", PromptBytes: 200, MaxTokens: 32_000}, 4},
+		"batches of embeddings":       {engine.ProbablyShared, 0, core.Request{Model: "llama", PromptBytes: 1 << 20, NoText: true}, 4},
 		"a stated size":               {engine.ProbablyShared, 4 * contextSize, asking(12_000), 4},
 		"a stated size, other flags":  {engine.PossiblyShared, contextSize, asking(12_000), 2},
 		"other flags":                 {engine.PossiblyShared, 0, asking(12_000), 4},
@@ -97,7 +97,7 @@ func TestWhichContextsAreCounted(t *testing.T) {
 		"another engine":              {engine.NeverShared, contextSize, asking(12_000), 4},
 	} {
 		o := pool.DefaultOptions()
-		o.CacheTokens = func(regions.ModelName) int64 { return c.stated }
+		o.CacheTokens = func(core.ModelName) int64 { return c.stated }
 		if got := len(admitted(withContexts(readyWith(o, "a=llama:4"), c.sharing), c.req)); got != c.want {
 			t.Errorf("%s: %d requests run at once, want %d", name, got, c.want)
 		}
@@ -107,13 +107,13 @@ func TestWhichContextsAreCounted(t *testing.T) {
 func TestOverflowIsNotCarriedToTheNextPod(t *testing.T) {
 	p := withContexts(readyWith(pool.DefaultOptions(), "a=llama:8 b=llama:8"), engine.PossiblyShared)
 	req := asking(5000) // its text is far denser than assumed
-	req.Pods = []regions.PodID{"a"}
+	req.Pods = []core.PodID{"a"}
 	failed := admitted(p, req)
 	for _, l := range failed {
 		if !l.RecordOverflow(epoch) {
 			t.Error("a request is blamed alone for an overflow of several")
 		}
-		l.Done(epoch, regions.Outcome{End: regions.EndFailed})
+		l.Done(epoch, core.Outcome{End: core.EndFailed})
 	}
 	req.Pods, req.Overflowed = nil, true
 	retried := admitted(p, req)
@@ -132,7 +132,7 @@ func TestSmallRequestsDoNotStarveALargeOne(t *testing.T) {
 	small.Overtakes = true
 	passed := 0
 	for range len(running) {
-		running[0].Done(epoch, regions.Outcome{End: regions.EndServed})
+		running[0].Done(epoch, core.Outcome{End: core.EndServed})
 		if _, refusal := p.Claim(epoch, large); refusal == pool.Claimed {
 			if passed == 0 {
 				t.Error("no small request could use the room that the large one leaves")

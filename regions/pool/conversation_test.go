@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
@@ -20,11 +20,11 @@ func following(index *prefix.Index, text string) *pool.Pool {
 }
 
 // turn returns a conversation's nth request. It has a shared system prompt of 4,000 bytes, and 16,000 for each turn.
-func turn(id uint64, n int) regions.Request {
+func turn(id uint64, n int) core.Request {
 	text := strings.Repeat("rule", 1000) + strings.Repeat(fmt.Sprintf("%8d", id), 2000*n)
 	var h prefix.Hasher
 	_, _ = h.Write([]byte(text))
-	return regions.Request{Model: "llama", Streams: true, PromptBytes: len(text), Prefix: h.Blocks(), Blocks: h.Blocks()}
+	return core.Request{Model: "llama", Streams: true, PromptBytes: len(text), Prefix: h.Blocks(), Blocks: h.Blocks()}
 }
 
 func TestConversationsSpreadAndThenStay(t *testing.T) {
@@ -32,7 +32,7 @@ func TestConversationsSpreadAndThenStay(t *testing.T) {
 		text, _ := numbered(size, 8)
 		var here, there prefix.Index
 		agents := []*pool.Pool{following(&here, text), following(&there, text)}
-		homes, used := map[uint64]regions.PodID{}, map[regions.PodID]int{}
+		homes, used := map[uint64]core.PodID{}, map[core.PodID]int{}
 		for id := range uint64(12) {
 			homes[id] = complete(t, agents[0], epoch, turn(id, 1), 0)
 			if used[homes[id]]++; used[homes[id]] > 4 {
@@ -56,7 +56,7 @@ func TestConversationStaysOnlyWhileThatIsCheap(t *testing.T) {
 		pods        string
 		home, other uint32 // requests on the pods a and b
 		prefill     uint32 // on a
-		want        regions.PodID
+		want        core.PodID
 	}{
 		"three requests more":    {"a=llama:8 b=llama:8", 3, 0, 0, "a"},
 		"five more on a GPU":     {"a=llama:256 b=llama:256", 5, 0, 0, "a"},
@@ -70,7 +70,7 @@ func TestConversationStaysOnlyWhileThatIsCheap(t *testing.T) {
 	} {
 		p := following(new(prefix.Index), c.pods)
 		complete(t, p, epoch, turn(1, 1), 0, "a")
-		p.SetPeers(epoch, "two", []regions.PodLoad{
+		p.SetPeers(epoch, "two", []core.PodLoad{
 			{Pod: "a", Model: "llama", InFlight: c.home, Starting: min(1, c.prefill), Prefill: c.prefill},
 			{Pod: "b", Model: "llama", InFlight: c.other},
 		})
@@ -91,12 +91,12 @@ func TestConversationLeavesASlowPod(t *testing.T) {
 		complete(t, p, now, turn(1, 1), 0, "a")
 		for range 200 {
 			now = now.Add(100 * time.Millisecond)
-			for _, pod := range []regions.PodID{"a", "b", "c"} {
-				out := regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: usual, Parts: true}
+			for _, pod := range []core.PodID{"a", "b", "c"} {
+				out := core.Outcome{End: core.EndServed, TTFT: time.Second, Took: usual, Parts: true}
 				if pod == "a" {
 					out.Took = atHome
 				}
-				l, refusal := p.Claim(now, regions.Request{Model: "llama", Streams: true, PromptBytes: 10_000, Pods: []regions.PodID{pod}})
+				l, refusal := p.Claim(now, core.Request{Model: "llama", Streams: true, PromptBytes: 10_000, Pods: []core.PodID{pod}})
 				if refusal != pool.Claimed {
 					t.Fatalf("claim of %s: %v", pod, refusal)
 				}
@@ -122,7 +122,7 @@ func TestLoneConversationNeverMoves(t *testing.T) {
 
 func TestShortChatsWithOneSystemPromptGetTheirOwnServers(t *testing.T) {
 	p := following(new(prefix.Index), "a=llama:1 b=llama:1 c=llama:1")
-	used := map[regions.PodID]bool{}
+	used := map[core.PodID]bool{}
 	for id := range uint64(3) {
 		req := turn(id, 1)
 		req.Prefix = req.Prefix[:29]
@@ -137,24 +137,24 @@ func TestShortChatsWithOneSystemPromptGetTheirOwnServers(t *testing.T) {
 func TestOnlyReusableTextGetsCredit(t *testing.T) {
 	later := at(time.Minute)
 	for name, c := range map[string]struct {
-		change func(*pool.Pool, *regions.Request)
+		change func(*pool.Pool, *core.Request)
 		cached bool
 	}{
-		"the same model":  {func(*pool.Pool, *regions.Request) {}, true},
-		"an adapter":      {func(_ *pool.Pool, req *regions.Request) { req.Adapter = "sql" }, false},
-		"another version": {func(_ *pool.Pool, req *regions.Request) { req.Version = 2 }, false},
-		"a restart": {func(p *pool.Pool, _ *regions.Request) {
-			p.SetChecks(later, "a", "llama", checksFor[regions.PodGone])
-			p.SetChecks(later, "a", "llama", checksFor[regions.PodReady])
+		"the same model":  {func(*pool.Pool, *core.Request) {}, true},
+		"an adapter":      {func(_ *pool.Pool, req *core.Request) { req.Adapter = "sql" }, false},
+		"another version": {func(_ *pool.Pool, req *core.Request) { req.Version = 2 }, false},
+		"a restart": {func(p *pool.Pool, _ *core.Request) {
+			p.SetChecks(later, "a", "llama", checksFor[core.PodGone])
+			p.SetChecks(later, "a", "llama", checksFor[core.PodReady])
 		}, false},
-		"a restart with a slow start": {func(p *pool.Pool, _ *regions.Request) {
-			p.SetChecks(later, "a", "llama", checksFor[regions.PodGone])
-			p.SetChecks(later, "a", "llama", checksFor[regions.PodWarming])
+		"a restart with a slow start": {func(p *pool.Pool, _ *core.Request) {
+			p.SetChecks(later, "a", "llama", checksFor[core.PodGone])
+			p.SetChecks(later, "a", "llama", checksFor[core.PodWarming])
 		}, false},
-		"a new pod of that name": {func(p *pool.Pool, _ *regions.Request) {
+		"a new pod of that name": {func(p *pool.Pool, _ *core.Request) {
 			p.SetPods(later, pods("b=llama:8"))
 			p.SetPods(later, pods("a=llama:8 b=llama:8"))
-			p.SetChecks(later, "a", "llama", checksFor[regions.PodReady])
+			p.SetChecks(later, "a", "llama", checksFor[core.PodReady])
 		}, false},
 	} {
 		p := following(new(prefix.Index), "a=llama:8 b=llama:8")

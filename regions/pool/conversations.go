@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
@@ -50,7 +50,7 @@ func (p *Pool) ledgerLocked(now time.Time, m *model) *conversations.Ledger {
 func (p *pod) ledgerName() conversations.Name { return conversations.Name(p.holder) }
 
 // newTurnLocked adds req to m's ledger and returns its turn. It returns nil if the ledger does not track the request.
-func (p *Pool) newTurnLocked(now time.Time, m *model, req *regions.Request) *conversations.Turn {
+func (p *Pool) newTurnLocked(now time.Time, m *model, req *core.Request) *conversations.Turn {
 	if !conversations.Counts(req) {
 		return nil
 	}
@@ -64,7 +64,7 @@ func (p *Pool) newTurnLocked(now time.Time, m *model, req *regions.Request) *con
 
 // waitingTurnLocked returns the ledger of req's model, and the turn that [Pool.AnnounceTurn] has made for req. The turn is nil
 // once it has started or ended.
-func (p *Pool) waitingTurnLocked(now time.Time, req *regions.Request) (*conversations.Ledger, *conversations.Turn) {
+func (p *Pool) waitingTurnLocked(now time.Time, req *core.Request) (*conversations.Ledger, *conversations.Turn) {
 	m := p.models[req.Model]
 	if m == nil {
 		m = p.removed[req.Model]
@@ -76,12 +76,12 @@ func (p *Pool) waitingTurnLocked(now time.Time, req *regions.Request) (*conversa
 }
 
 // AnnounceTurn adds a request that is still looking for a pod or a region to its model's ledger, and holds the request back if
-// the caches have no room for its conversation. Store the result in [regions.Request.Announced]. Unless the result is 0,
+// the caches have no room for its conversation. Store the result in [core.Request.Announced]. Unless the result is 0,
 // call [Pool.ConcludeTurn] when the search ends.
 //
 // A request that has From set, because another region has sent it, cannot wait. It is therefore not held back if its
 // conversation has already moved to this region.
-func (p *Pool) AnnounceTurn(now time.Time, req regions.Request) uint64 {
+func (p *Pool) AnnounceTurn(now time.Time, req core.Request) uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
@@ -92,7 +92,7 @@ func (p *Pool) AnnounceTurn(now time.Time, req regions.Request) uint64 {
 	if t == nil {
 		return 0
 	}
-	hasRun := len(req.Tried) > 0 || req.Same != regions.Fingerprint{}
+	hasRun := len(req.Tried) > 0 || req.Same != core.Fingerprint{}
 	hasMovedHere := req.From != "" && t.IsReturning()
 	if !hasRun && !hasMovedHere {
 		m.ledger.Hold(now, t, func(pod conversations.Name) bool { return p.usableLocked(pod, &req) != nil })
@@ -102,7 +102,7 @@ func (p *Pool) AnnounceTurn(now time.Time, req regions.Request) uint64 {
 }
 
 // usableLocked returns the named pod's backend for req's model if that backend meets req's constraints, and otherwise nil.
-func (p *Pool) usableLocked(name conversations.Name, req *regions.Request) *backend {
+func (p *Pool) usableLocked(name conversations.Name, req *core.Request) *backend {
 	holder := p.holders[prefix.Holder(name)]
 	if holder == nil {
 		return nil
@@ -116,7 +116,7 @@ func (p *Pool) usableLocked(name conversations.Name, req *regions.Request) *back
 
 // AdviseTurn returns in which region req should run, judging by room in the caches. req must have been announced with
 // [Pool.AnnounceTurn], and targets lists the regions that it may spill over to.
-func (p *Pool) AdviseTurn(now time.Time, req *regions.Request, targets []conversations.Target) conversations.Advice {
+func (p *Pool) AdviseTurn(now time.Time, req *core.Request, targets []conversations.Target) conversations.Advice {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	ledger, t := p.waitingTurnLocked(now, req)
@@ -127,7 +127,7 @@ func (p *Pool) AdviseTurn(now time.Time, req *regions.Request, targets []convers
 }
 
 // AskText records a request of the region's own clients, and returns its shared text; see [conversations.Ledger.Ask].
-func (p *Pool) AskText(now time.Time, req *regions.Request, longest prefix.Match) soonest.Text {
+func (p *Pool) AskText(now time.Time, req *core.Request, longest prefix.Match) soonest.Text {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m := p.models[req.Model]; m != nil {
@@ -138,7 +138,7 @@ func (p *Pool) AskText(now time.Time, req *regions.Request, longest prefix.Match
 
 // ConcludeTurn records in the ledger that req, which was passed to [Pool.AnnounceTurn], no longer looks for a pod or a region.
 // movedTo is the region to which the request has been sent, or empty if it was not sent to another region.
-func (p *Pool) ConcludeTurn(now time.Time, req *regions.Request, movedTo regions.ID) {
+func (p *Pool) ConcludeTurn(now time.Time, req *core.Request, movedTo core.RegionID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch ledger, t := p.waitingTurnLocked(now, req); {
@@ -147,7 +147,7 @@ func (p *Pool) ConcludeTurn(now time.Time, req *regions.Request, movedTo regions
 	case movedTo != "":
 		ledger.Move(now, t, movedTo)
 	default:
-		ledger.End(now, t, &regions.Outcome{End: regions.EndNotStarted})
+		ledger.End(now, t, &core.Outcome{End: core.EndNotStarted})
 	}
 	p.notifyLoaded()
 }
@@ -155,7 +155,7 @@ func (p *Pool) ConcludeTurn(now time.Time, req *regions.Request, movedTo regions
 // keepToRoomLocked applies if req has reserved cache memory on a pod. It drops the other candidates whose caches cannot
 // spare room for req. If no candidate would be left, the pod with the reservation becomes the candidate although it is full,
 // and the request waits for it, inside the pod if that is allowed and otherwise in the gateway.
-func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req *regions.Request) {
+func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req *core.Request) {
 	t := m.ledger.Waiting(req.Announced)
 	if t == nil {
 		return
@@ -182,7 +182,7 @@ func (p *Pool) keepToRoomLocked(now time.Time, choice *podChoice, m *model, req 
 
 // preferRoomyCaches drops the candidates whose caches a long conversation would overfill, unless that leaves none or the
 // request has reserved cache memory.
-func (choice *podChoice) preferRoomyCaches(m *model, req *regions.Request) {
+func (choice *podChoice) preferRoomyCaches(m *model, req *core.Request) {
 	t := m.ledger.Waiting(req.Announced)
 	if t == nil || m.ledger.Reserved(t) != 0 {
 		return
@@ -193,7 +193,7 @@ func (choice *podChoice) preferRoomyCaches(m *model, req *regions.Request) {
 
 // startTurn records in the model's ledger that req has started on the lease's pod. A prompt that the ledger does not track
 // is reported only to the meter that measures the size of the pod's cache.
-func (l *Lease) startTurn(now time.Time, req *regions.Request) {
+func (l *Lease) startTurn(now time.Time, req *core.Request) {
 	m := l.backend.model
 	l.prompt.turn = m.ledger.Waiting(req.Announced)
 	if l.prompt.turn == nil {
@@ -211,7 +211,7 @@ func (l *Lease) startTurn(now time.Time, req *regions.Request) {
 // ConversationPods returns, for autoscalers, the number of pods whose caches the named model's active conversations would fill.
 // pods is only this agent's part of that number, and low is the part of pods that is due to conversations of low priority.
 // The result is as of the last call of [Pool.Models].
-func (p *Pool) ConversationPods(name regions.ModelName) (pods, low float64) {
+func (p *Pool) ConversationPods(name core.ModelName) (pods, low float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m := p.models[name]; m != nil {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
@@ -17,7 +17,7 @@ const (
 
 // Death records that a pod's server or engine went down, without notice from discovery or from the engine.
 type Death struct {
-	Pod regions.PodID
+	Pod core.PodID
 	At  time.Time
 	// Suspects counts the requests that had already lost a pod when they lost this one; see [Lease.RecordCrashSuspect].
 	Suspects int
@@ -25,7 +25,7 @@ type Death struct {
 
 // noteDeath records a death if the new result of the health checks shows one. Call it before that result is applied.
 func (b *backend) noteDeath(now time.Time, c verdict.Checks) {
-	hasServed := b.checks.outages > 0 || b.ejection.state.Pod() != regions.PodGone
+	hasServed := b.checks.outages > 0 || b.ejection.state.Pod() != core.PodGone
 	wasOff := b.checks.latest.Down() || b.checks.latest.Finding == verdict.Suspended || b.checks.latest.Finding == verdict.Unchecked
 	if !c.Down() || wasOff || !hasServed || !b.discovery.isStaying() {
 		return
@@ -40,7 +40,7 @@ func (ds *deaths) add(d Death) { *ds = append((*ds)[max(0, len(*ds)+1-maxDeaths)
 
 // addSuspect counts a request that was sent to pod at the time sent among the suspects of the first death since then. It
 // records a death if there is none.
-func (ds *deaths) addSuspect(now time.Time, pod regions.PodID, sent time.Time) {
+func (ds *deaths) addSuspect(now time.Time, pod core.PodID, sent time.Time) {
 	if i := slices.IndexFunc(*ds, func(d Death) bool { return d.Pod == pod && !d.At.Before(sent) }); i >= 0 {
 		(*ds)[i].Suspects++
 	} else {
@@ -48,9 +48,9 @@ func (ds *deaths) addSuspect(now time.Time, pod regions.PodID, sent time.Time) {
 	}
 }
 
-// hasCrashed returns the value of [regions.ModelStatus.Crashed]. Discovery may report a deliberate stop a moment after the
+// hasCrashed returns the value of [core.ModelStatus.Crashed]. Discovery may report a deliberate stop a moment after the
 // pod has gone down.
-func (m *model) hasCrashed(now time.Time, pods regions.PodCounts) bool {
+func (m *model) hasCrashed(now time.Time, pods core.PodCounts) bool {
 	return pods.Taking() == 0 && slices.ContainsFunc(m.health.deaths, func(d Death) bool {
 		return now.Sub(d.At) < crashReportedFor && slices.ContainsFunc(m.backends, func(b *backend) bool {
 			return b.pod.id == d.Pod && b.discovery.isStaying()

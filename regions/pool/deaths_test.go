@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
@@ -15,7 +15,7 @@ func TestOnlyAnUnannouncedDeathIsACrash(t *testing.T) {
 		}
 	}
 	terminate := func(r *region) {
-		r.pool.SetPods(r.now, []regions.Pod{{ID: "a", Terminating: true, Models: []regions.PodModel{{Name: "llama", Slots: 8}}}})
+		r.pool.SetPods(r.now, []core.Pod{{ID: "a", Terminating: true, Models: []core.PodModel{{Name: "llama", Slots: 8}}}})
 	}
 	for name, c := range map[string]struct {
 		pods    string
@@ -33,7 +33,7 @@ func TestOnlyAnUnannouncedDeathIsACrash(t *testing.T) {
 		"announced late":   {"a=llama:8", func(r *region) { find(r, verdict.Refused); terminate(r) }, 1, false},
 	} {
 		r := newRegion(t, c.pods)
-		lease := r.start(regions.Request{})
+		lease := r.start(core.Request{})
 		c.events(r)
 		if deaths, crashed := lease.Deaths(), r.pool.Models(r.now, nil)[0].Crashed; len(deaths) != c.deaths || crashed != c.crashed {
 			t.Errorf("%s: deaths %v, crashed %t", name, deaths, crashed)

@@ -3,7 +3,7 @@ package pool
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
@@ -87,7 +87,7 @@ func (m *model) countEjected() (taking, ejected int) {
 			continue
 		}
 		taking++
-		if b.ejection.state.Pod() == regions.PodEjected {
+		if b.ejection.state.Pod() == core.PodEjected {
 			ejected++
 		}
 	}
@@ -102,7 +102,7 @@ func (p *Pool) readmitExcessLocked(now time.Time, m *model) bool {
 		var first *backend
 		for _, b := range m.backends {
 			endsFirst := first == nil || b.ejection.state.Until().Before(first.ejection.state.Until())
-			if b.state() == regions.PodEjected && b.responsive() && endsFirst {
+			if b.state() == core.PodEjected && b.responsive() && endsFirst {
 				first = b
 			}
 		}
@@ -115,7 +115,7 @@ func (p *Pool) readmitExcessLocked(now time.Time, m *model) bool {
 	return readmitted
 }
 
-// RecordFailure counts the lease's request, which ended with [regions.EndFailed], as a failure of the pod. Call it once
+// RecordFailure counts the lease's request, which ended with [core.EndFailed], as a failure of the pod. Call it once
 // another pod has served the same request, which shows that the request was valid.
 func (l *Lease) RecordFailure(now time.Time) {
 	p := l.pool

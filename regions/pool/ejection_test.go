@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -15,14 +15,14 @@ type clinic struct {
 	*pool.Pool
 	t    *testing.T
 	now  time.Time
-	ends map[regions.PodID]regions.End
-	got  map[regions.PodID]int
+	ends map[core.PodID]core.End
+	got  map[core.PodID]int
 }
 
 func newClinic(t *testing.T, text string) *clinic {
 	return &clinic{
 		Pool: ready(text), t: t, now: epoch,
-		ends: map[regions.PodID]regions.End{}, got: map[regions.PodID]int{},
+		ends: map[core.PodID]core.End{}, got: map[core.PodID]int{},
 	}
 }
 
@@ -31,7 +31,7 @@ func (c *clinic) serve(n int) {
 	c.t.Helper()
 	for range n {
 		c.now = c.now.Add(10 * time.Millisecond)
-		l, refusal := c.Claim(c.now, regions.Request{Model: "llama", Replayable: true})
+		l, refusal := c.Claim(c.now, core.Request{Model: "llama", Replayable: true})
 		if refusal != pool.Claimed {
 			c.t.Fatalf("at %v: %v", c.now.Sub(epoch), refusal)
 		}
@@ -39,17 +39,17 @@ func (c *clinic) serve(n int) {
 		c.got[id]++
 		ttft, end := 200*time.Millisecond, c.ends[id]
 		if end == 0 {
-			end = regions.EndServed
+			end = core.EndServed
 		}
-		if end == regions.EndServed {
+		if end == core.EndServed {
 			l.RecordFirstToken(c.now, ttft, 1000)
 		}
-		l.Done(c.now, regions.Outcome{End: end, TTFT: ttft, Took: ttft, Prompt: 1000})
+		l.Done(c.now, core.Outcome{End: end, TTFT: ttft, Took: ttft, Prompt: 1000})
 	}
 }
 
 // states summarizes the pods' states as a string.
-func (c *clinic) states(st regions.PodState) string {
+func (c *clinic) states(st core.PodState) string {
 	var out []string
 	for _, i := range c.Pods() {
 		if i.State == st {
@@ -60,12 +60,12 @@ func (c *clinic) states(st regions.PodState) string {
 }
 
 func TestErrorsEject(t *testing.T) {
-	for _, end := range []regions.End{regions.EndPodError, regions.EndPodLost, regions.EndTimeout} {
+	for _, end := range []core.End{core.EndPodError, core.EndPodLost, core.EndTimeout} {
 		c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8 d=llama:8")
 		changed(c.Pool)
 		c.ends["b"] = end
 		c.serve(40)
-		if got := c.states(regions.PodEjected); got != "b" || c.got["b"] != 5 {
+		if got := c.states(core.PodEjected); got != "b" || c.got["b"] != 5 {
 			t.Errorf("%v: %q is ejected after %d requests, want b after 5", end, got, c.got["b"])
 		}
 		if !changed(c.Pool) {
@@ -75,18 +75,18 @@ func TestErrorsEject(t *testing.T) {
 		// is served it is back.
 		c.now = epoch.Add(6 * time.Second)
 		c.serve(40)
-		if got := c.states(regions.PodEjected); got != "b" || c.got["b"] != 6 {
+		if got := c.states(core.PodEjected); got != "b" || c.got["b"] != 6 {
 			t.Errorf("%v: on trial %q is ejected after %d requests, want b after 6", end, got, c.got["b"])
 		}
 		c.now = epoch.Add(17 * time.Second)
-		c.ends["b"] = regions.EndServed
+		c.ends["b"] = core.EndServed
 		c.serve(40)
-		if got := c.states(regions.PodWarming); got != "b" {
+		if got := c.states(core.PodWarming); got != "b" {
 			t.Errorf("%v: warming are %q", end, got)
 		}
 		c.now = epoch.Add(30 * time.Second)
 		c.serve(40)
-		if got := c.states(regions.PodReady); got != "a b c d" {
+		if got := c.states(core.PodReady); got != "a b c d" {
 			t.Errorf("%v: ready are %q", end, got)
 		}
 	}
@@ -94,12 +94,12 @@ func TestErrorsEject(t *testing.T) {
 
 func TestPodOnTrialStaysAtOneSlotUntilItAnswers(t *testing.T) {
 	c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8 d=llama:8")
-	c.ends["b"] = regions.EndPodError
+	c.ends["b"] = core.EndPodError
 	c.serve(40)
-	running := map[regions.PodID]int{}
+	running := map[core.PodID]int{}
 	for i := range 40 {
 		now := at(6*time.Second + time.Duration(i)*100*time.Millisecond)
-		if l, _ := c.Claim(now, regions.Request{Model: "llama", Replayable: true}); l != nil {
+		if l, _ := c.Claim(now, core.Request{Model: "llama", Replayable: true}); l != nil {
 			running[l.Pod().ID]++
 		}
 	}
@@ -112,7 +112,7 @@ func TestPodOnTrialStaysAtOneSlotUntilItAnswers(t *testing.T) {
 // is retried elsewhere.
 func TestSuspectPodIsLastDuringRetry(t *testing.T) {
 	claim := func(p *pool.Pool) *pool.Lease {
-		l, refusal := p.Claim(epoch, regions.Request{Model: "llama", Replayable: true})
+		l, refusal := p.Claim(epoch, core.Request{Model: "llama", Replayable: true})
 		if refusal != pool.Claimed {
 			t.Fatal(refusal)
 		}
@@ -123,7 +123,7 @@ func TestSuspectPodIsLastDuringRetry(t *testing.T) {
 	} {
 		p := ready("a=llama:3 b=llama:3")
 		failed := claim(p)
-		failed.Done(epoch, regions.Outcome{End: regions.EndFailed})
+		failed.Done(epoch, core.Outcome{End: core.EndFailed})
 		failed.MarkSuspect()
 		failed.MarkSuspect() // idempotent
 		doubted := failed.Pod().ID
@@ -135,7 +135,7 @@ func TestSuspectPodIsLastDuringRetry(t *testing.T) {
 		if got := claim(p); got.Pod().ID != doubted {
 			t.Error("the other is full")
 		} else {
-			got.Done(epoch, regions.Outcome{End: regions.EndServed})
+			got.Done(epoch, core.Outcome{End: core.EndServed})
 		}
 		end(failed)
 		end(failed)
@@ -147,11 +147,11 @@ func TestSuspectPodIsLastDuringRetry(t *testing.T) {
 
 func TestClientsDoNotEject(t *testing.T) {
 	c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8")
-	for _, end := range []regions.End{regions.EndClientGone, regions.EndNotStarted} {
+	for _, end := range []core.End{core.EndClientGone, core.EndNotStarted} {
 		c.ends["b"] = end
 		c.serve(100)
 	}
-	if got := c.states(regions.PodReady); got != "a b c" {
+	if got := c.states(core.PodReady); got != "a b c" {
 		t.Errorf("ready are %q", got)
 	}
 }
@@ -165,15 +165,15 @@ func TestAtMostHalfAreEjected(t *testing.T) {
 		}
 		c := newClinic(t, text)
 		for i := range n {
-			c.ends[regions.PodID(rune('a'+i))] = regions.EndPodError
+			c.ends[core.PodID(rune('a'+i))] = core.EndPodError
 		}
 		for range 40 {
 			c.serve(10)
-			if out := len(strings.Fields(c.states(regions.PodEjected))); out > n/2 {
+			if out := len(strings.Fields(c.states(core.PodEjected))); out > n/2 {
 				t.Fatalf("%d of %d are ejected", out, n)
 			}
 		}
-		if out := len(strings.Fields(c.states(regions.PodEjected))); out != n/2 {
+		if out := len(strings.Fields(c.states(core.PodEjected))); out != n/2 {
 			t.Errorf("%d of %d are ejected, want half", out, n)
 		}
 	}
@@ -184,22 +184,22 @@ func TestAtMostHalfAreEjected(t *testing.T) {
 func TestReadmissionWhenOtherPodsFail(t *testing.T) {
 	for name, leave := range map[string]func(*clinic){
 		"probes": func(c *clinic) {
-			c.SetChecks(c.now, "c", "llama", checksFor[regions.PodGone])
-			c.SetChecks(c.now, "d", "llama", checksFor[regions.PodDraining])
+			c.SetChecks(c.now, "c", "llama", checksFor[core.PodGone])
+			c.SetChecks(c.now, "d", "llama", checksFor[core.PodDraining])
 		},
 		"discovery": func(c *clinic) { c.SetPods(c.now, pods("a=llama:8 b=llama:8")) },
 		"shutdown":  func(c *clinic) { c.SetPods(c.now, pods("a=llama:8 b=llama:8 c!=llama:8 d!=llama:8")) },
 	} {
 		c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8 d=llama:8")
-		c.ends["b"] = regions.EndPodError
+		c.ends["b"] = core.EndPodError
 		c.serve(40)
-		c.ends["a"] = regions.EndPodError
+		c.ends["a"] = core.EndPodError
 		c.serve(40)
-		if got := c.states(regions.PodEjected); got != "a b" {
+		if got := c.states(core.PodEjected); got != "a b" {
 			t.Fatalf("ejected are %q", got)
 		}
 		leave(c)
-		if got := c.states(regions.PodWarming); got != "b" {
+		if got := c.states(core.PodWarming); got != "b" {
 			t.Errorf("%s: warming are %q, want b", name, got)
 		}
 	}
@@ -208,12 +208,12 @@ func TestReadmissionWhenOtherPodsFail(t *testing.T) {
 // TestTrialOfOneSlot checks that a readmitted pod gets one request at a time.
 func TestTrialOfOneSlot(t *testing.T) {
 	c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8 d=llama:8")
-	c.ends["b"] = regions.EndPodError
+	c.ends["b"] = core.EndPodError
 	c.serve(40)
 	c.now = c.now.Add(5 * time.Second)
-	count := map[regions.PodID]int{}
+	count := map[core.PodID]int{}
 	for {
-		l, refusal := c.Claim(c.now, regions.Request{Model: "llama"})
+		l, refusal := c.Claim(c.now, core.Request{Model: "llama"})
 		if refusal != pool.Claimed {
 			break
 		}
@@ -228,17 +228,17 @@ func TestTrialOfOneSlot(t *testing.T) {
 // readmitted pod.
 func TestTrialUsesRetryableRequests(t *testing.T) {
 	c := newClinic(t, "a=llama:8 b=llama:8 c=llama:8 d=llama:8")
-	c.ends["b"] = regions.EndPodError
+	c.ends["b"] = core.EndPodError
 	c.serve(40)
 	c.now = c.now.Add(5 * time.Second)
 	for _, x := range []struct {
-		req  regions.Request
+		req  core.Request
 		want bool
 	}{
-		{regions.Request{Model: "llama"}, false},
-		{regions.Request{Model: "llama", Replayable: true, Tried: []regions.PodID{"a"}}, false},
-		{regions.Request{Model: "llama", Replayable: true}, true},
-		{regions.Request{Model: "llama", Replayable: true}, false},
+		{core.Request{Model: "llama"}, false},
+		{core.Request{Model: "llama", Replayable: true, Tried: []core.PodID{"a"}}, false},
+		{core.Request{Model: "llama", Replayable: true}, true},
+		{core.Request{Model: "llama", Replayable: true}, false},
 	} {
 		l, refusal := c.Claim(c.now, x.req)
 		if refusal != pool.Claimed || (l.Pod().ID == "b") != x.want {
@@ -251,13 +251,13 @@ func TestTrialUsesRetryableRequests(t *testing.T) {
 // client disconnects before the first byte.
 func TestSlowStartContinuesAfterDisconnect(t *testing.T) {
 	p := ready("a=llama:8")
-	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodGone])
-	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodWarming])
-	l, _ := p.Claim(epoch, regions.Request{Model: "llama", Streams: true})
+	p.SetChecks(epoch, "a", "llama", checksFor[core.PodGone])
+	p.SetChecks(epoch, "a", "llama", checksFor[core.PodWarming])
+	l, _ := p.Claim(epoch, core.Request{Model: "llama", Streams: true})
 	if got := room(p, at(5*time.Second)); got != 0 {
 		t.Fatalf("while its first byte is waited for there is room for %d more", got)
 	}
-	l.Done(at(5*time.Second), regions.Outcome{End: regions.EndClientGone})
+	l.Done(at(5*time.Second), core.Outcome{End: core.EndClientGone})
 	if got := room(p, at(10*time.Second)); got != 4 {
 		t.Errorf("five seconds later it has room for %d, want 4", got)
 	}

@@ -5,16 +5,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
 // offer describes which requests a backend can serve.
 type offer struct {
-	ports    [regions.OpenAI + 1]bool // by frontend, whether the pod has a port for it
-	versions []int64                  // the loaded versions of a Triton model; nil if unknown
-	context  int64                    // the most tokens that a request may have; 0 if the pod does not say
+	ports    [core.OpenAI + 1]bool // by frontend, whether the pod has a port for it
+	versions []int64               // the loaded versions of a Triton model; nil if unknown
+	context  int64                 // the most tokens that a request may have; 0 if the pod does not say
 }
 
 // offers summarizes the offers of a model's backends.
@@ -24,16 +24,16 @@ type offers struct {
 }
 
 // setPorts records the ports in spec. A pod without an OpenAI port is assumed to have the KServe HTTP port.
-func (o *offer) setPorts(spec *regions.Pod) {
+func (o *offer) setPorts(spec *core.Pod) {
 	o.ports = [...]bool{
-		regions.HTTP:   spec.HTTP.IsValid() || !spec.OpenAI.IsValid(),
-		regions.GRPC:   spec.GRPC.IsValid(),
-		regions.OpenAI: spec.OpenAI.IsValid(),
+		core.HTTP:   spec.HTTP.IsValid() || !spec.OpenAI.IsValid(),
+		core.GRPC:   spec.GRPC.IsValid(),
+		core.OpenAI: spec.OpenAI.IsValid(),
 	}
 }
 
 // hasPort reports whether the pod has a port for the protocol f.
-func (o *offer) hasPort(f regions.Frontend) bool { return int(f) < len(o.ports) && o.ports[f] }
+func (o *offer) hasPort(f core.Frontend) bool { return int(f) < len(o.ports) && o.ports[f] }
 
 // mayHaveVersion reports false only if the pod is known to lack the given version of the model. Version 0 means any version.
 func (o *offer) mayHaveVersion(version int64) bool {
@@ -41,26 +41,26 @@ func (o *offer) mayHaveVersion(version int64) bool {
 }
 
 // fits reports whether the pod meets the request's port, version and fingerprint constraints.
-func (b *backend) fits(req *regions.Request) bool {
+func (b *backend) fits(req *core.Request) bool {
 	if !b.hasAPI(req) || b.lacksVersion(req) {
 		return false
 	}
-	return req.Same == (regions.Fingerprint{}) || req.Same == b.facts.Fingerprint
+	return req.Same == (core.Fingerprint{}) || req.Same == b.facts.Fingerprint
 }
 
 // hasAPI reports whether the pod has the port that req needs, and runs the engine that req needs, if any.
-func (b *backend) hasAPI(req *regions.Request) bool {
+func (b *backend) hasAPI(req *core.Request) bool {
 	return b.offer.hasPort(req.Frontend) && (req.Engine == "" || req.Engine == b.pod.engine)
 }
 
 // SetVersions replaces the record of which versions of each Triton model each pod has loaded. A pod without an entry in
 // loaded is assumed to have every version. Call it after [Pool.SetPods].
-func (p *Pool) SetVersions(loaded map[regions.Seat][]int64) {
+func (p *Pool) SetVersions(loaded map[core.Seat][]int64) {
 	p.mu.Lock()
 	for _, m := range p.models {
 		m.offers.versions = map[int64]bool{}
 		for _, b := range m.backends {
-			b.offer.versions = loaded[regions.Seat{Pod: b.pod.id, Model: m.name}]
+			b.offer.versions = loaded[core.Seat{Pod: b.pod.id, Model: m.name}]
 			for _, version := range b.offer.versions {
 				m.offers.versions[version] = true
 			}
@@ -72,14 +72,14 @@ func (p *Pool) SetVersions(loaded map[regions.Seat][]int64) {
 
 // lacksVersion reports whether req names a model version that this pod lacks and another pod has. If no pod is known to
 // have the version, any pod may be tried: it may just have loaded the version, and otherwise its error informs the client.
-func (b *backend) lacksVersion(req *regions.Request) bool {
+func (b *backend) lacksVersion(req *core.Request) bool {
 	return !b.offer.mayHaveVersion(req.Version) && !Pinned(*req) && b.model.offers.versions[req.Version]
 }
 
 // Check tells whether it is worthwhile for req to wait for a pod of this pool, and returns [Claimed] if so. It returns
 // [NoPort] if no pod offers req's API, and [PinnedOut] if no pod that holds req's state takes requests. It does not reserve
 // a slot. A model without pods is worth waiting for, because it may be scaling up from zero.
-func (p *Pool) Check(req regions.Request) Refusal {
+func (p *Pool) Check(req core.Request) Refusal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
@@ -96,7 +96,7 @@ func (p *Pool) Check(req regions.Request) Refusal {
 		case !b.discovery.listed, pinned && b.open() == 0:
 		case b.hasAPI(&req):
 			return Claimed
-		case b.open() > 0, req.Frontend != regions.OpenAI && !b.discovery.terminating:
+		case b.open() > 0, req.Frontend != core.OpenAI && !b.discovery.terminating:
 			// The pod lacks the port. The lack is final for a pod in rotation, but not for an OpenAI
 			// request to a pod that is still starting, since inspection may yet show it to be an
 			// OpenAI server.
@@ -107,11 +107,11 @@ func (p *Pool) Check(req regions.Request) Refusal {
 }
 
 // Pinned reports whether a request needs state that only the pods in req.Pods hold.
-func Pinned(req regions.Request) bool { return req.Pods != nil && req.Adapter == "" }
+func Pinned(req core.Request) bool { return req.Pods != nil && req.Adapter == "" }
 
 // AllServe reports whether every pod of the named model has a port for the protocol f, and no pod limits a particular
 // sender. If not, a request further back in the queue may find a pod although the first request finds none.
-func (p *Pool) AllServe(name regions.ModelName, f regions.Frontend) bool {
+func (p *Pool) AllServe(name core.ModelName, f core.Frontend) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
@@ -119,7 +119,7 @@ func (p *Pool) AllServe(name regions.ModelName, f regions.Frontend) bool {
 }
 
 // Serves reports whether a pod in rotation, busy or not, has the model, the API and the version that req needs.
-func (p *Pool) Serves(req *regions.Request) bool {
+func (p *Pool) Serves(req *core.Request) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
@@ -135,14 +135,14 @@ func (p *Pool) Serves(req *regions.Request) bool {
 }
 
 // Eligible returns the pods that could serve req now, whether or not they have a free slot.
-func (p *Pool) Eligible(req regions.Request) []regions.PodID {
+func (p *Pool) Eligible(req core.Request) []core.PodID {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
 	if m == nil {
 		return nil
 	}
-	var pods []regions.PodID
+	var pods []core.PodID
 	for _, b := range p.allowedLocked(m, req.Pods) {
 		if b.open() > 0 && b.fits(&req) {
 			pods = append(pods, b.pod.id)
@@ -152,14 +152,14 @@ func (p *Pool) Eligible(req regions.Request) []regions.PodID {
 }
 
 // HasOther reports whether any pod other than the given pod could serve req now, whether or not it has a free slot.
-func (p *Pool) HasOther(req regions.Request, than regions.PodID) bool {
+func (p *Pool) HasOther(req core.Request, than core.PodID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
 	return m != nil && p.hasOtherLocked(m, &req, than)
 }
 
-func (p *Pool) hasOtherLocked(m *model, req *regions.Request, than regions.PodID) bool {
+func (p *Pool) hasOtherLocked(m *model, req *core.Request, than core.PodID) bool {
 	for b := range p.eachAllowedLocked(m, req.Pods) {
 		if b.pod.id != than && b.open() > 0 && b.fits(req) {
 			return true
@@ -170,7 +170,7 @@ func (p *Pool) hasOtherLocked(m *model, req *regions.Request, than regions.PodID
 
 // HasAlternative reports whether it is worth sending req to a pod other than the given pod. That is so if another pod could
 // serve req, with or without a free slot, and the model as a whole does not seem stalled.
-func (p *Pool) HasAlternative(req regions.Request, to regions.PodID) bool {
+func (p *Pool) HasAlternative(req core.Request, to core.PodID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
@@ -183,13 +183,13 @@ func (p *Pool) HasAlternative(req regions.Request, to regions.PodID) bool {
 
 // SetContextSizes replaces the context size, in tokens, that each pod reports for each model, and what is known about
 // whether the pod's requests share that context. Call it after [Pool.SetPods].
-func (p *Pool) SetContextSizes(listed map[regions.Seat]int64, sharing map[regions.Seat]engine.Sharing) {
+func (p *Pool) SetContextSizes(listed map[core.Seat]int64, sharing map[core.Seat]engine.Sharing) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.models {
 		m.contexts.overflowed = false
 		for _, b := range m.backends {
-			seat := regions.Seat{Pod: b.pod.id, Model: m.name}
+			seat := core.Seat{Pod: b.pod.id, Model: m.name}
 			if isRestarted := b.offer.context != listed[seat]; isRestarted {
 				b.context.overflowed = time.Time{}
 			}
@@ -203,7 +203,7 @@ func (p *Pool) SetContextSizes(listed map[regions.Seat]int64, sharing map[region
 
 // preferLargeContexts acts if the context size of any candidate seems too small for req. It then keeps only the candidates
 // that are likeliest to hold the request; see offer.contextRank.
-func (choice *podChoice) preferLargeContexts(m *model, req *regions.Request) {
+func (choice *podChoice) preferLargeContexts(m *model, req *core.Request) {
 	if !m.offers.contextsDiffer || len(req.Blocks) == 0 { // the size of a batch or a file says little about its context
 		return
 	}
@@ -252,7 +252,7 @@ func (o *offer) contextRank(tokens int64) int64 {
 // that report the same context size or a smaller one; if the lease's pod reports no size, they are the pods that report none
 // either. PodsWithTooSmallContext returns nil unless some other pod could serve req, whether or not that pod has a free
 // slot.
-func (l *Lease) PodsWithTooSmallContext(req *regions.Request) []regions.PodID {
+func (l *Lease) PodsWithTooSmallContext(req *core.Request) []core.PodID {
 	p := l.pool
 	m := l.backend.model
 	p.mu.Lock()
@@ -260,7 +260,7 @@ func (l *Lease) PodsWithTooSmallContext(req *regions.Request) []regions.PodID {
 	if !m.offers.contextsDiffer {
 		return nil
 	}
-	var pods []regions.PodID
+	var pods []core.PodID
 	hasOther := false
 	for b := range p.eachAllowedLocked(m, req.Pods) {
 		isSmaller := b.offer.context > 0 && b.offer.context < l.backend.offer.context

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
@@ -13,21 +13,21 @@ func TestLongPromptsPreferLargeContexts(t *testing.T) {
 	for name, c := range map[string]struct {
 		contexts       [3]int64 // of the pods a, b and c
 		prompt, output int      // in tokens
-		want           []regions.PodID
+		want           []core.PodID
 	}{
-		"short":                 {[3]int64{4000, 8000, 0}, 3000, 0, []regions.PodID{"a", "b", "c"}},
-		"long":                  {[3]int64{4000, 8000, 32000}, 5000, 0, []regions.PodID{"b", "c"}},
-		"a long answer":         {[3]int64{4000, 8000, 32000}, 3000, 6000, []regions.PodID{"c"}},
-		"too long for all":      {[3]int64{4000, 8000, 8000}, 9000, 0, []regions.PodID{"b", "c"}},
-		"listed before unknown": {[3]int64{4000, 8000, 0}, 5000, 0, []regions.PodID{"b"}},
-		"unknown before small":  {[3]int64{4000, 8000, 0}, 9000, 0, []regions.PodID{"c"}},
+		"short":                 {[3]int64{4000, 8000, 0}, 3000, 0, []core.PodID{"a", "b", "c"}},
+		"long":                  {[3]int64{4000, 8000, 32000}, 5000, 0, []core.PodID{"b", "c"}},
+		"a long answer":         {[3]int64{4000, 8000, 32000}, 3000, 6000, []core.PodID{"c"}},
+		"too long for all":      {[3]int64{4000, 8000, 8000}, 9000, 0, []core.PodID{"b", "c"}},
+		"listed before unknown": {[3]int64{4000, 8000, 0}, 5000, 0, []core.PodID{"b"}},
+		"unknown before small":  {[3]int64{4000, 8000, 0}, 9000, 0, []core.PodID{"c"}},
 	} {
-		p, listed := following(new(prefix.Index), "a=llama:8 b=llama:8 c=llama:8"), map[regions.Seat]int64{}
-		for i, id := range []regions.PodID{"a", "b", "c"} {
-			listed[regions.Seat{Pod: id, Model: "llama"}] = c.contexts[i]
+		p, listed := following(new(prefix.Index), "a=llama:8 b=llama:8 c=llama:8"), map[core.Seat]int64{}
+		for i, id := range []core.PodID{"a", "b", "c"} {
+			listed[core.Seat{Pod: id, Model: "llama"}] = c.contexts[i]
 		}
 		p.SetContextSizes(listed, nil)
-		used := map[regions.PodID]bool{}
+		used := map[core.PodID]bool{}
 		for id := range uint64(6) {
 			req := turn(id, 1)
 			req.PromptBytes, req.MaxTokens = 4*c.prompt, int64(c.output)

@@ -5,30 +5,30 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 func TestModelsOnOneEngineShareItsSlots(t *testing.T) {
-	var woken []regions.ModelName
+	var woken []core.ModelName
 	o := pool.DefaultOptions()
-	o.Infer, o.OnFree = true, func(m regions.ModelName) { woken = append(woken, m) }
+	o.Infer, o.OnFree = true, func(m core.ModelName) { woken = append(woken, m) }
 	p := readyWith(o, "a=bls,llama,other")
-	for model, engine := range map[regions.ModelName]regions.ModelName{"bls": "llm", "llama": "llm", "other": "other"} {
-		p.SetFacts(epoch, "a", model, regions.Facts{Slots: 64, Source: regions.SlotsReported, Engine: engine, Active: -1, Waiting: -1})
+	for model, engine := range map[core.ModelName]core.ModelName{"bls": "llm", "llama": "llm", "other": "other"} {
+		p.SetFacts(epoch, "a", model, core.Facts{Slots: 64, Source: core.SlotsReported, Engine: engine, Active: -1, Waiting: -1})
 	}
 	var last *pool.Lease
 	for range 40 {
 		claim(t, p, "other")
 		last = claim(t, p, "bls")
 	}
-	if got, status := room(p, epoch), p.Models(epoch, nil)[1]; got != 24 || status.Slots != regions.Slots(24) {
+	if got, status := room(p, epoch), p.Models(epoch, nil)[1]; got != 24 || status.Slots != core.Slots(24) {
 		t.Errorf("room for %d requests and %d milli-slots, want 24 slots", got, status.Slots)
 	}
 	woken = nil
-	last.Done(epoch, regions.Outcome{End: regions.EndServed})
-	if want := []regions.ModelName{"llama", "other", "bls"}; !slices.Equal(woken, want) {
+	last.Done(epoch, core.Outcome{End: core.EndServed})
+	if want := []core.ModelName{"llama", "other", "bls"}; !slices.Equal(woken, want) {
 		t.Errorf("the freed slot is offered to %v, want %v", woken, want)
 	}
 }
@@ -43,10 +43,10 @@ func TestOnlyARunningSequencePassesTheLimit(t *testing.T) {
 		"a model without sequences": {false, false, pool.Full},
 	} {
 		p := inferring("a=llama:1")
-		p.SetFacts(epoch, "a", "llama", regions.Facts{Sequences: c.hasBatcher})
+		p.SetFacts(epoch, "a", "llama", core.Facts{Sequences: c.hasBatcher})
 		claim(t, p, "llama")
-		state := regions.State{Kind: regions.StateSequence, ID: "7", Creates: c.starts}
-		if _, got := p.Claim(epoch, regions.Request{Model: "llama", State: state}); got != c.want {
+		state := core.State{Kind: core.StateSequence, ID: "7", Creates: c.starts}
+		if _, got := p.Claim(epoch, core.Request{Model: "llama", State: state}); got != c.want {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}
 	}
@@ -56,7 +56,7 @@ func TestOnlyARunningSequencePassesTheLimit(t *testing.T) {
 func TestForeignQueueDoesNotLockTheAgentOut(t *testing.T) {
 	p := inferring("a=llama")
 	for _, now := range []time.Time{at(time.Second), at(2 * time.Second)} {
-		p.SetFacts(now, "a", "llama", regions.Facts{Batch: 8, Active: -1, Waiting: 500, At: now})
+		p.SetFacts(now, "a", "llama", core.Facts{Batch: 8, Active: -1, Waiting: 500, At: now})
 	}
 	if got := room(p, at(2*time.Second)); got != 16 {
 		t.Errorf("room for %d requests, want two batches of 8", got)
@@ -66,7 +66,7 @@ func TestForeignQueueDoesNotLockTheAgentOut(t *testing.T) {
 func TestNewPodDoesNotGetTheWholeQueueOfFullOnes(t *testing.T) {
 	p := inferring("a=llama b=llama")
 	for _, now := range []time.Time{at(time.Second), at(2 * time.Second)} {
-		p.SetFacts(now, "a", "llama", regions.Facts{Active: 16, Waiting: 4, At: now})
+		p.SetFacts(now, "a", "llama", core.Facts{Active: 16, Waiting: 4, At: now})
 	}
 	if got := room(p, at(2*time.Second)); got != 32 {
 		t.Errorf("room for %d requests, want twice what the full pod runs", got)
@@ -75,8 +75,8 @@ func TestNewPodDoesNotGetTheWholeQueueOfFullOnes(t *testing.T) {
 
 func TestEngineKeepsItsSlotsWhileOneOfItsModelsIsOut(t *testing.T) {
 	p := inferring("a=bls,ensemble,llama")
-	for model, engine := range map[regions.ModelName]regions.ModelName{"bls": "llm", "ensemble": "llm", "llama": "llama"} {
-		p.SetFacts(epoch, "a", model, regions.Facts{Slots: 8, Source: regions.SlotsReported, Engine: engine, Active: -1, Waiting: -1})
+	for model, engine := range map[core.ModelName]core.ModelName{"bls": "llm", "ensemble": "llm", "llama": "llama"} {
+		p.SetFacts(epoch, "a", model, core.Facts{Slots: 8, Source: core.SlotsReported, Engine: engine, Active: -1, Waiting: -1})
 	}
 	p.SetChecks(epoch, "a", "bls", verdict.Checks{Finding: verdict.Unanswered, Since: epoch})
 	if status := p.Models(epoch, nil)[0]; status.Slots != 0 {

@@ -3,7 +3,7 @@ package pool
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // A load report, from a pod or from a peer, has full weight for freshFor. That spans four of a peer's periodic reports; at
@@ -19,13 +19,13 @@ const (
 type facts struct {
 	load        report
 	incarnation *incarnation
-	regions.Facts
+	core.Facts
 }
 
 // identify records the fingerprint in a new report, before that report replaces f.Facts. It reports whether the pod has
 // replaced a known version or configuration of the model, which begins a new incarnation.
-func (f *facts) identify(next regions.Fingerprint) (isReplaced bool) {
-	isReplaced = f.Fingerprint != next && f.incarnation.fingerprint != (regions.Fingerprint{})
+func (f *facts) identify(next core.Fingerprint) (isReplaced bool) {
+	isReplaced = f.Fingerprint != next && f.incarnation.fingerprint != (core.Fingerprint{})
 	if isReplaced {
 		f.reincarnate()
 	}
@@ -44,7 +44,7 @@ func (f *facts) countsTokens(now time.Time) bool {
 // incarnation is a period in which a backend stays in rotation with the same
 // loaded model. Leases point to it, so that a lease can read the model's
 // fingerprint even if it was fetched after the lease was claimed.
-type incarnation struct{ fingerprint regions.Fingerprint }
+type incarnation struct{ fingerprint core.Fingerprint }
 
 // report is the load that a pod has reported about itself, with the agents' own counts at the time of that report.
 type report struct {
@@ -80,7 +80,7 @@ func (r *report) adjusted(own, peers, open int) int {
 //
 // Configured and reported slots are both maximums. The pod's queue and KV cache utilization can lower its slots further;
 // see [capacity.Estimator].
-func (p *Pool) SetFacts(now time.Time, id regions.PodID, name regions.ModelName, f regions.Facts) {
+func (p *Pool) SetFacts(now time.Time, id core.PodID, name core.ModelName, f core.Facts) {
 	p.mu.Lock()
 	b := p.backendLocked(id, name)
 	if b == nil {
@@ -133,7 +133,7 @@ func (p *Pool) SetFacts(now time.Time, id regions.PodID, name regions.ModelName,
 
 // Facts returns what the lease's pod has last reported about the model. configured is the number of slots that the operator
 // has set, or 0 if none is set.
-func (l *Lease) Facts() (reported regions.Facts, configured int) {
+func (l *Lease) Facts() (reported core.Facts, configured int) {
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
 	return l.backend.facts.Facts, max(0, l.backend.discovery.slots)
@@ -141,13 +141,13 @@ func (l *Lease) Facts() (reported regions.Facts, configured int) {
 
 // leaseFingerprint identifies the model that a lease's pod had loaded at claim time, even if that is learned later.
 type leaseFingerprint struct {
-	atClaim     regions.Fingerprint
+	atClaim     core.Fingerprint
 	incarnation *incarnation // nil if the lease was released before the fingerprint was known
 }
 
 // release stops following an incarnation whose fingerprint is still unknown.
 func (f *leaseFingerprint) release() {
-	if f.incarnation.fingerprint == (regions.Fingerprint{}) {
+	if f.incarnation.fingerprint == (core.Fingerprint{}) {
 		f.incarnation = nil
 	}
 }
@@ -155,15 +155,15 @@ func (f *leaseFingerprint) release() {
 // Fingerprint returns the fingerprint of the model serving the request, or zero if unknown. A
 // fingerprint fetched after the claim is used only if it arrived while the request was running and
 // the pod was still in rotation. After that, the pod may have reloaded the model.
-func (l *Lease) Fingerprint() regions.Fingerprint {
+func (l *Lease) Fingerprint() core.Fingerprint {
 	f := &l.fingerprint
-	if f.atClaim != (regions.Fingerprint{}) {
+	if f.atClaim != (core.Fingerprint{}) {
 		return f.atClaim
 	}
 	l.pool.mu.Lock()
 	defer l.pool.mu.Unlock()
 	if f.incarnation == nil {
-		return regions.Fingerprint{}
+		return core.Fingerprint{}
 	}
 	return f.incarnation.fingerprint
 }

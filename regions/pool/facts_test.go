@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
@@ -16,44 +16,44 @@ import (
 func room(p *pool.Pool, now time.Time) int {
 	var held []*pool.Lease
 	for {
-		l, refusal := p.Claim(now, regions.Request{Model: "llama"})
+		l, refusal := p.Claim(now, core.Request{Model: "llama"})
 		if refusal != pool.Claimed {
 			break
 		}
 		held = append(held, l)
 	}
 	for _, l := range held {
-		l.Done(now, regions.Outcome{End: regions.EndNotStarted})
+		l.Done(now, core.Outcome{End: core.EndNotStarted})
 	}
 	return len(held)
 }
 
 // silent stands for a pod that reports no load.
-func silent(slots int, source regions.SlotsSource) regions.Facts {
-	return regions.Facts{Slots: slots, Source: source, Waiting: -1, Active: -1}
+func silent(slots int, source core.SlotsSource) core.Facts {
+	return core.Facts{Slots: slots, Source: source, Waiting: -1, Active: -1}
 }
 
 func TestSlotSourcePrecedence(t *testing.T) {
 	for _, c := range []struct {
 		configured int
-		facts      regions.Facts
+		facts      core.Facts
 		slots      int
-		source     regions.SlotsSource
+		source     core.SlotsSource
 	}{
-		{4, silent(0, 0), 4, regions.SlotsConfigured},
-		{8, silent(2048, regions.SlotsReported), 8, regions.SlotsConfigured},
-		{16, silent(4, regions.SlotsReported), 4, regions.SlotsReported},
-		{4, silent(16, regions.SlotsLearned), 4, regions.SlotsConfigured},
-		{0, silent(16, regions.SlotsLearned), 16, regions.SlotsLearned},
-		{0, silent(16, regions.SlotsReported), 16, regions.SlotsReported},
-		{0, silent(0, regions.SlotsReported), 8, regions.SlotsLearned},
-		{0, silent(-3, regions.SlotsLearned), 8, regions.SlotsLearned},
-		{-1, silent(0, 0), 8, regions.SlotsLearned},
+		{4, silent(0, 0), 4, core.SlotsConfigured},
+		{8, silent(2048, core.SlotsReported), 8, core.SlotsConfigured},
+		{16, silent(4, core.SlotsReported), 4, core.SlotsReported},
+		{4, silent(16, core.SlotsLearned), 4, core.SlotsConfigured},
+		{0, silent(16, core.SlotsLearned), 16, core.SlotsLearned},
+		{0, silent(16, core.SlotsReported), 16, core.SlotsReported},
+		{0, silent(0, core.SlotsReported), 8, core.SlotsLearned},
+		{0, silent(-3, core.SlotsLearned), 8, core.SlotsLearned},
+		{-1, silent(0, 0), 8, core.SlotsLearned},
 	} {
 		p := ready(fmt.Sprintf("a=llama:%d", c.configured))
 		p.SetFacts(epoch, "a", "llama", c.facts)
 		s := p.Models(epoch, nil)[0]
-		if s.Slots != regions.Slots(c.slots) || s.SlotsSource != c.source || room(p, epoch) != c.slots {
+		if s.Slots != core.Slots(c.slots) || s.SlotsSource != c.source || room(p, epoch) != c.slots {
 			t.Errorf("configured %d, learnt %+v: %d milli-slots, %v", c.configured, c.facts, s.Slots, s.SlotsSource)
 		}
 	}
@@ -63,12 +63,12 @@ func TestSlotSourcePrecedence(t *testing.T) {
 // source.
 func TestLeastCertainSlotSource(t *testing.T) {
 	p := ready("a=llama:4 b=llama:4 c=llama:0")
-	p.SetFacts(epoch, "a", "llama", silent(8, regions.SlotsReported))
-	if got := p.Models(epoch, nil)[0].SlotsSource; got != regions.SlotsLearned {
+	p.SetFacts(epoch, "a", "llama", silent(8, core.SlotsReported))
+	if got := p.Models(epoch, nil)[0].SlotsSource; got != core.SlotsLearned {
 		t.Errorf("%v", got)
 	}
-	p.SetFacts(epoch, "c", "llama", silent(8, regions.SlotsReported))
-	if got := p.Models(epoch, nil)[0].SlotsSource; got != regions.SlotsReported {
+	p.SetFacts(epoch, "c", "llama", silent(8, core.SlotsReported))
+	if got := p.Models(epoch, nil)[0].SlotsSource; got != core.SlotsReported {
 		t.Errorf("%v", got)
 	}
 }
@@ -79,13 +79,13 @@ func TestFewerSlotsThanRequests(t *testing.T) {
 	for range 8 {
 		held = append(held, claim(t, p, "llama"))
 	}
-	p.SetFacts(epoch, "a", "llama", silent(3, regions.SlotsReported))
+	p.SetFacts(epoch, "a", "llama", silent(3, core.SlotsReported))
 	for i, l := range held {
-		_, refusal := p.Claim(epoch, regions.Request{Model: "llama"})
+		_, refusal := p.Claim(epoch, core.Request{Model: "llama"})
 		if refusal != pool.Full {
 			t.Fatalf("with %d in flight on 3 slots: %v", 8-i, refusal)
 		}
-		l.Done(epoch, regions.Outcome{End: regions.EndServed})
+		l.Done(epoch, core.Outcome{End: core.EndServed})
 		if 8-i-1 < 3 {
 			break
 		}
@@ -96,39 +96,39 @@ func TestFewerSlotsThanRequests(t *testing.T) {
 }
 
 func TestFingerprints(t *testing.T) {
-	one, two := regions.Fingerprint{Version: 1, ConfigHash: 7}, regions.Fingerprint{Version: 2, ConfigHash: 7}
+	one, two := core.Fingerprint{Version: 1, ConfigHash: 7}, core.Fingerprint{Version: 2, ConfigHash: 7}
 	p := ready("a=llama:1 b=llama:1 c=llama:1")
-	same := func(f regions.Fingerprint) pool.Refusal {
-		l, refusal := p.Claim(epoch, regions.Request{Model: "llama", Same: f})
+	same := func(f core.Fingerprint) pool.Refusal {
+		l, refusal := p.Claim(epoch, core.Request{Model: "llama", Same: f})
 		if refusal == pool.Claimed {
 			if l.Fingerprint() != f {
 				t.Errorf("given %+v, want %+v", l.Fingerprint(), f)
 			}
-			l.Done(epoch, regions.Outcome{End: regions.EndNotStarted})
+			l.Done(epoch, core.Outcome{End: core.EndNotStarted})
 		}
 		return refusal
 	}
 	if got := same(one); got != pool.NoPod {
 		t.Errorf("of unknown fingerprints: %v", got)
 	}
-	p.SetFacts(epoch, "a", "llama", regions.Facts{Fingerprint: one, Active: -1, Waiting: -1})
-	p.SetFacts(epoch, "b", "llama", regions.Facts{Fingerprint: two, Active: -1, Waiting: -1})
+	p.SetFacts(epoch, "a", "llama", core.Facts{Fingerprint: one, Active: -1, Waiting: -1})
+	p.SetFacts(epoch, "b", "llama", core.Facts{Fingerprint: two, Active: -1, Waiting: -1})
 	if same(one) != pool.Claimed || same(two) != pool.Claimed {
 		t.Error("no pod of a fingerprint that there is")
 	}
-	if got := p.Models(epoch, nil)[0].Fingerprint; got != (regions.Fingerprint{}) {
+	if got := p.Models(epoch, nil)[0].Fingerprint; got != (core.Fingerprint{}) {
 		t.Errorf("the pool's is %+v in the middle of a rollout", got)
 	}
-	for _, id := range []regions.PodID{"a", "b", "c"} {
-		p.SetFacts(epoch, id, "llama", regions.Facts{Fingerprint: two, Active: -1, Waiting: -1})
+	for _, id := range []core.PodID{"a", "b", "c"} {
+		p.SetFacts(epoch, id, "llama", core.Facts{Fingerprint: two, Active: -1, Waiting: -1})
 	}
 	if got := p.Models(epoch, nil)[0].Fingerprint; got != two {
 		t.Errorf("the pool's is %+v, want %+v", got, two)
 	}
 	// A new server with the same ID starts without facts.
 	p.SetPods(epoch, pods("a@z=llama:1 b=llama:1 c=llama:1"))
-	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady])
-	if got := p.Models(epoch, nil)[0].Fingerprint; got != (regions.Fingerprint{}) {
+	p.SetChecks(epoch, "a", "llama", checksFor[core.PodReady])
+	if got := p.Models(epoch, nil)[0].Fingerprint; got != (core.Fingerprint{}) {
 		t.Errorf("the pool's is %+v though one pod's is not known", got)
 	}
 }
@@ -141,32 +141,32 @@ func TestRefusalsByKind(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		held int // of the two pods' slots, a's first
-		req  regions.Request
+		req  core.Request
 		want pool.Refusal
 	}{
-		{"a free slot", 0, regions.Request{}, pool.Claimed},
-		{"one of two", 1, regions.Request{}, pool.Claimed},
-		{"none", 2, regions.Request{}, pool.Full},
-		{"the tried one is full", 1, regions.Request{Tried: []regions.PodID{"a"}}, pool.Claimed},
-		{"the other is full", 1, regions.Request{Tried: []regions.PodID{"b"}}, pool.Full},
-		{"all tried and full", 2, regions.Request{Tried: []regions.PodID{"a", "b"}}, pool.AllTried},
-		{"by gRPC", 0, regions.Request{Frontend: regions.GRPC}, pool.Claimed},
-		{"by gRPC, and the only one is full", 1, regions.Request{Frontend: regions.GRPC}, pool.Full},
-		{"by gRPC, and the only one was tried", 0, regions.Request{Frontend: regions.GRPC, Tried: []regions.PodID{"a"}}, pool.AllTried},
-		{"by a frontend that no pod has", 2, regions.Request{Frontend: regions.OpenAI}, pool.NoPod},
-		{"of a load that no pod has", 2, regions.Request{Same: regions.Fingerprint{Version: 1}}, pool.NoPod},
-		{"aside on full pods", 2, regions.Request{Aside: true}, pool.Claimed},
-		{"without a slot, by a frontend that no pod has", 0, regions.Request{Aside: true, Frontend: regions.OpenAI}, pool.NoPod},
-		{"aside, all tried", 0, regions.Request{Aside: true, Tried: []regions.PodID{"a", "b"}}, pool.AllTried},
+		{"a free slot", 0, core.Request{}, pool.Claimed},
+		{"one of two", 1, core.Request{}, pool.Claimed},
+		{"none", 2, core.Request{}, pool.Full},
+		{"the tried one is full", 1, core.Request{Tried: []core.PodID{"a"}}, pool.Claimed},
+		{"the other is full", 1, core.Request{Tried: []core.PodID{"b"}}, pool.Full},
+		{"all tried and full", 2, core.Request{Tried: []core.PodID{"a", "b"}}, pool.AllTried},
+		{"by gRPC", 0, core.Request{Frontend: core.GRPC}, pool.Claimed},
+		{"by gRPC, and the only one is full", 1, core.Request{Frontend: core.GRPC}, pool.Full},
+		{"by gRPC, and the only one was tried", 0, core.Request{Frontend: core.GRPC, Tried: []core.PodID{"a"}}, pool.AllTried},
+		{"by a frontend that no pod has", 2, core.Request{Frontend: core.OpenAI}, pool.NoPod},
+		{"of a load that no pod has", 2, core.Request{Same: core.Fingerprint{Version: 1}}, pool.NoPod},
+		{"aside on full pods", 2, core.Request{Aside: true}, pool.Claimed},
+		{"without a slot, by a frontend that no pod has", 0, core.Request{Aside: true, Frontend: core.OpenAI}, pool.NoPod},
+		{"aside, all tried", 0, core.Request{Aside: true, Tried: []core.PodID{"a", "b"}}, pool.AllTried},
 	} {
 		p := pool.New(pool.DefaultOptions())
 		p.SetPods(epoch, set)
-		for _, id := range []regions.PodID{"a", "b"}[:c.held] {
-			p.SetChecks(epoch, id, "llama", checksFor[regions.PodReady])
+		for _, id := range []core.PodID{"a", "b"}[:c.held] {
+			p.SetChecks(epoch, id, "llama", checksFor[core.PodReady])
 			claim(t, p, "llama")
 		}
-		p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady])
-		p.SetChecks(epoch, "b", "llama", checksFor[regions.PodReady])
+		p.SetChecks(epoch, "a", "llama", checksFor[core.PodReady])
+		p.SetChecks(epoch, "b", "llama", checksFor[core.PodReady])
 		c.req.Model = "llama"
 		if _, got := p.Claim(epoch, c.req); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
@@ -179,9 +179,9 @@ func TestRefusalsByKind(t *testing.T) {
 func TestSlotlessRequests(t *testing.T) {
 	p := ready("a=llama:2 b=llama:2")
 	var held []*pool.Lease
-	var turns []regions.PodID
+	var turns []core.PodID
 	for range 6 {
-		l, refusal := p.Claim(epoch, regions.Request{Model: "llama", Aside: true})
+		l, refusal := p.Claim(epoch, core.Request{Model: "llama", Aside: true})
 		if refusal != pool.Claimed {
 			t.Fatal(refusal)
 		}
@@ -196,7 +196,7 @@ func TestSlotlessRequests(t *testing.T) {
 	p.SetPods(epoch, pods("b=llama:2"))
 	wantShow(t, p, "a/llama draining 0/2; b/llama ready 0/2")
 	for _, l := range held {
-		l.Done(epoch, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: time.Second})
+		l.Done(epoch, core.Outcome{End: core.EndServed, TTFT: time.Second, Took: time.Second})
 	}
 	wantShow(t, p, "b/llama ready 0/2")
 	if s := p.Models(epoch, nil)[0]; s.Completions != 0 || s.TTFT != 0 {
@@ -207,8 +207,8 @@ func TestSlotlessRequests(t *testing.T) {
 // TestReports checks that a pod's reported load is a lower bound, adjusted for
 // later requests.
 func TestReports(t *testing.T) {
-	said := func(waiting, active int, at time.Time) regions.Facts {
-		return regions.Facts{Waiting: waiting, Active: active, At: at}
+	said := func(waiting, active int, at time.Time) core.Facts {
+		return core.Facts{Waiting: waiting, Active: active, At: at}
 	}
 	p := ready("a=llama:8")
 	var held []*pool.Lease
@@ -219,11 +219,11 @@ func TestReports(t *testing.T) {
 	if got := room(p, at(200*time.Millisecond)); got != 2 {
 		t.Errorf("six are on it: room for %d", got)
 	}
-	l, _ := p.Claim(at(200*time.Millisecond), regions.Request{Model: "llama"})
+	l, _ := p.Claim(at(200*time.Millisecond), core.Request{Model: "llama"})
 	if got := room(p, at(200*time.Millisecond)); got != 1 {
 		t.Errorf("and one was sent since: room for %d", got)
 	}
-	held[0].Done(at(300*time.Millisecond), regions.Outcome{End: regions.EndServed})
+	held[0].Done(at(300*time.Millisecond), core.Outcome{End: core.EndServed})
 	if got := room(p, at(300*time.Millisecond)); got != 2 {
 		t.Errorf("and one ended since: room for %d", got)
 	}
@@ -245,14 +245,14 @@ func TestReports(t *testing.T) {
 	if got := room(p, at(4*time.Second)); got != 6 {
 		t.Errorf("pod reports nothing: room for %d", got)
 	}
-	l.Done(at(4*time.Second), regions.Outcome{End: regions.EndServed})
+	l.Done(at(4*time.Second), core.Outcome{End: core.EndServed})
 }
 
 // TestPeers checks that peers' requests occupy slots until their reports
 // expire.
 func TestPeers(t *testing.T) {
-	load := func(n uint32) []regions.PodLoad {
-		return []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: n}, {Pod: "x", Model: "llama", InFlight: 9}, {Pod: "a", Model: "x", InFlight: 9}}
+	load := func(n uint32) []core.PodLoad {
+		return []core.PodLoad{{Pod: "a", Model: "llama", InFlight: n}, {Pod: "x", Model: "llama", InFlight: 9}, {Pod: "a", Model: "x", InFlight: 9}}
 	}
 	p := ready("a=llama:8")
 	p.SetPeers(epoch, "two", load(3))
@@ -289,7 +289,7 @@ func TestPeers(t *testing.T) {
 		t.Errorf("all have left: room for %d", got)
 	}
 	p.SetPeers(at(7*time.Second), "two", load(1<<32-1))
-	if _, refusal := p.Claim(at(7*time.Second), regions.Request{Model: "llama"}); refusal != pool.Full {
+	if _, refusal := p.Claim(at(7*time.Second), core.Request{Model: "llama"}); refusal != pool.Full {
 		t.Errorf("peer reports a huge load: %v", refusal)
 	}
 }
@@ -298,7 +298,7 @@ func TestPeers(t *testing.T) {
 // overfilling a pod.
 func TestPeerLoadExtrapolation(t *testing.T) {
 	p := ready("a=llama:8")
-	load := func(n uint32) []regions.PodLoad { return []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: n}} }
+	load := func(n uint32) []core.PodLoad { return []core.PodLoad{{Pod: "a", Model: "llama", InFlight: n}} }
 	p.SetPeers(epoch, "two", load(2))
 	if got := room(p, at(250*time.Millisecond)); got != 3 {
 		t.Errorf("room for %d of 6, of which the peer takes as many", got)
@@ -311,7 +311,7 @@ func TestPeerLoadExtrapolation(t *testing.T) {
 	if got := room(p, at(time.Second)); got != 3 {
 		t.Errorf("claims before the report must not be extrapolated: room for %d", got) // 5 are free
 	}
-	first.Done(at(time.Second), regions.Outcome{End: regions.EndServed})
+	first.Done(at(time.Second), core.Outcome{End: core.EndServed})
 	if got := room(p, at(time.Second)); got != 4 {
 		t.Errorf("releases must not be extrapolated: room for %d", got)
 	}
@@ -342,7 +342,7 @@ func TestLoaded(t *testing.T) {
 	if !token() || token() {
 		t.Error("two claims, want one token")
 	}
-	one.Done(epoch, regions.Outcome{End: regions.EndServed})
+	one.Done(epoch, core.Outcome{End: core.EndServed})
 	if !token() {
 		t.Error("no token for a release")
 	}
@@ -363,7 +363,7 @@ func TestLoads(t *testing.T) {
 	for _, l := range got {
 		total += l.InFlight
 	}
-	if total != 4 || !slices.IsSortedFunc(got, func(a, b regions.PodLoad) int {
+	if total != 4 || !slices.IsSortedFunc(got, func(a, b core.PodLoad) int {
 		if a.Pod != b.Pod {
 			return int(a.Pod[0]) - int(b.Pod[0])
 		}
@@ -380,18 +380,18 @@ func TestLoads(t *testing.T) {
 
 // TestOnFree checks that OnFree is called whenever a slot may be free.
 func TestOnFree(t *testing.T) {
-	freed := map[regions.ModelName]int{}
+	freed := map[core.ModelName]int{}
 	o := pool.DefaultOptions()
 	var p *pool.Pool
-	o.OnFree = func(m regions.ModelName) {
+	o.OnFree = func(m core.ModelName) {
 		freed[m]++
 		p.Loads() // the lock is free
 	}
 	p = pool.New(o)
 	for name, do := range map[string]func(){
 		"a set":    func() { p.SetPods(epoch, pods("a=llama:1,mistral:1")) },
-		"a state":  func() { p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady]) },
-		"learning": func() { p.SetFacts(epoch, "a", "llama", silent(2, regions.SlotsReported)) },
+		"a state":  func() { p.SetChecks(epoch, "a", "llama", checksFor[core.PodReady]) },
+		"learning": func() { p.SetFacts(epoch, "a", "llama", silent(2, core.SlotsReported)) },
 		"peers":    func() { p.SetPeers(epoch, "two", nil) },
 		"time":     func() { p.Tick(at(time.Second)) },
 	} {
@@ -401,14 +401,14 @@ func TestOnFree(t *testing.T) {
 			t.Errorf("%s: OnFree was not called", name)
 		}
 	}
-	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady])
+	p.SetChecks(epoch, "a", "llama", checksFor[core.PodReady])
 	l := claim(t, p, "llama")
 	clear(freed)
-	l.Done(epoch, regions.Outcome{End: regions.EndServed})
+	l.Done(epoch, core.Outcome{End: core.EndServed})
 	if freed["llama"] != 1 || freed["mistral"] != 1 {
 		t.Errorf("an end frees %v, want both of the pod's models", freed)
 	}
-	l.Done(epoch, regions.Outcome{End: regions.EndServed})
+	l.Done(epoch, core.Outcome{End: core.EndServed})
 	if freed["llama"] != 1 {
 		t.Error("a lease that is released twice frees twice")
 	}
@@ -417,8 +417,8 @@ func TestOnFree(t *testing.T) {
 // TestSelectorsOfModels: each model has a selector of its own.
 func TestSelectorsOfModels(t *testing.T) {
 	o := pool.DefaultOptions()
-	made := map[regions.ModelName]int{}
-	o.Selector = func(m regions.ModelName) balance.Selector {
+	made := map[core.ModelName]int{}
+	o.Selector = func(m core.ModelName) balance.Selector {
 		made[m]++
 		if m == "mistral" {
 			return balance.RoundRobin{}
@@ -429,11 +429,11 @@ func TestSelectorsOfModels(t *testing.T) {
 	set := pods("a=llama:16,mistral:16 b=llama:8,mistral:8")
 	p.SetPods(epoch, set)
 	p.SetPods(epoch, set)
-	for _, id := range []regions.PodID{"a", "b"} {
-		p.SetChecks(epoch, id, "llama", checksFor[regions.PodReady])
-		p.SetChecks(epoch, id, "mistral", checksFor[regions.PodReady])
+	for _, id := range []core.PodID{"a", "b"} {
+		p.SetChecks(epoch, id, "llama", checksFor[core.PodReady])
+		p.SetChecks(epoch, id, "mistral", checksFor[core.PodReady])
 	}
-	count := map[regions.PodID]int{}
+	count := map[core.PodID]int{}
 	for range 12 {
 		count[claim(t, p, "mistral").Pod().ID]++
 	}
@@ -449,7 +449,7 @@ func TestDrainingModelCountsTowardPodLoad(t *testing.T) {
 	for range 3 {
 		claim(t, p, "mistral")
 	}
-	p.SetChecks(epoch, "a", "mistral", checksFor[regions.PodGone])
+	p.SetChecks(epoch, "a", "mistral", checksFor[core.PodGone])
 	for i := range 3 {
 		if got := claim(t, p, "llama").Pod().ID; got != "b" {
 			t.Errorf("request %d went to %s", i, got)
@@ -474,7 +474,7 @@ func TestMore(t *testing.T) {
 	if n := room(p, epoch); n != 1 || !l.AddSlot(epoch) {
 		t.Errorf("room for %d after one was given back, want 1", n)
 	}
-	l.Done(epoch, regions.Outcome{End: regions.EndServed})
+	l.Done(epoch, core.Outcome{End: core.EndServed})
 	l.ReleaseSlot()
 	if n := room(p, epoch); n != 3 || l.AddSlot(epoch) || len(p.Loads()) > 0 {
 		t.Errorf("room for %d after the end, and %v is held", n, p.Loads())
@@ -484,26 +484,26 @@ func TestMore(t *testing.T) {
 // TestFingerprintsLearntLate checks that a late fingerprint applies to running
 // requests, but never across a model reload.
 func TestFingerprintsLearntLate(t *testing.T) {
-	one, two := regions.Fingerprint{Version: 1}, regions.Fingerprint{Version: 2}
-	learn := func(f regions.Fingerprint) func(*pool.Pool, *pool.Lease) {
-		return func(p *pool.Pool, _ *pool.Lease) { p.SetFacts(epoch, "a", "llama", regions.Facts{Fingerprint: f}) }
+	one, two := core.Fingerprint{Version: 1}, core.Fingerprint{Version: 2}
+	learn := func(f core.Fingerprint) func(*pool.Pool, *pool.Lease) {
+		return func(p *pool.Pool, _ *pool.Lease) { p.SetFacts(epoch, "a", "llama", core.Facts{Fingerprint: f}) }
 	}
-	state := func(st regions.PodState) func(*pool.Pool, *pool.Lease) {
+	state := func(st core.PodState) func(*pool.Pool, *pool.Lease) {
 		return func(p *pool.Pool, _ *pool.Lease) { p.SetChecks(epoch, "a", "llama", checksFor[st]) }
 	}
-	end := func(_ *pool.Pool, l *pool.Lease) { l.Done(epoch, regions.Outcome{End: regions.EndPodLost}) }
-	lost, back, forgotten := state(regions.PodGone), state(regions.PodReady), learn(regions.Fingerprint{})
+	end := func(_ *pool.Pool, l *pool.Lease) { l.Done(epoch, core.Outcome{End: core.EndPodLost}) }
+	lost, back, forgotten := state(core.PodGone), state(core.PodReady), learn(core.Fingerprint{})
 	for name, c := range map[string]struct {
 		then []func(*pool.Pool, *pool.Lease)
-		want regions.Fingerprint
+		want core.Fingerprint
 	}{
-		"never":                               {nil, regions.Fingerprint{}},
+		"never":                               {nil, core.Fingerprint{}},
 		"while it runs":                       {[]func(*pool.Pool, *pool.Lease){learn(one)}, one},
 		"before the pod is lost":              {[]func(*pool.Pool, *pool.Lease){learn(one), lost, forgotten, end}, one},
 		"before another load":                 {[]func(*pool.Pool, *pool.Lease){learn(one), learn(two)}, one},
-		"of a pod that came back":             {[]func(*pool.Pool, *pool.Lease){lost, back, learn(two)}, regions.Fingerprint{}},
+		"of a pod that came back":             {[]func(*pool.Pool, *pool.Lease){lost, back, learn(two)}, core.Fingerprint{}},
 		"before, and of a pod that came back": {[]func(*pool.Pool, *pool.Lease){learn(one), lost, forgotten, back, learn(two)}, one},
-		"after the request has ended":         {[]func(*pool.Pool, *pool.Lease){end, learn(two)}, regions.Fingerprint{}},
+		"after the request has ended":         {[]func(*pool.Pool, *pool.Lease){end, learn(two)}, core.Fingerprint{}},
 		"before the request's end, only":      {[]func(*pool.Pool, *pool.Lease){learn(one), end, learn(two)}, one},
 	} {
 		p := ready("a=llama:1")

@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -20,7 +20,7 @@ func TestIdlePodTakesARequestAfterAnyGauges(t *testing.T) {
 		p := readyWith(o, rapid.SampledFrom([]string{"a=llama", "a=llama:1", "a=llama:256"}).Draw(t, "pod"))
 		batch := rapid.SampledFrom([]int{0, 0, 0, 4}).Draw(t, "batch")
 		now := epoch
-		report := func(f regions.Facts, after time.Duration) {
+		report := func(f core.Facts, after time.Duration) {
 			now = now.Add(after)
 			f.At = now
 			f.Batch = batch
@@ -28,10 +28,10 @@ func TestIdlePodTakesARequestAfterAnyGauges(t *testing.T) {
 			p.Tick(now)
 		}
 		for range 30 {
-			f := regions.Facts{
+			f := core.Facts{
 				Active:  counts.Draw(t, "running"),
 				Waiting: counts.Draw(t, "waiting"),
-				KV:      rapid.SampledFrom([]regions.Permille{0, 1, 400, 950, 1000}).Draw(t, "kv"),
+				KV:      rapid.SampledFrom([]core.Permille{0, 1, 400, 950, 1000}).Draw(t, "kv"),
 			}
 			every := rapid.SampledFrom([]time.Duration{time.Second, 100 * time.Millisecond, 20 * time.Second}).Draw(t, "interval")
 			for range rapid.IntRange(1, 25).Draw(t, "reports") {
@@ -40,12 +40,12 @@ func TestIdlePodTakesARequestAfterAnyGauges(t *testing.T) {
 			if rapid.Bool().Draw(t, "stays busy") {
 				continue
 			}
-			report(regions.Facts{}, time.Second)
-			lease, refusal := p.Claim(now, regions.Request{Model: "llama"})
+			report(core.Facts{}, time.Second)
+			lease, refusal := p.Claim(now, core.Request{Model: "llama"})
 			if refusal != pool.Claimed {
 				t.Fatalf("got %v from %+v", refusal, p.Pods())
 			}
-			lease.Done(now, regions.Outcome{End: regions.EndClientGone})
+			lease.Done(now, core.Outcome{End: core.EndClientGone})
 		}
 	})
 }
@@ -96,7 +96,7 @@ type engineStream struct {
 func newHidingEngine(seed uint64, fits, tokens int) *hidingEngine {
 	e := &hidingEngine{pool: inferring("a=llama"), random: rand.New(rand.NewPCG(seed, 0)), fits: fits, tokens: 5, kind: gaugeKind(seed % 2)}
 	for range 4 + seed%3 {
-		e.offer("user", regions.ClassNormal, 0)
+		e.offer("user", core.ClassNormal, 0)
 		for len(e.streams) > 0 {
 			e.step()
 		}
@@ -106,8 +106,8 @@ func newHidingEngine(seed uint64, fits, tokens int) *hidingEngine {
 }
 
 // offer reports whether the pool admits a request, which is late by ownDelay for a reason of its own.
-func (e *hidingEngine) offer(key string, class regions.Class, ownDelay time.Duration) bool {
-	l, _ := e.pool.Claim(at(e.elapsed), regions.Request{Model: "llama", Key: key, Class: class, Streams: true, PromptBytes: 200})
+func (e *hidingEngine) offer(key string, class core.Class, ownDelay time.Duration) bool {
+	l, _ := e.pool.Claim(at(e.elapsed), core.Request{Model: "llama", Key: key, Class: class, Streams: true, PromptBytes: 200})
 	if l != nil {
 		e.streams = append(e.streams, &engineStream{lease: l, sent: e.elapsed, ready: e.elapsed + ownDelay, limit: e.tokens + e.random.IntN(e.tokens)})
 	}
@@ -115,7 +115,7 @@ func (e *hidingEngine) offer(key string, class regions.Class, ownDelay time.Dura
 }
 
 // fill offers a job's requests until the engine holds the given number of streams.
-func (e *hidingEngine) fill(streams int, class regions.Class) {
+func (e *hidingEngine) fill(streams int, class core.Class) {
 	for len(e.streams) < streams {
 		if !e.offer("job", class, 0) {
 			return
@@ -138,7 +138,7 @@ func (e *hidingEngine) step() {
 		case 1:
 			s.lease.RecordFirstToken(now, e.elapsed-s.sent, 200)
 		case s.limit:
-			s.lease.Done(now, regions.Outcome{End: regions.EndServed, Took: e.elapsed - s.sent})
+			s.lease.Done(now, core.Outcome{End: core.EndServed, Took: e.elapsed - s.sent})
 		}
 	}
 	e.streams = slices.DeleteFunc(e.streams, func(s *engineStream) bool { return s.made == s.limit })
@@ -149,7 +149,7 @@ func (e *hidingEngine) step() {
 		e.gauge = len(e.streams)
 	}
 	if e.elapsed%time.Second == 0 {
-		e.pool.SetFacts(now, "a", "llama", regions.Facts{Active: e.gauge, KV: 50, At: now})
+		e.pool.SetFacts(now, "a", "llama", core.Facts{Active: e.gauge, KV: 50, At: now})
 	}
 	if e.elapsed%pool.TickEvery == 0 {
 		e.pool.Tick(now)
@@ -161,7 +161,7 @@ func (e *hidingEngine) slots() int { return e.pool.Pods()[0].Slots }
 // The job's waits make it atypical for as long as the user's prompt responses are remembered.
 func TestOneSendersHiddenQueueMovesToTheGateway(t *testing.T) {
 	const fits = 16
-	for _, class := range []regions.Class{regions.ClassLow, regions.ClassNormal} {
+	for _, class := range []core.Class{core.ClassLow, core.ClassNormal} {
 		for seed := range uint64(12) {
 			e := newHidingEngine(seed, fits, 40)
 			for began := e.elapsed; e.elapsed-began < 50*time.Second; e.step() {
@@ -198,10 +198,10 @@ func TestSlowSenderOnARoomyPod(t *testing.T) {
 		wasLimited := false
 		for began := e.elapsed; e.elapsed-began < time.Minute; e.step() {
 			age := e.elapsed - began
-			if age%c.userEvery == 0 && !e.offer("user", regions.ClassNormal, 0) {
+			if age%c.userEvery == 0 && !e.offer("user", core.ClassNormal, 0) {
 				t.Fatalf("%s: after %v the user must wait: %s", name, age, show(e.pool))
 			}
-			if age%(4*engineStep) == 0 && !e.offer("job", regions.ClassNormal, 3*time.Second) {
+			if age%(4*engineStep) == 0 && !e.offer("job", core.ClassNormal, 3*time.Second) {
 				wasLimited = wasLimited || age > 5*time.Second // until then the pod's window opens
 			}
 		}

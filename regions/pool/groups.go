@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Several models of a Triton pod may run on one engine, as an ensemble and a Business Logic Scripting (BLS) model do on
@@ -13,18 +13,18 @@ import (
 
 // engineGroup holds the backends of a pod that share the slots of one engine. Most backends are the only member of their group.
 type engineGroup struct {
-	members []*backend         // sorted by model
-	awake   []*backend         // the members that are not resting
-	isAwake bool               // the group is not resting, and so is in engineGroups.awake
-	room    regions.MilliSlots // while the group rests, its capacity as counted in engineGroups.restingRoom
+	members []*backend      // sorted by model
+	awake   []*backend      // the members that are not resting
+	isAwake bool            // the group is not resting, and so is in engineGroups.awake
+	room    core.MilliSlots // while the group rests, its capacity as counted in engineGroups.restingRoom
 }
 
 // engineGroups holds the groups of a pod.
 type engineGroups struct {
-	awake            []*engineGroup     // the groups that are not resting
-	restingRoom      regions.MilliSlots // the total capacity of the resting groups
-	restingDelivered time.Time          // when a resting backend last had output
-	byEngine         map[regions.ModelName]*engineGroup
+	awake            []*engineGroup  // the groups that are not resting
+	restingRoom      core.MilliSlots // the total capacity of the resting groups
+	restingDelivered time.Time       // when a resting backend last had output
+	byEngine         map[core.ModelName]*engineGroup
 }
 
 // load returns the number of requests that all agents have on the pod, for all its models.
@@ -37,7 +37,7 @@ func (gs *engineGroups) load(now time.Time) (sum int) {
 
 // sharedEngine returns the name of the engine whose slots the backend may share with other models, or "" if there is none.
 // A model for which the operator has configured slots shares none.
-func (b *backend) sharedEngine() regions.ModelName {
+func (b *backend) sharedEngine() core.ModelName {
 	if b.discovery.slots > 0 {
 		return ""
 	}
@@ -46,7 +46,7 @@ func (b *backend) sharedEngine() regions.ModelName {
 
 // linkEngines regroups the pod's backends by the engine whose slots they share, and wakes all of them.
 func (p *pod) linkEngines() {
-	p.groups.byEngine = map[regions.ModelName]*engineGroup{}
+	p.groups.byEngine = map[core.ModelName]*engineGroup{}
 	for _, b := range p.backends {
 		b.join()
 	}
@@ -68,7 +68,7 @@ func (b *backend) join() {
 }
 
 // relinkLocked makes b share the slots of its current engine, instead of those of the engine named previous.
-func (p *Pool) relinkLocked(now time.Time, b *backend, previous regions.ModelName) {
+func (p *Pool) relinkLocked(now time.Time, b *backend, previous core.ModelName) {
 	p.wakeLocked(b)
 	left := b.group
 	isThis := func(other *backend) bool { return other == b }
@@ -135,7 +135,7 @@ type rest struct {
 
 // room returns the capacity that the backend contributes to its pod's total if it stands for the backends that share its
 // engine. The result is 0 while the backend is out of rotation.
-func (b *backend) room() regions.MilliSlots {
+func (b *backend) room() core.MilliSlots {
 	open := b.open()
 	if open == 0 {
 		return 0
@@ -162,7 +162,7 @@ func (b *backend) isQuiet(now time.Time) bool {
 	h := &b.model.health
 	hasWork := !b.requests.idle() || b.peers.inFlight(now) > 0 || now.Sub(b.rest.wanted) < wantedFor
 	hasOutput := st.hasNewOutput() || b.checks.delivering
-	isWatched := st.isSilent() || h.stalls.silent || h.breaker.open || b.ejection.state.Pod() == regions.PodEjected
+	isWatched := st.isSilent() || h.stalls.silent || h.breaker.open || b.ejection.state.Pod() == core.PodEjected
 	return b.discovery.listed && !hasWork && !hasOutput && !isWatched
 }
 
@@ -289,7 +289,7 @@ func (p *Pool) listAwakeLocked(visited []*model) {
 
 // waitingNames appends to names the other models on b's pod that may have requests waiting for a slot, and then b's own
 // model. The list begins with the model after b, so that the models on one engine get freed slots in rotation.
-func (b *backend) waitingNames(names []regions.ModelName) []regions.ModelName {
+func (b *backend) waitingNames(names []core.ModelName) []core.ModelName {
 	first := len(names)
 	before := 0
 	for other := range b.pod.groups.eachAwake {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -37,7 +37,7 @@ const (
 type health struct {
 	evidence sender.Log[Evidence]
 	breaker  breaker
-	diverted regions.Permille // the fraction of a request that is still due to go to another region; see Pool.ShouldDivert
+	diverted core.Permille // the fraction of a request that is still due to go to another region; see Pool.ShouldDivert
 
 	canaries modelCanaries // canary.go
 	stalls   modelStalls   // stall.go
@@ -64,7 +64,7 @@ func (f *failures) repeats(now, began time.Time, of *incarnation) bool {
 
 // RecordResult records the final result of a request that ran on this lease's pod, as evidence of whether the model is
 // failing in this region. It may be called after [Lease.Done].
-func (l *Lease) RecordResult(now time.Time, req *regions.Request, result Evidence) {
+func (l *Lease) RecordResult(now time.Time, req *core.Request, result Evidence) {
 	if l.slot.none {
 		return
 	}
@@ -148,8 +148,8 @@ func (p *Pool) tickHealthLocked(now time.Time, m *model, passed time.Duration) {
 }
 
 // withheld returns the share of new requests that should go to other regions because the model is failing, silent or
-// recovering here. It is the value of [regions.ModelStatus.Failing].
-func (h *health) withheld(now time.Time) regions.Permille {
+// recovering here. It is the value of [core.ModelStatus.Failing].
+func (h *health) withheld(now time.Time) core.Permille {
 	if h.stalls.silent && !h.breaker.open {
 		return evict.SilentShare
 	}
@@ -158,7 +158,7 @@ func (h *health) withheld(now time.Time) regions.Permille {
 
 // SuspectModel makes a canary test the named model, because another agent of the region finds the model failing. An agent with
 // few requests would otherwise have to lose some of them to find that out.
-func (p *Pool) SuspectModel(name regions.ModelName) {
+func (p *Pool) SuspectModel(name core.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m := p.models[name]; m != nil {
@@ -168,7 +168,7 @@ func (p *Pool) SuspectModel(name regions.ModelName) {
 
 // SuspectStall records that an agent of the region finds the named model silent. Canaries then test the model's pods on
 // which this agent has no requests.
-func (p *Pool) SuspectStall(now time.Time, name regions.ModelName) {
+func (p *Pool) SuspectStall(now time.Time, name core.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m := p.models[name]; m != nil {
@@ -178,7 +178,7 @@ func (p *Pool) SuspectStall(now time.Time, name regions.ModelName) {
 
 // ShouldDivert reports whether a new request should go to another region if one can take it, because the model
 // is failing or silent here, or has only begun to recover.
-func (p *Pool) ShouldDivert(now time.Time, name regions.ModelName) bool {
+func (p *Pool) ShouldDivert(now time.Time, name core.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
@@ -190,10 +190,10 @@ func (p *Pool) ShouldDivert(now time.Time, name regions.ModelName) bool {
 		return true
 	}
 	h.diverted += h.breaker.withheld(now)
-	if h.diverted < regions.Whole {
+	if h.diverted < core.Whole {
 		return false
 	}
-	h.diverted -= regions.Whole
+	h.diverted -= core.Whole
 	return true
 }
 
@@ -339,13 +339,13 @@ func (b *breaker) mayClose(now time.Time) bool {
 func (b *breaker) close(now time.Time) { *b = breaker{since: now, trips: b.trips} }
 
 // withheld returns the share of new requests that should go to other regions.
-func (b *breaker) withheld(now time.Time) regions.Permille {
+func (b *breaker) withheld(now time.Time) core.Permille {
 	if b.open {
-		return regions.Whole
+		return core.Whole
 	}
 	if b.trips == 0 || now.Sub(b.since) >= recoveryTime {
 		return 0
 	}
-	done := regions.Permille(max(0, now.Sub(b.since)) * time.Duration(regions.Whole) / recoveryTime)
-	return min(evict.SilentShare-1, regions.Whole-done*done/regions.Whole)
+	done := core.Permille(max(0, now.Sub(b.since)) * time.Duration(core.Whole) / recoveryTime)
+	return min(evict.SilentShare-1, core.Whole-done*done/core.Whole)
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -15,7 +15,7 @@ type region struct {
 	pool *pool.Pool
 	now  time.Time
 	// canary returns the result of a canary on a pod. A timeout takes pool.CanaryTimeout.
-	canary   func(regions.PodID) regions.Sight
+	canary   func(core.PodID) core.Sight
 	canaries int
 	hanging  []hangingCanary
 }
@@ -28,24 +28,24 @@ type hangingCanary struct {
 func newRegion(t *testing.T, pods string) *region {
 	t.Helper()
 	r := &region{t: t, pool: ready(pods), now: epoch}
-	r.canariesGet(regions.SawReady)
+	r.canariesGet(core.SawReady)
 	return r
 }
 
-func (r *region) canariesGet(sight regions.Sight) {
-	r.canary = func(regions.PodID) regions.Sight { return sight }
+func (r *region) canariesGet(sight core.Sight) {
+	r.canary = func(core.PodID) core.Sight { return sight }
 }
 
 func (r *region) wait(d time.Duration) {
 	for end := r.now.Add(d); r.now.Before(end); {
 		r.now = r.now.Add(pool.CanariesEvery)
 		for len(r.hanging) > 0 && !r.now.Before(r.hanging[0].until) {
-			r.pool.CanaryDone(r.now, r.hanging[0].Canary, regions.SawTimeout)
+			r.pool.CanaryDone(r.now, r.hanging[0].Canary, core.SawTimeout)
 			r.hanging = r.hanging[1:]
 		}
 		for _, c := range r.pool.Canaries(r.now) {
 			r.canaries++
-			if sight := r.canary(c.Pod.ID); sight == regions.SawTimeout {
+			if sight := r.canary(c.Pod.ID); sight == core.SawTimeout {
 				r.hanging = append(r.hanging, hangingCanary{c, r.now.Add(pool.CanaryTimeout)})
 			} else {
 				r.pool.CanaryDone(r.now, c, sight)
@@ -54,7 +54,7 @@ func (r *region) wait(d time.Duration) {
 	}
 }
 
-func (r *region) start(req regions.Request) *pool.Lease {
+func (r *region) start(req core.Request) *pool.Lease {
 	r.t.Helper()
 	req.Model = "llama"
 	l, refusal := r.pool.Claim(r.now, req)
@@ -66,9 +66,9 @@ func (r *region) start(req regions.Request) *pool.Lease {
 
 // serve runs a stream whose first token takes ttft, without advancing the clock.
 func (r *region) serve(bytes int, ttft time.Duration) *pool.Lease {
-	l := r.start(regions.Request{Streams: true, PromptBytes: bytes})
+	l := r.start(core.Request{Streams: true, PromptBytes: bytes})
 	l.RecordFirstToken(r.now, ttft, bytes)
-	l.Done(r.now, regions.Outcome{End: regions.EndServed, TTFT: ttft, Took: time.Second, Parts: true})
+	l.Done(r.now, core.Outcome{End: core.EndServed, TTFT: ttft, Took: time.Second, Parts: true})
 	return l
 }
 
@@ -78,20 +78,20 @@ func (r *region) request(client string, result pool.Evidence) {
 	if result == pool.Served {
 		l = r.serve(1000, 100*time.Millisecond)
 	} else {
-		l = r.start(regions.Request{})
-		l.Done(r.now, regions.Outcome{End: regions.EndFailed})
+		l = r.start(core.Request{})
+		l.Done(r.now, core.Outcome{End: core.EndFailed})
 	}
-	l.RecordResult(r.now, &regions.Request{Key: client}, result)
+	l.RecordResult(r.now, &core.Request{Key: client}, result)
 }
 
-func (r *region) status() regions.ModelStatus { return r.pool.Models(r.now, nil)[0] }
+func (r *region) status() core.ModelStatus { return r.pool.Models(r.now, nil)[0] }
 
 // failsWithin repeats round four times a second, and reports whether the model is found failing in time.
 func (r *region) failsWithin(limit time.Duration, round func(i int)) bool {
 	for i := range int(limit / pool.CanariesEvery) {
 		round(i)
 		r.wait(pool.CanariesEvery)
-		if r.status().Failing == regions.Whole {
+		if r.status().Failing == core.Whole {
 			return true
 		}
 	}
@@ -107,54 +107,54 @@ func TestFailing(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name   string
-		canary regions.Sight
+		canary core.Sight
 		round  func(r *region, i int)
 		want   bool
 	}{
-		{"many clients are served elsewhere", regions.SawReady, func(r *region, i int) { r.request(many(i), pool.FailedHere) }, true},
-		{"one client is served elsewhere, and canaries fail", regions.SawNotReady, func(r *region, _ int) { r.request("a", pool.FailedHere) }, true},
+		{"many clients are served elsewhere", core.SawReady, func(r *region, i int) { r.request(many(i), pool.FailedHere) }, true},
+		{"one client is served elsewhere, and canaries fail", core.SawNotReady, func(r *region, _ int) { r.request("a", pool.FailedHere) }, true},
 		{"the only client is served elsewhere, and canaries cannot tell", 0, func(r *region, _ int) { r.request("a", pool.FailedHere) }, true},
-		{"the only client's streams are cut", regions.SawReady, func(r *region, _ int) {
+		{"the only client's streams are cut", core.SawReady, func(r *region, _ int) {
 			r.request("a", pool.Served)
 			r.request("a", pool.Interrupted)
 		}, true},
-		{"errors cannot be retried, and canaries fail", regions.SawNotReady, func(r *region, _ int) { r.request("a", pool.Erred) }, true},
-		{"the only client floods invalid requests", regions.SawReady, func(r *region, _ int) { flood(r, "a", pool.Erred) }, false},
-		{"every client sends invalid requests", regions.SawReady, func(r *region, i int) { r.request(many(i), pool.Erred) }, false},
-		{"invalid requests to a model that rejects canaries too", regions.SawNotReady, func(r *region, _ int) {
+		{"errors cannot be retried, and canaries fail", core.SawNotReady, func(r *region, _ int) { r.request("a", pool.Erred) }, true},
+		{"the only client floods invalid requests", core.SawReady, func(r *region, _ int) { flood(r, "a", pool.Erred) }, false},
+		{"every client sends invalid requests", core.SawReady, func(r *region, i int) { r.request(many(i), pool.Erred) }, false},
+		{"invalid requests to a model that rejects canaries too", core.SawNotReady, func(r *region, _ int) {
 			r.request("b", pool.Served)
 			flood(r, "a", pool.Erred)
 		}, false},
-		{"a lying peer serves the only client's invalid requests", regions.SawReady, func(r *region, _ int) { flood(r, "a", pool.FailedHere) }, false},
+		{"a lying peer serves the only client's invalid requests", core.SawReady, func(r *region, _ int) { flood(r, "a", pool.FailedHere) }, false},
 		{"a lying peer serves one client's invalid requests, and canaries cannot tell", 0, func(r *region, _ int) {
 			r.request("b", pool.Served)
 			flood(r, "a", pool.FailedHere)
 		}, false},
-		{"one client has its own streams cut", regions.SawReady, func(r *region, _ int) {
+		{"one client has its own streams cut", core.SawReady, func(r *region, _ int) {
 			r.request("b", pool.Served)
 			flood(r, "a", pool.Interrupted)
 		}, false},
-		{"two clients have their own streams cut", regions.SawReady, func(r *region, _ int) {
+		{"two clients have their own streams cut", core.SawReady, func(r *region, _ int) {
 			r.request("c", pool.Served)
 			flood(r, "a", pool.Interrupted)
 			flood(r, "b", pool.FailedHere)
 		}, false},
-		{"both clients' streams are cut", regions.SawReady, func(r *region, _ int) {
+		{"both clients' streams are cut", core.SawReady, func(r *region, _ int) {
 			r.request("a", pool.Interrupted)
 			r.request("b", pool.Interrupted)
 		}, true},
-		{"every pod fails a third of the requests, which others serve", regions.SawReady, func(r *region, i int) {
+		{"every pod fails a third of the requests, which others serve", core.SawReady, func(r *region, i int) {
 			for k := range 2 {
 				r.request(many(3*i+k), pool.Served)
 			}
 			r.request(many(3*i+2), pool.FailedOnPod)
 		}, true},
-		{"one pod fails requests that the other serves", regions.SawReady, func(r *region, i int) {
-			l := r.start(regions.Request{Pods: []regions.PodID{"a"}})
-			l.Done(r.now, regions.Outcome{End: regions.EndFailed})
-			l.RecordResult(r.now, &regions.Request{Key: many(i)}, pool.FailedOnPod)
+		{"one pod fails requests that the other serves", core.SawReady, func(r *region, i int) {
+			l := r.start(core.Request{Pods: []core.PodID{"a"}})
+			l.Done(r.now, core.Outcome{End: core.EndFailed})
+			l.RecordResult(r.now, &core.Request{Key: many(i)}, pool.FailedOnPod)
 		}, false},
-		{"one request in ten is served elsewhere", regions.SawReady, func(r *region, i int) {
+		{"one request in ten is served elsewhere", core.SawReady, func(r *region, i int) {
 			for k := range 9 {
 				r.request(many(10*i+k), pool.Served)
 			}
@@ -183,16 +183,16 @@ func TestCrashIsNotFailing(t *testing.T) {
 	for range 3 {
 		var running []*pool.Lease
 		for range 40 {
-			running = append(running, r.start(regions.Request{}))
+			running = append(running, r.start(core.Request{}))
 		}
 		r.wait(time.Second)
 		for i, l := range running {
-			l.Done(r.now, regions.Outcome{End: regions.EndPodLost})
-			l.RecordResult(r.now, &regions.Request{Key: fmt.Sprint(i)}, pool.Interrupted)
+			l.Done(r.now, core.Outcome{End: core.EndPodLost})
+			l.RecordResult(r.now, &core.Request{Key: fmt.Sprint(i)}, pool.Interrupted)
 		}
-		r.pool.SetChecks(r.now, "a", "llama", checksFor[regions.PodGone])
+		r.pool.SetChecks(r.now, "a", "llama", checksFor[core.PodGone])
 		r.wait(time.Second)
-		r.pool.SetChecks(r.now, "a", "llama", checksFor[regions.PodReady])
+		r.pool.SetChecks(r.now, "a", "llama", checksFor[core.PodReady])
 		if got := r.status().Failing; got != 0 {
 			t.Fatalf("failing is %d after a crash, want 0", got)
 		}
@@ -200,9 +200,9 @@ func TestCrashIsNotFailing(t *testing.T) {
 }
 
 // breakModel makes the model fail, and then lets canaries have the given result.
-func (r *region) breakModel(then regions.Sight) {
+func (r *region) breakModel(then core.Sight) {
 	r.t.Helper()
-	r.canariesGet(regions.SawNotReady)
+	r.canariesGet(core.SawNotReady)
 	if !r.failsWithin(5*time.Second, func(int) { r.request("a", pool.FailedHere) }) {
 		r.t.Fatal("the model is not failing")
 	}
@@ -212,7 +212,7 @@ func (r *region) breakModel(then regions.Sight) {
 // timeToRecovery waits until the model is no longer failing.
 func (r *region) timeToRecovery() time.Duration {
 	began := r.now
-	for r.status().Failing == regions.Whole && r.now.Sub(began) < time.Hour {
+	for r.status().Failing == core.Whole && r.now.Sub(began) < time.Hour {
 		r.wait(time.Second)
 	}
 	return r.now.Sub(began)
@@ -220,12 +220,12 @@ func (r *region) timeToRecovery() time.Duration {
 
 func TestRecoveryIsGradual(t *testing.T) {
 	r := newRegion(t, "a=llama:8 b=llama:8")
-	r.breakModel(regions.SawNotReady)
+	r.breakModel(core.SawNotReady)
 	r.wait(time.Minute)
 	if !r.pool.ShouldDivert(r.now, "llama") {
 		t.Fatal("requests are not diverted while canaries fail")
 	}
-	r.canariesGet(regions.SawReady)
+	r.canariesGet(core.SawReady)
 	if took := r.timeToRecovery(); took > 7*time.Second {
 		t.Errorf("recovery began %s after the repair", took)
 	}
@@ -247,13 +247,13 @@ func TestHoldDoublesAndIsBounded(t *testing.T) {
 	r := newRegion(t, "a=llama:8")
 	for _, seconds := range []int{5, 10, 20, 40, 80, 120, 120} {
 		want := time.Duration(seconds) * time.Second
-		r.breakModel(regions.SawReady)
+		r.breakModel(core.SawReady)
 		if got := r.timeToRecovery(); (got - want).Abs() > time.Second {
 			t.Errorf("held for %s, want %s", got, want)
 		}
 	}
 	r.wait(10 * time.Minute)
-	r.breakModel(regions.SawNotReady)
+	r.breakModel(core.SawNotReady)
 	if got := r.timeToRecovery(); got != 2*time.Minute {
 		t.Errorf("with a canary that always fails, held for %s, want 2m", got)
 	}

@@ -6,8 +6,8 @@ import (
 	"math/bits"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
@@ -21,15 +21,15 @@ const (
 
 // latency holds the mean latencies of a model's requests, over all its pods.
 type latency struct {
-	service     balance.Mean[regions.Micros] // how long a request holds a slot
+	service     balance.Mean[core.Micros] // how long a request holds a slot
 	steady      steadyService
-	ttft        balance.Mean[regions.Micros] // streamed responses only
-	firstByte   balance.Mean[regions.Micros] // time to first byte of all responses
-	promptTTFT  balance.Mean[regions.Micros] // time to first token without queueing in the pod
-	promptBytes balance.Mean[int64]          // uncached prompt bytes of the streams in promptTTFT
-	generating  balance.Mean[regions.Micros] // time from the first token of a stream to its end
-	answerBytes balance.Mean[int64]          // size of the responses that are not streamed
-	largest     requestSize                  // the largest prompt and output limit of any completed request
+	ttft        balance.Mean[core.Micros] // streamed responses only
+	firstByte   balance.Mean[core.Micros] // time to first byte of all responses
+	promptTTFT  balance.Mean[core.Micros] // time to first token without queueing in the pod
+	promptBytes balance.Mean[int64]       // uncached prompt bytes of the streams in promptTTFT
+	generating  balance.Mean[core.Micros] // time from the first token of a stream to its end
+	answerBytes balance.Mean[int64]       // size of the responses that are not streamed
+	largest     requestSize               // the largest prompt and output limit of any completed request
 	baseline    baseline
 }
 
@@ -37,16 +37,16 @@ type latency struct {
 func (t *latency) serviceTime() time.Duration { return t.service.Value().Duration() }
 
 // addPrompt records that a pod took that long to read the uncached bytes of a stream's prompt.
-func (t *latency) addPrompt(now time.Time, took regions.Micros, uncached int, halfLife time.Duration) {
+func (t *latency) addPrompt(now time.Time, took core.Micros, uncached int, halfLife time.Duration) {
 	t.promptTTFT.Add(now, took, halfLife)
 	t.promptBytes.Add(now, int64(uncached), halfLife)
 }
 
 // addResponse records a completed request with the given service time. running is the part of that time which the request
 // did not spend waiting behind other requests.
-func (t *latency) addResponse(now time.Time, out *regions.Outcome, service, running regions.Micros, halfLife time.Duration) {
+func (t *latency) addResponse(now time.Time, out *core.Outcome, service, running core.Micros, halfLife time.Duration) {
 	if out.Parts {
-		t.generating.Add(now, regions.MicrosOf(out.Took-out.TTFT), halfLife)
+		t.generating.Add(now, core.MicrosOf(out.Took-out.TTFT), halfLife)
 	} else {
 		t.answerBytes.Add(now, int64(out.Answer), halfLife)
 		t.baseline.running[promptBucket(out.Prompt)].Add(now, running, halfLife)
@@ -61,7 +61,7 @@ func (t *latency) addResponse(now time.Time, out *regions.Outcome, service, runn
 // For selectors, it uses only the part of that time that was spent on the request's own uncached prompt bytes,
 // relative to the usual time for prompts of that size. Otherwise a pod would look slow because of a cache miss, or because
 // it read other prompts first.
-func (l *Lease) recordStreamLatency(now time.Time, ttft regions.Micros, prompt int) {
+func (l *Lease) recordStreamLatency(now time.Time, ttft core.Micros, prompt int) {
 	m := l.backend.model
 	o := &l.pool.options
 	l.stream.ttft = ttft
@@ -80,7 +80,7 @@ func (l *Lease) recordStreamLatency(now time.Time, ttft regions.Micros, prompt i
 
 // recordFirstByte records the latency of a response's first byte, for balancing and for slow start. took is that
 // latency, and relative is its ratio to that of similar requests.
-func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, relative float64) {
+func (l *Lease) recordFirstByte(now time.Time, took core.Micros, relative float64) {
 	l.state.began = true
 	p := l.pool
 	b := l.backend
@@ -96,20 +96,20 @@ func (l *Lease) recordFirstByte(now time.Time, took regions.Micros, relative flo
 }
 
 // measure adds a completed request to the latency means. An outcome without a TTFT was not a generation and is ignored.
-func (l *Lease) measure(now time.Time, out regions.Outcome) {
+func (l *Lease) measure(now time.Time, out core.Outcome) {
 	if out.TTFT <= 0 {
 		return
 	}
 	b, m, o := l.backend, l.backend.model, &l.pool.options
 	if !l.state.began && out.Parts {
-		l.recordStreamLatency(now, regions.MicrosOf(out.TTFT), out.Prompt)
+		l.recordStreamLatency(now, core.MicrosOf(out.TTFT), out.Prompt)
 	}
 	service := l.arrival.serviceTime(out.Took)
 	running := service
 	if !l.state.timed {
 		sample := l.arrival.ticket.Sample(b.requests.ended-1, out.Took)
 		sample.Streamed = l.stream.producing
-		running = min(running, regions.MicrosOf(b.recordServed(now, sample, o)))
+		running = min(running, core.MicrosOf(b.recordServed(now, sample, o)))
 	}
 	m.latency.addResponse(now, &out, service, running, o.HalfLife)
 	m.loading.measure(now, &out, running, &l.arrival)
@@ -120,7 +120,7 @@ func (l *Lease) measure(now time.Time, out regions.Outcome) {
 		l.recordPace(now, &s)
 	}
 	if !l.state.began {
-		l.recordFirstByte(now, regions.MicrosOf(out.TTFT), relative)
+		l.recordFirstByte(now, core.MicrosOf(out.TTFT), relative)
 	}
 }
 
@@ -186,9 +186,9 @@ const (
 // baseline holds a model's mean latencies by the size of the prompt.
 type baseline struct {
 	// ttft is the time to first byte of streamed responses.
-	ttft [sizeBuckets]balance.Mean[regions.Micros]
+	ttft [sizeBuckets]balance.Mean[core.Micros]
 	// running is the duration of non-streamed responses by prompt size, less any wait behind other requests inside the pod.
-	running [promptBuckets]balance.Mean[regions.Micros]
+	running [promptBuckets]balance.Mean[core.Micros]
 }
 
 // sizeBucket returns the index under which the baseline keeps the mean latency for a prompt of n bytes. Each
@@ -213,7 +213,7 @@ const (
 // requestSize holds the size of a request's prompt in bytes, and the most tokens that its response may have.
 type requestSize struct{ prompt, output int64 }
 
-func sizeOf(req *regions.Request) requestSize {
+func sizeOf(req *core.Request) requestSize {
 	return requestSize{prompt: int64(req.PromptBytes), output: cmp.Or(req.MaxTokens, math.MaxInt64)}
 }
 
@@ -283,7 +283,7 @@ func (u *baseline) usualWhole(prompt int) time.Duration {
 // fromNearestBucket returns the mean time for a prompt of prompt bytes from means, which has one bucket for each range of
 // prompt sizes. It uses the nearest bucket that has samples. If that bucket is for smaller prompts, its mean is scaled up
 // in proportion to the size.
-func fromNearestBucket(prompt int, means []balance.Mean[regions.Micros]) time.Duration {
+func fromNearestBucket(prompt int, means []balance.Mean[core.Micros]) time.Duration {
 	buckets := len(means)
 	width := sizeBuckets / buckets
 	own := sizeBucket(prompt) / width
@@ -319,18 +319,18 @@ const (
 // steadyService smooths the service time that a region publishes, by which directors compare the regions' speeds. In a
 // small region, the lengths of a few responses can change the recent mean by half, which would move clients back and forth.
 type steadyService struct {
-	mean, deviation balance.Mean[regions.Micros]
-	value           regions.Micros
+	mean, deviation balance.Mean[core.Micros]
+	value           core.Micros
 }
 
 // add records sample, one request's service time, and updates s.value. recent is the recent mean, which already includes
 // sample, and recentSamples is the number of samples in that mean. The value is the long-term mean, but is kept as near to
 // recent as chance can explain, so that it follows a real change promptly.
-func (s *steadyService) add(now time.Time, sample, recent regions.Micros, recentSamples int) {
+func (s *steadyService) add(now time.Time, sample, recent core.Micros, recentSamples int) {
 	s.mean.Add(now, sample, steadyHalfLife)
 	usual := s.mean.Value()
 	s.deviation.Add(now, max(sample-usual, usual-sample), steadyHalfLife)
-	chance := regions.Micros(chanceDeviations * float64(s.deviation.Value()) / math.Sqrt(float64(max(1, recentSamples))))
+	chance := core.Micros(chanceDeviations * float64(s.deviation.Value()) / math.Sqrt(float64(max(1, recentSamples))))
 	if chance < recent/harmlessPart {
 		s.value = recent
 		return

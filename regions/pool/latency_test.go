@@ -7,17 +7,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 // shares claims n requests, and gives how many each pod has of them.
-func shares(t *testing.T, p *pool.Pool, now time.Time, n int) map[regions.PodID]int {
+func shares(t *testing.T, p *pool.Pool, now time.Time, n int) map[core.PodID]int {
 	t.Helper()
-	got := map[regions.PodID]int{}
+	got := map[core.PodID]int{}
 	for range n {
-		l, refusal := p.Claim(now, regions.Request{Model: "llama"})
+		l, refusal := p.Claim(now, core.Request{Model: "llama"})
 		if refusal != pool.Claimed {
 			t.Fatal(refusal)
 		}
@@ -31,8 +31,8 @@ func shares(t *testing.T, p *pool.Pool, now time.Time, n int) map[regions.PodID]
 func TestRestartClearsPodFailures(t *testing.T) {
 	p := ready("a=llama:8 b=llama:8 c=llama:8")
 	for i := range 24 {
-		claim(t, p, "llama").Done(at(time.Duration(i)*time.Millisecond), regions.Outcome{
-			End: regions.EndServed, TTFT: 500 * time.Millisecond, Took: time.Second, Parts: true,
+		claim(t, p, "llama").Done(at(time.Duration(i)*time.Millisecond), core.Outcome{
+			End: core.EndServed, TTFT: 500 * time.Millisecond, Took: time.Second, Parts: true,
 		})
 	}
 	var held []*pool.Lease
@@ -40,18 +40,18 @@ func TestRestartClearsPodFailures(t *testing.T) {
 		held = append(held, claim(t, p, "llama"))
 	}
 	for _, l := range held {
-		end := regions.EndServed
+		end := core.EndServed
 		if l.Pod().ID == "a" {
-			end = regions.EndPodLost
+			end = core.EndPodLost
 		}
-		l.Done(at(time.Second), regions.Outcome{End: end, TTFT: 500 * time.Millisecond, Took: time.Second, Parts: true})
+		l.Done(at(time.Second), core.Outcome{End: end, TTFT: 500 * time.Millisecond, Took: time.Second, Parts: true})
 	}
-	p.SetChecks(at(time.Second), "a", "llama", checksFor[regions.PodGone])
-	p.SetChecks(at(3*time.Second), "a", "llama", checksFor[regions.PodWarming])
+	p.SetChecks(at(time.Second), "a", "llama", checksFor[core.PodGone])
+	p.SetChecks(at(3*time.Second), "a", "llama", checksFor[core.PodWarming])
 	for now := 3 * time.Second; now < 20*time.Second; now += 100 * time.Millisecond {
 		p.Tick(at(now))
 	}
-	if i := p.Pods()[0]; i.State != regions.PodReady {
+	if i := p.Pods()[0]; i.State != core.PodReady {
 		t.Errorf("it is %v: %s", i.State, i.Why)
 	}
 	if got := shares(t, p, at(20*time.Second), 12); got["a"] != 4 {
@@ -65,11 +65,11 @@ func TestLongRequestTimeoutsDoNotEject(t *testing.T) {
 	for _, c := range []struct {
 		name          string
 		served, parts bool
-		want          regions.PodState
+		want          core.PodState
 	}{
-		{"in one piece, and nothing served", false, false, regions.PodEjected},
-		{"in one piece, beside one that was served", true, false, regions.PodReady},
-		{"in parts, whose first one does not depend on their length", true, true, regions.PodEjected},
+		{"in one piece, and nothing served", false, false, core.PodEjected},
+		{"in one piece, beside one that was served", true, false, core.PodReady},
+		{"in parts, whose first one does not depend on their length", true, true, core.PodEjected},
 	} {
 		p := ready("a=llama:8 b=llama:8")
 		var waiting []*pool.Lease
@@ -84,10 +84,10 @@ func TestLongRequestTimeoutsDoNotEject(t *testing.T) {
 			}
 		}
 		if c.served {
-			other.Done(at(time.Second), regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: time.Second})
+			other.Done(at(time.Second), core.Outcome{End: core.EndServed, TTFT: time.Second, Took: time.Second})
 		}
 		for _, l := range waiting {
-			l.Done(at(time.Minute), regions.Outcome{End: regions.EndTimeout, Took: time.Minute, Parts: c.parts})
+			l.Done(at(time.Minute), core.Outcome{End: core.EndTimeout, Took: time.Minute, Parts: c.parts})
 		}
 		if got := p.Pods()[0].State; got != c.want {
 			t.Errorf("%s: the pod is %v, want %v", c.name, got, c.want)
@@ -96,22 +96,22 @@ func TestLongRequestTimeoutsDoNotEject(t *testing.T) {
 }
 
 func TestSmallRequestsSayLittleAboutALargeOne(t *testing.T) {
-	small := regions.Request{PromptBytes: 700, MaxTokens: 8}
+	small := core.Request{PromptBytes: 700, MaxTokens: 8}
 	for name, c := range map[string]struct {
-		served, held regions.Request
+		served, held core.Request
 		isPatient    bool
 	}{
 		"the same size":             {small, small, false},
-		"twice the size":            {small, regions.Request{PromptBytes: 1400, MaxTokens: 16}, false},
-		"a longer prompt":           {small, regions.Request{PromptBytes: 2600, MaxTokens: 8}, true},
-		"a longer response":         {small, regions.Request{PromptBytes: 700, MaxTokens: 60}, true},
-		"the first without a limit": {small, regions.Request{PromptBytes: 700}, true},
-		"a longer stream":           {small, regions.Request{PromptBytes: 700, Streams: true}, false},
-		"a large one after others":  {regions.Request{PromptBytes: 2600}, regions.Request{PromptBytes: 2600}, false},
+		"twice the size":            {small, core.Request{PromptBytes: 1400, MaxTokens: 16}, false},
+		"a longer prompt":           {small, core.Request{PromptBytes: 2600, MaxTokens: 8}, true},
+		"a longer response":         {small, core.Request{PromptBytes: 700, MaxTokens: 60}, true},
+		"the first without a limit": {small, core.Request{PromptBytes: 700}, true},
+		"a longer stream":           {small, core.Request{PromptBytes: 700, Streams: true}, false},
+		"a large one after others":  {core.Request{PromptBytes: 2600}, core.Request{PromptBytes: 2600}, false},
 	} {
 		r := newRegion(t, "a=llama:4")
 		for range 5 {
-			r.start(c.served).Done(r.now, regions.Outcome{End: regions.EndServed, Took: 300 * time.Millisecond})
+			r.start(c.served).Done(r.now, core.Outcome{End: core.EndServed, Took: 300 * time.Millisecond})
 		}
 		due := evict.OverdueFactor * r.start(c.held).UsualWait(r.now, c.held.PromptBytes, c.held.Streams)
 		isRight := due > 0 && due <= 25*time.Second
@@ -126,11 +126,11 @@ func TestSmallRequestsSayLittleAboutALargeOne(t *testing.T) {
 
 func TestPublishedServiceTimeFollowsOnlyRealChanges(t *testing.T) {
 	p, rng, now := ready("a=llama"), rand.New(rand.NewPCG(1, 0)), epoch
-	serve := func(period, median time.Duration) (published []regions.Micros) {
+	serve := func(period, median time.Duration) (published []core.Micros) {
 		for end := now.Add(period); now.Before(end); now = now.Add(250 * time.Millisecond) {
 			took := time.Duration(float64(median) * math.Exp(1.3*rng.NormFloat64()))
-			l, _ := p.Claim(now, regions.Request{Model: "llama"})
-			l.Done(now, regions.Outcome{End: regions.EndServed, TTFT: took, Took: took})
+			l, _ := p.Claim(now, core.Request{Model: "llama"})
+			l.Done(now, core.Outcome{End: core.EndServed, TTFT: took, Took: took})
 			published = append(published, p.Models(now, nil)[0].Residence)
 		}
 		return slices.Compact(published)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
@@ -14,7 +14,7 @@ import (
 type Lease struct {
 	pool    *Pool
 	backend *backend
-	spec    *regions.Pod
+	spec    *core.Pod
 	by      sender.ID
 
 	state       leaseState
@@ -52,18 +52,18 @@ func (s *leaseSlots) countLow(by int) {
 }
 
 // Pod returns the pod's description as it was at claim time. The caller must not modify its Models.
-func (l *Lease) Pod() regions.Pod { return *l.spec }
+func (l *Lease) Pod() core.Pod { return *l.spec }
 
 // occupyLocked takes a slot of b for req and returns the lease. cached is the number of bytes of the prompt that b is
 // expected to have cached.
-func (p *Pool) occupyLocked(now time.Time, b *backend, req *regions.Request, cached int) *Lease {
+func (p *Pool) occupyLocked(now time.Time, b *backend, req *core.Request, cached int) *Lease {
 	p.wakeLocked(b)
 	b.pod.lastClaim = p.claims
 	l := p.newLeaseLocked(b)
 	l.by = sender.Of(req)
 	l.arrival = b.arrive(now)
 	p.notifyLoaded()
-	if req.Class < regions.ClassNormal {
+	if req.Class < core.ClassNormal {
 		l.slot.low = p.reserves.byModel[b.model.name]
 	}
 	l.slot.countLow(1)
@@ -98,7 +98,7 @@ func (p *Pool) newLeaseLocked(b *backend) *Lease {
 
 // ClaimSamePod returns another lease on l's pod, even if that pod is full or out of rotation. It is for a request that can
 // neither wait nor go to another pod. l may already have been released.
-func (l *Lease) ClaimSamePod(now time.Time, req regions.Request) *Lease {
+func (l *Lease) ClaimSamePod(now time.Time, req core.Request) *Lease {
 	p := l.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -120,7 +120,7 @@ func (l *Lease) AddSlot(now time.Time) bool {
 		b.hold(now, false, &p.options)
 		return false
 	}
-	if l.slot.low != nil && p.isReservedLocked(now, b, &regions.Request{Model: b.model.name, Class: regions.ClassLow}) {
+	if l.slot.low != nil && p.isReservedLocked(now, b, &core.Request{Model: b.model.name, Class: core.ClassLow}) {
 		return false
 	}
 	l.slot.extra++
@@ -150,21 +150,21 @@ func (l *Lease) ReleaseSlot() {
 
 // Done releases the lease and records the outcome. Call it exactly once;
 // further calls only increment a metric.
-func (l *Lease) Done(now time.Time, out regions.Outcome) {
+func (l *Lease) Done(now time.Time, out core.Outcome) {
 	p := l.pool
 	b := l.backend
 	if !l.release(now, out) {
 		p.metrics.doubles.Inc()
 		return
 	}
-	p.metrics.ends.Get(labels[regions.End]{b.model.name, out.End}).Inc()
+	p.metrics.ends.Get(labels[core.End]{b.model.name, out.End}).Inc()
 	if !l.slot.none {
 		l.notifyFree()
 	}
 }
 
 // release frees the lease's slots. It returns false if they were already freed.
-func (l *Lease) release(now time.Time, out regions.Outcome) bool {
+func (l *Lease) release(now time.Time, out core.Outcome) bool {
 	p := l.pool
 	b := l.backend
 	p.mu.Lock()
@@ -201,17 +201,17 @@ func (l *Lease) release(now time.Time, out regions.Outcome) bool {
 // recordOutcome updates the pod's health and statistics. Only completed
 // requests enter the latency means, so that a pod that fails quickly does not
 // look fast.
-func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
+func (l *Lease) recordOutcome(now time.Time, out core.Outcome) {
 	b := l.backend
 	switch {
 	case l.state.full:
 		b.recordRefusal(now, l.by, b.load(now), &l.pool.options)
-		out.End = regions.EndNotStarted
-	case out.End == regions.EndFailed && l.podWentDownLocked():
-		out.End = regions.EndPodLost
+		out.End = core.EndNotStarted
+	case out.End == core.EndFailed && l.podWentDownLocked():
+		out.End = core.EndPodLost
 	}
 	switch out.End {
-	case regions.EndServed:
+	case core.EndServed:
 		b.refusals.endPause()
 		b.requests.served++
 		b.model.traffic.completions++
@@ -220,8 +220,8 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 		l.learnRetention(now, out)
 		l.recordConnection(now)
 		b.stepOutlier(now, verdict.EventServed, &l.pool.options)
-	case regions.EndPodLost, regions.EndPodError, regions.EndTimeout:
-		if out.End == regions.EndTimeout && !out.Parts && b.requests.served > l.arrival.served {
+	case core.EndPodLost, core.EndPodError, core.EndTimeout:
+		if out.End == core.EndTimeout && !out.Parts && b.requests.served > l.arrival.served {
 			break // the pod completed others meanwhile, so this request may just be long
 		}
 		b.requests.failed++
@@ -236,7 +236,7 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 		}
 		l.pool.maybeEjectLocked(now, b)
 		return
-	case regions.EndClientGone, regions.EndNotStarted, regions.EndFailed, regions.EndOverdue:
+	case core.EndClientGone, core.EndNotStarted, core.EndFailed, core.EndOverdue:
 		// Not attributable to the pod.
 	}
 	if !l.state.began {
@@ -250,7 +250,7 @@ func (l *Lease) recordOutcome(now time.Time, out regions.Outcome) {
 func (l *Lease) notifyFree() {
 	models := l.spec.Models
 	if len(models) > fewModels {
-		var scratch [fewModels]regions.ModelName
+		var scratch [fewModels]core.ModelName
 		l.pool.mu.Lock()
 		names := l.backend.waitingNames(scratch[:0])
 		l.pool.mu.Unlock()
@@ -259,7 +259,7 @@ func (l *Lease) notifyFree() {
 		}
 		return
 	}
-	own := slices.IndexFunc(models, func(m regions.PodModel) bool { return m.Name == l.backend.model.name })
+	own := slices.IndexFunc(models, func(m core.PodModel) bool { return m.Name == l.backend.model.name })
 	for i := range models {
 		l.pool.notifyFree(models[(own+1+i)%len(models)].Name)
 	}

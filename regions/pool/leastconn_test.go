@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -15,21 +15,21 @@ func TestFairness(t *testing.T) {
 		pods string
 		hold bool // do not release
 		n    int
-		want map[regions.PodID]int
+		want map[core.PodID]int
 	}{
-		{"idle pods take turns", "a=llama:8 b=llama:8 c=llama:8", false, 300, map[regions.PodID]int{"a": 100, "b": 100, "c": 100}},
-		{"held requests spread evenly", "a=llama:8 b=llama:8 c=llama:8", true, 12, map[regions.PodID]int{"a": 4, "b": 4, "c": 4}},
-		{"in proportion to slots", "a=llama:16 b=llama:8", true, 12, map[regions.PodID]int{"a": 8, "b": 4}},
-		{"the larger of two idle ones", "a=llama:8 b=llama:16", false, 10, map[regions.PodID]int{"b": 10}},
-		{"slots of an idle model are no room", "a=llama:8,mistral:8 b=llama:8", true, 16, map[regions.PodID]int{"a": 8, "b": 8}},
+		{"idle pods take turns", "a=llama:8 b=llama:8 c=llama:8", false, 300, map[core.PodID]int{"a": 100, "b": 100, "c": 100}},
+		{"held requests spread evenly", "a=llama:8 b=llama:8 c=llama:8", true, 12, map[core.PodID]int{"a": 4, "b": 4, "c": 4}},
+		{"in proportion to slots", "a=llama:16 b=llama:8", true, 12, map[core.PodID]int{"a": 8, "b": 4}},
+		{"the larger of two idle ones", "a=llama:8 b=llama:16", false, 10, map[core.PodID]int{"b": 10}},
+		{"slots of an idle model are no room", "a=llama:8,mistral:8 b=llama:8", true, 16, map[core.PodID]int{"a": 8, "b": 8}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p, got := ready(c.pods), map[regions.PodID]int{}
+			p, got := ready(c.pods), map[core.PodID]int{}
 			for range c.n {
 				l := claim(t, p, "llama")
 				got[l.Pod().ID]++
 				if !c.hold {
-					l.Done(epoch, regions.Outcome{End: regions.EndServed})
+					l.Done(epoch, core.Outcome{End: core.EndServed})
 				}
 			}
 			for id, n := range c.want {
@@ -54,15 +54,15 @@ func TestModelsShareAPod(t *testing.T) {
 
 func TestTwoModelsInTurns(t *testing.T) {
 	p := ready("a=llama:8,mistral:8 b=llama:8,mistral:8")
-	got := map[regions.PodID]int{}
+	got := map[core.PodID]int{}
 	for range 100 {
 		llama, mistral := claim(t, p, "llama"), claim(t, p, "mistral")
 		if llama.Pod().ID == mistral.Pod().ID {
 			t.Fatal("two requests on one pod while the other is idle")
 		}
 		got[llama.Pod().ID]++
-		llama.Done(epoch, regions.Outcome{End: regions.EndServed})
-		mistral.Done(epoch, regions.Outcome{End: regions.EndServed})
+		llama.Done(epoch, core.Outcome{End: core.EndServed})
+		mistral.Done(epoch, core.Outcome{End: core.EndServed})
 	}
 	if got["a"]+got["b"] != 100 {
 		t.Fatal(got)
@@ -79,11 +79,11 @@ func TestSlowStart(t *testing.T) {
 		{5 * time.Second, 4}, {9900 * time.Millisecond, 7}, {10 * time.Second, 8}, {time.Hour, 8},
 	} {
 		p := ready("a=llama:8 b=llama:8 c=llama:8")
-		p.SetChecks(epoch, "c", "llama", checksFor[regions.PodGone])
-		p.SetChecks(epoch, "c", "llama", checksFor[regions.PodWarming])
-		count := map[regions.PodID]int{}
+		p.SetChecks(epoch, "c", "llama", checksFor[core.PodGone])
+		p.SetChecks(epoch, "c", "llama", checksFor[core.PodWarming])
+		count := map[core.PodID]int{}
 		for range 100 {
-			l, refusal := p.Claim(at(c.warm), regions.Request{Model: "llama"})
+			l, refusal := p.Claim(at(c.warm), core.Request{Model: "llama"})
 			if refusal == pool.Full {
 				break
 			}
@@ -98,11 +98,11 @@ func TestSlowStart(t *testing.T) {
 func TestOnlyASilentStreamPausesSlowStart(t *testing.T) {
 	for streams, want := range map[bool]int{true: 1, false: 8} {
 		p := ready("a=llama:8")
-		p.SetChecks(epoch, "a", "llama", checksFor[regions.PodGone])
-		p.SetChecks(epoch, "a", "llama", checksFor[regions.PodWarming])
+		p.SetChecks(epoch, "a", "llama", checksFor[core.PodGone])
+		p.SetChecks(epoch, "a", "llama", checksFor[core.PodWarming])
 		running := 0
 		for second := range 12 {
-			if l, _ := p.Claim(at(time.Duration(second)*time.Second), regions.Request{Model: "llama", Streams: streams}); l != nil {
+			if l, _ := p.Claim(at(time.Duration(second)*time.Second), core.Request{Model: "llama", Streams: streams}); l != nil {
 				running++
 			}
 		}
@@ -114,10 +114,10 @@ func TestOnlyASilentStreamPausesSlowStart(t *testing.T) {
 
 func TestWarmingAloneServes(t *testing.T) {
 	p := ready("a=llama:8")
-	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodGone])
-	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodWarming])
+	p.SetChecks(epoch, "a", "llama", checksFor[core.PodGone])
+	p.SetChecks(epoch, "a", "llama", checksFor[core.PodWarming])
 	claim(t, p, "llama")
-	if _, refusal := p.Claim(epoch, regions.Request{Model: "llama"}); refusal != pool.Full {
+	if _, refusal := p.Claim(epoch, core.Request{Model: "llama"}); refusal != pool.Full {
 		t.Errorf("a second request at once: %v", refusal)
 	}
 }

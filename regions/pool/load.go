@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
@@ -110,8 +110,8 @@ func (b *backend) arrive(now time.Time) arrival {
 
 // serviceTime returns took, the request's duration, without its queueing inside the pod. With n requests ahead, c slots
 // and a service time r, a request waits about r·n/c, so took = r + r·n/c and r = took·c/(c+n).
-func (a *arrival) serviceTime(took time.Duration) regions.Micros {
-	return regions.Micros(int64(regions.MicrosOf(took)) * int64(a.slots) / int64(a.slots+a.ahead))
+func (a *arrival) serviceTime(took time.Duration) core.Micros {
+	return core.Micros(int64(core.MicrosOf(took)) * int64(a.slots) / int64(a.slots+a.ahead))
 }
 
 // load estimates the model's requests on the pod from all agents. It is the sum of the local and
@@ -145,7 +145,7 @@ func (l *Lease) IsOnlyRequest(now time.Time) bool {
 
 // Activity returns the number of requests that the region's agents have on a pod, and the longest time for which any of its
 // models has delivered no output. The caller may postpone the health check of a pod that is evidently working.
-func (p *Pool) Activity(now time.Time, id regions.PodID) (requests int, silence time.Duration) {
+func (p *Pool) Activity(now time.Time, id core.PodID) (requests int, silence time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	current := p.pods[id]
@@ -161,7 +161,7 @@ func (p *Pool) Activity(now time.Time, id regions.PodID) (requests int, silence 
 
 // ModelsInUse returns the models for which this agent has had requests on the pod id since the previous call for that pod. On a
 // pod with many models, the caller refreshes the fingerprints of those models more often than the others.
-func (p *Pool) ModelsInUse(id regions.PodID) (names []regions.ModelName) {
+func (p *Pool) ModelsInUse(id core.PodID) (names []core.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	current := p.pods[id]
@@ -180,7 +180,7 @@ func (p *Pool) ModelsInUse(id regions.PodID) (names []regions.ModelName) {
 // to free a slot. The caller counts the limit on req's wait in the queue from that time. The result is now if such a pod is
 // working. If none of the model's pods is working, it is when one last was. If only pods that req cannot use are working, it
 // is the zero time.
-func (p *Pool) LastBusy(now time.Time, req regions.Request) time.Time {
+func (p *Pool) LastBusy(now time.Time, req core.Request) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[req.Model]
@@ -250,7 +250,7 @@ func (b *backend) mayRunLongCall(now time.Time) bool {
 
 // SlotInterval estimates the time from one freed slot to the next while all of the named model's slots are in use. It
 // returns zero if that is unknown. Multiplied by the length of a queue, the result gives the wait in that queue.
-func (p *Pool) SlotInterval(name regions.ModelName) time.Duration {
+func (p *Pool) SlotInterval(name core.ModelName) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
@@ -267,7 +267,7 @@ func (p *Pool) SlotInterval(name regions.ModelName) time.Duration {
 // Occupancy returns the number of requests that all agents have on the named model's pods in rotation, the number of those
 // pods, and the model's mean service time, which is 0 if it is unknown. The caller uses these to judge whether another
 // region would serve a request sooner.
-func (p *Pool) Occupancy(now time.Time, name regions.ModelName) (requests, pods int, service time.Duration) {
+func (p *Pool) Occupancy(now time.Time, name core.ModelName) (requests, pods int, service time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]

@@ -4,13 +4,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestActivity(t *testing.T) {
 	p := ready("a=llama:8")
 	stream := openStream(t, p, epoch)
-	p.SetPeers(epoch, "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 2}})
+	p.SetPeers(epoch, "two", []core.PodLoad{{Pod: "a", Model: "llama", InFlight: 2}})
 	if requests, silence := p.Activity(epoch, "a"); requests != 3 || silence < time.Hour {
 		t.Errorf("before any output: %d requests, silent for %v", requests, silence)
 	}

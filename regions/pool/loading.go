@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
@@ -35,11 +35,11 @@ const (
 // request that is sent now would find its model in memory.
 type podMemory struct {
 	onDemand bool
-	lists    bool                // the pod reports its loaded models
-	listed   []regions.ModelName // the loaded models in the pod's latest report
-	loading  *backend            // the model that the pod was last made to load; nil once the pod reports it
-	before   []*backend          // the models that the pod had in memory before it last loaded one
-	changed  time.Time           // when the pod was last made to load a model, or reported having done so
+	lists    bool             // the pod reports its loaded models
+	listed   []core.ModelName // the loaded models in the pod's latest report
+	loading  *backend         // the model that the pod was last made to load; nil once the pod reports it
+	before   []*backend       // the models that the pod had in memory before it last loaded one
+	changed  time.Time        // when the pod was last made to load a model, or reported having done so
 }
 
 // fate records whether a model stayed in memory or was displaced the last time that its pod loaded another model.
@@ -55,7 +55,7 @@ const (
 type loading struct {
 	onDemand      bool // at least one of the model's pods loads models on demand
 	listed        bool // a pod has reported the model in memory; if none has, pods may relay it to a hosted service
-	load, service balance.Mean[regions.Micros]
+	load, service balance.Mean[core.Micros]
 	fate          fate
 	used          time.Time
 	forgone       time.Duration // how long the model's requests have waited because no further pod has loaded it
@@ -77,7 +77,7 @@ func (b *backend) mayAwaitLoad(sent time.Time) bool {
 
 // SetLoadedModels records that the pod id, which loads models on demand, had exactly the given models in memory at the given
 // time.
-func (p *Pool) SetLoadedModels(at time.Time, id regions.PodID, models []regions.ModelName) {
+func (p *Pool) SetLoadedModels(at time.Time, id core.PodID, models []core.ModelName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	current := p.pods[id]
@@ -149,13 +149,13 @@ func (b *backend) expectPeerLoad(now time.Time) {
 
 // measure updates the mean service time and load time of a model that is loaded on demand, from a completed request with
 // the arrival a. running is the part of the request's duration that it did not spend waiting behind other requests.
-func (l *loading) measure(now time.Time, out *regions.Outcome, running regions.Micros, a *arrival) {
+func (l *loading) measure(now time.Time, out *core.Outcome, running core.Micros, a *arrival) {
 	if !l.onDemand {
 		return
 	}
-	first := regions.MicrosOf(out.TTFT)
+	first := core.MicrosOf(out.TTFT)
 	if out.Parts {
-		running = regions.MicrosOf(out.Took - out.TTFT)
+		running = core.MicrosOf(out.Took - out.TTFT)
 	}
 	if out.Parts || !a.loads {
 		l.service.Add(now, running, inUseFor)
@@ -172,7 +172,7 @@ func (l *loading) measure(now time.Time, out *regions.Outcome, running regions.M
 // returns the refusal that applies if there is no candidate. The candidates are the pods that already have the model in
 // memory (warm pods), unless the wait for those exceeds the cost of loading the model on another pod. That pod is then the
 // only candidate.
-func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, req *regions.Request) Refusal {
+func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, req *core.Request) Refusal {
 	all := p.allowedLocked(m, req.Pods)
 	l := &m.loading
 	var warm, cold []*backend
@@ -220,7 +220,7 @@ func (p *Pool) examineLoadedLocked(now time.Time, choice *podChoice, m *model, r
 // conversation's history again. That happens on a pod that runs one request at a time, and so caches only one prompt, if
 // another conversation has used the pod since. The result is at most the time that loading the model takes, so that it alone
 // never justifies displacing another model.
-func (p *Pool) rereadDelayLocked(now time.Time, warm []*backend, req *regions.Request) time.Duration {
+func (p *Pool) rereadDelayLocked(now time.Time, warm []*backend, req *core.Request) time.Duration {
 	var sent, kept int
 	for _, b := range warm {
 		match := p.matchLocked(now, b, req)
@@ -255,7 +255,7 @@ func (p *Pool) cheapestLoadLocked(now time.Time, among []*backend, warm int) (be
 }
 
 // isUsable reports whether the pod can serve req, has not failed it already, and is neither suspect nor stalled.
-func (b *backend) isUsable(req *regions.Request) bool {
+func (b *backend) isUsable(req *core.Request) bool {
 	return b.open() > 0 && b.fits(req) && b.trusted() && !b.stall.stalled && !slices.Contains(req.Tried, b.pod.id)
 }
 
@@ -274,7 +274,7 @@ func (b *backend) expectedDelay(now time.Time, o *Options) (delay time.Duration)
 // isWorthLoadingForTrial reports whether req should load the model on a pod that has nothing in memory, to show the pod's
 // pace. That is so for a slow pod that is due for a trial, and for a second pod once the first has worked for a while: one
 // user would otherwise stay on the pod that happened to load the model, however slow it is.
-func (b *backend) isWorthLoadingForTrial(now time.Time, req *regions.Request) bool {
+func (b *backend) isWorthLoadingForTrial(now time.Time, req *core.Request) bool {
 	m, memory := b.model, &b.pod.memory
 	if !memory.lists || len(memory.listed) > 0 || memory.loading != nil {
 		return false

@@ -4,23 +4,23 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-func ollamas(text string, loaded map[regions.PodID][]regions.ModelName) *pool.Pool {
+func ollamas(text string, loaded map[core.PodID][]core.ModelName) *pool.Pool {
 	p := inferring(text)
 	for pod, models := range loaded {
-		p.SetEngines(map[regions.PodID]string{pod: "ollama"})
+		p.SetEngines(map[core.PodID]string{pod: "ollama"})
 		p.SetLoadedModels(epoch, pod, models)
 	}
 	return p
 }
 
 func TestModelIsLoadedOnceWaitingCostsMore(t *testing.T) {
-	p := ollamas("a=llama b=llama", map[regions.PodID][]regions.ModelName{"a": nil, "b": {"llama"}})
-	served := regions.Outcome{End: regions.EndServed, TTFT: time.Second / 2, Took: time.Second / 2}
-	var got regions.PodID
+	p := ollamas("a=llama b=llama", map[core.PodID][]core.ModelName{"a": nil, "b": {"llama"}})
+	served := core.Outcome{End: core.EndServed, TTFT: time.Second / 2, Took: time.Second / 2}
+	var got core.PodID
 	for i := range 7 {
 		l := claim(t, p, "llama")
 		if got += l.Pod().ID; i < 3 {
@@ -33,11 +33,11 @@ func TestModelIsLoadedOnceWaitingCostsMore(t *testing.T) {
 }
 
 func TestModelsThatFitTogetherDoNotWaitForEachOther(t *testing.T) {
-	for name, after := range map[string][]regions.ModelName{"both in memory": {"llama", "mistral"}, "one is hosted elsewhere": {"llama"}} {
-		p := ollamas("a=llama,mistral", map[regions.PodID][]regions.ModelName{"a": {"llama"}})
+	for name, after := range map[string][]core.ModelName{"both in memory": {"llama", "mistral"}, "one is hosted elsewhere": {"llama"}} {
+		p := ollamas("a=llama,mistral", map[core.PodID][]core.ModelName{"a": {"llama"}})
 		for i := range 8 {
 			now := at(time.Duration(i) * time.Second)
-			if l, refusal := p.Claim(now, regions.Request{Model: []regions.ModelName{"llama", "mistral"}[i%2]}); l == nil {
+			if l, refusal := p.Claim(now, core.Request{Model: []core.ModelName{"llama", "mistral"}[i%2]}); l == nil {
 				t.Errorf("%s: request %d: %v", name, i, refusal)
 			}
 			p.SetLoadedModels(now, "a", after)
@@ -46,7 +46,7 @@ func TestModelsThatFitTogetherDoNotWaitForEachOther(t *testing.T) {
 }
 
 func TestSuspectPodDoesNotKeepItsModel(t *testing.T) {
-	p := ollamas("a=llama b=llama", map[regions.PodID][]regions.ModelName{"a": nil, "b": {"llama"}})
+	p := ollamas("a=llama b=llama", map[core.PodID][]core.ModelName{"a": nil, "b": {"llama"}})
 	p.SetSuspect("b", "llama", true)
 	if got := claim(t, p, "llama").Pod().ID; got != "a" {
 		t.Errorf("got pod %s", got)
@@ -63,10 +63,10 @@ func TestModelIsLoadedForConversationsThatEvictEachOther(t *testing.T) {
 		"a slot for each": {"a=llama:2 b=llama:2", 2, 1},
 	} {
 		p := caching(c.pods)
-		p.SetEngines(map[regions.PodID]string{"a": "ollama", "b": "ollama"})
+		p.SetEngines(map[core.PodID]string{"a": "ollama", "b": "ollama"})
 		p.SetLoadedModels(epoch, "a", nil)
-		p.SetLoadedModels(epoch, "b", []regions.ModelName{"llama"})
-		used := map[regions.PodID]bool{}
+		p.SetLoadedModels(epoch, "b", []core.ModelName{"llama"})
+		used := map[core.PodID]bool{}
 		for i := range 12 {
 			req := turn(uint64(i%c.users), 1+i/c.users)
 			used[complete(t, p, at(time.Duration(i)*10*time.Second), req, 0)] = true

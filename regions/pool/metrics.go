@@ -6,13 +6,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 type metrics struct {
 	claims    *metricseries.Cache[labels[Refusal], prometheus.Counter]
-	ends      *metricseries.Cache[labels[regions.End], prometheus.Counter]
+	ends      *metricseries.Cache[labels[core.End], prometheus.Counter]
 	ejections *prometheus.CounterVec
 	trips     *prometheus.CounterVec
 	doubles   prometheus.Counter
@@ -20,7 +20,7 @@ type metrics struct {
 
 // labels are the label values of a counter by model and result.
 type labels[R result] struct {
-	model  regions.ModelName
+	model  core.ModelName
 	result R
 }
 
@@ -46,7 +46,7 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 			Name: "rhumb_pool_claims_total",
 			Help: "Attempts to assign a request to a pod, by result. The model label is empty for unknown models.",
 		}, []string{"model", "result"})),
-		ends: byResult[regions.End](sweeper, factory.NewCounterVec(prometheus.CounterOpts{
+		ends: byResult[core.End](sweeper, factory.NewCounterVec(prometheus.CounterOpts{
 			Name: "rhumb_pool_requests_total",
 			Help: "Finished requests that were assigned a pod, by outcome.",
 		}, []string{"model", "end"})),
@@ -69,7 +69,7 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 
 // claim counts a claim. Unknown model names are client input and must not
 // become label values.
-func (m *metrics) claim(model regions.ModelName, refusal Refusal) {
+func (m *metrics) claim(model core.ModelName, refusal Refusal) {
 	if refusal == UnknownModel {
 		model = ""
 	}

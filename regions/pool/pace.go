@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/speed"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // A pod is slow if its finished requests took much longer for their work than those of the model's fast pods. Selectors
@@ -65,7 +65,7 @@ const SlowPrefix = "slow: "
 
 // pace is what a backend's finished requests have shown about its speed.
 type pace struct {
-	slowdown     regions.Permille // how many times as long as the fast pods it takes; 0 unless it is slow
+	slowdown     core.Permille // how many times as long as the fast pods it takes; 0 unless it is slow
 	isPassedOver bool
 	isPromising  bool // it is slow, but its latest request was not
 	slowSince    time.Time
@@ -100,13 +100,13 @@ func (c *comparison) count(kind workKind) {
 }
 
 // permilleOf converts a ratio of times, and limits it so that products do not overflow.
-func permilleOf(ratio float64) regions.Permille {
-	return regions.Permille(min(ratio, 1000) * float64(regions.Whole))
+func permilleOf(ratio float64) core.Permille {
+	return core.Permille(min(ratio, 1000) * float64(core.Whole))
 }
 
 // factor returns how many times as long as the fast pods the pod takes, which is 1 unless it is slow.
 func (p *pace) factor() float64 {
-	return float64(max(p.slowdown, regions.Whole)) / float64(regions.Whole)
+	return float64(max(p.slowdown, core.Whole)) / float64(core.Whole)
 }
 
 // lossAt returns how much longer a request takes on the pod than on a fast one, if it is slower by factor.
@@ -212,7 +212,7 @@ func (b *backend) recordUse(now time.Time) {
 
 // isDueForTrial reports whether req should go to a slow pod, to show whether that has recovered. A long prompt would cost
 // its user more, so it is used only after more requests.
-func (b *backend) isDueForTrial(now time.Time, req *regions.Request) bool {
+func (b *backend) isDueForTrial(now time.Time, req *core.Request) bool {
 	p := &b.pace
 	if p.slowdown == 0 || b.requests.inFlight > 0 || len(req.Tried) > 0 {
 		return false
@@ -224,7 +224,7 @@ func (b *backend) isDueForTrial(now time.Time, req *regions.Request) bool {
 }
 
 // addSlowPodsLocked makes a candidate of each pod in choice.slow that would finish req sooner than the faster pods.
-func (p *Pool) addSlowPodsLocked(now time.Time, choice *podChoice, req *regions.Request) {
+func (p *Pool) addSlowPodsLocked(now time.Time, choice *podChoice, req *core.Request) {
 	if len(choice.slow) == 0 {
 		return
 	}
@@ -241,7 +241,7 @@ func (p *Pool) addSlowPodsLocked(now time.Time, choice *podChoice, req *regions.
 
 // roundsToWait returns how many service times it costs to keep req for the candidates and the full pods, or infinity if there
 // are none. A queue that has stood for some time will probably stand as long again, and req would delay all that join it.
-func (choice *podChoice) roundsToWait(now time.Time, m *model, req *regions.Request) float64 {
+func (choice *podChoice) roundsToWait(now time.Time, m *model, req *core.Request) float64 {
 	held, slots := 0, 0
 	for _, pods := range [...][]*backend{choice.backends, choice.full} {
 		for _, b := range pods {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
@@ -28,7 +28,7 @@ type desk struct {
 	t       *testing.T
 	now     time.Time
 	streams bool
-	slower  map[regions.PodID]float64
+	slower  map[core.PodID]float64
 	read    int // the prompt tokens that a pod reads while it generates one; 100 by default
 }
 
@@ -36,23 +36,23 @@ type desk struct {
 func forBothKinds(t *testing.T, newPool func() *pool.Pool, test func(*testing.T, *desk)) {
 	for name, streams := range map[string]bool{"streamed": true, "whole": false} {
 		t.Run(name, func(t *testing.T) {
-			test(t, &desk{Pool: newPool(), t: t, now: at(time.Second), streams: streams, slower: map[regions.PodID]float64{}})
+			test(t, &desk{Pool: newPool(), t: t, now: at(time.Second), streams: streams, slower: map[core.PodID]float64{}})
 		})
 	}
 }
 
 func twoPods() *pool.Pool { return ready("a=llama:1 b=llama:1") }
 
-func (d *desk) request(c chat) regions.Request {
-	return regions.Request{Model: "llama", Replayable: true, Streams: d.streams, PromptBytes: 4 * c.prompt}
+func (d *desk) request(c chat) core.Request {
+	return core.Request{Model: "llama", Replayable: true, Streams: d.streams, PromptBytes: 4 * c.prompt}
 }
 
 // finish ends the request of l, which began at d.now, and advances the time to its end.
 func (d *desk) finish(l *pool.Lease, c chat) {
 	step := time.Duration(cmp.Or(d.slower[l.Pod().ID], 1) * float64(perToken))
 	first := c.delay + 2*step + time.Duration(c.prompt*int(step)/cmp.Or(d.read, 100))
-	out := regions.Outcome{
-		End: regions.EndServed, Took: first + time.Duration(c.tokens-1)*step, Parts: d.streams,
+	out := core.Outcome{
+		End: core.EndServed, Took: first + time.Duration(c.tokens-1)*step, Parts: d.streams,
 		Prompt: 4 * c.prompt, PromptTokens: c.prompt, OutputTokens: c.tokens,
 	}
 	if out.TTFT = out.Took; d.streams {
@@ -63,7 +63,7 @@ func (d *desk) finish(l *pool.Lease, c chat) {
 	l.Done(d.now, out)
 }
 
-func (d *desk) claim(req regions.Request) *pool.Lease {
+func (d *desk) claim(req core.Request) *pool.Lease {
 	d.t.Helper()
 	l, refusal := d.Claim(d.now, req)
 	if refusal != pool.Claimed {
@@ -100,7 +100,7 @@ func TestOneUserLeavesASlowPodAndFindsItRecovered(t *testing.T) {
 	for _, algorithm := range []string{balance.CacheAwareName, "least-connections", "round-robin", "weighted"} {
 		newPool := func() *pool.Pool {
 			o := pool.DefaultOptions()
-			o.Selector = func(regions.ModelName) balance.Selector { s, _ := balance.ByName(algorithm, nil); return s }
+			o.Selector = func(core.ModelName) balance.Selector { s, _ := balance.ByName(algorithm, nil); return s }
 			return readyWith(o, "a=llama:1 b=llama:1")
 		}
 		forBothKinds(t, newPool, func(t *testing.T, d *desk) {
@@ -112,7 +112,7 @@ func TestOneUserLeavesASlowPodAndFindsItRecovered(t *testing.T) {
 			if n := strings.Count(d.ask(1000, short), "b"); n == 0 || n > 20 {
 				t.Errorf("%s: a day later, the slow pod got %d of 1000", algorithm, n)
 			}
-			if b := d.Pods()[1]; b.State != regions.PodReady || !strings.Contains(b.Why, "about 10 times as long") {
+			if b := d.Pods()[1]; b.State != core.PodReady || !strings.Contains(b.Why, "about 10 times as long") {
 				t.Errorf("%s: it is %v: %s", algorithm, b.State, b.Why)
 			}
 			d.slower["b"] = 1
@@ -156,7 +156,7 @@ func TestPassingDelaysAreSoonForgotten(t *testing.T) {
 			t.Errorf("after one slow start, requests went to %s", got)
 		}
 		pinned := d.request(odd)
-		pinned.Pods = []regions.PodID{"b"}
+		pinned.Pods = []core.PodID{"b"}
 		for range 5 {
 			d.finish(d.claim(pinned), odd)
 		}
@@ -175,7 +175,7 @@ func TestKindsOfRequestsDoNotMakeAPodSlow(t *testing.T) {
 			d.ask(80, func() chat { return short })
 			for range 3 {
 				req := d.request(summary)
-				req.Pods = []regions.PodID{"a"}
+				req.Pods = []core.PodID{"a"}
 				d.finish(d.claim(req), summary)
 			}
 			if pods := d.ask(10, func() chat { return short }); strings.Count(pods, "a") < 4 || strings.Count(pods, "b") < 4 {
@@ -200,7 +200,7 @@ func TestOnePauseDoesNotMakeABusyPodSlow(t *testing.T) {
 		short := chat{prompt: 100, tokens: 50}
 		d.ask(80, func() chat { return short })
 		began, req := d.now, d.request(short)
-		req.Pods = []regions.PodID{"a"}
+		req.Pods = []core.PodID{"a"}
 		for _, l := range []*pool.Lease{d.claim(req), d.claim(req), d.claim(req)} {
 			d.now = began
 			d.finish(l, chat{prompt: 100, tokens: 50, delay: 10 * time.Second})
@@ -214,7 +214,7 @@ func TestOnePauseDoesNotMakeABusyPodSlow(t *testing.T) {
 func TestUniformSlowdownLeavesNoPodSlow(t *testing.T) {
 	forBothKinds(t, func() *pool.Pool { return ready("a=llama:8 b=llama:8 c=llama:8") }, func(t *testing.T, d *desk) {
 		d.ask(60, short)
-		d.slower = map[regions.PodID]float64{"a": 10, "b": 10, "c": 10}
+		d.slower = map[core.PodID]float64{"a": 10, "b": 10, "c": 10}
 		d.ask(9, short)
 		if got := d.ask(30, short); strings.Count(got, "a") != 10 || d.namedSlow() != "" {
 			t.Errorf("requests went to %s", got)
@@ -225,7 +225,7 @@ func TestUniformSlowdownLeavesNoPodSlow(t *testing.T) {
 func TestFullBatchIsNotSlowBesideAnEmptyPod(t *testing.T) {
 	forBothKinds(t, func() *pool.Pool { return ready("a=llama:64 b=llama:64") }, func(t *testing.T, d *desk) {
 		pinned := d.request(short())
-		pinned.Pods, pinned.Streams = []regions.PodID{"b"}, false
+		pinned.Pods, pinned.Streams = []core.PodID{"b"}, false
 		for range 30 {
 			d.claim(pinned)
 		}
@@ -247,18 +247,18 @@ func TestSlowPodTakesWhatItFinishesSooner(t *testing.T) {
 		d.ask(30, short)
 		req := d.request(short())
 		d.claim(req)
-		goesTo := func(req regions.Request) regions.PodID {
+		goesTo := func(req core.Request) core.PodID {
 			l, _ := d.Claim(d.now, req)
 			if l == nil {
 				return "queue"
 			}
-			l.Done(d.now, regions.Outcome{End: regions.EndNotStarted})
+			l.Done(d.now, core.Outcome{End: core.EndNotStarted})
 			return l.Pod().ID
 		}
 		behindFew, behindMany, retry := req, req, req
-		behindFew.Queued, behindMany.Queued, retry.Tried = 3, 12, []regions.PodID{"a"}
-		got := []regions.PodID{goesTo(req), goesTo(behindFew), goesTo(behindMany), goesTo(retry)}
-		if want := []regions.PodID{"queue", "queue", "b", "b"}; !slices.Equal(got, want) {
+		behindFew.Queued, behindMany.Queued, retry.Tried = 3, 12, []core.PodID{"a"}
+		got := []core.PodID{goesTo(req), goesTo(behindFew), goesTo(behindMany), goesTo(retry)}
+		if want := []core.PodID{"queue", "queue", "b", "b"}; !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 		began := d.now
@@ -273,11 +273,11 @@ func TestSlowPodTakesWhatItFinishesSooner(t *testing.T) {
 
 func TestOneUserFindsTheFastServerThatHasNotLoadedTheModel(t *testing.T) {
 	newPool := func() *pool.Pool {
-		return ollamas("a=llama b=llama", map[regions.PodID][]regions.ModelName{"a": nil, "b": {"llama"}})
+		return ollamas("a=llama b=llama", map[core.PodID][]core.ModelName{"a": nil, "b": {"llama"}})
 	}
 	forBothKinds(t, newPool, func(t *testing.T, d *desk) {
 		d.slower["b"] = 10
-		loaded := map[regions.PodID]bool{"b": true}
+		loaded := map[core.PodID]bool{"b": true}
 		ask := func(n int) (pods string) {
 			for range n {
 				c, l := short(), d.claim(d.request(short()))
@@ -285,7 +285,7 @@ func TestOneUserFindsTheFastServerThatHasNotLoadedTheModel(t *testing.T) {
 					c.delay, loaded[l.Pod().ID] = 20*time.Second, true
 				}
 				d.finish(l, c)
-				d.SetLoadedModels(d.now, l.Pod().ID, []regions.ModelName{"llama"})
+				d.SetLoadedModels(d.now, l.Pod().ID, []core.ModelName{"llama"})
 				d.now = d.now.Add(time.Second)
 				pods += string(l.Pod().ID)
 			}

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // ShareEvery is the interval at which an agent sends changing [Pool.Loads] to the other agents of its region.
@@ -103,7 +103,7 @@ func (ps *peerLoads) unreported(now time.Time, own int) (sum int) {
 // SetPeers replaces a peer agent's in-flight counts with a report received at
 // now. Unknown pods and models are ignored. The report has full weight for 2 s
 // and expires after 3 s.
-func (p *Pool) SetPeers(now time.Time, agent string, loads []regions.PodLoad) {
+func (p *Pool) SetPeers(now time.Time, agent string, loads []core.PodLoad) {
 	p.mu.Lock()
 	from := p.peerLocked(agent)
 	from.at = now
@@ -180,7 +180,7 @@ func (p *Pool) forgetLocked(gone func(*peer) bool) {
 const extrapolateFor = 250 * time.Millisecond
 
 // mayTakeOverSlot reports whether a full pod, which holds inFlight requests, may exceed its limit by one request, so that the
-// next slot that a peer frees passes to this agent; see [regions.Request.Owed]. The pod must be healthy and have requests
+// next slot that a peer frees passes to this agent; see [core.Request.Owed]. The pod must be healthy and have requests
 // from peers, and no earlier such request may still be waiting inside it.
 func (b *backend) mayTakeOverSlot(now time.Time, inFlight, open int) bool {
 	isSound := b.trusted() && open == b.size.Slots && !b.refusals.isPaused(now)
@@ -208,7 +208,7 @@ func (p slotTakeover) isPending(load int) bool {
 
 // weigh returns n, a count from the peer's report, weighted by the report's age and rounded up.
 func (f *peerLoad) weigh(now time.Time, n int) int {
-	const whole = int64(regions.Whole)
+	const whole = int64(core.Whole)
 	return int((int64(n)*int64(reportWeight(now.Sub(f.peer.at))) + whole - 1) / whole)
 }
 
@@ -221,34 +221,34 @@ func (p *Pool) notifyLoaded() { wakeup.Notify(p.loaded) }
 
 // Loads returns this agent's nonzero in-flight counts for its peers, sorted by
 // pod and model.
-func (p *Pool) Loads() []regions.PodLoad {
+func (p *Pool) Loads() []core.PodLoad {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var out []regions.PodLoad
+	var out []core.PodLoad
 	for id, current := range p.pods {
 		for b := range current.groups.eachAwake {
 			if b.requests.inFlight > 0 {
-				out = append(out, regions.PodLoad{
+				out = append(out, core.PodLoad{
 					Pod: id, Model: b.model.name, InFlight: uint32(b.requests.inFlight),
 					Starting: uint32(len(b.streams.starting)), Prefill: uint32(min(b.streams.prefill, maxPrefill)),
 				})
 			}
 		}
 	}
-	slices.SortFunc(out, func(x, y regions.PodLoad) int { return compareBackends(x.Pod, y.Pod, x.Model, y.Model) })
+	slices.SortFunc(out, func(x, y core.PodLoad) int { return compareBackends(x.Pod, y.Pod, x.Model, y.Model) })
 	return out
 }
 
 // reportWeight returns the fraction of a peer's reported requests that still count toward a pod's load, if the report has
 // the given age.
-func reportWeight(age time.Duration) regions.Permille {
+func reportWeight(age time.Duration) core.Permille {
 	switch {
 	case age <= freshFor:
-		return regions.Whole
+		return core.Whole
 	case age >= goneAfter:
 		return 0
 	default:
-		return regions.Permille((goneAfter - age) * time.Duration(regions.Whole) / (goneAfter - freshFor))
+		return core.Permille((goneAfter - age) * time.Duration(core.Whole) / (goneAfter - freshFor))
 	}
 }
 
@@ -259,7 +259,7 @@ const (
 	packetSize = 1000
 	// repeatEvery is how often an unchanged report is repeated. The receiving pool starts to give a
 	// report less weight once it is four such intervals old.
-	repeatEvery = regions.StatusEvery
+	repeatEvery = core.StatusEvery
 	// repeatEmptyFor is how long an agent keeps repeating an empty report after its last request ends.
 	// If it sent that report only once and the packet were lost, its peers would still count its
 	// slots as taken.

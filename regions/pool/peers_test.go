@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -18,17 +18,17 @@ func TestLoadsShowStartingStreams(t *testing.T) {
 	if len(p.LoadChanged()) == 0 {
 		t.Error("a first token does not cause a report")
 	}
-	want := []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 2, Starting: 1, Prefill: 1000}}
+	want := []core.PodLoad{{Pod: "a", Model: "llama", InFlight: 2, Starting: 1, Prefill: 1000}}
 	if got := p.Loads(); !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
 func TestPeerPromptsAreAvoided(t *testing.T) {
-	for after, want := range map[time.Duration]regions.PodID{time.Second: "b", 3 * time.Second: "a"} {
+	for after, want := range map[time.Duration]core.PodID{time.Second: "b", 3 * time.Second: "a"} {
 		p := ready("a=llama:64 b=llama:64")
-		p.SetPeers(epoch, "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 10, Starting: 1, Prefill: 20_000}})
-		p.SetPeers(at(after), "three", []regions.PodLoad{{Pod: "b", Model: "llama", InFlight: 15}})
+		p.SetPeers(epoch, "two", []core.PodLoad{{Pod: "a", Model: "llama", InFlight: 10, Starting: 1, Prefill: 20_000}})
+		p.SetPeers(at(after), "three", []core.PodLoad{{Pod: "b", Model: "llama", InFlight: 15}})
 		if got := openStream(t, p, at(after)).Pod().ID; got != want {
 			t.Errorf("%v after the report: got pod %s, want %s", after, got, want)
 		}
@@ -39,8 +39,8 @@ func TestPeerPromptsAreAvoided(t *testing.T) {
 // room for them.
 func TestPeerQueueDoesNotRaiseSlots(t *testing.T) {
 	p := inferring("a=llama")
-	p.SetFacts(epoch, "a", "llama", regions.Facts{Active: 20, At: epoch})
-	p.SetPeers(epoch, "two", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 30, Starting: 9}})
+	p.SetFacts(epoch, "a", "llama", core.Facts{Active: 20, At: epoch})
+	p.SetPeers(epoch, "two", []core.PodLoad{{Pod: "a", Model: "llama", InFlight: 30, Starting: 9}})
 	runStreams(t, p, 1)
 	wantShow(t, p, "a/llama ready 1/40")
 }
@@ -48,10 +48,10 @@ func TestPeerQueueDoesNotRaiseSlots(t *testing.T) {
 // The agents' counts lag behind the engine's, so they may exceed the batch size by a few requests.
 func TestBatchSizeIsFoundDespiteLatePeerReports(t *testing.T) {
 	p := inferring("a=llama b=llama")
-	report := func(second int, pod regions.PodID, peer uint32, waiting int) {
+	report := func(second int, pod core.PodID, peer uint32, waiting int) {
 		now := at(time.Duration(second) * time.Second)
-		p.SetPeers(now, "two", []regions.PodLoad{{Pod: pod, Model: "llama", InFlight: peer}})
-		p.SetFacts(now, pod, "llama", regions.Facts{Active: 96, Waiting: waiting, At: now})
+		p.SetPeers(now, "two", []core.PodLoad{{Pod: pod, Model: "llama", InFlight: peer}})
+		p.SetFacts(now, pod, "llama", core.Facts{Active: 96, Waiting: waiting, At: now})
 	}
 	report(1, "a", 98, 0)
 	report(2, "a", 99, 2)
@@ -69,12 +69,12 @@ func TestBatchSizeIsFoundDespiteLatePeerReports(t *testing.T) {
 
 func TestSlotThatAPeerFreesIsUsedBeforeTheNextScrape(t *testing.T) {
 	r := newRegion(t, "a=llama:4")
-	r.pool.SetPeers(r.now, "other", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 2}})
-	r.pool.SetFacts(r.now, "a", "llama", regions.Facts{At: r.now, Active: 4}) // two requests bypass the agents
+	r.pool.SetPeers(r.now, "other", []core.PodLoad{{Pod: "a", Model: "llama", InFlight: 2}})
+	r.pool.SetFacts(r.now, "a", "llama", core.Facts{At: r.now, Active: 4}) // two requests bypass the agents
 	r.pool.SetPeers(r.now, "other", nil)
 	r.wait(500 * time.Millisecond)
 	for i, want := range []pool.Refusal{pool.Claimed, pool.Claimed, pool.Full} {
-		if _, got := r.pool.Claim(r.now, regions.Request{Model: "llama"}); got != want {
+		if _, got := r.pool.Claim(r.now, core.Request{Model: "llama"}); got != want {
 			t.Errorf("request %d: %v, want %v", i, got, want)
 		}
 	}
@@ -83,12 +83,12 @@ func TestSlotThatAPeerFreesIsUsedBeforeTheNextScrape(t *testing.T) {
 func TestReportDoesNotWakeSeveralAgentsAtOnce(t *testing.T) {
 	wakeups := 0
 	o := pool.DefaultOptions()
-	o.OnFree = func(regions.ModelName) { wakeups++ }
+	o.OnFree = func(core.ModelName) { wakeups++ }
 	p := pool.New(o)
 	p.SetPods(epoch, pods("a=llama:1"))
-	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady])
+	p.SetChecks(epoch, "a", "llama", checksFor[core.PodReady])
 	p.SetPeers(epoch, "two", nil)
-	p.SetPeers(epoch, "three", []regions.PodLoad{{Pod: "a", Model: "llama", InFlight: 1}})
+	p.SetPeers(epoch, "three", []core.PodLoad{{Pod: "a", Model: "llama", InFlight: 1}})
 
 	wakeups = 0
 	p.SetPeers(epoch, "three", nil)

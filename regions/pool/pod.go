@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
@@ -13,9 +13,9 @@ import (
 
 // pod is a discovered server, or a removed one that still has requests in flight.
 type pod struct {
-	id           regions.PodID // copy of spec.ID
+	id           core.PodID    // copy of spec.ID
 	holder       prefix.Holder // the hash of id, by which the prefix index and ledgers know the pod
-	spec         *regions.Pod  // replaced, never modified
+	spec         *core.Pod     // replaced, never modified
 	draw         uint32        // a random number that breaks ties between pods
 	lastClaim    uint64        // the value of Pool.claims when the pod last got a request that takes a slot
 	lastSlotless uint64        // the same, for requests that take no slot
@@ -23,7 +23,7 @@ type pod struct {
 	small        bool          // the engine runs few requests at once; see engine.Engine.Small
 
 	backends []*backend
-	byModel  map[regions.ModelName]*backend
+	byModel  map[core.ModelName]*backend
 	groups   engineGroups // groups.go
 	memory   podMemory    // loading.go
 	ranks    *ranks       // ranks.go; nil unless the pod is a data-parallel server
@@ -58,7 +58,7 @@ type backend struct {
 
 // model is the pool's state for one model: its backends, and the parts that they share.
 type model struct {
-	name       regions.ModelName
+	name       core.ModelName
 	selector   balance.Selector
 	backends   []*backend // sorted by pod ID
 	awake      bool       // groups.go: the next tick visits the model, which is in Pool.awake
@@ -93,19 +93,19 @@ type discovery struct {
 func (d *discovery) isStaying() bool { return d.listed && !d.terminating }
 
 // mark records how discovery has marked the pod in spec.
-func (d *discovery) mark(spec *regions.Pod) {
+func (d *discovery) mark(spec *core.Pod) {
 	d.terminating, d.unready = spec.Terminating, spec.Unready
 }
 
 // update syncs the pod's backends with spec and reports whether anything changed. Backends that are missing from spec get no
 // new requests, and are kept until their last request ends.
-func (p *pod) update(now time.Time, spec regions.Pod, o *Options, find func(regions.ModelName) *model) bool {
+func (p *pod) update(now time.Time, spec core.Pod, o *Options, find func(core.ModelName) *model) bool {
 	changed := p.spec != nil && (p.spec.Terminating != spec.Terminating || p.spec.Unready != spec.Unready)
 	spec.Models = slices.Clone(spec.Models)
 	p.spec = &spec
 	p.id = spec.ID
 	p.holder = prefix.HolderOf(string(spec.ID))
-	kept := make(map[regions.ModelName]bool, len(spec.Models))
+	kept := make(map[core.ModelName]bool, len(spec.Models))
 	for _, m := range spec.Models {
 		kept[m.Name] = true
 	}
@@ -164,7 +164,7 @@ func (p *pod) unlist() {
 }
 
 // backend returns the pod's backend for a model, even if discovery no longer lists it, or nil if there is none.
-func (p *pod) backend(name regions.ModelName) *backend { return p.byModel[name] }
+func (p *pod) backend(name core.ModelName) *backend { return p.byModel[name] }
 
 // sweep deletes the idle backends that discovery no longer lists, and reports whether any backend remains.
 func (p *pod) sweep() bool {
@@ -192,9 +192,9 @@ func (m *model) addBackend(b *backend) {
 	m.backends = slices.Insert(m.backends, i, b)
 }
 
-// SetEngines records the name of each pod's engine; see [regions.Request.Engine]. A pod for which engines has no name keeps
+// SetEngines records the name of each pod's engine; see [core.Request.Engine]. A pod for which engines has no name keeps
 // the name that was recorded earlier. Call it after [Pool.SetPods].
-func (p *Pool) SetEngines(engines map[regions.PodID]string) {
+func (p *Pool) SetEngines(engines map[core.PodID]string) {
 	p.mu.Lock()
 	for _, pod := range p.pods {
 		if name := engines[pod.id]; name != "" && name != pod.engine {

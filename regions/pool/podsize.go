@@ -3,22 +3,22 @@ package pool
 import (
 	"cmp"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 // steadyUse is the utilization that pods of unproven size are reported to have; see [Pool.PodSize]. It is just below the
 // documented target for autoscalers, 0.7, so that an autoscaler neither adds nor removes pods.
-const steadyUse regions.Permille = 690
+const steadyUse core.Permille = 690
 
 // podSize is the size of one of a model's pods for autoscalers.
 type podSize struct {
-	fitting, configured regions.MilliSlots // the last result of Pool.PodSize
-	shown               regions.MilliSlots // the mean size of the pods that were last seen to be full
+	fitting, configured core.MilliSlots // the last result of Pool.PodSize
+	shown               core.MilliSlots // the mean size of the pods that were last seen to be full
 }
 
 // restore sets the size at which an earlier process last saw the pods to be full.
-func (s *podSize) restore(shown regions.MilliSlots) { s.shown, s.fitting = shown, shown }
+func (s *podSize) restore(shown core.MilliSlots) { s.shown, s.fitting = shown, shown }
 
 func (s *podSize) forgetShown() { s.shown = 0 }
 
@@ -30,7 +30,7 @@ func (s *podSize) forgetShown() { s.shown = 0 }
 // Until a pod has been full, fitting is the number of requests that the pods have proven. If that number would make an
 // autoscaler add pods although nothing shows that the pods are filling, fitting is instead the size at which the present
 // pods are just right for their load.
-func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.MilliSlots) {
+func (p *Pool) PodSize(name core.ModelName) (fitting, configured core.MilliSlots) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
@@ -76,34 +76,34 @@ func (p *Pool) PodSize(name regions.ModelName) (fitting, configured regions.Mill
 	if isOutdated := shown.pods > 0 || proven.mean() > m.podSize.shown; isOutdated {
 		m.podSize.shown = shown.mean()
 	}
-	steady := load.mean() * regions.MilliSlots(regions.Whole) / regions.MilliSlots(steadyUse)
+	steady := load.mean() * core.MilliSlots(core.Whole) / core.MilliSlots(steadyUse)
 	switch known := cmp.Or(full.mean(), m.podSize.shown); {
 	case known > 0:
 		m.podSize.fitting = max(known, proven.mean())
 	case limits.pods > 0:
-		m.podSize.fitting = min(max(steady, proven.mean(), regions.Slots(1)), limits.mean())
+		m.podSize.fitting = min(max(steady, proven.mean(), core.Slots(1)), limits.mean())
 	default:
-		m.podSize.fitting = max(steady, proven.mean(), regions.Slots(1))
+		m.podSize.fitting = max(steady, proven.mean(), core.Slots(1))
 	}
 	if hasMaximum := stated || m.sizing.plateau >= mostProven; !hasMaximum {
 		// A pod that reads a few long prompts seems full for some seconds, which would make the demand for pods jump. So
 		// count at least as many requests per pod as there are conversations that fit in its cache.
-		m.podSize.fitting = max(m.podSize.fitting, regions.Slots(m.ledger.TurnsPerPod(int(load.sum/regions.Slots(1)))))
+		m.podSize.fitting = max(m.podSize.fitting, core.Slots(m.ledger.TurnsPerPod(int(load.sum/core.Slots(1)))))
 	}
 	return m.podSize.fitting, m.podSize.configured
 }
 
 // meanPerPod averages a count over pods. A router counts as its share of its workers.
 type meanPerPod struct {
-	sum  regions.MilliSlots
+	sum  core.MilliSlots
 	pods int // the number of pods, in thousandths
 }
 
 func (m *meanPerPod) add(b *backend, count int) {
-	m.sum += regions.Slots(count)
+	m.sum += core.Slots(count)
 	m.pods += b.workers.scale(1000)
 }
 
-func (m *meanPerPod) mean() regions.MilliSlots {
-	return m.sum * 1000 / regions.MilliSlots(max(1, m.pods))
+func (m *meanPerPod) mean() core.MilliSlots {
+	return m.sum * 1000 / core.MilliSlots(max(1, m.pods))
 }

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
@@ -26,15 +26,15 @@ type Pool struct {
 	reserves reserves
 
 	mu          sync.Mutex // guards the fields below, including all pods and models
-	pods        map[regions.PodID]*pod
+	pods        map[core.PodID]*pod
 	holders     map[prefix.Holder]*pod // the pods by the hash of their ID, which the prefix index and ledgers use
 	crowded     []*pod                 // the pods with many models, whose idle backends rest
 	leaving     []*pod                 // removed pods with requests in flight
-	models      map[regions.ModelName]*model
-	sorted      []*model                     // the models in order of name; set to nil on a change, never modified
-	awake       []*model                     // the models that the next tick visits
-	removed     map[regions.ModelName]*model // unregistered models that may still have requests in flight
-	saved       savedProofs                  // restored proofs for pods and models that are not discovered yet
+	models      map[core.ModelName]*model
+	sorted      []*model                  // the models in order of name; set to nil on a change, never modified
+	awake       []*model                  // the models that the next tick visits
+	removed     map[core.ModelName]*model // unregistered models that may still have requests in flight
+	saved       savedProofs               // restored proofs for pods and models that are not discovered yet
 	peers       []*peer
 	claims      uint64
 	turns       uint64  // the number of turns that this agent has added to the ledgers
@@ -58,17 +58,17 @@ type scratch struct {
 // New returns a pool without pods.
 func New(o Options) *Pool {
 	if o.Selector == nil {
-		o.Selector = func(regions.ModelName) balance.Selector { return balance.CacheAware{} }
+		o.Selector = func(core.ModelName) balance.Selector { return balance.CacheAware{} }
 	}
 	p := &Pool{
 		options:  o,
 		metrics:  newMetrics(o.Registry),
 		changed:  make(chan struct{}, 1),
 		loaded:   make(chan struct{}, 1),
-		pods:     map[regions.PodID]*pod{},
-		models:   map[regions.ModelName]*model{},
-		removed:  map[regions.ModelName]*model{},
-		reserves: reserves{byModel: map[regions.ModelName]*reserve{}},
+		pods:     map[core.PodID]*pod{},
+		models:   map[core.ModelName]*model{},
+		removed:  map[core.ModelName]*model{},
+		reserves: reserves{byModel: map[core.ModelName]*reserve{}},
 		rng:      rand.New(rand.NewPCG(o.Seed, 0)),
 	}
 	for _, name := range o.Models {
@@ -88,13 +88,13 @@ func (p *Pool) notify() { wakeup.Notify(p.changed) }
 // SetPods replaces the pod set. A new pod, or a known ID at a new address, gets no requests until [Pool.SetChecks]
 // marks it ready. Terminating and removed pods drain until their leases end. A model stays known after its last pod is
 // removed, so that its requests spill over rather than fail.
-func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
+func (p *Pool) SetPods(now time.Time, pods []core.Pod) {
 	defer p.notifyAllFree() // after the unlock
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	changed := false
 	old := p.pods
-	p.pods = make(map[regions.PodID]*pod, len(pods))
+	p.pods = make(map[core.PodID]*pod, len(pods))
 	p.holders = make(map[prefix.Holder]*pod, len(pods))
 	for _, spec := range pods {
 		if p.pods[spec.ID] != nil {
@@ -137,14 +137,14 @@ func (p *Pool) SetPods(now time.Time, pods []regions.Pod) {
 
 // restoreOrCreateLocked reuses a removed pod that matches spec, so that its
 // in-flight requests still count, or else creates a pod.
-func (p *Pool) restoreOrCreateLocked(spec regions.Pod) *pod {
+func (p *Pool) restoreOrCreateLocked(spec core.Pod) *pod {
 	for i, left := range p.leaving {
 		if left.spec.ID == spec.ID && left.spec.SameServer(&spec) {
 			p.leaving = append(p.leaving[:i], p.leaving[i+1:]...)
 			return left
 		}
 	}
-	return &pod{draw: p.rng.Uint32(), byModel: map[regions.ModelName]*backend{}}
+	return &pod{draw: p.rng.Uint32(), byModel: map[core.ModelName]*backend{}}
 }
 
 // sweepLocked deletes removed pods that have finished draining.
@@ -154,7 +154,7 @@ func (p *Pool) sweepLocked() {
 
 // backendLocked returns the backend for a currently discovered pod and model,
 // or nil.
-func (p *Pool) backendLocked(id regions.PodID, name regions.ModelName) *backend {
+func (p *Pool) backendLocked(id core.PodID, name core.ModelName) *backend {
 	current := p.pods[id]
 	if current == nil {
 		return nil
@@ -166,7 +166,7 @@ func (p *Pool) backendLocked(id regions.PodID, name regions.ModelName) *backend 
 }
 
 // modelLocked returns the state of the named model, and registers the model if it is not known.
-func (p *Pool) modelLocked(name regions.ModelName) *model {
+func (p *Pool) modelLocked(name core.ModelName) *model {
 	m := p.models[name]
 	if m == nil {
 		m = p.removed[name]
@@ -183,7 +183,7 @@ func (p *Pool) modelLocked(name regions.ModelName) *model {
 }
 
 // AddModel registers a model, so that it is known even without pods, and sets its selector.
-func (p *Pool) AddModel(name regions.ModelName, selector balance.Selector) {
+func (p *Pool) AddModel(name core.ModelName, selector balance.Selector) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.modelLocked(name).selector = selector
@@ -192,7 +192,7 @@ func (p *Pool) AddModel(name regions.ModelName, selector balance.Selector) {
 
 // RemoveModel unregisters a model, unless a current pod still lists it. Requests in flight finish
 // normally.
-func (p *Pool) RemoveModel(name regions.ModelName) {
+func (p *Pool) RemoveModel(name core.ModelName) {
 	p.mu.Lock()
 	if m := p.models[name]; m != nil && !slices.ContainsFunc(m.backends, func(b *backend) bool { return b.discovery.listed }) {
 		delete(p.models, name)
@@ -277,7 +277,7 @@ func (p *Pool) tickLocked(now time.Time) {
 		for _, b := range m.backends {
 			old := b.state()
 			b.sampleOutput(now)
-			if b.ejection.state.Pod() != regions.PodReady { // time changes nothing for a ready pod
+			if b.ejection.state.Pod() != core.PodReady { // time changes nothing for a ready pod
 				b.stepOutlier(now, verdict.EventTick, &p.options)
 			}
 			changed = changed || b.state() != old
@@ -299,7 +299,7 @@ func (p *Pool) tickLocked(now time.Time) {
 
 // notifyFree calls [Options.OnFree], so that the named model's queued requests try again for a slot. The caller must not
 // hold the lock.
-func (p *Pool) notifyFree(name regions.ModelName) {
+func (p *Pool) notifyFree(name core.ModelName) {
 	if p.options.OnFree != nil {
 		p.options.OnFree(name)
 	}
@@ -322,7 +322,7 @@ func (p *Pool) notifyAllFree() {
 // notifyAwakeFree calls OnFree for the awake models, which are the only ones that may have requests waiting (see groups.go).
 func (p *Pool) notifyAwakeFree() {
 	p.mu.Lock()
-	names := make([]regions.ModelName, len(p.awake))
+	names := make([]core.ModelName, len(p.awake))
 	for i, m := range p.awake {
 		names[i] = m.name
 	}

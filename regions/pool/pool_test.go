@@ -10,7 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
@@ -23,8 +23,8 @@ func at(d time.Duration) time.Time { return epoch.Add(d) }
 
 // pods reads "a=llama:8,mistral:4 b=llama:8": IDs with models and slots. A "!"
 // after the ID marks a terminating pod, an "@n" another address than the ID's.
-func pods(text string) []regions.Pod {
-	var out []regions.Pod
+func pods(text string) []core.Pod {
+	var out []core.Pod
 	for _, field := range strings.Fields(text) {
 		id, models, _ := strings.Cut(field, "=")
 		id, terminating := strings.CutSuffix(id, "!")
@@ -33,13 +33,13 @@ func pods(text string) []regions.Pod {
 		if place != "" {
 			host = place[0]
 		}
-		p := regions.Pod{
-			ID: regions.PodID(id), Terminating: terminating,
+		p := core.Pod{
+			ID: core.PodID(id), Terminating: terminating,
 			HTTP: netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 0, 2, host}), 8000),
 		}
 		for _, m := range strings.Split(models, ",") {
 			name, slots, _ := strings.Cut(m, ":")
-			pm := regions.PodModel{Name: regions.ModelName(name)}
+			pm := core.PodModel{Name: core.ModelName(name)}
 			_, _ = fmt.Sscan(slots, &pm.Slots)
 			p.Models = append(p.Models, pm)
 		}
@@ -49,12 +49,12 @@ func pods(text string) []regions.Pod {
 }
 
 // checksFor holds, for each state, a result of the health checks that puts a pod in that state.
-var checksFor = map[regions.PodState]verdict.Checks{
-	regions.PodReady:    {Finding: verdict.Passing},
-	regions.PodWarming:  {Finding: verdict.Passing, Recovered: true},
-	regions.PodGone:     {Finding: verdict.NotReady},
-	regions.PodDraining: {Finding: verdict.Closing},
-	regions.PodEjected:  {Finding: verdict.LosingRequests},
+var checksFor = map[core.PodState]verdict.Checks{
+	core.PodReady:    {Finding: verdict.Passing},
+	core.PodWarming:  {Finding: verdict.Passing, Recovered: true},
+	core.PodGone:     {Finding: verdict.NotReady},
+	core.PodDraining: {Finding: verdict.Closing},
+	core.PodEjected:  {Finding: verdict.LosingRequests},
 }
 
 // ready makes a pool in which every pod is ready for every model.
@@ -66,16 +66,16 @@ func readyWith(o pool.Options, text string) *pool.Pool {
 	p.SetPods(epoch, set)
 	for _, pod := range set {
 		for _, m := range pod.Models {
-			p.SetChecks(epoch, pod.ID, m.Name, checksFor[regions.PodReady])
+			p.SetChecks(epoch, pod.ID, m.Name, checksFor[core.PodReady])
 		}
 	}
 	return p
 }
 
 // claim claims or fails the test.
-func claim(t *testing.T, p *pool.Pool, model regions.ModelName) *pool.Lease {
+func claim(t *testing.T, p *pool.Pool, model core.ModelName) *pool.Lease {
 	t.Helper()
-	l, refusal := p.Claim(epoch, regions.Request{Model: model})
+	l, refusal := p.Claim(epoch, core.Request{Model: model})
 	if refusal != pool.Claimed {
 		t.Fatalf("claim of %s: %v", model, refusal)
 	}
@@ -182,7 +182,7 @@ func TestSetPodsDiff(t *testing.T) {
 				t.Errorf("change signaled: %v, want %v", got, c.tokens)
 			}
 			for _, l := range leases {
-				l.Done(epoch, regions.Outcome{End: regions.EndServed})
+				l.Done(epoch, core.Outcome{End: core.EndServed})
 			}
 			wantShow(t, p, c.after)
 		})
@@ -197,7 +197,7 @@ func TestReaddedPodNeedsProbe(t *testing.T) {
 	p.SetPods(epoch, nil)
 	p.SetPods(epoch, pods("a=llama:8"))
 	wantShow(t, p, "a/llama gone 1/8")
-	l.Done(epoch, regions.Outcome{End: regions.EndServed})
+	l.Done(epoch, core.Outcome{End: core.EndServed})
 	wantShow(t, p, "a/llama gone 0/8")
 }
 
@@ -206,20 +206,20 @@ func TestSetChecks(t *testing.T) {
 	p.SetPods(epoch, pods("a=llama:8 b!=llama:8"))
 	changed(p)
 	for i, c := range []struct {
-		id       regions.PodID
-		model    regions.ModelName
-		to       regions.PodState
+		id       core.PodID
+		model    core.ModelName
+		to       core.PodState
 		isState  string
 		announce bool
 	}{
-		{"a", "llama", regions.PodReady, "a/llama ready 0/8; b/llama gone 0/8", true},
-		{"a", "llama", regions.PodReady, "a/llama ready 0/8; b/llama gone 0/8", false},
-		{"a", "llama", regions.PodEjected, "a/llama ejected 0/8; b/llama gone 0/8", true},
-		{"a", "mistral", regions.PodReady, "a/llama ejected 0/8; b/llama gone 0/8", false},
-		{"x", "llama", regions.PodReady, "a/llama ejected 0/8; b/llama gone 0/8", false},
-		{"b", "llama", regions.PodReady, "a/llama ejected 0/8; b/llama draining 0/8", true},
-		{"b", "llama", regions.PodWarming, "a/llama ejected 0/8; b/llama draining 0/8", false},
-		{"b", "llama", regions.PodGone, "a/llama ejected 0/8; b/llama gone 0/8", true},
+		{"a", "llama", core.PodReady, "a/llama ready 0/8; b/llama gone 0/8", true},
+		{"a", "llama", core.PodReady, "a/llama ready 0/8; b/llama gone 0/8", false},
+		{"a", "llama", core.PodEjected, "a/llama ejected 0/8; b/llama gone 0/8", true},
+		{"a", "mistral", core.PodReady, "a/llama ejected 0/8; b/llama gone 0/8", false},
+		{"x", "llama", core.PodReady, "a/llama ejected 0/8; b/llama gone 0/8", false},
+		{"b", "llama", core.PodReady, "a/llama ejected 0/8; b/llama draining 0/8", true},
+		{"b", "llama", core.PodWarming, "a/llama ejected 0/8; b/llama draining 0/8", false},
+		{"b", "llama", core.PodGone, "a/llama ejected 0/8; b/llama gone 0/8", true},
 	} {
 		p.SetChecks(epoch, c.id, c.model, checksFor[c.to])
 		wantShow(t, p, c.isState)
@@ -231,36 +231,36 @@ func TestSetChecks(t *testing.T) {
 
 func TestRefusals(t *testing.T) {
 	o := pool.DefaultOptions()
-	o.Models = []regions.ModelName{"configured"}
+	o.Models = []core.ModelName{"configured"}
 	o.Registry = prometheus.NewRegistry()
 	p := pool.New(o)
 	p.SetPods(epoch, pods("a=llama:8 b=llama:8,mistral:8"))
-	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady])
-	p.SetChecks(epoch, "b", "mistral", checksFor[regions.PodReady])
+	p.SetChecks(epoch, "a", "llama", checksFor[core.PodReady])
+	p.SetChecks(epoch, "b", "mistral", checksFor[core.PodReady])
 	for _, c := range []struct {
-		model regions.ModelName
-		tried []regions.PodID
+		model core.ModelName
+		tried []core.PodID
 		want  pool.Refusal
 	}{
 		{"llama", nil, pool.Claimed},
-		{"llama", []regions.PodID{"b"}, pool.Claimed},
-		{"llama", []regions.PodID{"a"}, pool.AllTried},
-		{"mistral", []regions.PodID{"a"}, pool.Claimed},
+		{"llama", []core.PodID{"b"}, pool.Claimed},
+		{"llama", []core.PodID{"a"}, pool.AllTried},
+		{"mistral", []core.PodID{"a"}, pool.Claimed},
 		{"configured", nil, pool.NoPod},
 		{"made up by a client", nil, pool.UnknownModel},
 		{"Llama", nil, pool.UnknownModel},
 	} {
-		l, refusal := p.Claim(epoch, regions.Request{Model: c.model, Tried: c.tried})
+		l, refusal := p.Claim(epoch, core.Request{Model: c.model, Tried: c.tried})
 		if refusal != c.want || (l != nil) != (refusal == pool.Claimed) {
 			t.Errorf("claim of %q, tried %v: %v (lease %v), want %v", c.model, c.tried, refusal, l != nil, c.want)
 		}
 	}
-	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodDraining])
-	if _, refusal := p.Claim(epoch, regions.Request{Model: "llama", Tried: []regions.PodID{"a"}}); refusal != pool.NoPod {
+	p.SetChecks(epoch, "a", "llama", checksFor[core.PodDraining])
+	if _, refusal := p.Claim(epoch, core.Request{Model: "llama", Tried: []core.PodID{"a"}}); refusal != pool.NoPod {
 		t.Errorf("none takes requests, yet %v", refusal)
 	}
 	p.SetPods(epoch, nil)
-	if _, refusal := p.Claim(epoch, regions.Request{Model: "llama"}); refusal != pool.NoPod {
+	if _, refusal := p.Claim(epoch, core.Request{Model: "llama"}); refusal != pool.NoPod {
 		t.Errorf("a model whose pods are all gone is %v", refusal)
 	}
 	families, err := o.Registry.Gather()
@@ -279,16 +279,16 @@ func TestDoneOnce(t *testing.T) {
 	o.Registry = prometheus.NewRegistry()
 	p := pool.New(o)
 	p.SetPods(epoch, pods("a=llama:8"))
-	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodReady])
+	p.SetChecks(epoch, "a", "llama", checksFor[core.PodReady])
 	l, other := claim(t, p, "llama"), claim(t, p, "llama")
 	for range 3 {
-		l.Done(epoch, regions.Outcome{End: regions.EndServed})
+		l.Done(epoch, core.Outcome{End: core.EndServed})
 	}
 	wantShow(t, p, "a/llama ready 1/8")
 	if got := p.Models(epoch, nil)[0].Completions; got != 1 {
 		t.Errorf("%d completions", got)
 	}
-	other.Done(epoch, regions.Outcome{End: regions.EndServed})
+	other.Done(epoch, core.Outcome{End: core.EndServed})
 	families, err := o.Registry.Gather()
 	if err != nil {
 		t.Fatal(err)
@@ -306,13 +306,13 @@ func TestDoneOnce(t *testing.T) {
 
 func TestServedAndFailedCounts(t *testing.T) {
 	p := ready("a=llama:8")
-	for _, end := range []regions.End{
-		regions.EndServed, regions.EndClientGone, regions.EndNotStarted, // not attributable to the pod
-		regions.EndPodLost, regions.EndPodError, regions.EndTimeout,
+	for _, end := range []core.End{
+		core.EndServed, core.EndClientGone, core.EndNotStarted, // not attributable to the pod
+		core.EndPodLost, core.EndPodError, core.EndTimeout,
 	} {
-		claim(t, p, "llama").Done(epoch, regions.Outcome{End: end, Took: time.Second})
+		claim(t, p, "llama").Done(epoch, core.Outcome{End: end, Took: time.Second})
 	}
-	if got := p.Pods()[0]; got.Served != 1 || got.Failed != 3 || got.InFlight != 0 || got.State != regions.PodReady {
+	if got := p.Pods()[0]; got.Served != 1 || got.Failed != 3 || got.InFlight != 0 || got.State != core.PodReady {
 		t.Fatalf("%+v", got)
 	}
 }
@@ -322,7 +322,7 @@ func TestServedAndFailedCounts(t *testing.T) {
 func TestSuspectsComeLast(t *testing.T) {
 	for _, way := range balance.Names() {
 		o := pool.DefaultOptions()
-		o.Selector = func(regions.ModelName) balance.Selector {
+		o.Selector = func(core.ModelName) balance.Selector {
 			s, err := balance.ByName(way, rand.New(rand.NewPCG(1, 2)))
 			if err != nil {
 				t.Fatal(err)
@@ -356,7 +356,7 @@ func TestSuspectsComeLast(t *testing.T) {
 		p.SetSuspect("b", "llama", true)
 		p.SetPods(epoch, pods("a=llama:4"))
 		p.SetPods(epoch, pods("a=llama:4 b=llama:8"))
-		p.SetChecks(epoch, "b", "llama", checksFor[regions.PodReady])
+		p.SetChecks(epoch, "b", "llama", checksFor[core.PodReady])
 		if l := claim(t, p, "llama"); l.Pod().ID != "b" {
 			t.Errorf("%s: %s", way, show(p))
 		}

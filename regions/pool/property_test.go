@@ -10,7 +10,7 @@ import (
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -21,16 +21,16 @@ func TestConcurrentClaims(t *testing.T) {
 	var all sync.WaitGroup
 	for g := range 64 {
 		all.Go(func() {
-			model := []regions.ModelName{"llama", "mistral"}[g%2]
+			model := []core.ModelName{"llama", "mistral"}[g%2]
 			for i := range 500 {
 				p.CountArrival(model)
-				l, refusal := p.Claim(epoch, regions.Request{Model: model})
-				for ; refusal == pool.Full; l, refusal = p.Claim(epoch, regions.Request{Model: model}) {
+				l, refusal := p.Claim(epoch, core.Request{Model: model})
+				for ; refusal == pool.Full; l, refusal = p.Claim(epoch, core.Request{Model: model}) {
 					runtime.Gosched()
 				}
 				if g == 0 && i%50 == 0 {
 					p.SetPods(epoch, pods("a=llama:8,mistral:8 b=llama:8,mistral:8 d=llama:8"))
-					p.SetChecks(epoch, "d", "llama", checksFor[regions.PodReady])
+					p.SetChecks(epoch, "d", "llama", checksFor[core.PodReady])
 				}
 				if refusal != pool.Claimed {
 					t.Errorf("%s: %v", model, refusal)
@@ -40,7 +40,7 @@ func TestConcurrentClaims(t *testing.T) {
 					p.Models(epoch, nil)
 					p.Pods()
 				}
-				l.Done(epoch, regions.Outcome{End: regions.EndServed, Took: time.Second})
+				l.Done(epoch, core.Outcome{End: core.EndServed, Took: time.Second})
 			}
 		})
 	}
@@ -57,33 +57,33 @@ func TestConcurrentClaims(t *testing.T) {
 type machine struct {
 	pool   *pool.Pool
 	now    time.Time
-	set    map[regions.PodID]regions.Pod
-	states map[[2]string]regions.PodState
+	set    map[core.PodID]core.Pod
+	states map[[2]string]core.PodState
 	leases []held
 	done   []*pool.Lease
 }
 
 type held struct {
 	lease *pool.Lease
-	model regions.ModelName
+	model core.ModelName
 }
 
 func TestPoolProperties(t *testing.T) {
-	ids := []regions.PodID{"a", "b", "c", "d"}
-	models := []regions.ModelName{"llama", "mistral"}
+	ids := []core.PodID{"a", "b", "c", "d"}
+	models := []core.ModelName{"llama", "mistral"}
 	rapid.Check(t, func(t *rapid.T) {
 		o := pool.DefaultOptions()
 		o.Outlier.Errors = 1 // make ejections likely
 		m := &machine{
 			pool: pool.New(o), now: epoch,
-			set: map[regions.PodID]regions.Pod{}, states: map[[2]string]regions.PodState{},
+			set: map[core.PodID]core.Pod{}, states: map[[2]string]core.PodState{},
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"":        m.check,
 			"setPods": func(t *rapid.T) { m.setPods(t, ids, models) },
 			"setState": func(t *rapid.T) {
 				m.setState(rapid.SampledFrom(ids).Draw(t, "pod"), rapid.SampledFrom(models).Draw(t, "model"),
-					regions.PodState(rapid.IntRange(0, 4).Draw(t, "state")))
+					core.PodState(rapid.IntRange(0, 4).Draw(t, "state")))
 			},
 			"claim": func(t *rapid.T) {
 				m.claim(t, rapid.SampledFrom(models).Draw(t, "model"), rapid.SliceOfDistinct(rapid.SampledFrom(ids), rapid.ID).Draw(t, "tried"))
@@ -96,12 +96,12 @@ func TestPoolProperties(t *testing.T) {
 				rapid.SampledFrom(m.leases).Draw(t, "lease").lease.RecordFirstToken(m.now, time.Duration(rapid.IntRange(1, 9000).Draw(t, "ms"))*time.Millisecond, 100)
 			},
 			"learn": func(t *rapid.T) {
-				m.pool.SetFacts(m.now, rapid.SampledFrom(ids).Draw(t, "pod"), rapid.SampledFrom(models).Draw(t, "model"), regions.Facts{
+				m.pool.SetFacts(m.now, rapid.SampledFrom(ids).Draw(t, "pod"), rapid.SampledFrom(models).Draw(t, "model"), core.Facts{
 					Active: rapid.IntRange(-1, 4).Draw(t, "active"), Waiting: rapid.IntRange(-1, 1).Draw(t, "waiting"), At: m.now,
 				})
 			},
 			"peers": func(t *rapid.T) {
-				m.pool.SetPeers(m.now, rapid.SampledFrom([]string{"p", "q"}).Draw(t, "agent"), []regions.PodLoad{{
+				m.pool.SetPeers(m.now, rapid.SampledFrom([]string{"p", "q"}).Draw(t, "agent"), []core.PodLoad{{
 					Pod: rapid.SampledFrom(ids).Draw(t, "pod"), Model: rapid.SampledFrom(models).Draw(t, "model"),
 					InFlight: uint32(rapid.IntRange(0, 3).Draw(t, "in flight")),
 				}})
@@ -111,7 +111,7 @@ func TestPoolProperties(t *testing.T) {
 				if len(m.done) == 0 {
 					t.Skip("nothing was released yet")
 				}
-				rapid.SampledFrom(m.done).Draw(t, "lease").Done(m.now, regions.Outcome{End: regions.EndServed})
+				rapid.SampledFrom(m.done).Draw(t, "lease").Done(m.now, core.Outcome{End: core.EndServed})
 			},
 			"pass time": func(t *rapid.T) {
 				m.now = m.now.Add(time.Duration(rapid.IntRange(0, 5000).Draw(t, "ms")) * time.Millisecond)
@@ -120,10 +120,10 @@ func TestPoolProperties(t *testing.T) {
 	})
 }
 
-func (m *machine) setPods(t *rapid.T, ids []regions.PodID, models []regions.ModelName) {
-	next := map[regions.PodID]regions.Pod{}
-	states := map[[2]string]regions.PodState{}
-	var set []regions.Pod
+func (m *machine) setPods(t *rapid.T, ids []core.PodID, models []core.ModelName) {
+	next := map[core.PodID]core.Pod{}
+	states := map[[2]string]core.PodState{}
+	var set []core.Pod
 	for _, id := range ids {
 		if rapid.Bool().Draw(t, "absent") {
 			continue
@@ -133,12 +133,12 @@ func (m *machine) setPods(t *rapid.T, ids []regions.PodID, models []regions.Mode
 		p.Models = nil
 		for _, name := range models {
 			if slots := rapid.IntRange(0, 3).Draw(t, "slots"); slots > 0 {
-				p.Models = append(p.Models, regions.PodModel{Name: name, Slots: slots})
+				p.Models = append(p.Models, core.PodModel{Name: name, Slots: slots})
 				k := [2]string{string(id), string(name)}
 				if old, ok := m.set[id]; ok && old.HTTP == p.HTTP && serves(old, name) {
 					states[k] = m.states[k]
 				} else {
-					states[k] = regions.PodGone
+					states[k] = core.PodGone
 				}
 			}
 		}
@@ -149,11 +149,11 @@ func (m *machine) setPods(t *rapid.T, ids []regions.PodID, models []regions.Mode
 	m.pool.SetPods(m.now, set)
 }
 
-func serves(p regions.Pod, name regions.ModelName) bool {
-	return slices.ContainsFunc(p.Models, func(m regions.PodModel) bool { return m.Name == name })
+func serves(p core.Pod, name core.ModelName) bool {
+	return slices.ContainsFunc(p.Models, func(m core.PodModel) bool { return m.Name == name })
 }
 
-func (m *machine) setState(id regions.PodID, name regions.ModelName, st regions.PodState) {
+func (m *machine) setState(id core.PodID, name core.ModelName, st core.PodState) {
 	k := [2]string{string(id), string(name)}
 	if _, ok := m.states[k]; ok {
 		m.states[k] = st
@@ -162,19 +162,19 @@ func (m *machine) setState(id regions.PodID, name regions.ModelName, st regions.
 }
 
 // able reports whether a pod passes its probes and is not ejected.
-func (m *machine) able(id regions.PodID, name regions.ModelName) bool {
+func (m *machine) able(id core.PodID, name core.ModelName) bool {
 	return m.takes(id, name) && slices.ContainsFunc(m.pool.Pods(), func(i pool.PodInfo) bool {
 		return i.ID == id && i.Model == name && i.State.Takes()
 	})
 }
 
 // takes reports whether a pod passes its probes.
-func (m *machine) takes(id regions.PodID, name regions.ModelName) bool {
+func (m *machine) takes(id core.PodID, name core.ModelName) bool {
 	return m.states[[2]string{string(id), string(name)}].Takes() && !m.set[id].Terminating
 }
 
-func (m *machine) claim(t *rapid.T, name regions.ModelName, tried []regions.PodID) {
-	lease, refusal := m.pool.Claim(m.now, regions.Request{Model: name, Tried: tried})
+func (m *machine) claim(t *rapid.T, name core.ModelName, tried []core.PodID) {
+	lease, refusal := m.pool.Claim(m.now, core.Request{Model: name, Tried: tried})
 	able, left := 0, 0
 	for id := range m.set {
 		if m.able(id, name) {
@@ -184,7 +184,7 @@ func (m *machine) claim(t *rapid.T, name regions.ModelName, tried []regions.PodI
 			}
 		}
 	}
-	on := map[regions.ModelName]int{}
+	on := map[core.ModelName]int{}
 	switch refusal {
 	case pool.Claimed:
 		id := lease.Pod().ID
@@ -222,8 +222,8 @@ func (m *machine) release(t *rapid.T) {
 		t.Skip("nothing is claimed")
 	}
 	i := rapid.IntRange(0, len(m.leases)-1).Draw(t, "lease")
-	m.leases[i].lease.Done(m.now, regions.Outcome{
-		End: regions.End(rapid.IntRange(1, 6).Draw(t, "end")), Took: time.Second, TTFT: time.Millisecond,
+	m.leases[i].lease.Done(m.now, core.Outcome{
+		End: core.End(rapid.IntRange(1, 6).Draw(t, "end")), Took: time.Second, TTFT: time.Millisecond,
 	})
 	m.done = append(m.done, m.leases[i].lease)
 	m.leases = slices.Delete(m.leases, i, i+1)
@@ -272,13 +272,13 @@ func (m *machine) check(t *rapid.T) {
 // checkHalf checks that at most half of the pods that pass their probes are
 // ejected.
 func (m *machine) checkHalf(t *rapid.T) {
-	taking, ejected := map[regions.ModelName]int{}, map[regions.ModelName]int{}
+	taking, ejected := map[core.ModelName]int{}, map[core.ModelName]int{}
 	for _, info := range m.pool.Pods() {
-		if !m.takes(info.ID, info.Model) || info.State == regions.PodDraining {
+		if !m.takes(info.ID, info.Model) || info.State == core.PodDraining {
 			continue // possibly a removed pod with the same ID
 		}
 		taking[info.Model]++
-		if info.State == regions.PodEjected {
+		if info.State == core.PodEjected {
 			ejected[info.Model]++
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
@@ -46,7 +46,7 @@ type rank struct {
 
 // SetRanks records the running and waiting requests of each data-parallel rank of the pod id. A rank that reports no numbers
 // has -1 running requests. If the pod has fewer than two ranks, requests to it name no rank.
-func (p *Pool) SetRanks(now time.Time, id regions.PodID, loads []capacity.Load) {
+func (p *Pool) SetRanks(now time.Time, id core.PodID, loads []capacity.Load) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	server := p.pods[id]
@@ -97,7 +97,7 @@ func (rs *ranks) haveRoom() bool {
 	return rs != nil && slices.ContainsFunc(rs.all, hasNoQueue)
 }
 
-func newRanks(id regions.PodID, count int) *ranks {
+func newRanks(id core.PodID, count int) *ranks {
 	made := &ranks{all: make([]*rank, count)}
 	for i := range made.all {
 		made.all[i] = &rank{number: i, holder: string(id) + " rank " + strconv.Itoa(i)}
@@ -121,7 +121,7 @@ func (rs *ranks) areNamed(now time.Time) bool {
 
 // chooseRankLocked chooses a rank of b's pod for req, and returns the rank and how many bytes of the prompt it is expected
 // to have cached. server is b's description as a candidate.
-func (p *Pool) chooseRankLocked(now time.Time, b *backend, req *regions.Request, server *balance.Candidate) (chosen *rank, cached int) {
+func (p *Pool) chooseRankLocked(now time.Time, b *backend, req *core.Request, server *balance.Candidate) (chosen *rank, cached int) {
 	rs := b.pod.ranks
 	candidates := p.scratch.rankCandidates[:0]
 	longest := 0
@@ -156,8 +156,8 @@ func (p *Pool) chooseRankLocked(now time.Time, b *backend, req *regions.Request,
 // taken to run that share at once, unless it has had a queue for rankFullAfter.
 func (rs *ranks) candidate(now time.Time, r *rank, server *balance.Candidate) balance.Candidate {
 	load := r.inFlight
-	share := max(1, server.ModelSlots/regions.MilliSlots(len(rs.all)))
-	parallel := int((share + regions.Slots(1) - 1) / regions.Slots(1))
+	share := max(1, server.ModelSlots/core.MilliSlots(len(rs.all)))
+	parallel := int((share + core.Slots(1) - 1) / core.Slots(1))
 	if now.Sub(rs.reportedAt) <= freshFor {
 		load += r.others
 		if !r.queuedSince.IsZero() && now.Sub(r.queuedSince) >= rankFullAfter {
@@ -165,7 +165,7 @@ func (rs *ranks) candidate(now time.Time, r *rank, server *balance.Candidate) ba
 		}
 	}
 	return balance.Candidate{
-		Pod: regions.PodID(r.holder), LastClaim: r.lastClaim, Draw: server.Draw * uint32(r.number+1),
+		Pod: core.PodID(r.holder), LastClaim: r.lastClaim, Draw: server.Draw * uint32(r.number+1),
 		InFlight: load, ModelInFlight: load, Slots: share, ModelSlots: share, Prefill: r.prefill,
 		SharedBytes: server.SharedBytes, SharedUses: server.SharedUses,
 		ServiceBytes: server.ServiceBytes, Parallel: parallel,
@@ -192,7 +192,7 @@ func (r *leaseRank) release() {
 }
 
 // occupyRank counts the lease's request on a rank of its pod.
-func (l *Lease) occupyRank(now time.Time, r *rank, req *regions.Request) {
+func (l *Lease) occupyRank(now time.Time, r *rank, req *core.Request) {
 	l.rank = leaseRank{chosen: r, of: l.backend.pod.ranks}
 	r.inFlight++
 	r.prefill += l.stream.uncached

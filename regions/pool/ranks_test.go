@@ -5,17 +5,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 type seat struct {
-	pod  regions.PodID
+	pod  core.PodID
 	rank int
 }
 
-func startOnRank(t *testing.T, p *pool.Pool, now time.Time, req regions.Request) (*pool.Lease, seat) {
+func startOnRank(t *testing.T, p *pool.Pool, now time.Time, req core.Request) (*pool.Lease, seat) {
 	t.Helper()
 	l, refusal := p.Claim(now, req)
 	if refusal != pool.Claimed {
@@ -50,7 +50,7 @@ func TestConversationsSpreadOverRanksAndStay(t *testing.T) {
 			}
 		}
 		for _, l := range leases {
-			l.Done(now, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: 4 * time.Second, Parts: true})
+			l.Done(now, core.Outcome{End: core.EndServed, TTFT: time.Second, Took: 4 * time.Second, Parts: true})
 		}
 	}
 	if info, _ := p.Pod("a", "llama"); info.Ranks != 4 || p.Models(epoch, nil)[0].Pods.Ready != 2 {
@@ -62,18 +62,18 @@ func TestRankWithOtherSendersRequestsIsAvoided(t *testing.T) {
 	p := caching("a=llama:64")
 	p.SetRanks(epoch, "a", []capacity.Load{{Running: 9}, {}, {Running: 9}})
 	for range 8 {
-		if _, got := startOnRank(t, p, epoch, regions.Request{Model: "llama"}); got.rank != 1 {
+		if _, got := startOnRank(t, p, epoch, core.Request{Model: "llama"}); got.rank != 1 {
 			t.Fatalf("a request went to rank %d", got.rank)
 		}
 	}
 }
 
 func TestServerThatRefusesARankChoosesForAWhile(t *testing.T) {
-	p, req := caching("a=llama:64"), regions.Request{Model: "llama"}
+	p, req := caching("a=llama:64"), core.Request{Model: "llama"}
 	p.SetRanks(epoch, "a", make([]capacity.Load, 2))
 	refused, _ := startOnRank(t, p, epoch, req)
 	refused.RecordRankAccepted(epoch, false)
-	refused.Done(epoch, regions.Outcome{End: regions.EndNotStarted})
+	refused.Done(epoch, core.Outcome{End: core.EndNotStarted})
 	_, soon := startOnRank(t, p, at(time.Minute), req)
 	_, later := startOnRank(t, p, at(5*time.Minute), req)
 	if soon.rank >= 0 || later.rank < 0 {
@@ -87,7 +87,7 @@ func TestGaugeOfOneRankSetsNoLimit(t *testing.T) {
 		runStreams(t, p, 96)
 		for second := range 6 {
 			now := at(time.Duration(second) * time.Second)
-			facts := regions.Facts{At: now, Active: 96, KV: 600, Generated: int64(1 + second)}
+			facts := core.Facts{At: now, Active: 96, KV: 600, Generated: int64(1 + second)}
 			if second >= 2 {
 				facts.Active = counted
 				facts.Waiting = 10
@@ -107,7 +107,7 @@ func TestBusiestRankKeepsItsConversationsWhileItHasSlots(t *testing.T) {
 	for id := range uint64(16) {
 		l, home := startOnRank(t, p, epoch, conversation(id, 40))
 		homes[id] = home
-		l.Done(epoch, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: 4 * time.Second, Parts: true})
+		l.Done(epoch, core.Outcome{End: core.EndServed, TTFT: time.Second, Took: 4 * time.Second, Parts: true})
 	}
 	for id := range uint64(16) {
 		if homes[id] != homes[0] {
@@ -130,7 +130,7 @@ func TestServerIsFullOnlyIfEveryRankHasAQueue(t *testing.T) {
 		for second := range 6 {
 			now := at(time.Duration(second) * time.Second)
 			p.SetRanks(now, "a", loads)
-			p.SetFacts(now, "a", "llama", regions.Facts{At: now, Active: 40, Waiting: 2 * queues, KV: 200, Generated: int64(1 + second)})
+			p.SetFacts(now, "a", "llama", core.Facts{At: now, Active: 40, Waiting: 2 * queues, KV: 200, Generated: int64(1 + second)})
 		}
 		if info, _ := p.Pod("a", "llama"); info.Slots > 40 != wantsRoom {
 			t.Errorf("%d of 4 ranks have a queue at 40 running requests: %d slots", queues, info.Slots)
@@ -146,7 +146,7 @@ func TestConversationLeavesARankOnlyIfItsQueueLasts(t *testing.T) {
 		for id := range uint64(16) {
 			l, got := startOnRank(t, p, epoch, conversation(id, 40))
 			home = got
-			l.Done(epoch, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: 20 * time.Second, Parts: true})
+			l.Done(epoch, core.Outcome{End: core.EndServed, TTFT: time.Second, Took: 20 * time.Second, Parts: true})
 		}
 		loads := slices.Repeat([]capacity.Load{{Running: 6}}, 4)
 		loads[home.rank] = capacity.Load{Running: 4, Waiting: 4}
@@ -183,11 +183,11 @@ func TestServerMayReadAllItsPromptsOnOneRank(t *testing.T) {
 	// silenceAllowed returns how long a server may read four long prompts before it is suspected of a stall.
 	silenceAllowed := func(ranks int) time.Duration {
 		r := newRegion(t, "a=llama:64")
-		r.canariesGet(regions.SawTimeout)
+		r.canariesGet(core.SawTimeout)
 		r.pool.SetRanks(r.now, "a", make([]capacity.Load, ranks))
 		begun := r.now
 		for range 4 {
-			l := r.start(regions.Request{Streams: true, PromptBytes: 1_000_000})
+			l := r.start(core.Request{Streams: true, PromptBytes: 1_000_000})
 			l.RecordRankAccepted(r.now, false) // so that the server chooses the ranks
 		}
 		for r.status().Failing == 0 && r.now.Sub(begun) < time.Hour {

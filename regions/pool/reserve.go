@@ -5,18 +5,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
-	defaultLowShare regions.Permille = 750
+	defaultLowShare core.Permille = 750
 
 	// reserveFor is how long a model keeps some slots from requests of low priority after its last request of a higher priority.
 	reserveFor = 15 * time.Minute
 
 	// peerReserveFor is how long this agent keeps slots from requests of low priority after another agent has reported doing
 	// so. Agents repeat that report with every status.
-	peerReserveFor = 10 * regions.StatusEvery
+	peerReserveFor = 10 * core.StatusEvery
 )
 
 // reserve is a model's state for keeping some slots free for requests of normal and high priority.
@@ -27,34 +27,34 @@ type reserve struct {
 
 // reserves holds the reserve of each model.
 type reserves struct {
-	lowShare atomic.Int64                   // in permille; see Pool.SetLowShare
-	byModel  map[regions.ModelName]*reserve // guarded by the pool's lock
+	lowShare atomic.Int64                // in permille; see Pool.SetLowShare
+	byModel  map[core.ModelName]*reserve // guarded by the pool's lock
 }
 
 // SetLowShare sets the share of a pod's capacity up to which requests of low priority may start on the pod, while the model
-// also gets requests of a higher priority. Zero selects three quarters. With [regions.Whole], no slots are kept free, and
+// also gets requests of a higher priority. Zero selects three quarters. With [core.Whole], no slots are kept free, and
 // requests of low priority are counted like all others.
-func (p *Pool) SetLowShare(share regions.Permille) {
+func (p *Pool) SetLowShare(share core.Permille) {
 	p.reserves.lowShare.Store(int64(share))
 }
 
 // share returns the share of a pod's capacity up to which requests of low priority may start.
-func (rs *reserves) share() regions.Permille {
-	return cmp.Or(regions.Permille(rs.lowShare.Load()), defaultLowShare)
+func (rs *reserves) share() core.Permille {
+	return cmp.Or(core.Permille(rs.lowShare.Load()), defaultLowShare)
 }
 
-func (rs *reserves) yields(class regions.Class) bool {
-	return class < regions.ClassNormal && rs.share() < regions.Whole
+func (rs *reserves) yields(class core.Class) bool {
+	return class < core.ClassNormal && rs.share() < core.Whole
 }
 
 // UsesSpareCapacity reports whether requests of the given class take only spare capacity, and so are left out of the load by
 // which directors plan.
-func (p *Pool) UsesSpareCapacity(class regions.Class) bool { return p.reserves.yields(class) }
+func (p *Pool) UsesSpareCapacity(class core.Class) bool { return p.reserves.yields(class) }
 
 // ShareReserves makes this agent keep slots from requests of low priority for each model for which any agent in region does
 // so. That is needed because a batch job and interactive users may reach different agents. Call it with every status. region
 // may be nil.
-func (p *Pool) ShareReserves(now time.Time, region *regions.Region) {
+func (p *Pool) ShareReserves(now time.Time, region *core.Region) {
 	if region == nil {
 		return
 	}
@@ -70,8 +70,8 @@ func (p *Pool) ShareReserves(now time.Time, region *regions.Region) {
 
 // AddLowQueued updates models, a result of [Pool.Models], with the number of queued requests of low priority, which low
 // gives by model. Those requests do not count toward the expected wait, because all other requests overtake them.
-func (p *Pool) AddLowQueued(models []regions.ModelStatus, low map[regions.ModelName]int) {
-	if !p.UsesSpareCapacity(regions.ClassLow) {
+func (p *Pool) AddLowQueued(models []core.ModelStatus, low map[core.ModelName]int) {
+	if !p.UsesSpareCapacity(core.ClassLow) {
 		return
 	}
 	for i := range models {
@@ -83,8 +83,8 @@ func (p *Pool) AddLowQueued(models []regions.ModelStatus, low map[regions.ModelN
 
 // renew makes req's model keep some slots from requests of low priority for another reserveFor, if req needs a
 // slot and has more than low priority.
-func (rs *reserves) renew(now time.Time, req *regions.Request) {
-	if req.Class >= regions.ClassNormal && !req.Aside {
+func (rs *reserves) renew(now time.Time, req *core.Request) {
+	if req.Class >= core.ClassNormal && !req.Aside {
 		rs.byModel[req.Model].until = now.Add(reserveFor)
 	}
 }
@@ -92,8 +92,8 @@ func (rs *reserves) renew(now time.Time, req *regions.Request) {
 // restrains reports whether req must leave some slots free, because it has low priority and its model has recently had
 // requests of a higher priority. A request that resumes a stream, or whose state is on a pod, is exempt, because it belongs
 // to work that has already been admitted.
-func (rs *reserves) restrains(now time.Time, req *regions.Request) bool {
-	if !rs.yields(req.Class) || req.UsesReserve || req.Same != (regions.Fingerprint{}) || Pinned(*req) {
+func (rs *reserves) restrains(now time.Time, req *core.Request) bool {
+	if !rs.yields(req.Class) || req.UsesReserve || req.Same != (core.Fingerprint{}) || Pinned(*req) {
 		return false
 	}
 	r := rs.byModel[req.Model]
@@ -103,7 +103,7 @@ func (rs *reserves) restrains(now time.Time, req *regions.Request) bool {
 // isReservedLocked reports whether b's remaining free slots are reserved for higher priorities, so that req may not take
 // one. If this agent has no request of low priority running for the model, req may take any slot, so that a batch job never
 // starves.
-func (p *Pool) isReservedLocked(now time.Time, b *backend, req *regions.Request) bool {
+func (p *Pool) isReservedLocked(now time.Time, b *backend, req *core.Request) bool {
 	if !p.reserves.restrains(now, req) {
 		return false
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/cachesize"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
@@ -24,7 +24,7 @@ type savedProofs struct {
 
 // savedCache is the measured cache size of those pods of a model that report the same nominal size.
 type savedCache struct {
-	Model regions.ModelName `json:"model"`
+	Model core.ModelName `json:"model"`
 	cachesize.Shown
 }
 
@@ -34,12 +34,12 @@ const maxCacheTokens = 1 << 40
 // savedProof is the saved proof of one model on one pod. An entry with an empty Pod instead holds the size at which the
 // model's pods were last full, which stays useful after those pods are gone.
 type savedProof struct {
-	Model   regions.ModelName `json:"model"`
-	Pod     regions.PodID     `json:"pod,omitempty"`
-	Version uint32            `json:"model_version,omitempty"`
-	Config  uint64            `json:"config,omitempty,string"`
-	Running int               `json:"running"`
-	Full    bool              `json:"full,omitempty"`
+	Model   core.ModelName `json:"model"`
+	Pod     core.PodID     `json:"pod,omitempty"`
+	Version uint32         `json:"model_version,omitempty"`
+	Config  uint64         `json:"config,omitempty,string"`
+	Running int            `json:"running"`
+	Full    bool           `json:"full,omitempty"`
 }
 
 // Proofs encodes what the pods have shown of their slots and cache sizes, so that [Pool.RestoreProofs] can load it after a
@@ -58,7 +58,7 @@ func (p *Pool) listProofs() (all []savedProof) {
 	defer p.mu.Unlock()
 	for _, m := range p.sortedModelsLocked() {
 		if m.podSize.shown > 0 {
-			all = append(all, savedProof{Model: m.name, Running: int(m.podSize.shown / regions.Slots(1)), Full: true})
+			all = append(all, savedProof{Model: m.name, Running: int(m.podSize.shown / core.Slots(1)), Full: true})
 		}
 		for _, b := range m.backends {
 			if proof := b.size.estimator.Shown(); proof.Running > 1 || proof.Full {
@@ -119,12 +119,12 @@ func (p *Pool) applySavedLocked(now time.Time) {
 	})
 	p.saved.Proofs = slices.DeleteFunc(p.saved.Proofs, func(saved savedProof) (applied bool) {
 		if m := p.models[saved.Model]; m != nil && saved.Pod == "" {
-			m.podSize.restore(regions.Slots(saved.Running))
+			m.podSize.restore(core.Slots(saved.Running))
 			return true
 		}
 		b := p.backendLocked(saved.Pod, saved.Model)
 		if b != nil {
-			of := regions.Fingerprint{Version: saved.Version, ConfigHash: saved.Config}
+			of := core.Fingerprint{Version: saved.Version, ConfigHash: saved.Config}
 			b.size.restore(now, capacity.Proof{Running: saved.Running, Full: saved.Full}, of)
 			b.updateSlots(now, &p.options)
 		}
@@ -137,8 +137,8 @@ func (p *Pool) applySavedLocked(now time.Time) {
 // PodCache describes the prefix cache of one model on one pod.
 type PodCache struct {
 	// ID is a hash of the pod and the model.
-	ID          uint64              `json:"id"`
-	Fingerprint regions.Fingerprint `json:"fingerprint"`
+	ID          uint64           `json:"id"`
+	Fingerprint core.Fingerprint `json:"fingerprint"`
 	// Emptied is the last time at which the cache may have been empty.
 	Emptied time.Time `json:"emptied"`
 }
@@ -194,8 +194,8 @@ func (b *backend) cacheID() uint64 {
 
 // hasLostCache reports whether this process has seen the pod restart, or run a model other than filledBy, the model that
 // filled the cache. The previous process may not have noticed that yet.
-func (b *backend) hasLostCache(filledBy regions.Fingerprint) bool {
-	var unknown regions.Fingerprint
+func (b *backend) hasLostCache(filledBy core.Fingerprint) bool {
+	var unknown core.Fingerprint
 	current := b.facts.Fingerprint
 	hasOtherModel := current != unknown && filledBy != unknown && current != filledBy
 	return b.checks.outages > 0 || hasOtherModel

@@ -3,24 +3,24 @@ package pool_test
 import (
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 const savedProofs = `{"version":1,"proofs":[{"model":"llama","running":24,"full":true},` +
 	`{"model":"llama","pod":"a","model_version":1,"config":"7","running":24,"full":true}]}`
 
-func restored(data []byte, pod regions.PodID) (*pool.Pool, error) {
+func restored(data []byte, pod core.PodID) (*pool.Pool, error) {
 	p := inferring("gone=llama")
 	err := p.RestoreProofs(data)
-	p.SetPods(epoch, []regions.Pod{{ID: pod, Models: []regions.PodModel{{Name: "llama"}}}})
-	p.SetChecks(epoch, pod, "llama", checksFor[regions.PodWarming])
+	p.SetPods(epoch, []core.Pod{{ID: pod, Models: []core.PodModel{{Name: "llama"}}}})
+	p.SetChecks(epoch, pod, "llama", checksFor[core.PodWarming])
 	return p, err
 }
 
 func TestProofHoldsForTheSamePodAndModel(t *testing.T) {
 	for name, c := range map[string]struct {
-		pod             regions.PodID
+		pod             core.PodID
 		version         uint32
 		proven, podSize int
 	}{
@@ -29,9 +29,9 @@ func TestProofHoldsForTheSamePodAndModel(t *testing.T) {
 		"another version": {"a", 2, 0, 1},
 	} {
 		p, err := restored([]byte(savedProofs), c.pod)
-		p.SetFacts(epoch, c.pod, "llama", regions.Facts{Active: -1, Waiting: -1, Fingerprint: regions.Fingerprint{Version: c.version, ConfigHash: 7}})
+		p.SetFacts(epoch, c.pod, "llama", core.Facts{Active: -1, Waiting: -1, Fingerprint: core.Fingerprint{Version: c.version, ConfigHash: 7}})
 		info, _ := p.Pod(c.pod, "llama")
-		if size, _ := p.PodSize("llama"); err != nil || info.Proven != c.proven || info.Unproven != (c.proven == 0) || size != regions.Slots(c.podSize) {
+		if size, _ := p.PodSize("llama"); err != nil || info.Proven != c.proven || info.Unproven != (c.proven == 0) || size != core.Slots(c.podSize) {
 			t.Errorf("%s: %+v, a size of %d, %v", name, info, size, err)
 		}
 		if got := string(p.Proofs()); c.proven > 0 && got != savedProofs {

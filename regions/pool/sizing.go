@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
@@ -28,35 +28,35 @@ const (
 type sizing struct {
 	capacity.Size // whether stated or estimated, and ignoring slow start
 
-	source        regions.SlotsSource
+	source        core.SlotsSource
 	rampsByWeight bool      // slow start lowers only the backend's weight, not its limit
 	gauged        time.Time // when the engine last reported its queue
 	gauges        capacity.GaugeCheck
 	estimator     capacity.Estimator
 	arrivals      capacity.Arrivals
-	provenFor     regions.Fingerprint // the version of the model to which the estimator's proof applies
+	provenFor     core.Fingerprint // the version of the model to which the estimator's proof applies
 }
 
 // update recomputes the size from given, whose lowest maximum comes from source. wouldGuess means that the pool would guess
 // the size if there were no maximum.
-func (s *sizing) update(now time.Time, given capacity.Given, source regions.SlotsSource, wouldGuess bool) {
+func (s *sizing) update(now time.Time, given capacity.Given, source core.SlotsSource, wouldGuess bool) {
 	s.Size = s.estimator.Size(now, given)
-	replacesGuess := wouldGuess && source == regions.SlotsConfigured && s.Basis == capacity.Stated
+	replacesGuess := wouldGuess && source == core.SlotsConfigured && s.Basis == capacity.Stated
 	s.rampsByWeight = s.Basis == capacity.Guessed || replacesGuess
 	s.source = source
 	if s.Basis == capacity.Found {
-		s.source = regions.SlotsLearned
+		s.source = core.SlotsLearned
 	}
 }
 
 // isEstimated reports whether the size is neither configured nor reported.
-func (s *sizing) isEstimated() bool { return s.source == regions.SlotsLearned }
+func (s *sizing) isEstimated() bool { return s.source == core.SlotsLearned }
 
 // hasGauges reports whether the pool relies on the engine's report of its queue.
 func (s *sizing) hasGauges(now time.Time) bool { return now.Sub(s.gauged) < gaugesFor }
 
 // restore sets the proof that an earlier process has saved for the model with the given fingerprint.
-func (s *sizing) restore(now time.Time, proof capacity.Proof, of regions.Fingerprint) {
+func (s *sizing) restore(now time.Time, proof capacity.Proof, of core.Fingerprint) {
 	s.provenFor = of
 	s.estimator.Restore(now, proof)
 }
@@ -135,7 +135,7 @@ func (b *backend) parallel() int {
 // mayQueueLocked reports whether b's pod, which holds inFlight requests, may be sent req although req will have to wait
 // inside it. It may not if that would exceed the operator's maximum, a limit learned from the pod's refusals or a shared
 // context, or during the pause after a refusal.
-func (p *Pool) mayQueueLocked(now time.Time, b *backend, req *regions.Request, inFlight int) bool {
+func (p *Pool) mayQueueLocked(now time.Time, b *backend, req *core.Request, inFlight int) bool {
 	given, _ := b.given(now, &p.options)
 	limit := b.size.estimator.Refusals.Slots(cmp.Or(given.Configured, math.MaxInt))
 	return inFlight < limit && !b.refusals.isPaused(now) && p.hasContextForLocked(now, b, req)
@@ -188,7 +188,7 @@ func (m *model) refreshSlots(now time.Time, o *Options) {
 // given returns the estimator's inputs for this backend: the configured and reported maximums, the default, and the slots
 // that are guessed for the model's pods. The second result is the source of the lowest maximum, or SlotsLearned if there is
 // no maximum.
-func (b *backend) given(now time.Time, o *Options) (capacity.Given, regions.SlotsSource) {
+func (b *backend) given(now time.Time, o *Options) (capacity.Given, core.SlotsSource) {
 	f := &b.facts
 	w := b.workers
 	m := b.model
@@ -203,15 +203,15 @@ func (b *backend) given(now time.Time, o *Options) (capacity.Given, regions.Slot
 		slots = w.scale(w.Slots)
 		source = w.Source
 	}
-	isStated := source == regions.SlotsReported || w != nil
+	isStated := source == core.SlotsReported || w != nil
 	isLower := isStated && slots > 0 && slots <= g.Configured
 	switch {
 	case g.Configured > 0 && !isLower:
-		return g, regions.SlotsConfigured
-	case slots > 0 && source == regions.SlotsReported:
+		return g, core.SlotsConfigured
+	case slots > 0 && source == core.SlotsReported:
 		g.Reported = slots
 		return g, source
-	case slots > 0 && source != regions.SlotsLearned:
+	case slots > 0 && source != core.SlotsLearned:
 		g.Configured = slots
 		return g, source
 	case slots > 0:
@@ -219,7 +219,7 @@ func (b *backend) given(now time.Time, o *Options) (capacity.Given, regions.Slot
 	}
 	if !o.Infer {
 		g.Configured = g.Default
-		return g, regions.SlotsLearned
+		return g, core.SlotsLearned
 	}
 	g.Guess = w.scale(m.sizing.guess)
 	g.Small = b.pod.small
@@ -228,7 +228,7 @@ func (b *backend) given(now time.Time, o *Options) (capacity.Given, regions.Slot
 	if m.sizing.found > 0 {
 		g.Sibling = w.scale(m.sizing.found)
 	}
-	return g, regions.SlotsLearned
+	return g, core.SlotsLearned
 }
 
 // recordServed passes a completed request to the estimator. It returns the request's duration less the time that the
@@ -245,7 +245,7 @@ func (b *backend) recordServed(now time.Time, sample capacity.Sample, o *Options
 
 // applyGauges passes f, a new reading of the pod's gauges, to the estimator. It withholds the counts of requests while late
 // first tokens contradict them; see [capacity.GaugeCheck].
-func (b *backend) applyGauges(now time.Time, f regions.Facts, o *Options) {
+func (b *backend) applyGauges(now time.Time, f core.Facts, o *Options) {
 	e := &b.size.estimator
 	known := b.requests.inFlight + b.peers.inFlight(now) + b.sharedLoad(now)
 	if f.Batch > 0 && f.Waiting >= 0 {
@@ -273,7 +273,7 @@ func (b *backend) applyGauges(now time.Time, f regions.Facts, o *Options) {
 
 // checkGauges compares f, a new reading of the pod's gauges, with streams, the load that the first tokens of typical senders
 // show. If the gauges keep missing a queue, it limits the senders that fill the queue, or stops relying on the gauges.
-func (b *backend) checkGauges(now time.Time, f *regions.Facts, streams capacity.Load, o *Options) {
+func (b *backend) checkGauges(now time.Time, f *core.Facts, streams capacity.Load, o *Options) {
 	s, m := &b.size, b.model
 	gauges := capacity.Load{Running: f.Active, Waiting: f.Waiting}
 	isGenerating := b.streams.producing > 0 && b.stall.silent < silentAfter && !b.mayAwaitLoad(now)
@@ -294,7 +294,7 @@ func (b *backend) checkGauges(now time.Time, f *regions.Facts, streams capacity.
 }
 
 // holdLocked records that a request must wait in the gateway for the pods in choice.full, which may raise their limits.
-func (p *Pool) holdLocked(now time.Time, choice *podChoice, m *model, req *regions.Request) {
+func (p *Pool) holdLocked(now time.Time, choice *podChoice, m *model, req *core.Request) {
 	if !m.traffic.hold(now) {
 		return
 	}
@@ -360,7 +360,7 @@ func (l *Lease) mayBeQueued() bool {
 
 // EstimatedSlots returns the slots of the named model on the pod id if the pool has had to estimate them. It returns 0 if
 // they are configured or reported, or if the pod is unknown.
-func (p *Pool) EstimatedSlots(id regions.PodID, name regions.ModelName) int {
+func (p *Pool) EstimatedSlots(id core.PodID, name core.ModelName) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if b := p.backendLocked(id, name); b != nil && b.size.isEstimated() {
@@ -388,8 +388,8 @@ func (l *Lease) TimeRequest(sent time.Time) (served func(now time.Time)) {
 
 // checkProof discards what the pod has proven if current, the fingerprint of the model that the pod has now, differs from
 // the version or configuration for which it was proven.
-func (b *backend) checkProof(current regions.Fingerprint) {
-	var unknown regions.Fingerprint
+func (b *backend) checkProof(current core.Fingerprint) {
+	var unknown core.Fingerprint
 	if current == unknown {
 		return
 	}
@@ -416,7 +416,7 @@ func (b *backend) forgetSize() {
 
 // withoutUndercount returns the pod's report f, with its counts of requests marked as unknown if the engine evidently runs
 // more requests than f says.
-func (b *backend) withoutUndercount(now time.Time, f regions.Facts) regions.Facts {
+func (b *backend) withoutUndercount(now time.Time, f core.Facts) core.Facts {
 	if f.Active >= 0 && f.Batch <= 0 && b.workers == nil && b.size.gauges.Undercounts(now, f.Active, b.streams.producing) {
 		f.Active = -1
 		f.Waiting = -1

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
@@ -14,7 +14,7 @@ import (
 // openStream claims a pod for a stream with a 1,000-byte prompt.
 func openStream(t *testing.T, p *pool.Pool, now time.Time, blocks ...uint64) *pool.Lease {
 	t.Helper()
-	l, refusal := p.Claim(now, regions.Request{Model: "llama", Streams: true, PromptBytes: 1000, Prefix: blocks})
+	l, refusal := p.Claim(now, core.Request{Model: "llama", Streams: true, PromptBytes: 1000, Prefix: blocks})
 	if refusal != pool.Claimed {
 		t.Fatalf("claim: %v", refusal)
 	}
@@ -22,9 +22,9 @@ func openStream(t *testing.T, p *pool.Pool, now time.Time, blocks ...uint64) *po
 }
 
 // runStreams opens n streams, each of which gets its first token after 100 ms.
-func runStreams(t *testing.T, p *pool.Pool, n int, blocks ...uint64) (pods map[regions.PodID]int) {
+func runStreams(t *testing.T, p *pool.Pool, n int, blocks ...uint64) (pods map[core.PodID]int) {
 	t.Helper()
-	pods = map[regions.PodID]int{}
+	pods = map[core.PodID]int{}
 	for range n {
 		l := openStream(t, p, epoch, blocks...)
 		l.RecordFirstToken(epoch, 100*time.Millisecond, 1000)
@@ -41,20 +41,20 @@ func inferring(text string) *pool.Pool {
 
 func TestFullEngineGetsNoRequests(t *testing.T) {
 	for name, c := range map[string]struct {
-		facts       regions.Facts
+		facts       core.Facts
 		slots, room int
 	}{
-		"memory half used":    {regions.Facts{Active: 45, KV: 450}, 90, 45},
-		"memory nearly used":  {regions.Facts{Active: 95, KV: 950}, 90, 0},
-		"requests wait":       {regions.Facts{Active: 40, Waiting: 24}, 40, 0},
-		"Triton's next batch": {regions.Facts{Active: -1, Waiting: 24}, 256, 232},
+		"memory half used":    {core.Facts{Active: 45, KV: 450}, 90, 45},
+		"memory nearly used":  {core.Facts{Active: 95, KV: 950}, 90, 0},
+		"requests wait":       {core.Facts{Active: 40, Waiting: 24}, 40, 0},
+		"Triton's next batch": {core.Facts{Active: -1, Waiting: 24}, 256, 232},
 	} {
 		p := ready("a=llama:256")
 		for _, c.facts.At = range []time.Time{at(time.Second), at(2 * time.Second)} {
 			p.SetFacts(c.facts.At, "a", "llama", c.facts)
 		}
 		fitting, configured := p.PodSize("llama")
-		if status := p.Models(c.facts.At, nil)[0]; status.Slots != regions.Slots(c.slots) || fitting != status.Slots || configured != regions.Slots(256) {
+		if status := p.Models(c.facts.At, nil)[0]; status.Slots != core.Slots(c.slots) || fitting != status.Slots || configured != core.Slots(256) {
 			t.Errorf("%s: status has %d milli-slots, pod size is %d of %d; want %d slots", name, status.Slots, fitting, configured, c.slots)
 		}
 		if got := room(p, c.facts.At); got != c.room {
@@ -68,7 +68,7 @@ func TestStaleQueueDoesNotBlockAPod(t *testing.T) {
 		p, d := ready("a=llama:256"), time.Second
 		for ; d < 5*time.Minute; d += time.Second {
 			if p.Tick(at(d)); d < reportFor {
-				p.SetFacts(at(d), "a", "llama", regions.Facts{Active: 1, Waiting: 2, At: at(d)})
+				p.SetFacts(at(d), "a", "llama", core.Facts{Active: 1, Waiting: 2, At: at(d)})
 			}
 		}
 		if room(p, at(d)) == 0 {
@@ -84,7 +84,7 @@ func TestPromptFirstTokensRaiseUnknownSlots(t *testing.T) {
 
 	p = inferring("a=llama b=llama")
 	for range 20 {
-		l, _ := p.Claim(epoch, regions.Request{Model: "llama", Streams: true, Pods: []regions.PodID{"a"}})
+		l, _ := p.Claim(epoch, core.Request{Model: "llama", Streams: true, Pods: []core.PodID{"a"}})
 		l.RecordFirstToken(epoch, time.Second, 0)
 	}
 	p.Tick(at(time.Second))
@@ -138,10 +138,10 @@ func TestLateFirstTokensOverruleGaugesThatClaimRoom(t *testing.T) {
 			openStream(t, p, epoch)
 		}
 		for d := time.Second; d <= c.lasts; d += time.Second {
-			p.SetFacts(at(d), "a", "llama", regions.Facts{Active: 40 + c.late - c.reported, Waiting: c.reported, Generated: int64(d), At: at(d)})
+			p.SetFacts(at(d), "a", "llama", core.Facts{Active: 40 + c.late - c.reported, Waiting: c.reported, Generated: int64(d), At: at(d)})
 			p.Tick(at(d))
 		}
-		if p.Models(at(c.lasts), nil)[0].Slots != regions.Slots(c.slots) {
+		if p.Models(at(c.lasts), nil)[0].Slots != core.Slots(c.slots) {
 			t.Errorf("%s: got %s, want %d slots", name, show(p), c.slots)
 		}
 	}
@@ -159,7 +159,7 @@ func TestHiddenBacklogProvesNoSize(t *testing.T) {
 		l.RecordFirstToken(epoch, 3*time.Second, 1000)
 	}
 	for d := time.Second; d <= 4*time.Second; d += time.Second {
-		p.SetFacts(at(d), "a", "llama", regions.Facts{Active: 80, Generated: int64(d), At: at(d)})
+		p.SetFacts(at(d), "a", "llama", core.Facts{Active: 80, Generated: int64(d), At: at(d)})
 		p.Tick(at(d))
 	}
 	wantShow(t, p, "a/llama ready 80/70")
@@ -168,10 +168,10 @@ func TestHiddenBacklogProvesNoSize(t *testing.T) {
 // The pod with the fewest requests must not get a whole burst, since it reads one prompt at a time.
 func TestBurstIsSpread(t *testing.T) {
 	p := ready("a=llama:64 b=llama:64 c=llama:64")
-	for id, n := range map[regions.PodID]int{"a": 20, "b": 30, "c": 30} {
-		p.SetFacts(epoch, id, "llama", regions.Facts{Active: n, At: epoch})
+	for id, n := range map[core.PodID]int{"a": 20, "b": 30, "c": 30} {
+		p.SetFacts(epoch, id, "llama", core.Facts{Active: n, At: epoch})
 	}
-	seen := map[regions.PodID]bool{}
+	seen := map[core.PodID]bool{}
 	for range 3 {
 		seen[openStream(t, p, epoch).Pod().ID] = true
 	}
@@ -183,11 +183,11 @@ func TestBurstIsSpread(t *testing.T) {
 func TestCacheAware(t *testing.T) {
 	cacheAware := func() *pool.Pool {
 		o := pool.DefaultOptions()
-		o.Prefixes, o.Selector = new(prefix.Index), func(regions.ModelName) balance.Selector { return balance.CacheAware{} }
+		o.Prefixes, o.Selector = new(prefix.Index), func(core.ModelName) balance.Selector { return balance.CacheAware{} }
 		return readyWith(o, "a=llama:64 b=llama:64 c=llama:64")
 	}
 	t.Run("conversations behind one system prompt", func(t *testing.T) {
-		p, homes := cacheAware(), map[regions.PodID]int{}
+		p, homes := cacheAware(), map[core.PodID]int{}
 		for id := range uint64(12) {
 			first := openStream(t, p, epoch, 1, 100+id, 200+id, 300+id, 400+id, 500+id)
 			first.RecordFirstToken(epoch, time.Second, 1000)
@@ -201,7 +201,7 @@ func TestCacheAware(t *testing.T) {
 		}
 	})
 	t.Run("a conversation waits for short prompts on its pod", func(t *testing.T) {
-		p, pods := cacheAware(), map[regions.PodID]int{}
+		p, pods := cacheAware(), map[core.PodID]int{}
 		pods[complete(t, p, epoch, conversation(1, 72), 0)]++
 		for range 3 {
 			l, _ := p.Claim(epoch, conversation(1, 73))
@@ -223,11 +223,11 @@ func TestBurstBetweenStepsDoesNotHideTheBatchSize(t *testing.T) {
 	p := inferring("a=llama")
 	first := claim(t, p, "llama")
 	for range 39 {
-		first.ClaimSamePod(epoch, regions.Request{Model: "llama"})
+		first.ClaimSamePod(epoch, core.Request{Model: "llama"})
 	}
 	for i, waiting := range []int{0, 32, 32, 32, 0} {
 		now := at(time.Duration(1+i) * time.Second)
-		p.SetFacts(now, "a", "llama", regions.Facts{Active: 8, Waiting: waiting, At: now})
+		p.SetFacts(now, "a", "llama", core.Facts{Active: 8, Waiting: waiting, At: now})
 	}
 	wantShow(t, p, "a/llama ready 40/8")
 }
@@ -237,7 +237,7 @@ func TestPodKeepsAShortQueueWhileItsLimitDips(t *testing.T) {
 		p := inferring("a=llama")
 		for i, active := range []int{97, running + 1, running} {
 			now := at(time.Duration(1+i) * time.Second)
-			p.SetFacts(now, "a", "llama", regions.Facts{Active: active, Waiting: min(2, 2*i), KV: 600, At: now})
+			p.SetFacts(now, "a", "llama", core.Facts{Active: active, Waiting: min(2, 2*i), KV: 600, At: now})
 		}
 		if got := room(p, at(3*time.Second)); got != want {
 			t.Errorf("with %d of 97 running, there is room for %d behind 2, want %d", running, got, want)
@@ -253,11 +253,11 @@ func TestPassingAQueueProvesNoSize(t *testing.T) {
 		lease *pool.Lease
 		sent  time.Time
 	}
-	queues := map[regions.PodID][]running{}
+	queues := map[core.PodID][]running{}
 	offerJob := func() {
 		for i := 0; i < 120 && len(queues["a"])+len(queues["b"]) < 100; i++ {
 			now = now.Add(8 * time.Millisecond)
-			if l, _ := p.Claim(now, regions.Request{Model: "llama"}); l != nil {
+			if l, _ := p.Claim(now, core.Request{Model: "llama"}); l != nil {
 				queues[l.Pod().ID] = append(queues[l.Pod().ID], running{l, now})
 			}
 		}
@@ -266,9 +266,9 @@ func TestPassingAQueueProvesNoSize(t *testing.T) {
 	queues["b"] = slices.Concat(queues["b"][:1], queues["b"][48:50], queues["b"][1:48])
 	for i := range 50 {
 		now = epoch.Add(time.Duration(i+1) * time.Second)
-		for _, pod := range []regions.PodID{"a", "b"} {
+		for _, pod := range []core.PodID{"a", "b"} {
 			r := queues[pod][i]
-			r.lease.Done(now, regions.Outcome{End: regions.EndServed, TTFT: now.Sub(r.sent), Took: now.Sub(r.sent)})
+			r.lease.Done(now, core.Outcome{End: core.EndServed, TTFT: now.Sub(r.sent), Took: now.Sub(r.sent)})
 		}
 	}
 	clear(queues)
@@ -281,9 +281,9 @@ func TestPassingAQueueProvesNoSize(t *testing.T) {
 func TestQueueWithAPolicyStaysInTriton(t *testing.T) {
 	for pods, want := range map[string]int{"a=llama": 100, "a=llama:4": 4} {
 		p := inferring(pods)
-		p.SetFacts(epoch, "a", "llama", regions.Facts{Active: -1, Batch: 1, OwnQueue: true, At: epoch})
+		p.SetFacts(epoch, "a", "llama", core.Facts{Active: -1, Batch: 1, OwnQueue: true, At: epoch})
 		for range 100 {
-			p.Claim(epoch, regions.Request{Model: "llama"})
+			p.Claim(epoch, core.Request{Model: "llama"})
 		}
 		if got := p.Pods()[0].InFlight; got != want {
 			t.Errorf("%s: the pod has %d requests, want %d", pods, got, want)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
@@ -59,13 +59,13 @@ func newSpeedSample(w workSample, overhead, crowding float64) speedSample {
 }
 
 // Speed returns the named model's speed, as its status has it.
-func (p *Pool) Speed(name regions.ModelName) regions.Speed {
+func (p *Pool) Speed(name core.ModelName) core.Speed {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if m := p.models[name]; m != nil {
 		return m.speed.whole.status()
 	}
-	return regions.Speed{}
+	return core.Speed{}
 }
 
 // forget discards what was measured, once it no longer describes the pods.
@@ -105,9 +105,9 @@ func (l *Lease) watchCall() {
 }
 
 // endCall records the end of the lease's request. If it was served, the requests that began before it may simply be long.
-func (l *Lease) endCall(end regions.End) {
+func (l *Lease) endCall(end core.End) {
 	s := &l.backend.model.speed
-	if end == regions.EndServed && len(s.calls) > 0 && !l.arrival.at.Before(s.calls[0].arrival.at) {
+	if end == core.EndServed && len(s.calls) > 0 && !l.arrival.at.Before(s.calls[0].arrival.at) {
 		s.calls = slices.Delete(s.calls, 0, len(s.calls))
 	}
 	s.calls = slices.DeleteFunc(s.calls, func(call *Lease) bool { return call == l })
@@ -127,7 +127,7 @@ func (s *modelSpeed) sampleOverdueCalls(now time.Time) {
 
 // sampleSpeed adds the time that the lease's stream has waited for its first token to the samples of the model's speed, at
 // most once for each stream. It skips streams that may be queued inside their pod.
-func (l *Lease) sampleSpeed(now time.Time, waited regions.Micros) {
+func (l *Lease) sampleSpeed(now time.Time, waited core.Micros) {
 	s := &l.backend.model.speed.start
 	if l.stream.sampled || l.prompt.unseen == 0 || l.mayBeQueued() {
 		return
@@ -150,7 +150,7 @@ func (m *model) sampleLateStreams(now time.Time) {
 	for _, b := range m.backends {
 		for _, l := range b.streams.starting {
 			if waited := now.Sub(l.arrival.at); !b.stall.stalled && waited >= max(lateToken, m.latency.firstTokenDue(l.stream.mostWork)) {
-				l.sampleSpeed(now, regions.MicrosOf(waited))
+				l.sampleSpeed(now, core.MicrosOf(waited))
 			}
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -34,13 +34,13 @@ func (r *region) serveOne(rng *rand.Rand, key string, w workload) {
 	token := w.slower * math.Exp(0.15*rng.NormFloat64()) * float64(20*time.Millisecond)
 	ttft := time.Duration(token * (1 + float64(prompt)/w.read))
 	took := ttft + time.Duration(token*float64(output))
-	l := r.start(regions.Request{Key: key, Streams: w.streams, PromptBytes: 4 * prompt})
+	l := r.start(core.Request{Key: key, Streams: w.streams, PromptBytes: 4 * prompt})
 	if w.streams {
 		l.RecordFirstToken(r.now, ttft, 4*prompt)
 	} else {
 		ttft = took
 	}
-	l.Done(r.now, regions.Outcome{End: regions.EndServed, TTFT: ttft, Took: took, Parts: w.streams, PromptTokens: prompt, OutputTokens: output})
+	l.Done(r.now, core.Outcome{End: core.EndServed, TTFT: ttft, Took: took, Parts: w.streams, PromptTokens: prompt, OutputTokens: output})
 }
 
 // serveFor serves four requests a second, and returns how often a published speed changed.
@@ -129,7 +129,7 @@ func TestThreeTrialsEndASlowdown(t *testing.T) {
 
 func TestOtherRequestsAreNoSlowdown(t *testing.T) {
 	for _, read := range []float64{20, 200, 800} {
-		var all []regions.ModelStatus
+		var all []core.ModelStatus
 		for _, w := range []workload{
 			{prompt: 1000, output: 250, streams: true}, {prompt: 1000, output: 250}, {prompt: 30, output: 4000, streams: true},
 			{prompt: 50_000, output: 20, streams: true}, {prompt: 30, output: 1},
@@ -156,7 +156,7 @@ func TestFullerBatchIsNoSlowdown(t *testing.T) {
 		r, rng := settledRegion(t, chats)
 		usual := r.status().Speed
 		for range 50 {
-			r.start(regions.Request{Streams: true}).RecordFirstToken(r.now, time.Millisecond, 0)
+			r.start(core.Request{Streams: true}).RecordFirstToken(r.now, time.Millisecond, 0)
 		}
 		r.serveFor(10*time.Second, rng, chats.slowerBy(c.factor))
 		if got := r.status().Speed.Slowdown(usual); got > 1 != c.isSlow {
@@ -167,7 +167,7 @@ func TestFullerBatchIsNoSlowdown(t *testing.T) {
 
 func TestColdCacheIsNotSlow(t *testing.T) {
 	// speed serves prompts of 40,000 bytes, of which the first 37,000 are one of a number of system prompts.
-	speed := func(systemPrompts int) regions.Speed {
+	speed := func(systemPrompts int) core.Speed {
 		r := newRegion(t, "a=llama:8")
 		for i := range 100 {
 			var h prefix.Hasher
@@ -176,9 +176,9 @@ func TestColdCacheIsNotSlow(t *testing.T) {
 			if i < systemPrompts {
 				ttft = time.Second
 			}
-			l := r.start(regions.Request{Streams: true, PromptBytes: 40_000, Blocks: h.Blocks()})
+			l := r.start(core.Request{Streams: true, PromptBytes: 40_000, Blocks: h.Blocks()})
 			l.RecordFirstToken(r.now, ttft, 40_000)
-			l.Done(r.now, regions.Outcome{End: regions.EndServed})
+			l.Done(r.now, core.Outcome{End: core.EndServed})
 			r.wait(250 * time.Millisecond)
 		}
 		return r.status().StartSpeed
@@ -191,7 +191,7 @@ func TestColdCacheIsNotSlow(t *testing.T) {
 // A cache hit that the agent does not know of looks like a very fast response to a long prompt.
 func TestCacheHitsAreNoChangeOfSpeed(t *testing.T) {
 	r, rng := newRegion(t, "a=llama:8"), rand.New(rand.NewPCG(7, 8))
-	var published []regions.Speed
+	var published []core.Speed
 	for i := range 4000 {
 		ttft := 800 * time.Millisecond
 		if rng.IntN(2) == 0 {
@@ -215,7 +215,7 @@ func TestLateTokensCountBeforeTheyArrive(t *testing.T) {
 	r, _ := settledRegion(t, chats)
 	usual := r.status().StartSpeed
 	for range 8 {
-		r.start(regions.Request{Streams: true, PromptBytes: 4000}).Progress().Mark()
+		r.start(core.Request{Streams: true, PromptBytes: 4000}).Progress().Mark()
 		r.wait(2 * time.Second)
 	}
 	if got := r.status().StartSpeed.Slowdown(usual); got < 5 {
@@ -231,7 +231,7 @@ func TestOverdueCallsCountBeforeTheyFinish(t *testing.T) {
 		usual := r.status().Speed
 		for i := range 40 {
 			if i < 10 {
-				r.start(regions.Request{PromptBytes: 4000}).Progress().Mark()
+				r.start(core.Request{PromptBytes: 4000}).Progress().Mark()
 			}
 			if othersFinish {
 				r.serveOne(rng, "", calls)
@@ -246,17 +246,17 @@ func TestOverdueCallsCountBeforeTheyFinish(t *testing.T) {
 
 func TestDelayOfConcurrentStreamsCounts(t *testing.T) {
 	// after returns the speeds before and after streams have started in groups of eight. ttft gives the wait of each.
-	after := func(ttft func(position int) time.Duration) (usual, now regions.Speed) {
+	after := func(ttft func(position int) time.Duration) (usual, now core.Speed) {
 		r, _ := settledRegion(t, chats)
 		usual = r.status().StartSpeed
 		for range 20 {
 			var group []*pool.Lease
 			for range 8 {
-				group = append(group, r.start(regions.Request{Streams: true, PromptBytes: 4000}))
+				group = append(group, r.start(core.Request{Streams: true, PromptBytes: 4000}))
 			}
 			for i, l := range group {
 				l.RecordFirstToken(r.now, ttft(i+1), 4000)
-				l.Done(r.now, regions.Outcome{End: regions.EndServed})
+				l.Done(r.now, core.Outcome{End: core.EndServed})
 			}
 			r.wait(time.Second)
 		}
@@ -304,7 +304,7 @@ func TestSpeedResistsTwoSenders(t *testing.T) {
 			}
 			r.wait(250 * time.Millisecond)
 			s := r.status()
-			for _, pair := range [][2]regions.Speed{{s.Speed, usual.Speed}, {s.StartSpeed, usual.StartSpeed}} {
+			for _, pair := range [][2]core.Speed{{s.Speed, usual.Speed}, {s.StartSpeed, usual.StartSpeed}} {
 				is, was := pair[0], pair[1]
 				if (i >= 40 || !c.isSlow) && (is.Slowdown(was) > 1 != c.isSlow || was.Slowdown(is) > 1) {
 					t.Fatalf("%s: after %d s the speed is %v, and was %v", name, i/4, is, was)

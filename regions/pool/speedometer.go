@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/speed"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -36,8 +36,8 @@ const (
 	speedLife = 10 * time.Minute
 )
 
-// extremes holds a value for each of the ways to count work; see [regions.Speed.Paces].
-type extremes [len(regions.Speed{}.Paces)]float64
+// extremes holds a value for each of the ways to count work; see [core.Speed.Paces].
+type extremes [len(core.Speed{}.Paces)]float64
 
 // speedSample is the time that a pod took for a request or its first token.
 type speedSample struct {
@@ -56,7 +56,7 @@ type speedometer struct {
 	differing    int         // how many of the latest samples have left meter unlike shown
 	mean, latest sizes       // of the samples that meter rests on
 
-	published, usual regions.Speed
+	published, usual core.Speed
 	changed          time.Time // when published last changed
 	slowSince        time.Time // when the current slowdown began, or zero
 }
@@ -124,8 +124,8 @@ func (s *speedometer) addSizes(sample *speedSample) {
 func (s *speedometer) publish(now time.Time) {
 	s.shown, s.changed, s.differing = s.meter, now, 0
 	took := s.meter.Pace() * math.Exp(s.mean.work)
-	s.published.Took = max(1, regions.MicrosOf(fromSeconds(took)))
-	s.published.Chance = regions.Permille(math.Log(s.meter.Margin()) * float64(regions.Whole))
+	s.published.Took = max(1, core.MicrosOf(fromSeconds(took)))
+	s.published.Chance = core.Permille(math.Log(s.meter.Margin()) * float64(core.Whole))
 	for i, work := range s.mean.works {
 		s.published.Paces[i] = fromSeconds(took / math.Exp(work))
 	}
@@ -151,16 +151,16 @@ func (s *speedometer) trackUsual(now time.Time) {
 }
 
 // status returns the published speed, which during a slowdown includes the usual time.
-func (s *speedometer) status() regions.Speed {
+func (s *speedometer) status() core.Speed {
 	out := s.published
 	if !s.slowSince.IsZero() {
-		out.Usual = regions.Micros(float64(out.Took) / out.Slowdown(s.usual))
+		out.Usual = core.Micros(float64(out.Took) / out.Slowdown(s.usual))
 	}
 	return out
 }
 
 // timeAt returns the least and the most time that the sample's work takes at a speed, or 0 if that is unknown.
-func (s *speedSample) timeAt(at regions.Speed) (least, most time.Duration) {
+func (s *speedSample) timeAt(at core.Speed) (least, most time.Duration) {
 	var times [len(s.works)]time.Duration
 	for i, pace := range at.Paces {
 		times[i] = time.Duration(float64(pace) * s.works[i])

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
@@ -265,14 +265,14 @@ func (st *stall) isSilent() bool { return st.stalled || st.silent >= suspectSile
 
 // SilentPods returns the model's pods that have held requests for seconds without any output. A second attempt at a waiting
 // request should avoid those pods.
-func (p *Pool) SilentPods(name regions.ModelName) []regions.PodID {
+func (p *Pool) SilentPods(name core.ModelName) []core.PodID {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
 	if m == nil {
 		return nil
 	}
-	var silent []regions.PodID
+	var silent []core.PodID
 	for _, b := range m.backends {
 		// A response that has just freed a slot counts as output, even if no tick has processed it yet.
 		if st := &b.stall; st.isSilent() && !st.hasNewOutput() {
@@ -372,7 +372,7 @@ func (p *Pool) markStalledLocked(now time.Time, b *backend) {
 
 // RespondedRecently reports whether any pod has begun a response for the named model in the last few seconds. If none has, a
 // request that stalled on one pod is likely to stall on the next.
-func (p *Pool) RespondedRecently(now time.Time, name regions.ModelName) bool {
+func (p *Pool) RespondedRecently(now time.Time, name core.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]

@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 // stalled returns the pods that hold requests and are reported as stalled.
-func (r *region) stalled() (ids []regions.PodID) {
+func (r *region) stalled() (ids []core.PodID) {
 	for _, info := range r.pool.Pods() {
 		if info.InFlight > 0 && strings.Contains(info.Why, "stalled") {
 			ids = append(ids, info.ID)
@@ -33,30 +33,30 @@ func (r *region) timeToStall(limit time.Duration, each func()) time.Duration {
 
 func TestStallDetection(t *testing.T) {
 	const never = 5 * time.Minute
-	stream, whole := regions.Request{Streams: true, PromptBytes: 1000}, regions.Request{PromptBytes: 1000}
+	stream, whole := core.Request{Streams: true, PromptBytes: 1000}, core.Request{PromptBytes: 1000}
 	for _, c := range []struct {
 		name     string
-		requests []regions.Request // the pod has three slots
+		requests []core.Request // the pod has three slots
 		tokens   bool
-		canary   regions.Sight
+		canary   core.Sight
 		want     time.Duration
 	}{
-		{"a stream gets no token", []regions.Request{stream}, false, regions.SawTimeout, 7 * time.Second},
-		{"streams that take all slots get no token", []regions.Request{stream, stream, stream}, false, regions.SawTimeout, 7 * time.Second},
-		{"a whole response does not come", []regions.Request{whole}, false, regions.SawTimeout, 7 * time.Second},
-		{"a whole response is just long", []regions.Request{whole}, false, regions.SawReady, never},
-		{"a stream gets tokens while canaries would queue", []regions.Request{stream}, true, regions.SawTimeout, never},
-		{"whole responses take all slots", []regions.Request{whole, whole, whole}, false, regions.SawTimeout, 14 * time.Second},
-		{"a huge prompt is read", []regions.Request{{Streams: true, PromptBytes: 200_000}}, false, regions.SawTimeout, 63 * time.Second},
-		{"canaries cannot tell, and a stream gets no token", []regions.Request{stream}, false, 0, 15 * time.Second},
-		{"canaries cannot tell, and a whole response may just be long", []regions.Request{whole}, false, 0, time.Minute},
-		{"the pod is idle", nil, false, regions.SawTimeout, never},
+		{"a stream gets no token", []core.Request{stream}, false, core.SawTimeout, 7 * time.Second},
+		{"streams that take all slots get no token", []core.Request{stream, stream, stream}, false, core.SawTimeout, 7 * time.Second},
+		{"a whole response does not come", []core.Request{whole}, false, core.SawTimeout, 7 * time.Second},
+		{"a whole response is just long", []core.Request{whole}, false, core.SawReady, never},
+		{"a stream gets tokens while canaries would queue", []core.Request{stream}, true, core.SawTimeout, never},
+		{"whole responses take all slots", []core.Request{whole, whole, whole}, false, core.SawTimeout, 14 * time.Second},
+		{"a huge prompt is read", []core.Request{{Streams: true, PromptBytes: 200_000}}, false, core.SawTimeout, 63 * time.Second},
+		{"canaries cannot tell, and a stream gets no token", []core.Request{stream}, false, 0, 15 * time.Second},
+		{"canaries cannot tell, and a whole response may just be long", []core.Request{whole}, false, 0, time.Minute},
+		{"the pod is idle", nil, false, core.SawTimeout, never},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRegion(t, "a=llama:3")
 			first := r.start(stream)
 			first.RecordFirstToken(r.now, 100*time.Millisecond, 1000)
-			first.Done(r.now, regions.Outcome{End: regions.EndServed, TTFT: 100 * time.Millisecond, Took: 5 * time.Second, Parts: true})
+			first.Done(r.now, core.Outcome{End: core.EndServed, TTFT: 100 * time.Millisecond, Took: 5 * time.Second, Parts: true})
 			r.wait(time.Second)
 			r.canariesGet(c.canary)
 			var last *pool.Lease
@@ -80,18 +80,18 @@ func TestStallDetection(t *testing.T) {
 
 func TestOneStalledPodIsFenced(t *testing.T) {
 	r := newRegion(t, "a=llama:2 b=llama:2")
-	stuck := r.start(regions.Request{Streams: true})
-	r.canary = func(pod regions.PodID) regions.Sight {
+	stuck := r.start(core.Request{Streams: true})
+	r.canary = func(pod core.PodID) core.Sight {
 		if pod == stuck.Pod().ID {
-			return regions.SawTimeout
+			return core.SawTimeout
 		}
-		return regions.SawReady
+		return core.SawReady
 	}
 	r.wait(time.Minute)
 	if got := r.stalled(); len(got) != 1 || got[0] != stuck.Pod().ID || !stuck.Verdict(r.now).Fenced {
 		t.Fatalf("stalls: %+v", got)
 	}
-	if s := r.status(); s.Failing != 0 || s.Slots != regions.Slots(2) || s.Pods.Ejected != 0 {
+	if s := r.status(); s.Failing != 0 || s.Slots != core.Slots(2) || s.Pods.Ejected != 0 {
 		t.Errorf("status: %+v; want the other pod's slots, and nothing failing", s)
 	}
 	r.wait(10 * time.Minute)
@@ -99,56 +99,56 @@ func TestOneStalledPodIsFenced(t *testing.T) {
 		t.Errorf("pods: %s", got)
 	}
 	for range 2 {
-		if l := r.start(regions.Request{}); l.Pod().ID == stuck.Pod().ID {
+		if l := r.start(core.Request{}); l.Pod().ID == stuck.Pod().ID {
 			t.Error("the stalled pod got a request")
 		}
 	}
-	if _, refusal := r.pool.Claim(r.now, regions.Request{Model: "llama"}); refusal != pool.Full {
+	if _, refusal := r.pool.Claim(r.now, core.Request{Model: "llama"}); refusal != pool.Full {
 		t.Errorf("with the other pod full: %v", refusal)
 	}
-	r.start(regions.Request{Pods: []regions.PodID{stuck.Pod().ID}}) // its state is nowhere else
+	r.start(core.Request{Pods: []core.PodID{stuck.Pod().ID}}) // its state is nowhere else
 
 	stuck.Progress().Mark()
 	r.wait(time.Second)
-	if s := r.status(); s.Slots != regions.Slots(4) {
+	if s := r.status(); s.Slots != core.Slots(4) {
 		t.Errorf("%d milli-slots after the pod sent a token, want all", s.Slots)
 	}
 }
 
 func TestQuietRegionStallsAsAWhole(t *testing.T) {
 	r := newRegion(t, "a=llama:2 b=llama:2 c=llama:2 d=llama:2")
-	checked := map[regions.PodID]bool{}
-	r.canary = func(pod regions.PodID) regions.Sight {
+	checked := map[core.PodID]bool{}
+	r.canary = func(pod core.PodID) core.Sight {
 		checked[pod] = true
-		return regions.SawTimeout
+		return core.SawTimeout
 	}
-	r.start(regions.Request{Streams: true})
+	r.start(core.Request{Streams: true})
 	if r.wait(8 * time.Second); r.status().Failing != 0 || len(checked) != 1 {
 		t.Fatalf("one silent pod: failing is %d, and canaries went to %v", r.status().Failing, checked)
 	}
-	r.start(regions.Request{Streams: true})
+	r.start(core.Request{Streams: true})
 	for _, wait := range []time.Duration{8 * time.Second, 5 * time.Minute} {
 		if r.wait(wait); r.status().Failing != evict.SilentShare || !r.pool.ShouldDivert(r.now, "llama") {
 			t.Fatalf("two silent pods: failing is %d", r.status().Failing)
 		}
 	}
-	if r.wait(5 * time.Minute); r.status().Failing != regions.Whole {
+	if r.wait(5 * time.Minute); r.status().Failing != core.Whole {
 		t.Error("the model is not failing after ten minutes")
 	}
-	r.start(regions.Request{}) // a request with nowhere else to go still gets a pod
-	r.canariesGet(regions.SawReady)
+	r.start(core.Request{}) // a request with nowhere else to go still gets a pod
+	r.canariesGet(core.SawReady)
 	if took := r.timeToRecovery(); took > 10*time.Second {
 		t.Errorf("recovery began %s after the repair", took)
 	}
 }
 
 func TestCanaryErrorsEndAStallOnlyIfTheyLast(t *testing.T) {
-	for sight, staysOut := range map[regions.Sight]bool{regions.SawNotReady: true, regions.SawReady: false, 0: false} {
+	for sight, staysOut := range map[core.Sight]bool{core.SawNotReady: true, core.SawReady: false, 0: false} {
 		r := newRegion(t, "a=llama:2")
-		r.canariesGet(regions.SawTimeout)
-		stuck := r.start(regions.Request{Streams: true})
+		r.canariesGet(core.SawTimeout)
+		stuck := r.start(core.Request{Streams: true})
 		r.wait(time.Minute)
-		stuck.Done(r.now, regions.Outcome{End: regions.EndFailed})
+		stuck.Done(r.now, core.Outcome{End: core.EndFailed})
 		r.canariesGet(sight)
 		r.wait(20 * time.Second)
 		if got := r.pool.ShouldDivert(r.now, "llama"); got != staysOut {
@@ -162,18 +162,18 @@ func TestCanaryErrorsEndAStallOnlyIfTheyLast(t *testing.T) {
 }
 
 func TestIdleEngineIsCheckedWhenAnotherStalls(t *testing.T) {
-	for sight, want := range map[regions.Sight]regions.Permille{regions.SawTimeout: evict.SilentShare, regions.SawReady: 0} {
+	for sight, want := range map[core.Sight]core.Permille{core.SawTimeout: evict.SilentShare, core.SawReady: 0} {
 		r := newRegion(t, "a=llama:2 b=llama:2")
 		checks := 0
-		r.canary = func(pod regions.PodID) regions.Sight {
+		r.canary = func(pod core.PodID) core.Sight {
 			if pod == "a" {
-				return regions.SawTimeout
+				return core.SawTimeout
 			}
 			checks++
 			return sight
 		}
-		r.start(regions.Request{Streams: true, Pods: []regions.PodID{"a"}})
-		r.pool.SetFacts(r.now, "b", "llama", regions.Facts{At: r.now})
+		r.start(core.Request{Streams: true, Pods: []core.PodID{"a"}})
+		r.pool.SetFacts(r.now, "b", "llama", core.Facts{At: r.now})
 		r.wait(14 * time.Second)
 		if got := r.status().Failing; got != want {
 			t.Errorf("%v on the idle pod: failing is %d, want %d", sight, got, want)
@@ -189,14 +189,14 @@ func TestEngineCounterShowsProgress(t *testing.T) {
 		r := newRegion(t, "a=llama:32")
 		r.serve(1000, 100*time.Millisecond)
 		r.wait(time.Second)
-		r.canariesGet(regions.SawTimeout) // they queue behind the responses
+		r.canariesGet(core.SawTimeout) // they queue behind the responses
 		for range 6 {
-			r.start(regions.Request{PromptBytes: 1000})
+			r.start(core.Request{PromptBytes: 1000})
 		}
 		generated := int64(100)
 		took := r.timeToStall(time.Minute, func() {
 			generated += step
-			r.pool.SetFacts(r.now, "a", "llama", regions.Facts{Active: 4, Waiting: 2, Generated: generated, At: r.now})
+			r.pool.SetFacts(r.now, "a", "llama", core.Facts{Active: 4, Waiting: 2, Generated: generated, At: r.now})
 		})
 		if took < time.Minute != stalls {
 			t.Errorf("with %d tokens a second, the wait for a stall ended after %s", step, took)
@@ -217,16 +217,16 @@ func TestPodOfUnknownSizeMayBeFull(t *testing.T) {
 		r := newRegion(t, "a=llama")
 		var earlier []*pool.Lease
 		for range c.ranAtOnce {
-			earlier = append(earlier, r.start(regions.Request{}))
+			earlier = append(earlier, r.start(core.Request{}))
 		}
 		for _, l := range slices.Backward(earlier) {
-			l.Done(r.now, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: time.Second})
+			l.Done(r.now, core.Outcome{End: core.EndServed, TTFT: time.Second, Took: time.Second})
 		}
-		r.pool.SetFacts(r.now, "a", "llama", regions.Facts{Active: -1, Waiting: -1, Generated: c.generated, At: r.now})
+		r.pool.SetFacts(r.now, "a", "llama", core.Facts{Active: -1, Waiting: -1, Generated: c.generated, At: r.now})
 		r.wait(time.Second)
-		r.canariesGet(regions.SawTimeout)
-		r.start(regions.Request{})
-		r.start(regions.Request{})
+		r.canariesGet(core.SawTimeout)
+		r.start(core.Request{})
+		r.start(core.Request{})
 		if got := r.timeToStall(5*time.Minute, func() {}); got != c.want {
 			t.Errorf("%s: stalled after %s, want %s", name, got, c.want)
 		}
@@ -248,16 +248,16 @@ func TestOnlyAStillCounterWithoutPromptsProvesAStall(t *testing.T) {
 		"it reads another client's prompt": {100, false, 1, 2, evict.Halted},
 	} {
 		r := newRegion(t, "a=llama:4")
-		r.canariesGet(regions.SawTimeout)
-		stream := r.start(regions.Request{Streams: true})
+		r.canariesGet(core.SawTimeout)
+		stream := r.start(core.Request{Streams: true})
 		if stream.RecordFirstToken(r.now, time.Second, 10); c.unread {
-			r.start(regions.Request{})
+			r.start(core.Request{})
 		}
 		for range 40 {
-			r.pool.SetFacts(r.now, "a", "llama", regions.Facts{Active: c.active, Open: c.open, Generated: c.generated, At: r.now})
+			r.pool.SetFacts(r.now, "a", "llama", core.Facts{Active: c.active, Open: c.open, Generated: c.generated, At: r.now})
 			r.wait(time.Second)
 		}
-		failing := r.status().Failing == regions.Whole
+		failing := r.status().Failing == core.Whole
 		if got := stream.Condition(r.now).Health; got != c.want || failing != (got == evict.Frozen) {
 			t.Errorf("%s: the health is %d, want %d; failing: %t", name, got, c.want, failing)
 		}
@@ -268,13 +268,13 @@ func TestFullEngineIsCheckedOnlyIfTheModelIsSilent(t *testing.T) {
 	for _, isSilent := range []bool{false, true} {
 		r := newRegion(t, "a=llama:2 b=llama:2")
 		checked := false
-		r.canary = func(pod regions.PodID) regions.Sight {
+		r.canary = func(pod core.PodID) core.Sight {
 			checked = checked || pod == "b"
-			return regions.SawTimeout
+			return core.SawTimeout
 		}
-		r.start(regions.Request{Streams: true, Pods: []regions.PodID{"a"}})
+		r.start(core.Request{Streams: true, Pods: []core.PodID{"a"}})
 		for range 30 {
-			r.pool.SetFacts(r.now, "b", "llama", regions.Facts{At: r.now, Active: 2})
+			r.pool.SetFacts(r.now, "b", "llama", core.Facts{At: r.now, Active: 2})
 			if isSilent {
 				r.pool.SuspectStall(r.now, "llama")
 			}
@@ -288,26 +288,26 @@ func TestFullEngineIsCheckedOnlyIfTheModelIsSilent(t *testing.T) {
 
 func TestRestartedPodThatHangsIsFencedBeforeItFills(t *testing.T) {
 	r := newRegion(t, "a=llama:8 b=llama:8")
-	r.pool.SetChecks(r.now, "a", "llama", checksFor[regions.PodGone])
-	r.pool.SetChecks(r.now, "a", "llama", checksFor[regions.PodWarming])
-	r.canary = func(pod regions.PodID) regions.Sight {
+	r.pool.SetChecks(r.now, "a", "llama", checksFor[core.PodGone])
+	r.pool.SetChecks(r.now, "a", "llama", checksFor[core.PodWarming])
+	r.canary = func(pod core.PodID) core.Sight {
 		if pod == "a" {
-			return regions.SawTimeout
+			return core.SawTimeout
 		}
-		return regions.SawReady
+		return core.SawReady
 	}
 	stuck := 0
 	took := r.timeToStall(5*time.Minute, func() {
 		var served []*pool.Lease
 		for range 8 {
-			if l := r.start(regions.Request{}); l.Pod().ID == "a" {
+			if l := r.start(core.Request{}); l.Pod().ID == "a" {
 				stuck++
 			} else {
 				served = append(served, l)
 			}
 		}
 		for _, l := range served {
-			l.Done(r.now, regions.Outcome{End: regions.EndServed, TTFT: time.Second, Took: time.Second})
+			l.Done(r.now, core.Outcome{End: core.EndServed, TTFT: time.Second, Took: time.Second})
 		}
 	})
 	if took > 10*time.Second || stuck == 0 || stuck == 8 {
@@ -327,20 +327,20 @@ func TestLimitAfterAStall(t *testing.T) {
 		report := func(version uint32, active, waiting int) {
 			for range 3 {
 				r.wait(time.Second)
-				r.pool.SetFacts(r.now, "a", "llama", regions.Facts{At: r.now, Active: active, Waiting: waiting, Fingerprint: regions.Fingerprint{Version: version}})
+				r.pool.SetFacts(r.now, "a", "llama", core.Facts{At: r.now, Active: active, Waiting: waiting, Fingerprint: core.Fingerprint{Version: version}})
 			}
 		}
 		report(1, 40, 24)
 		report(1, 0, 0)
-		stream := r.start(regions.Request{Streams: true})
-		r.canariesGet(regions.SawTimeout)
+		stream := r.start(core.Request{Streams: true})
+		r.canariesGet(core.SawTimeout)
 		if r.timeToStall(time.Hour, func() {}) == time.Hour {
 			t.Fatal("the pod did not stall")
 		}
 		report(c.version, 2, 24)
 		stream.Progress().Mark()
 		report(c.version, 1, 0)
-		if got, _ := r.pool.PodSize("llama"); got < regions.Slots(c.least) || got > regions.Slots(c.most) {
+		if got, _ := r.pool.PodSize("llama"); got < core.Slots(c.least) || got > core.Slots(c.most) {
 			t.Errorf("%s: %d milli-slots, want %d to %d slots", name, got, c.least, c.most)
 		}
 	}

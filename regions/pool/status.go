@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
@@ -17,11 +17,11 @@ import (
 // In each status, InFlight counts only this agent's requests. Wait is the estimated queue time, or zero if there are no
 // slots. SlotsSource is the least certain source of any pod's slot count. Fingerprint is set only if all pods in rotation
 // share it.
-func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions.ModelStatus {
+func (p *Pool) Models(now time.Time, queued map[core.ModelName]int) []core.ModelStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.tickLocked(now)
-	out := make([]regions.ModelStatus, 0, len(p.models))
+	out := make([]core.ModelStatus, 0, len(p.models))
 	for _, m := range p.sortedModelsLocked() {
 		m.divideWorkers(now, &p.options) // a frontend may have left since the last tick
 		status := m.status(now, max(0, queued[m.name]), &p.options)
@@ -29,7 +29,7 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 		status.Failing = m.health.withheld(now)
 		status.Crashed = m.hasCrashed(now, status.Pods)
 		status.Speed, status.StartSpeed = m.speed.whole.status(), m.speed.start.status()
-		if r := p.reserves.byModel[m.name]; p.UsesSpareCapacity(regions.ClassLow) {
+		if r := p.reserves.byModel[m.name]; p.UsesSpareCapacity(core.ClassLow) {
 			status.LowInFlight = uint32(r.lowInFlight)
 			status.Reserves = now.Before(r.until)
 		} else {
@@ -40,9 +40,9 @@ func (p *Pool) Models(now time.Time, queued map[regions.ModelName]int) []regions
 	return out
 }
 
-func (m *model) status(now time.Time, queued int, o *Options) regions.ModelStatus {
-	out := regions.ModelStatus{
-		Name: m.name, PoolID: m.id(), SlotsSource: regions.SlotsConfigured, Fingerprint: m.fingerprint(),
+func (m *model) status(now time.Time, queued int, o *Options) core.ModelStatus {
+	out := core.ModelStatus{
+		Name: m.name, PoolID: m.id(), SlotsSource: core.SlotsConfigured, Fingerprint: m.fingerprint(),
 		Queued: uint32(queued), TTFT: cmp.Or(m.latency.ttft.Value(), m.latency.firstByte.Value()), Residence: m.latency.steady.value,
 		Arrivals: m.traffic.arrivals, Completions: m.traffic.completions,
 	}
@@ -55,26 +55,26 @@ func (m *model) status(now time.Time, queued int, o *Options) regions.ModelStatu
 		default:
 			count(&out.Pods, v.State, uint16(b.workers.scale(1)))
 			offered := b.offered(now)
-			out.Slots += regions.Slots(offered)
+			out.Slots += core.Slots(offered)
 			if offered > 0 {
 				proof := b.proof(now, o)
 				if b.standsBy() {
 					proof.Running = min(proof.Running, offered)
 				}
-				out.Proven += regions.Slots(proof.Running)
+				out.Proven += core.Slots(proof.Running)
 				out.Unproven = out.Unproven || !proof.Full
 			}
 		}
 		out.InFlight += uint32(b.requests.inFlight)
 		if b.sharedLoad(now) > 0 {
-			out.SlotsSource = regions.SlotsLearned // the slots vary with the load of the engine's other models
+			out.SlotsSource = core.SlotsLearned // the slots vary with the load of the engine's other models
 		}
 		if b.discovery.listed {
 			out.SlotsSource = max(out.SlotsSource, b.size.source)
 		}
 	}
 	out.Proven = min(out.Proven, out.Slots)
-	if out.SlotsSource != regions.SlotsLearned {
+	if out.SlotsSource != core.SlotsLearned {
 		out.Proven = 0
 	}
 	out.Wait = expectedWait(&out)
@@ -82,17 +82,17 @@ func (m *model) status(now time.Time, queued int, o *Options) regions.ModelStatu
 }
 
 // expectedWait returns the queue time of a new request of normal priority.
-func expectedWait(m *regions.ModelStatus) regions.Micros {
+func expectedWait(m *core.ModelStatus) core.Micros {
 	if m.Slots <= 0 {
 		return 0
 	}
-	return regions.Micros(m.Queued-m.LowQueued) * m.Residence * 1000 / regions.Micros(m.Slots)
+	return core.Micros(m.Queued-m.LowQueued) * m.Residence * 1000 / core.Micros(m.Slots)
 }
 
 // fingerprint returns the fingerprint shared by all pods in rotation, or zero
 // if they differ or any is unknown.
-func (m *model) fingerprint() regions.Fingerprint {
-	var all regions.Fingerprint
+func (m *model) fingerprint() core.Fingerprint {
+	var all core.Fingerprint
 	first := true
 	for _, b := range m.backends {
 		switch {
@@ -101,22 +101,22 @@ func (m *model) fingerprint() regions.Fingerprint {
 			all = b.facts.Fingerprint
 			first = false
 		case b.facts.Fingerprint != all:
-			return regions.Fingerprint{}
+			return core.Fingerprint{}
 		}
 	}
 	return all
 }
 
 // count adds a pod in state st to c. A pod in rotation counts as workers pods, which for a router is its share of its workers.
-func count(c *regions.PodCounts, st regions.PodState, workers uint16) {
+func count(c *core.PodCounts, st core.PodState, workers uint16) {
 	switch st {
-	case regions.PodReady:
+	case core.PodReady:
 		c.Ready += workers
-	case regions.PodWarming:
+	case core.PodWarming:
 		c.Warming += workers
-	case regions.PodEjected:
+	case core.PodEjected:
 		c.Ejected++
-	case regions.PodDraining:
+	case core.PodDraining:
 		c.Draining++
 	default:
 		c.Gone++
@@ -142,15 +142,15 @@ func (m *model) id() uint64 {
 
 // PodInfo describes one model on one pod, for logs and the admin API.
 type PodInfo struct {
-	ID       regions.PodID
-	Model    regions.ModelName
-	State    regions.PodState
+	ID       core.PodID
+	Model    core.ModelName
+	State    core.PodState
 	Verdict  verdict.Kind
 	Why      string    // the reason for the pod's condition; empty if nothing is amiss
 	Until    time.Time // when the pod's ejection ends, if it is ejected
 	InFlight int       // this agent's requests for the model
 	Slots    int       // full capacity for the model, ignoring slow start
-	Source   regions.SlotsSource
+	Source   core.SlotsSource
 	// Proven is how many requests the pod is known to run at once, because it has shown that or its size is stated.
 	// Unproven means that the pod may be able to run more.
 	Proven   int
@@ -162,14 +162,14 @@ type PodInfo struct {
 }
 
 // HasModel reports whether the pool knows a model, regardless of pod health.
-func (p *Pool) HasModel(name regions.ModelName) bool {
+func (p *Pool) HasModel(name core.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.models[name] != nil
 }
 
 // HasPodInRotation reports whether any pod takes requests for a model, busy or not.
-func (p *Pool) HasPodInRotation(name regions.ModelName) bool {
+func (p *Pool) HasPodInRotation(name core.ModelName) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	m := p.models[name]
@@ -194,7 +194,7 @@ func (p *Pool) Pods() []PodInfo {
 }
 
 // Pod describes one model on one currently discovered pod.
-func (p *Pool) Pod(id regions.PodID, name regions.ModelName) (_ PodInfo, known bool) {
+func (p *Pool) Pod(id core.PodID, name core.ModelName) (_ PodInfo, known bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := p.backendLocked(id, name)
@@ -219,22 +219,22 @@ func (b *backend) info(now time.Time, o *Options) PodInfo {
 	if b.workers != nil {
 		info.Workers = b.workers.Count
 	}
-	if v.State == regions.PodEjected {
+	if v.State == core.PodEjected {
 		info.Until = b.ejection.state.Until()
 	}
 	if v.Kind == verdict.Failing && v.State.Takes() {
-		info.State = regions.PodEjected // shown as ejected, since a stalled pod is used only if no other can be
+		info.State = core.PodEjected // shown as ejected, since a stalled pod is used only if no other can be
 	}
 	return info
 }
 
 // compareBackends orders by pod, then by model.
-func compareBackends(a, b regions.PodID, m, n regions.ModelName) int {
+func compareBackends(a, b core.PodID, m, n core.ModelName) int {
 	return cmp.Or(cmp.Compare(a, b), cmp.Compare(m, n))
 }
 
 // SubsetStatus returns the status that the named model would have if it had only the given pods.
-func (p *Pool) SubsetStatus(name regions.ModelName, pods []regions.PodID) regions.ModelStatus {
+func (p *Pool) SubsetStatus(name core.ModelName, pods []core.PodID) core.ModelStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	part := model{name: name}

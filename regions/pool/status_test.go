@@ -4,27 +4,27 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 func TestModels(t *testing.T) {
 	p := ready("a=llama:4 b=llama:4 c=llama:4,mistral:2 d=llama:4 e=llama:4")
-	p.SetChecks(epoch, "c", "llama", checksFor[regions.PodWarming])
-	p.SetChecks(epoch, "d", "llama", checksFor[regions.PodEjected])
-	p.SetChecks(epoch, "e", "llama", checksFor[regions.PodGone])
+	p.SetChecks(epoch, "c", "llama", checksFor[core.PodWarming])
+	p.SetChecks(epoch, "d", "llama", checksFor[core.PodEjected])
+	p.SetChecks(epoch, "e", "llama", checksFor[core.PodGone])
 	got := p.Models(at(5*time.Second), nil)
 	if len(got) != 2 || got[0].Name != "llama" || got[1].Name != "mistral" {
 		t.Fatalf("%+v", got)
 	}
 	llama, mistral := got[0], got[1]
-	if want := (regions.PodCounts{Ready: 2, Warming: 1, Ejected: 1, Gone: 1}); llama.Pods != want {
+	if want := (core.PodCounts{Ready: 2, Warming: 1, Ejected: 1, Gone: 1}); llama.Pods != want {
 		t.Errorf("pods %+v, want %+v", llama.Pods, want)
 	}
-	if want := regions.Slots(8 + 2); llama.Slots != want { // 10 % + half of 90 %, in whole slots
+	if want := core.Slots(8 + 2); llama.Slots != want { // 10 % + half of 90 %, in whole slots
 		t.Errorf("slots %d, want %d", llama.Slots, want)
 	}
-	if mistral.Slots != regions.Slots(2) || mistral.SlotsSource != regions.SlotsConfigured || mistral.Pods.Ready != 1 {
+	if mistral.Slots != core.Slots(2) || mistral.SlotsSource != core.SlotsConfigured || mistral.Pods.Ready != 1 {
 		t.Errorf("%+v", mistral)
 	}
 }
@@ -33,8 +33,8 @@ func TestModels(t *testing.T) {
 func TestLoad(t *testing.T) {
 	p := ready("a=llama:4")
 	queued := 0
-	status := func() regions.ModelStatus {
-		return p.Models(epoch, map[regions.ModelName]int{"llama": queued, "unheard of": 1})[0]
+	status := func() core.ModelStatus {
+		return p.Models(epoch, map[core.ModelName]int{"llama": queued, "unheard of": 1})[0]
 	}
 	var leases []*pool.Lease
 	for range 4 {
@@ -43,7 +43,7 @@ func TestLoad(t *testing.T) {
 	}
 	p.CountArrival("llama")
 	p.CountArrival("no pod has it")
-	if _, refusal := p.Claim(epoch, regions.Request{Model: "llama"}); refusal != pool.Full {
+	if _, refusal := p.Claim(epoch, core.Request{Model: "llama"}); refusal != pool.Full {
 		t.Fatalf("a fifth on four slots: %v", refusal)
 	}
 	queued = 1
@@ -51,7 +51,7 @@ func TestLoad(t *testing.T) {
 		t.Errorf("four on four slots, and one waits: %+v", s)
 	}
 	for _, l := range leases[:3] {
-		l.Done(at(2*time.Second), regions.Outcome{End: regions.EndServed, Took: 2 * time.Second, TTFT: 200 * time.Millisecond, SawBytes: true})
+		l.Done(at(2*time.Second), core.Outcome{End: core.EndServed, Took: 2 * time.Second, TTFT: 200 * time.Millisecond, SawBytes: true})
 	}
 	queued = 0
 	if s := status(); s.TTFT != 200_000 || s.InFlight != 1 || s.Queued != 0 || s.Wait != 0 || s.Completions != 3 {
@@ -61,7 +61,7 @@ func TestLoad(t *testing.T) {
 	if s := status(); s.Queued != 6 || s.Wait != 3_000_000 {
 		t.Errorf("six wait for four slots that are each held for 2 s: %+v", s)
 	}
-	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodDraining])
+	p.SetChecks(epoch, "a", "llama", checksFor[core.PodDraining])
 	if s := status(); s.InFlight != 1 || s.Queued != 6 || s.Wait != 0 || s.Slots != 0 {
 		t.Errorf("with no pod in rotation: %+v", s)
 	}
@@ -70,11 +70,11 @@ func TestLoad(t *testing.T) {
 // TestFailuresDoNotLookFast: only served requests enter the means.
 func TestFailuresDoNotLookFast(t *testing.T) {
 	p := ready("a=llama:1")
-	claim(t, p, "llama").Done(epoch, regions.Outcome{End: regions.EndServed, Took: 4 * time.Second, TTFT: time.Second})
-	for _, end := range []regions.End{regions.EndPodError, regions.EndPodLost, regions.EndClientGone, regions.EndTimeout, regions.EndNotStarted} {
-		claim(t, p, "llama").Done(epoch, regions.Outcome{End: end, Took: time.Millisecond, TTFT: time.Millisecond, SawBytes: true})
+	claim(t, p, "llama").Done(epoch, core.Outcome{End: core.EndServed, Took: 4 * time.Second, TTFT: time.Second})
+	for _, end := range []core.End{core.EndPodError, core.EndPodLost, core.EndClientGone, core.EndTimeout, core.EndNotStarted} {
+		claim(t, p, "llama").Done(epoch, core.Outcome{End: end, Took: time.Millisecond, TTFT: time.Millisecond, SawBytes: true})
 	}
-	if s := p.Models(epoch, map[regions.ModelName]int{"llama": 1})[0]; s.TTFT != 1_000_000 || s.Wait != 4_000_000 || s.Completions != 1 {
+	if s := p.Models(epoch, map[core.ModelName]int{"llama": 1})[0]; s.TTFT != 1_000_000 || s.Wait != 4_000_000 || s.Completions != 1 {
 		t.Errorf("%+v", s)
 	}
 }
@@ -85,10 +85,10 @@ func TestMeansDecay(t *testing.T) {
 	p := ready("a=llama:8")
 	serve := func(now time.Time, ttft time.Duration, n int) {
 		for range n {
-			claim(t, p, "llama").Done(now, regions.Outcome{End: regions.EndServed, TTFT: ttft, Took: ttft})
+			claim(t, p, "llama").Done(now, core.Outcome{End: core.EndServed, TTFT: ttft, Took: ttft})
 		}
 	}
-	ttft := func() regions.Micros { return p.Models(epoch, nil)[0].TTFT }
+	ttft := func() core.Micros { return p.Models(epoch, nil)[0].TTFT }
 	serve(epoch, 100*time.Millisecond, 8)
 	serve(at(10*time.Second), 200*time.Millisecond, 4) // the eight weigh as four
 	if got := ttft(); got != 150_000 {
@@ -116,7 +116,7 @@ func TestPoolID(t *testing.T) {
 	}
 	p := ready("a=llama:8 b=llama:8")
 	before := p.Models(epoch, nil)[0].PoolID
-	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodEjected])
+	p.SetChecks(epoch, "a", "llama", checksFor[core.PodEjected])
 	if p.Models(epoch, nil)[0].PoolID != before {
 		t.Error("states are no part of the ID")
 	}
@@ -125,5 +125,5 @@ func TestPoolID(t *testing.T) {
 	if p.Models(epoch, nil)[0].PoolID != id("a=llama:8") {
 		t.Error("a removed pod that is still draining must not affect the pool ID")
 	}
-	l.Done(epoch, regions.Outcome{End: regions.EndServed})
+	l.Done(epoch, core.Outcome{End: core.EndServed})
 }

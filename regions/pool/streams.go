@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
@@ -25,16 +25,16 @@ type stream struct {
 	sampled   bool // the wait for the first token was added to the model's speed
 	producing bool // counted in streams.producing
 
-	ttft regions.Micros // 0 until the first token
+	ttft core.Micros // 0 until the first token
 }
 
 // ownShare returns the part of ttft, the stream's time to first token, that the pod spent on the stream's own uncached
 // prompt. The pod spent the rest on the prompts of earlier streams.
-func (s *stream) ownShare(ttft regions.Micros) regions.Micros {
+func (s *stream) ownShare(ttft core.Micros) core.Micros {
 	if s.uncached == 0 {
 		return ttft
 	}
-	return max(1, regions.Micros(float64(ttft)*float64(s.uncached)/float64(s.work)))
+	return max(1, core.Micros(float64(ttft)*float64(s.uncached)/float64(s.work)))
 }
 
 // endPrefill records that l's stream is no longer starting, and removes its prompt from what the pod has yet to read. It
@@ -93,7 +93,7 @@ func (l *Lease) awaitFirstToken(now time.Time, uncached int) {
 // RecordFirstToken records that the first byte of a streamed response arrived, ttft after the claim. Without
 // this call, the pool would notice a slow pod only at [Lease.Done], which is late for long streams.
 // Call it at most once, before Done. prompt is the request's size in bytes, as in
-// [regions.Outcome].
+// [core.Outcome].
 func (l *Lease) RecordFirstToken(now time.Time, ttft time.Duration, prompt int) {
 	p := l.pool
 	b := l.backend
@@ -101,7 +101,7 @@ func (l *Lease) RecordFirstToken(now time.Time, ttft time.Duration, prompt int) 
 	first := !l.state.began && !l.state.done && !l.slot.none && ttft > 0
 	if first {
 		l.startStream(now, ttft)
-		l.recordStreamLatency(now, regions.MicrosOf(ttft), prompt)
+		l.recordStreamLatency(now, core.MicrosOf(ttft), prompt)
 	}
 	p.mu.Unlock()
 	if first {
@@ -122,7 +122,7 @@ func (l *Lease) startStream(now time.Time, ttft time.Duration) {
 	if b.streams.start(l) {
 		b.stall.recordRead(l.arrival.at)
 	}
-	own := l.stream.ownShare(regions.MicrosOf(ttft))
+	own := l.stream.ownShare(core.MicrosOf(ttft))
 	if due := m.latency.firstTokenDue(l.stream.uncached); due > 0 && ttft > due {
 		// The token was overdue, so cap the sample at twice the mean. Time spent queueing then
 		// barely raises the mean, while a lasting slowdown still raises it gradually.

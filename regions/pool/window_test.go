@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
@@ -26,11 +26,11 @@ func upload(rng *rand.Rand, parallel int, service time.Duration, rounds int) (lo
 		for ; len(jobs) > 0 && !jobs[0].end.After(now); jobs = jobs[1:] {
 			took := jobs[0].end.Sub(jobs[0].sent)
 			longest = max(longest, took)
-			jobs[0].lease.Done(jobs[0].end, regions.Outcome{End: regions.EndServed, TTFT: took, Took: took})
+			jobs[0].lease.Done(jobs[0].end, core.Outcome{End: core.EndServed, TTFT: took, Took: took})
 		}
-		p.SetChecks(now, "a", "llama", checksFor[regions.PodReady])
+		p.SetChecks(now, "a", "llama", checksFor[core.PodReady])
 		for len(jobs) < 2000 {
-			l, refusal := p.Claim(now, regions.Request{Model: "llama", NoText: true})
+			l, refusal := p.Claim(now, core.Request{Model: "llama", NoText: true})
 			if refusal != pool.Claimed {
 				break
 			}

@@ -3,7 +3,7 @@ package pool
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
@@ -31,7 +31,7 @@ func (s *workSample) work() float64 { return overheadTokens + s.prompt/readPerGe
 //
 // A model's load, a cache miss and a queue all delay only the first token. If any of them may have occurred, a stream counts
 // from its first token on.
-func (l *Lease) sampleWork(out *regions.Outcome, running time.Duration) (s workSample, ok bool) {
+func (l *Lease) sampleWork(out *core.Outcome, running time.Duration) (s workSample, ok bool) {
 	s.output = float64(out.OutputTokens)
 	if s.output == 0 {
 		s.output = float64(meter.Estimate(out.Answer))
@@ -58,7 +58,7 @@ func (l *Lease) sampleWork(out *regions.Outcome, running time.Duration) (s workS
 
 // tokensRead returns the fewest and the most tokens of the prompt that the pod may have had to read. They differ if the pod
 // was sent the text before, and the engine does not report what it still had.
-func (l *Lease) tokensRead(out *regions.Outcome) (least, most float64) {
+func (l *Lease) tokensRead(out *core.Outcome) (least, most float64) {
 	most = float64(out.PromptTokens)
 	if most == 0 {
 		most = float64(meter.Estimate(out.Prompt))

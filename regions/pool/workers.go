@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
@@ -47,13 +47,13 @@ func (w *workers) each(amount int) int {
 
 // SetWorkers records the workers behind the pod id, for each of its models. A model that is missing from byModel has no
 // workers, and is served by the pod itself.
-func (p *Pool) SetWorkers(id regions.PodID, byModel map[regions.ModelName]engine.Workers) {
+func (p *Pool) SetWorkers(id core.PodID, byModel map[core.ModelName]engine.Workers) {
 	if p.setWorkers(id, byModel) {
 		p.notifyAllFree()
 	}
 }
 
-func (p *Pool) setWorkers(id regions.PodID, byModel map[regions.ModelName]engine.Workers) (changed bool) {
+func (p *Pool) setWorkers(id core.PodID, byModel map[core.ModelName]engine.Workers) (changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	current := p.pods[id]
@@ -136,7 +136,7 @@ func (m *model) frontendsByPool() (groups [][]*backend) {
 
 // ownLoad returns f with its counts of requests reduced to this frontend's share, if the gauges count the requests of all
 // frontends together. Otherwise it returns f unchanged.
-func (w *workers) ownLoad(f regions.Facts) regions.Facts {
+func (w *workers) ownLoad(f core.Facts) core.Facts {
 	if w != nil && w.LoadIsShared && f.Active >= 0 && f.Waiting >= 0 {
 		f.Active = w.share(f.Active)
 		f.Waiting = w.share(f.Waiting)

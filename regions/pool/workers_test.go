@@ -4,21 +4,21 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 // behind returns one worker of llama for each letter.
-func behind(letters string, slots int) map[regions.ModelName]engine.Workers {
-	return map[regions.ModelName]engine.Workers{
-		"llama": {Count: len(letters), IDs: strings.Split(letters, ""), Slots: slots, Source: regions.SlotsReported},
+func behind(letters string, slots int) map[core.ModelName]engine.Workers {
+	return map[core.ModelName]engine.Workers{
+		"llama": {Count: len(letters), IDs: strings.Split(letters, ""), Slots: slots, Source: core.SlotsReported},
 	}
 }
 
 func wantCapacity(t *testing.T, p *pool.Pool, when string, pods, slots int) {
 	t.Helper()
-	if m := p.Models(epoch, nil)[0]; m.Pods.Taking() != pods || m.Slots != regions.Slots(slots) {
+	if m := p.Models(epoch, nil)[0]; m.Pods.Taking() != pods || m.Slots != core.Slots(slots) {
 		t.Errorf("%s: got %d pods and %v slots, want %d and %d", when, m.Pods.Taking(), m.Slots, pods, slots)
 	}
 }
@@ -29,16 +29,16 @@ func TestFrontendsOfOnePoolCountOnce(t *testing.T) {
 	p.SetWorkers("b", behind("xyz", 5))
 	p.SetWorkers("c", behind("w", 5))
 	wantCapacity(t, p, "two pools", 4, 20)
-	if each, _ := p.PodSize("llama"); each != regions.Slots(5) {
+	if each, _ := p.PodSize("llama"); each != core.Slots(5) {
 		t.Errorf("an autoscaler gets %v slots for each worker", each)
 	}
 	for range 20 {
 		claim(t, p, "llama")
 	}
-	if _, refusal := p.Claim(epoch, regions.Request{Model: "llama"}); refusal != pool.Full {
+	if _, refusal := p.Claim(epoch, core.Request{Model: "llama"}); refusal != pool.Full {
 		t.Errorf("a request beyond the workers' slots is %v", refusal)
 	}
-	p.SetChecks(epoch, "a", "llama", checksFor[regions.PodGone])
+	p.SetChecks(epoch, "a", "llama", checksFor[core.PodGone])
 	wantCapacity(t, p, "without a frontend", 4, 20)
 	p.SetWorkers("b", behind("z", 5))
 	wantCapacity(t, p, "with fewer workers", 2, 10)
@@ -73,16 +73,16 @@ func TestLearnedSlotsFollowWorkers(t *testing.T) {
 
 func TestSharedLoadIsDivided(t *testing.T) {
 	p := ready("a=llama b=llama")
-	workers := map[regions.ModelName]engine.Workers{"llama": {Count: 2, IDs: []string{"pool"}, Slots: 5, LoadIsShared: true}}
-	for _, id := range []regions.PodID{"a", "b"} {
+	workers := map[core.ModelName]engine.Workers{"llama": {Count: 2, IDs: []string{"pool"}, Slots: 5, LoadIsShared: true}}
+	for _, id := range []core.PodID{"a", "b"} {
 		p.SetWorkers(id, workers)
 	}
-	for _, id := range []regions.PodID{"a", "b"} {
-		p.SetFacts(epoch, id, "llama", regions.Facts{Active: 8, At: epoch})
+	for _, id := range []core.PodID{"a", "b"} {
+		p.SetFacts(epoch, id, "llama", core.Facts{Active: 8, At: epoch})
 	}
 	claim(t, p, "llama")
 	claim(t, p, "llama")
-	if _, refusal := p.Claim(epoch, regions.Request{Model: "llama"}); refusal != pool.Full {
+	if _, refusal := p.Claim(epoch, core.Request{Model: "llama"}); refusal != pool.Full {
 		t.Errorf("the eleventh request of the pool is %v", refusal)
 	}
 }

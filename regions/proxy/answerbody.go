@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // answerBody reads the upstream response and records the error that ends it. Limits.FirstByte
@@ -58,7 +58,7 @@ func (b answerBody) received(p []byte, err error) error {
 	if err != nil && b.a.bodyErr == nil {
 		b.a.bodyErr = err
 	}
-	if err != nil && b.a.x.req.Frontend == regions.GRPC && b.a.x.stream == nil {
+	if err != nil && b.a.x.req.Frontend == core.GRPC && b.a.x.stream == nil {
 		err = b.a.callEnded(err)
 	}
 	return err

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -22,10 +22,10 @@ import (
 // mortalRig has pods that can die while they work. Requests begin on pod a, and the others join a moment later.
 type mortalRig struct {
 	*virtualRig
-	alive  map[regions.PodID]chan struct{}
+	alive  map[core.PodID]chan struct{}
 	dead   sync.Map
-	latest atomic.Pointer[regions.PodID] // the pod that has last got a request
-	peer   http.HandlerFunc              // answers for other regions
+	latest atomic.Pointer[core.PodID] // the pod that has last got a request
+	peer   http.HandlerFunc           // answers for other regions
 	// fatal, if set, says after how long a request with the header X-Fatal kills its pod.
 	fatal func(isContinuation bool) time.Duration
 }
@@ -37,13 +37,13 @@ const (
 )
 
 func newMortalRig(t *testing.T, pods int, tune ...func(*proxy.Options)) *mortalRig {
-	g := &mortalRig{alive: map[regions.PodID]chan struct{}{}}
+	g := &mortalRig{alive: map[core.PodID]chan struct{}{}}
 	g.virtualRig = newVirtualRig(t, pods, g.serve, tune...)
 	for _, pod := range g.pods {
 		g.alive[pod.ID] = make(chan struct{})
 		time.AfterFunc(time.Millisecond, func() { g.admit(pod.ID) })
 	}
-	g.check = func(pod regions.PodID) {
+	g.check = func(pod core.PodID) {
 		if _, is := g.dead.Load(pod); is {
 			g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.NotReady})
 		}
@@ -52,7 +52,7 @@ func newMortalRig(t *testing.T, pods int, tune ...func(*proxy.Options)) *mortalR
 }
 
 // kill ends a pod's requests. A periodic probe finds that out half a second later.
-func (g *mortalRig) kill(pod regions.PodID) {
+func (g *mortalRig) kill(pod core.PodID) {
 	if _, was := g.dead.LoadOrStore(pod, true); !was {
 		close(g.alive[pod])
 		time.AfterFunc(500*time.Millisecond, func() { g.check(pod) })
@@ -117,7 +117,7 @@ func (g *mortalRig) send(streams bool, fields ...string) (served, blamed bool) {
 	if !streams {
 		body = strings.Replace(body, `"stream":true`, `"stream":false`, 1)
 	}
-	req := regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: true, Streams: streams}
+	req := core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: streams}
 	g.proxy.Forward(w, newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body), fields...), req)
 	served = w.Code == http.StatusOK && (!streams || isWholeChat(w.Body.String()))
 	return served, w.Header().Get("X-Should-Retry") == "false" || strings.Contains(w.Body.String(), "do not send it again")
@@ -127,11 +127,11 @@ func TestPodsThatDieInTurnCostNoRequest(t *testing.T) {
 	gaps := []time.Duration{50 * time.Millisecond, 300 * time.Millisecond, time.Second, 3 * time.Second, 6 * time.Second}
 	for name, c := range map[string]struct {
 		pods, requests int
-		dying          []regions.PodID
+		dying          []core.PodID
 	}{
-		"all but one":           {4, 8, []regions.PodID{"a", "b", "c"}},
-		"all but one, one user": {4, 1, []regions.PodID{"a", "b", "c"}},
-		"two of four":           {4, 8, []regions.PodID{"a", "b"}},
+		"all but one":           {4, 8, []core.PodID{"a", "b", "c"}},
+		"all but one, one user": {4, 1, []core.PodID{"a", "b", "c"}},
+		"two of four":           {4, 8, []core.PodID{"a", "b"}},
 	} {
 		for _, gap := range gaps {
 			for _, streams := range []bool{true, false} {
@@ -208,13 +208,13 @@ type countingSpiller struct {
 	hasOnePod bool
 }
 
-func (countingSpiller) HasTarget(_ time.Time, req regions.Request) bool {
+func (countingSpiller) HasTarget(_ time.Time, req core.Request) bool {
 	return !slices.Contains(req.Not, "there")
 }
 
-func (s countingSpiller) WithoutSparePod(*regions.Request) []regions.ID {
+func (s countingSpiller) WithoutSparePod(*core.Request) []core.RegionID {
 	if s.hasOnePod {
-		return []regions.ID{"there"}
+		return []core.RegionID{"there"}
 	}
 	return nil
 }

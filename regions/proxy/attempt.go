@@ -10,14 +10,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // attempt is one try of a request at one destination, from claiming a place to releasing it. It holds what all kinds of
@@ -27,8 +27,8 @@ type attempt struct {
 	handler destination // embeds this attempt
 	kind    retry.Kind
 	place   place.Place
-	seat    regions.Seat // the pod or region, and the model
-	region  regions.ID   // empty for a pod
+	seat    core.Seat     // the pod or region, and the model
+	region  core.RegionID // empty for a pod
 
 	begun    time.Time
 	ctx      context.Context //nolint:containedctx // an attempt is one request
@@ -165,7 +165,7 @@ func (a *attempt) receive(res *http.Response) *http.Response {
 	if !a.awaitsToken() {
 		a.reportOutput()
 	}
-	if x.req.Frontend != regions.GRPC {
+	if x.req.Frontend != core.GRPC {
 		res.Body = answerBody{a}
 		return res
 	}
@@ -198,7 +198,7 @@ func (a *attempt) firstToken() {
 func (a *attempt) reportOutput() {
 	// Metadata requests are no evidence of health: a pod that cannot generate
 	// still serves them.
-	if a.classifyResponse() == regions.EndServed && !a.x.req.Aside {
+	if a.classifyResponse() == core.EndServed && !a.x.req.Aside {
 		a.handler.began()
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/cachedtokens"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
@@ -15,12 +15,12 @@ import (
 
 // terms says whether, and where, an attempt's request could be sent again. They never change.
 type terms struct {
-	whole      bool            // the body was complete when the attempt began
-	size       int             // of the body, in bytes
-	repeatable bool            // the request may be resent even if it has started to run
-	replayable bool            // like repeatable, but the request may have no retry left
-	bound      bool            // the request must stay on this pod, or takes no slot on it
-	allowed    []regions.PodID // the pods that may serve the request; nil for all
+	whole      bool         // the body was complete when the attempt began
+	size       int          // of the body, in bytes
+	repeatable bool         // the request may be resent even if it has started to run
+	replayable bool         // like repeatable, but the request may have no retry left
+	bound      bool         // the request must stay on this pod, or takes no slot on it
+	allowed    []core.PodID // the pods that may serve the request; nil for all
 }
 
 func (x *exchange) termsFor(body answer.Payload) terms {

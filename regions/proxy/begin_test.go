@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -44,7 +44,7 @@ func TestOversizedBufferedResponse(t *testing.T) {
 	if err != nil || res.StatusCode != http.StatusBadGateway || res.Header.Get(proxy.ReasonHeader) != "answer-too-large" || !strings.Contains(text, "use generate_stream") {
 		t.Errorf("%v, %s %q: %.100s", err, res.Status, res.Header.Get(proxy.ReasonHeader), text)
 	}
-	g.ended(regions.EndFailed, 1)
+	g.ended(core.EndFailed, 1)
 	if g.blamed() != 0 || asked.Load() != 1 {
 		t.Errorf("%d attempts, %d blamed", asked.Load(), g.blamed())
 	}
@@ -108,7 +108,7 @@ func TestLastPodErrorIsRelayed(t *testing.T) {
 	if err != nil || res.StatusCode != http.StatusServiceUnavailable || !strings.Contains(text, "Server exiting") || res.Header.Get("Retry-After") == "" || asked.Load() < 2 {
 		t.Errorf("%v, %s %q, %d attempts", err, res.Status, text, asked.Load())
 	}
-	g.ended(regions.EndFailed, 1)
+	g.ended(core.EndFailed, 1)
 }
 
 // TestEventsOfKnownLength checks that a pod's Content-Length is dropped from a rewritten
@@ -145,6 +145,6 @@ func TestBufferedResponseStalls(t *testing.T) {
 		if err != nil || res.StatusCode != http.StatusGatewayTimeout || res.Header.Get(proxy.ReasonHeader) != "token-timeout" {
 			t.Errorf("%v, %s %q, %q", err, res.Status, res.Header.Get(proxy.ReasonHeader), text)
 		}
-		g.ended(regions.EndTimeout, 1)
+		g.ended(core.EndTimeout, 1)
 	})
 }

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // failing is a pod that can be set to respond with 500, and counts requests.
@@ -117,7 +117,7 @@ func TestUnavailableIsRetriedOnce(t *testing.T) {
 	if _, err := c.Recv(); status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "upstream connect error") {
 		t.Error(err)
 	}
-	regionstest.Eventually(t, patience, func() bool { return g.blamed() == 2 }, "both pods that reported an error are blamed")
+	rhumbtest.Eventually(t, patience, func() bool { return g.blamed() == 2 }, "both pods that reported an error are blamed")
 	if n := asked.Load(); n != 2 {
 		t.Errorf("%d attempts", n)
 	}
@@ -230,5 +230,5 @@ func TestMalformedJSONIsClientError(t *testing.T) {
 	if asked.Load() > 0 || g.blamed() > 0 {
 		t.Errorf("%d attempts, %d blamed", asked.Load(), g.blamed())
 	}
-	g.ended(regions.EndClientGone, 8)
+	g.ended(core.EndClientGone, 8)
 }

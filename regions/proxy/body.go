@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
 )
 

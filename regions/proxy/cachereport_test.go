@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -33,7 +33,7 @@ func TestCachedTokensReachThePool(t *testing.T) {
 			options := pool.DefaultOptions()
 			options.Prefixes = new(prefix.Index)
 			p := pool.New(options)
-			setOnlyPod(p, regions.Pod{OpenAI: netip.MustParseAddrPort(at)})
+			setOnlyPod(p, core.Pod{OpenAI: netip.MustParseAddrPort(at)})
 			g := newRig(t, func(o *proxy.Options) { o.Pool = p })
 			for _, request := range []string{unaryRequest, c.request} {
 				if _, _, err := g.post("/v1/completions", request, "Test-Cache-Aware", "yes"); err != nil {
@@ -42,7 +42,7 @@ func TestCachedTokensReachThePool(t *testing.T) {
 				g.waitForRelease()
 			}
 			const reports = 5 // the mean includes four assumed hits
-			got := p.CachedPrefix(time.Now(), regions.Request{Model: llama}).Evicted * reports / float64(prefix.Bytes(1))
+			got := p.CachedPrefix(time.Now(), core.Request{Model: llama}).Evicted * reports / float64(prefix.Bytes(1))
 			if math.Abs(got-c.missed) > 0.02 {
 				t.Errorf("the pool takes %.2f of the prompt for evicted, want %.2f", got, c.missed)
 			}

@@ -5,11 +5,11 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // readCause classifies a response that the client has none of yet. Its body stays readable.
@@ -33,9 +33,9 @@ func (a *attempt) engineCause(res *http.Response) retry.Cause {
 	switch end := a.classifyResponse(); {
 	case isAiling(a.status):
 		return retry.Ailing
-	case end == regions.EndServed:
+	case end == core.EndServed:
 		return retry.Final
-	case end == regions.EndFailed && a.x.req.Frontend != regions.GRPC && a.status >= http.StatusBadRequest:
+	case end == core.EndFailed && a.x.req.Frontend != core.GRPC && a.status >= http.StatusBadRequest:
 		return retry.Erred
 	default:
 		return retry.Broken

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 const unknownLlama = "Request for unknown model: 'llama' "
@@ -69,11 +69,11 @@ func TestUnloadedModelIsKnownByThePodsOwnName(t *testing.T) {
 	fault := inferFault{status: http.StatusNotFound, message: "Request for unknown model: 'ensemble' has no available versions"}
 	addresses := []string{fault.startPod(t, &always), fault.startPod(t, &never)}
 	g := newRig(t, nil, addresses...)
-	var pods []regions.Pod
-	for i, id := range []regions.PodID{"a", "b"} {
-		pods = append(pods, regions.Pod{
+	var pods []core.Pod
+	for i, id := range []core.PodID{"a", "b"} {
+		pods = append(pods, core.Pod{
 			ID: id, HTTP: netip.MustParseAddrPort(addresses[i]), OwnName: "ensemble", ServeAs: llama,
-			Models: []regions.PodModel{{Name: llama}},
+			Models: []core.PodModel{{Name: llama}},
 		})
 	}
 	g.pool.SetPods(time.Now(), pods)

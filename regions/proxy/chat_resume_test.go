@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -98,7 +98,7 @@ func (e chatEngine) run(t *testing.T, name string, profile resume.Profile, body 
 	g := newRig(t, func(o *proxy.Options) {
 		withResume(t)(o)
 		o.Routes[llama] = proxy.Route{Profile: profile}
-		o.Engine = func(regions.PodID) string { return name }
+		o.Engine = func(core.PodID) string { return name }
 	}, startPod(t, h), startPod(t, h), startPod(t, h))
 	g.setFingerprints(3)
 	path := "/v1/completions"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -58,7 +58,7 @@ func (x *exchange) awaitPlace() (place.Place, error) {
 		now = x.proxy.opts.Now()
 	}
 	queued := x.queued(now)
-	isLaterStep := x.req.State.Kind == regions.StateSequence && !x.req.State.Creates // queued starts may be waiting for this sequence to end
+	isLaterStep := x.req.State.Kind == core.StateSequence && !x.req.State.Creates // queued starts may be waiting for this sequence to end
 	skipsQueue := isLaterStep || x.search.Futile()
 	if skipsQueue && x.try(now, admit.Line{}) == admit.Done {
 		return x.found()
@@ -88,7 +88,7 @@ func (x *exchange) leaveQueue(arrived time.Time, err error) (place.Place, error)
 
 // queued returns the request as the queue sees it. Its copies of the request stay out of the frame of choose, which is
 // on the deepest path of a request: a little more there doubles the stack of every stream.
-func (x *exchange) queued(now time.Time) regions.Request {
+func (x *exchange) queued(now time.Time) core.Request {
 	x.search.BusyWait = x.busyWait()
 	queued := x.search.Queued(now, x.proxy.queueLimits.Load().WaitLimit(x.req))
 	queued.Memory = x.memory()
@@ -145,7 +145,7 @@ func (x *exchange) found() (place.Place, error) {
 	to, refusal := x.search.Found()
 	switch {
 	case x.recall.watch(nil) && !to.None():
-		to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndClientGone})
+		to.Done(x.proxy.opts.Now(), core.Outcome{End: core.EndClientGone})
 		return place.Place{}, errClientGone
 	case refusal == pool.NoPort:
 		return to, noPortError(&x.req)
@@ -185,7 +185,7 @@ func (x *exchange) markKnown() {
 
 // SpilledIn returns the number of requests from other regions that run on local pods, per
 // model.
-func (p *Proxy) SpilledIn() map[regions.ModelName]int { return p.spilledIn.Counts() }
+func (p *Proxy) SpilledIn() map[core.ModelName]int { return p.spilledIn.Counts() }
 
 // refreshAdapterPods lets a queued request use the pods that get its adapter while it waits, unless it needs state that
 // one pod holds.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -21,7 +21,7 @@ func events(text string) http.HandlerFunc {
 }
 
 func runs(name string) func(*proxy.Options) {
-	return func(o *proxy.Options) { o.Engine = func(regions.PodID) string { return name } }
+	return func(o *proxy.Options) { o.Engine = func(core.PodID) string { return name } }
 }
 
 func TestStreamWithoutFinishReason(t *testing.T) {

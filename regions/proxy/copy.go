@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
@@ -137,7 +137,7 @@ func (c *copyRun) unstake() {
 // releaseClaim frees a slot that the copy has claimed and not used.
 func (c *copyRun) releaseClaim(now time.Time) {
 	if to := c.fork.claimed; !to.None() {
-		to.Done(now, regions.Outcome{End: regions.EndClientGone})
+		to.Done(now, core.Outcome{End: core.EndClientGone})
 	}
 }
 
@@ -151,7 +151,7 @@ func (x *exchange) fork(a *attempt, why evict.Reason) *exchange {
 	y.modelSeries = x.modelSeries // x may take over the attempt, and must lower the same gauge
 	y.policy = x.policy.Fork(&y.search)
 	y.account.ID = x.account.ID
-	y.req.State = regions.State{}
+	y.req.State = core.State{}
 	y.search = x.search.Fork(&y.req)
 	if x.wantsOffer() { // a keep-alive may yet name the first attempt's weights to the caller
 		y.req.Same = cmp.Or(y.req.Same, a.fingerprint())
@@ -223,7 +223,7 @@ func (c *copyRun) recoverPanic() {
 		c.first.countCopy(y.proxy.opts.Now(), 0) // so that the next does not follow at once
 		return
 	}
-	y.current.settle(regions.EndClientGone)
+	y.current.settle(core.EndClientGone)
 }
 
 // finish records the copy's end. Unless it has won, another may follow.
@@ -276,7 +276,7 @@ func (c *copyRun) send() (res *http.Response, err error) {
 		return nil, err
 	}
 	b := y.current
-	if b.status >= http.StatusBadRequest || b.classifyResponse() != regions.EndServed {
+	if b.status >= http.StatusBadRequest || b.classifyResponse() != core.EndServed {
 		return nil, errNotDelivered
 	}
 	if !c.midStream && (s == nil || s.cut == nil) {
@@ -360,7 +360,7 @@ func (a *attempt) yieldToCopy(failure error) (c *copyRun, adopted bool) {
 		if a.body != nil {
 			_ = a.body.Close()
 		}
-		a.settle(regions.EndClientGone)
+		a.settle(core.EndClientGone)
 	}
 	a.x.leaveStalled(a, c.why)
 	a.x.adopt(c)

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
@@ -20,19 +20,19 @@ import (
 // fullPeers is a spiller without room, which shows each request to a function.
 type fullPeers struct {
 	place.NoTargets
-	see func(regions.Request)
+	see func(core.Request)
 }
 
-func (fullPeers) HasTarget(time.Time, regions.Request) bool { return true }
-func (p fullPeers) Spill(_ time.Time, req regions.Request, _ bool) (place.SpillLease, bool) {
+func (fullPeers) HasTarget(time.Time, core.Request) bool { return true }
+func (p fullPeers) Spill(_ time.Time, req core.Request, _ bool) (place.SpillLease, bool) {
 	p.see(req)
 	return nil, false
 }
 
 // fill takes all slots of a pod.
-func (g *virtualRig) fill(pod regions.PodID) (leases []*pool.Lease) {
+func (g *virtualRig) fill(pod core.PodID) (leases []*pool.Lease) {
 	for {
-		lease, _ := g.pool.Claim(time.Now(), regions.Request{Model: llama, Frontend: regions.OpenAI, Pods: []regions.PodID{pod}})
+		lease, _ := g.pool.Claim(time.Now(), core.Request{Model: llama, Frontend: core.OpenAI, Pods: []core.PodID{pod}})
 		if lease == nil {
 			return leases
 		}
@@ -44,7 +44,7 @@ func TestCopyKeepsItsGeography(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		var bound, unbound atomic.Int32
 		g := newTunedSilentRig(t, []silence{{midStream, 10 * time.Second, false}}, func(o *proxy.Options) {
-			o.Spill = fullPeers{see: func(req regions.Request) {
+			o.Spill = fullPeers{see: func(req core.Request) {
 				if req.Residency == "eu" && slices.Contains(req.Only, "paris") {
 					bound.Add(1)
 				} else {
@@ -52,7 +52,7 @@ func TestCopyKeepsItsGeography(t *testing.T) {
 				}
 			}}
 		})
-		g.change = func(req *regions.Request) { req.Residency, req.Only = "eu", []regions.ID{"here", "paris"} }
+		g.change = func(req *core.Request) { req.Residency, req.Only = "eu", []core.RegionID{"here", "paris"} }
 		g.run(streamChat)
 		if bound.Load() == 0 || unbound.Load() > 0 {
 			t.Errorf("asked for a region %d times with the restrictions, and %d times without", bound.Load(), unbound.Load())
@@ -65,7 +65,7 @@ func TestCopyDoesNotContinueOnOtherWeights(t *testing.T) {
 		g := newSilentRig(t, silence{midStream, time.Minute, false}, silence{})
 		other := loaded
 		other.ConfigHash++
-		time.AfterFunc(time.Second, func() { g.pool.SetFacts(time.Now(), "b", llama, regions.Facts{Fingerprint: other}) })
+		time.AfterFunc(time.Second, func() { g.pool.SetFacts(time.Now(), "b", llama, core.Facts{Fingerprint: other}) })
 		if text, _, _ := g.run(streamChat); !isWholeChat(text) || g.starts != "a" {
 			t.Errorf("started on the pods %q, and got %s", g.starts, text)
 		}
@@ -98,8 +98,8 @@ func TestCopyQueuesInThePlaceOfItsArrival(t *testing.T) {
 	const s = time.Second
 	const late = 5*s + pool.CanariesEvery/2 // between two reviews, at which a copy may join the queue again
 	for name, c := range map[string]struct {
-		rival       regions.Class
-		from        regions.ID
+		rival       core.Class
+		from        core.RegionID
 		freed, want time.Duration
 	}{
 		"before later requests":       {0, "", late, 6 * s},
@@ -109,7 +109,7 @@ func TestCopyQueuesInThePlaceOfItsArrival(t *testing.T) {
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
 			g := newTunedSilentRig(t, []silence{{0, forever, false}, {0, s, false}}, func(o *proxy.Options) { o.Admit.Poll = time.Hour })
-			g.change = func(req *regions.Request) { req.From = c.from }
+			g.change = func(req *core.Request) { req.From = c.from }
 			time.AfterFunc(9*s/10, func() { g.pauseProbes("a") })
 			var rival sync.WaitGroup
 			rival.Go(func() {
@@ -117,9 +117,9 @@ func TestCopyQueuesInThePlaceOfItsArrival(t *testing.T) {
 				lease := g.fill("b")[0]
 				time.AfterFunc(c.freed-s/2, func() {
 					lease.Progress().Mark()
-					lease.Done(time.Now(), regions.Outcome{End: regions.EndClientGone})
+					lease.Done(time.Now(), core.Outcome{End: core.EndClientGone})
 				})
-				g.postAs(regions.Request{Class: c.rival, Pods: []regions.PodID{"b"}}, streamChat)
+				g.postAs(core.Request{Class: c.rival, Pods: []core.PodID{"b"}}, streamChat)
 			})
 			if text, took, _ := g.run(streamChat); !isWholeChat(text) || took < c.want || took >= c.want+s {
 				t.Errorf("%s: after %s, want %s, got %s", name, took, c.want, text)
@@ -134,7 +134,7 @@ func TestPanicEndsOnlyTheCopy(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		var panicked atomic.Bool
 		g := newTunedSilentRig(t, []silence{{0, forever, false}, {}}, func(o *proxy.Options) {
-			o.Observe = func(seen regions.Observation) {
+			o.Observe = func(seen core.Observation) {
 				if seen.Pod == "b" && !panicked.Swap(true) {
 					panic("a bug")
 				}
@@ -158,7 +158,7 @@ func TestRetryThatQueuesAfterALossNeedsItsBudget(t *testing.T) {
 			}
 			healthyChat(t)(w, r)
 		})
-		g.check = func(regions.PodID) {
+		g.check = func(core.PodID) {
 			g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.NotReady})
 		}
 		g.admit("b")
@@ -171,7 +171,7 @@ func TestRetryThatQueuesAfterALossNeedsItsBudget(t *testing.T) {
 		if queued := g.proxy.WaitingFor(llama); queued != 3 {
 			t.Errorf("%d of 8 retries queue, want the budget's 3", queued)
 		}
-		lease.Done(time.Now(), regions.Outcome{End: regions.EndClientGone})
+		lease.Done(time.Now(), core.Outcome{End: core.EndClientGone})
 		clients.Wait()
 	})
 }

@@ -14,8 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
@@ -62,8 +62,8 @@ func (w *pausingWriter) Write(p []byte) (int, error) {
 // silentRig has pods that follow scripts, and runs an agent's periodic work. The first request goes to pod a.
 type silentRig struct {
 	*virtualRig
-	counter func() int64           // the progress counter of pod a; nil if it has none
-	change  func(*regions.Request) // of the request that run sends; may be nil
+	counter func() int64        // the progress counter of pod a; nil if it has none
+	change  func(*core.Request) // of the request that run sends; may be nil
 
 	mu     sync.Mutex
 	starts string // the pods that have got the request, in order
@@ -96,11 +96,11 @@ func newTunedSilentRig(t *testing.T, pods []silence, tune ...func(*proxy.Options
 }
 
 // failProbes makes the probes of a pod time out, from a second after the request.
-func (g *silentRig) failProbes(pod regions.PodID) {
+func (g *silentRig) failProbes(pod core.PodID) {
 	time.AfterFunc(time.Second, func() { g.pauseProbes(pod) })
 }
 
-func (g *silentRig) pauseProbes(pod regions.PodID) {
+func (g *silentRig) pauseProbes(pod core.PodID) {
 	g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.Unanswered, Since: time.Now(), Passed: time.Now()})
 }
 
@@ -113,7 +113,7 @@ func (g *silentRig) run(body string) (string, time.Duration, *meter.Account) {
 	defer close(done)
 	w, began, account := httptest.NewRecorder(), time.Now(), &meter.Account{Arrived: time.Now()}
 	r := newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body))
-	req := regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: true, Streams: true}
+	req := core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}
 	if g.change != nil {
 		g.change(&req)
 	}
@@ -131,10 +131,10 @@ func (g *silentRig) superviseUntil(done <-chan struct{}) {
 		}
 		now := time.Now()
 		if g.counter != nil {
-			g.pool.SetFacts(now, "a", llama, regions.Facts{Fingerprint: loaded, Active: -1, Waiting: -1, Generated: g.counter(), At: now})
+			g.pool.SetFacts(now, "a", llama, core.Facts{Fingerprint: loaded, Active: -1, Waiting: -1, Generated: g.counter(), At: now})
 		}
 		for _, c := range g.pool.Canaries(now) {
-			g.pool.CanaryDone(now, c, regions.SawTimeout)
+			g.pool.CanaryDone(now, c, core.SawTimeout)
 		}
 		g.proxy.MoveStalled()
 		g.proxy.Free(llama)
@@ -231,7 +231,7 @@ func TestPromptThatStopsOtherStreamsIsNotCopiedAtOnce(t *testing.T) {
 	for sentAfter, want := range map[time.Duration]time.Duration{time.Second / 2: 30 * time.Second, 2 * time.Second: 3 * time.Second} {
 		virtualtime.Test(t, func(t *testing.T) {
 			g := newSilentRig(t, silence{1, forever, false}, silence{})
-			stream, _ := g.pool.Claim(time.Now(), regions.Request{Model: llama, Frontend: regions.OpenAI, Streams: true})
+			stream, _ := g.pool.Claim(time.Now(), core.Request{Model: llama, Frontend: core.OpenAI, Streams: true})
 			stream.RecordFirstToken(time.Now(), time.Millisecond, 10)
 			g.pool.Canaries(time.Now().Add(pool.TickEvery))
 			<-time.After(sentAfter)
@@ -249,14 +249,14 @@ func TestCopyUsesOnlyAFreeSlot(t *testing.T) {
 		time.AfterFunc(time.Second, func() {
 			var leases []*pool.Lease
 			for range 8 {
-				lease, _ := g.pool.Claim(time.Now(), regions.Request{Model: llama, Frontend: regions.OpenAI, Tried: []regions.PodID{"a"}})
+				lease, _ := g.pool.Claim(time.Now(), core.Request{Model: llama, Frontend: core.OpenAI, Tried: []core.PodID{"a"}})
 				leases = append(leases, lease)
 			}
 			for range 59 {
 				<-time.After(time.Second)
 				leases[0].Progress().Mark()
 			}
-			leases[0].Done(time.Now(), regions.Outcome{End: regions.EndClientGone})
+			leases[0].Done(time.Now(), core.Outcome{End: core.EndClientGone})
 		})
 		if text, took, _ := g.run(streamChat); !isWholeChat(text) || took < time.Minute || took > time.Minute+time.Second {
 			t.Errorf("after %s, want a minute, got\n%s", took, text)
@@ -277,8 +277,8 @@ func TestRequestThatIsLostWithItsCopyGetsNoThirdPod(t *testing.T) {
 func TestConversationFollowsItsCopy(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		g := newSilentRig(t, silence{0, forever, false}, silence{})
-		next := regions.Request{Model: llama, Frontend: regions.OpenAI, Prefix: []uint64{1 << 40}, Pods: []regions.PodID{"b"}}
-		g.change = func(r *regions.Request) { r.Prefix = next.Prefix }
+		next := core.Request{Model: llama, Frontend: core.OpenAI, Prefix: []uint64{1 << 40}, Pods: []core.PodID{"b"}}
+		g.change = func(r *core.Request) { r.Prefix = next.Prefix }
 		g.failProbes("a")
 		g.run(streamChat)
 		if g.pool.CachedPrefix(time.Now(), next).Cached == 0 {

@@ -3,9 +3,9 @@ package proxy
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
@@ -84,7 +84,7 @@ func (a *attempt) hasFreeSlot(now time.Time) bool {
 	defer a.awake.Unlock()
 	to := a.x.fork(a, evict.ProbesFail).claimSpare(now)
 	if !to.None() {
-		to.Done(now, regions.Outcome{End: regions.EndClientGone})
+		to.Done(now, core.Outcome{End: core.EndClientGone})
 	}
 	return !to.None()
 }

@@ -4,48 +4,48 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // modelCounts counts one kind of request for each model. Callers pass only known models, so clients cannot grow the map.
 type modelCounts struct {
 	mu      sync.Mutex
-	byModel map[regions.ModelName]uint64
+	byModel map[core.ModelName]uint64
 }
 
-func (c *modelCounts) add(model regions.ModelName) {
+func (c *modelCounts) add(model core.ModelName) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.byModel == nil {
-		c.byModel = map[regions.ModelName]uint64{}
+		c.byModel = map[core.ModelName]uint64{}
 	}
 	c.byModel[model]++
 }
 
-func (c *modelCounts) all() map[regions.ModelName]uint64 {
+func (c *modelCounts) all() map[core.ModelName]uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.byModel)
 }
 
-func (c *modelCounts) forget(isRemoved func(regions.ModelName) bool) {
+func (c *modelCounts) forget(isRemoved func(core.ModelName) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.byModel, func(m regions.ModelName, _ uint64) bool { return isRemoved(m) })
+	maps.DeleteFunc(c.byModel, func(m core.ModelName, _ uint64) bool { return isRemoved(m) })
 }
 
-func (c *modelCounts) has(model regions.ModelName) bool {
+func (c *modelCounts) has(model core.ModelName) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.byModel[model] > 0
 }
 
-// requestCounts holds the counts of a status that the pool does not have; see [regions.ModelStatus]. forwarded counts the
+// requestCounts holds the counts of a status that the pool does not have; see [core.ModelStatus]. forwarded counts the
 // arrivals for models that the pool lacks. A client's request that the pool serves takes no lock here.
 type requestCounts struct{ forwarded, failures, spilledIn, spilledInFailures modelCounts }
 
 // forget frees the counts of removed models.
-func (c *requestCounts) forget(isRemoved func(regions.ModelName) bool) {
+func (c *requestCounts) forget(isRemoved func(core.ModelName) bool) {
 	c.forwarded.forget(isRemoved)
 	c.failures.forget(isRemoved)
 	c.spilledIn.forget(isRemoved)
@@ -53,7 +53,7 @@ func (c *requestCounts) forget(isRemoved func(regions.ModelName) bool) {
 }
 
 // countArrival counts a new request for a model, and reports whether the pool has that model.
-func (x *exchange) countArrival(model regions.ModelName) bool {
+func (x *exchange) countArrival(model core.ModelName) bool {
 	counts := &x.proxy.metrics.counts
 	isLocal := x.proxy.opts.Pool.CountArrival(model)
 	switch {
@@ -94,7 +94,7 @@ func (x *exchange) countLeg() (isLocal bool) {
 
 // countFailure counts a finished request if it was rejected or has failed.
 func (x *exchange) countFailure() {
-	if x.end == regions.EndServed || x.end == regions.EndClientGone {
+	if x.end == core.EndServed || x.end == core.EndClientGone {
 		return
 	}
 	counts := &x.proxy.metrics.counts
@@ -107,14 +107,14 @@ func (x *exchange) countFailure() {
 }
 
 // Forwarded returns, per model, the number of clients' requests that have arrived while the pool lacked that model.
-func (p *Proxy) Forwarded() map[regions.ModelName]uint64 { return p.metrics.counts.forwarded.all() }
+func (p *Proxy) Forwarded() map[core.ModelName]uint64 { return p.metrics.counts.forwarded.all() }
 
 // Failures returns, per model, the number of requests that were rejected or failed since the proxy was created. It
 // excludes attempts that a retry made up for, invalid requests, and requests that the client canceled.
-func (p *Proxy) Failures() map[regions.ModelName]uint64 { return p.metrics.counts.failures.all() }
+func (p *Proxy) Failures() map[core.ModelName]uint64 { return p.metrics.counts.failures.all() }
 
 // SpilledInCounts returns, per model, the number of requests that are counted elsewhere, and how many failures are.
-// See [regions.ModelStatus.SpilledIn].
-func (p *Proxy) SpilledInCounts() (arrivals, failures map[regions.ModelName]uint64) {
+// See [core.ModelStatus.SpilledIn].
+func (p *Proxy) SpilledInCounts() (arrivals, failures map[core.ModelName]uint64) {
 	return p.metrics.counts.spilledIn.all(), p.metrics.counts.spilledInFailures.all()
 }

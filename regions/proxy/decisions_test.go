@@ -18,8 +18,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
@@ -104,7 +104,7 @@ type trial struct {
 	mu     sync.Mutex
 	tried  []string // hosts, in order of their first attempts
 	path   []string
-	failed map[regions.ID]time.Time
+	failed map[core.RegionID]time.Time
 }
 
 const regionHost = "region-"
@@ -139,21 +139,21 @@ func (c *trial) refuses(host string) bool {
 	return c.serve == nil && at < c.faulty && c.arrive(host)
 }
 
-func (c *trial) Regions() []regions.ID { return []regions.ID{"x", "y", "z"} }
-func (c *trial) Route() proxy.Route    { return proxy.Route{} }
+func (c *trial) Regions() []core.RegionID { return []core.RegionID{"x", "y", "z"} }
+func (c *trial) Route() proxy.Route       { return proxy.Route{} }
 
 func (*trial) HostedTransport() http.RoundTripper { return nil }
 
-func (c *trial) Lost(_ context.Context, id regions.ID) bool {
+func (c *trial) Lost(_ context.Context, id core.RegionID) bool {
 	return c.isDead(regionHost + string(id) + ":1")
 }
 
-func (c *trial) HasTarget(now time.Time, req regions.Request) bool {
+func (c *trial) HasTarget(now time.Time, req core.Request) bool {
 	_, ok := c.Spill(now, req, true)
 	return ok
 }
 
-func (c *trial) Spill(now time.Time, req regions.Request, _ bool) (place.SpillLease, bool) {
+func (c *trial) Spill(now time.Time, req core.Request, _ bool) (place.SpillLease, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range c.Regions() {
@@ -164,13 +164,13 @@ func (c *trial) Spill(now time.Time, req regions.Request, _ bool) (place.SpillLe
 	return nil, false
 }
 
-func (c *trial) Forward(now time.Time, req regions.Request) (*place.QueueLease, bool) {
+func (c *trial) Forward(now time.Time, req core.Request) (*place.QueueLease, bool) {
 	lease, ok := c.Spill(now, req, true)
 	return &place.QueueLease{SpillLease: lease}, ok
 }
 
-func (c *trial) Lease(ctx context.Context, req regions.Request, _ bool) (place.SpillLease, error) {
-	if id, _ := place.ChooseRegion(c.Regions(), func(id regions.ID) bool { return c.Lost(ctx, id) }, &req); id != "" {
+func (c *trial) Lease(ctx context.Context, req core.Request, _ bool) (place.SpillLease, error) {
+	if id, _ := place.ChooseRegion(c.Regions(), func(id core.RegionID) bool { return c.Lost(ctx, id) }, &req); id != "" {
 		return trialLease{c, id}, nil
 	}
 	return nil, errors.New("no region")
@@ -178,22 +178,22 @@ func (c *trial) Lease(ctx context.Context, req regions.Request, _ bool) (place.S
 
 type trialLease struct {
 	*trial
-	id regions.ID
+	id core.RegionID
 }
 
-func (l trialLease) Region() regions.ID { return l.id }
+func (l trialLease) Region() core.RegionID { return l.id }
 
 func (trialLease) Uploaded(time.Time) {}
 
-func (l trialLease) Endpoint() regions.Endpoint {
-	at, _ := regions.ParseEndpoint("http://" + regionHost + string(l.id) + ":1") // it is valid
+func (l trialLease) Endpoint() core.Endpoint {
+	at, _ := core.ParseEndpoint("http://" + regionHost + string(l.id) + ":1") // it is valid
 	return at
 }
 
-func (l trialLease) Done(now time.Time, out regions.Outcome) {
+func (l trialLease) Done(now time.Time, out core.Outcome) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if out.End == regions.EndPodLost && !out.SawBytes || out.End == regions.EndNotStarted {
+	if out.End == core.EndPodLost && !out.SawBytes || out.End == core.EndNotStarted {
 		l.failed[l.id] = now
 	}
 }
@@ -221,7 +221,7 @@ func (c *trial) run(t *testing.T, kind string) string {
 			return dial(ctx, network, host)
 		}
 	})
-	g.check = func(id regions.PodID) {
+	g.check = func(id core.PodID) {
 		if c.isDead(g.pods[id[0]-'a'].OpenAI.String()) {
 			g.pool.SetChecks(time.Now(), id, llama, verdict.Checks{Finding: verdict.NotReady})
 		}
@@ -240,7 +240,7 @@ func (c *trial) run(t *testing.T, kind string) string {
 		g.proxy.SpendBudgets(llama)
 	}
 	w, r := httptest.NewRecorder(), newRequest(t, http.MethodPost, chatURL, strings.NewReader(streamChat))
-	req := regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: !c.unique, Streams: true}
+	req := core.Request{Model: llama, Frontend: core.OpenAI, Replayable: !c.unique, Streams: true}
 	if kind == "region" {
 		g.proxy.Relay(w, r, req, c)
 	} else {
@@ -282,7 +282,7 @@ func TestRetryDecisions(t *testing.T) {
 			fmt.Fprint(table, "\n", kind, "\t", f.name)
 			for _, s := range situations {
 				virtualtime.Test(t, func(t *testing.T) {
-					c := &trial{fault: f, situation: s, failed: map[regions.ID]time.Time{}}
+					c := &trial{fault: f, situation: s, failed: map[core.RegionID]time.Time{}}
 					fmt.Fprint(table, "\t", c.run(t, kind))
 				})
 			}

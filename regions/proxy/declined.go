@@ -1,7 +1,7 @@
 package proxy
 
 import (
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -11,5 +11,5 @@ func (x *exchange) declined() bool {
 	lacksPod := x.failure.reason == pool.NoPod.String() || x.failure.reason == pool.NoPort.String()
 	isHandedBack := x.isSpilledIn() && x.failure.notStarted && lacksPod
 	isReturned := isHandedBack || x.forwardedWait.over
-	return isReturned && x.end == regions.EndNotStarted
+	return isReturned && x.end == core.EndNotStarted
 }

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
@@ -34,7 +34,7 @@ type destination interface {
 	// editResponse changes the headers of a response that goes to the client.
 	editResponse(res *http.Response)
 	// finish records the attempt's outcome, and releases its place.
-	finish(now time.Time, outcome regions.Outcome)
+	finish(now time.Time, outcome core.Outcome)
 
 	evidence
 }
@@ -51,7 +51,7 @@ type evidence interface {
 	reportedKills() int
 
 	// The remaining methods concern only pods; see podhealth.go.
-	observe(sight regions.Sight, took time.Duration)
+	observe(sight core.Sight, took time.Duration)
 	podIsDead() bool
 	podIsPaused() bool
 	mayBeRejected() bool

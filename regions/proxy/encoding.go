@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
-	"github.com/rhumb-lb/rhumb/regions/transport/heads"
+	"github.com/rhumb-lb/rhumb/internal/formats/ollama"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 )
 
 // isEventStream reports whether res is a successful event stream in a content

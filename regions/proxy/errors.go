@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/shape"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/shape"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -56,7 +56,7 @@ func headerError(status int, text string) errorResponse {
 const noPodText = "no pod can take a request for model '%s' at the moment, try again"
 
 // refusedError reports that no pod or peer region can take a request.
-func refusedError(refusal pool.Refusal, model regions.ModelName) errorResponse {
+func refusedError(refusal pool.Refusal, model core.ModelName) errorResponse {
 	switch refusal {
 	case pool.UnknownModel:
 		// The message is the same as Triton's.
@@ -71,19 +71,19 @@ func refusedError(refusal pool.Refusal, model regions.ModelName) errorResponse {
 }
 
 // noPortError reports a request for an API that none of the model's pods serves.
-func noPortError(req *regions.Request) errorResponse {
+func noPortError(req *core.Request) errorResponse {
 	model := req.Model
 	frontend := req.Frontend
 	api := "KServe"
 	other := "the OpenAI API under /v1"
 	switch frontend {
-	case regions.OpenAI:
+	case core.OpenAI:
 		api = "OpenAI"
 		other = "the KServe API under /v2"
-	case regions.GRPC:
+	case core.GRPC:
 		api = "gRPC"
 		other = "HTTP"
-	case regions.HTTP:
+	case core.HTTP:
 	}
 	text := fmt.Sprintf("no pod of model '%s' serves the %s API: use %s, or add the pods' %s port to agent.discovery", model, api, other, frontend)
 	if req.Engine != "" {
@@ -93,7 +93,7 @@ func noPortError(req *regions.Request) errorResponse {
 }
 
 // queueError reports a rejection by the queue. podless means that no pod was available, as opposed to all being busy.
-func queueError(err *admit.RefusedError, podless bool, model regions.ModelName) errorResponse {
+func queueError(err *admit.RefusedError, podless bool, model core.ModelName) errorResponse {
 	if podless {
 		return errorResponse{status: http.StatusServiceUnavailable, reason: "no-pod", text: fmt.Sprintf(noPodText, model), retry: err.RetryAfter}
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
@@ -53,7 +53,7 @@ func (a *attempt) errorText() string {
 	switch isError := a.status >= http.StatusBadRequest; {
 	case mayQuoteCredential, a.res == nil:
 		return ""
-	case isError && a.x.req.Frontend == regions.GRPC && statusMessage(a.trailers()) != "":
+	case isError && a.x.req.Frontend == core.GRPC && statusMessage(a.trailers()) != "":
 		return errorLine([]byte(statusMessage(a.trailers())))
 	case len(a.errorStart) == 0, a.res.Header.Get("Content-Encoding") != "":
 		return ""

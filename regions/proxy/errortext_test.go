@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
@@ -48,10 +48,10 @@ func TestRecordHasTheStartOfTheEnginesError(t *testing.T) {
 				addr = startH2(t, pod)
 			}
 			g := newRig(t, nil, addr)
-			req := regions.Request{Model: llama, Frontend: regions.OpenAI, Streams: c.kind == events}
+			req := core.Request{Model: llama, Frontend: core.OpenAI, Streams: c.kind == events}
 			path, body := "/v1/completions", `{"prompt":"a","stream":true}`
 			if isCall {
-				req.Frontend, path, body = regions.GRPC, "/inference.GRPCInferenceService/ModelInfer", "\x00\x00\x00\x00\x00"
+				req.Frontend, path, body = core.GRPC, "/inference.GRPCInferenceService/ModelInfer", "\x00\x00\x00\x00\x00"
 			}
 			account := &meter.Account{Arrived: time.Now()}
 			r := httptest.NewRequestWithContext(meter.NewContext(t.Context(), account), http.MethodPost, path, strings.NewReader(body))

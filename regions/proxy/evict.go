@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
@@ -148,7 +148,7 @@ func (a *attempt) describe(now time.Time) evict.Request {
 		Stage:      a.stage(),
 		Mobility:   a.mobility(),
 		Silence:    a.watchdog.Silence(),
-		EveryToken: x.req.Frontend != regions.OpenAI || engine.Named(name).SendsEveryToken,
+		EveryToken: x.req.Frontend != core.OpenAI || engine.Named(name).SendsEveryToken,
 		Duplex:     x.duplex(),
 		SpilledIn:  x.isSpilledIn(),
 	}
@@ -203,14 +203,14 @@ func (a *attempt) mobility() evict.Mobility {
 }
 
 // elsewhere describes the request that would replace the attempt. resumes means that it needs the same weights.
-func (a *attempt) elsewhere(resumes bool) regions.Request {
+func (a *attempt) elsewhere(resumes bool) core.Request {
 	req := &a.x.req
-	next := regions.Request{
+	next := core.Request{
 		Model: req.Model, Frontend: req.Frontend, Version: req.Version, Adapter: req.Adapter, Pods: a.terms.allowed,
 		From: req.From, Only: req.Only, Residency: req.Residency,
 	}
 	if a.kind == retry.Peer {
-		next.Not = []regions.ID{a.region}
+		next.Not = []core.RegionID{a.region}
 	}
 	if resumes {
 		next.Same = a.fingerprint()

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -29,7 +29,7 @@ type exchange struct {
 	ctx    context.Context //nolint:containedctx // in's context, with the total timeout
 	path   string          // path of the outbound request
 	w      *client.Writer
-	req    regions.Request
+	req    core.Request
 	route  Route
 
 	refusedRank *pool.Lease // of an attempt whose pod may have refused its rank; see rank.go
@@ -39,7 +39,7 @@ type exchange struct {
 
 	fleet Fleet // nil unless the proxy runs beside the client
 	// offered is the weights that the caller was told, and continued is the offer of the region whose stream is resumed.
-	offered   regions.Fingerprint
+	offered   core.Fingerprint
 	continued resumeoffer.Offer
 
 	search          place.Search // chooses destinations for req
@@ -56,11 +56,11 @@ type exchange struct {
 	copyOf          *copyRun    // nil unless the exchange is the fork that runs this copy
 	copied          atomic.Bool // the request has a copy, or cannot get one
 	// candidates are the untried pods that may hold req.State, such as a stored response.
-	candidates  []regions.PodID
+	candidates  []core.PodID
 	stream      *stream // nil unless the response is streamed
 	beat        heartbeat
 	aborted     bool // see abort
-	end         regions.End
+	end         core.End
 	modelSeries *modelSeries // nil until series is called
 
 	// headMu orders 1xx responses, which a transport's goroutine relays, before the final response.
@@ -79,7 +79,7 @@ type exchange struct {
 	failure   errorResponse // the error that the proxy sent instead of a response, if any
 }
 
-func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, req regions.Request) *exchange {
+func newExchange(p *Proxy, limits Limits, w *client.Writer, in *http.Request, req core.Request) *exchange {
 	x := &exchange{proxy: p, limits: limits, in: in, ctx: in.Context(), path: in.URL.Path, w: w, req: req, route: p.RouteOf(req.Model), begun: p.opts.Now()}
 	x.beat.x = x
 	x.account = meter.FromContext(in.Context())
@@ -108,7 +108,7 @@ func (x *exchange) roundTrip() (res *http.Response, err error) {
 	}
 	x.prepareCounting()
 	defer x.body.Forget()
-	if x.req.Same != (regions.Fingerprint{}) {
+	if x.req.Same != (core.Fingerprint{}) {
 		// The caller continues a stream, and can try another region instead of waiting for these weights.
 		x.search.Rest = 0
 		defer func() { x.search.Rest = x.limits.Rest }()
@@ -156,12 +156,12 @@ func (x *exchange) fail(err error) {
 	}
 	x.failure = f
 	if x.end == 0 {
-		x.end = regions.EndNotStarted
+		x.end = core.EndNotStarted
 		switch {
 		case f.client:
-			x.end = regions.EndClientGone
+			x.end = core.EndClientGone
 		case errors.Is(err, errTotal):
-			x.end = regions.EndOverdue
+			x.end = core.EndOverdue
 		}
 	}
 	if (f.status == http.StatusBadGateway || f.status == http.StatusGatewayTimeout) && x.provider() == nil { // a provider logs its own
@@ -183,7 +183,7 @@ func (x *exchange) finish() {
 		a.yieldToCopy(nil)
 	}
 	if !x.claimed.None() {
-		x.claimed.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndClientGone})
+		x.claimed.Done(x.proxy.opts.Now(), core.Outcome{End: core.EndClientGone})
 	}
 	x.body.Release()
 	x.trackRunning("")
@@ -193,7 +193,7 @@ func (x *exchange) finish() {
 	if a := x.current; a != nil && !a.settled {
 		end := a.classifyEnd()
 		a.settle(end)
-		if end == regions.EndPodLost || end == regions.EndTimeout || end == regions.EndOverdue {
+		if end == core.EndPodLost || end == core.EndTimeout || end == core.EndOverdue {
 			x.proxy.log.Warn("response interrupted", "model", x.req.Model, "at", a.place.String(), "end", end.String(), "err", a.bodyErr)
 		}
 	}
@@ -201,7 +201,7 @@ func (x *exchange) finish() {
 		x.w.Reset()
 	}
 	x.policy.Acquit()
-	if x.end != regions.EndServed {
+	if x.end != core.EndServed {
 		x.search.End(x.proxy.opts.Now())
 	}
 	isRecalled := x.recall.watch(nil)

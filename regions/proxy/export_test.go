@@ -5,16 +5,16 @@ import (
 	"net"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 )
 
 // SpendBudgets uses up a model's retry budgets, as other clients would.
-func (p *Proxy) SpendBudgets(model regions.ModelName) {
+func (p *Proxy) SpendBudgets(model core.ModelName) {
 	now := time.Now()
 	for i := range 8 {
 		other := retry.Tries{Budgets: &p.budgets, Model: model}
-		other.Begin(now, &regions.Request{Key: fmt.Sprint("other-", i)})
+		other.Begin(now, &core.Request{Key: fmt.Sprint("other-", i)})
 		other.Charge(now, retry.Erred)
 		p.budgets.Error(now, model)
 		p.budgets.Death(now, model)
@@ -31,6 +31,6 @@ func (p *Proxy) SetUnacknowledged(f func(net.Conn) time.Duration) {
 
 // Holders returns the keys that hold or wait for slots.
 func (p *Proxy) Holders() (keys []string) {
-	p.admission.EachUser(func(_ regions.ModelName, key, _ string, _, _ int) { keys = append(keys, key) })
+	p.admission.EachUser(func(_ core.ModelName, key, _ string, _, _ int) { keys = append(keys, key) })
 	return keys
 }

@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 const generate = "/v2/models/llama/generate"
@@ -25,14 +25,14 @@ type announcedSpiller struct {
 	target *pool.Pool // may be nil
 }
 
-func (s announcedSpiller) HealthOf(regions.ID, regions.ModelName) evict.Health {
+func (s announcedSpiller) HealthOf(core.RegionID, core.ModelName) evict.Health {
 	if s.target != nil && !s.target.HasPodInRotation(llama) {
 		return evict.Unanswering
 	}
 	return evict.Working
 }
 
-func (s announcedSpiller) HasTarget(time.Time, regions.Request) bool { return len(s.urls) > 0 }
+func (s announcedSpiller) HasTarget(time.Time, core.Request) bool { return len(s.urls) > 0 }
 
 // twoRegions starts a region that spills over to a second one.
 func twoRegions(t *testing.T, here, there []http.HandlerFunc) (near, far *rig) {
@@ -115,11 +115,11 @@ func failModel(t *testing.T, p *pool.Pool) {
 	t.Helper()
 	for i := range 10 {
 		now := time.Now().Add(time.Duration(i) * time.Millisecond)
-		lease, _ := p.Claim(now, regions.Request{Model: llama})
-		lease.Done(now, regions.Outcome{End: regions.EndFailed})
-		lease.RecordResult(now, &regions.Request{Key: fmt.Sprint(i)}, pool.FailedHere)
+		lease, _ := p.Claim(now, core.Request{Model: llama})
+		lease.Done(now, core.Outcome{End: core.EndFailed})
+		lease.RecordResult(now, &core.Request{Key: fmt.Sprint(i)}, pool.FailedHere)
 	}
-	if got := p.Models(time.Now(), nil)[0].Failing; got != regions.Whole {
+	if got := p.Models(time.Now(), nil)[0].Failing; got != core.Whole {
 		t.Fatalf("failing is %d", got)
 	}
 }
@@ -135,7 +135,7 @@ func TestDivertedRequestWaitsForAPeerUntilItsLastChance(t *testing.T) {
 			answer <- text
 		}()
 		if want == "there:2" {
-			regionstest.Eventually(t, patience, func() bool { return there.pool.Models(time.Now(), nil)[0].Arrivals > 1 }, "the peer refuses, and is asked again")
+			rhumbtest.Eventually(t, patience, func() bool { return there.pool.Models(time.Now(), nil)[0].Arrivals > 1 }, "the peer refuses, and is asked again")
 			there.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Passing})
 		}
 		if got := <-answer; got != want {

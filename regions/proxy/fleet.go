@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
@@ -17,12 +17,12 @@ type Fleet interface {
 	// Route returns how the request's model recovers from a loss.
 	Route() Route
 	// Regions returns the regions that may serve the request, best first.
-	Regions() []regions.ID
+	Regions() []core.RegionID
 	// Lease claims the best region that req allows. If wait is set, it may wait for one to become reachable. The text
 	// of its error is for the client.
-	Lease(ctx context.Context, req regions.Request, wait bool) (place.SpillLease, error)
+	Lease(ctx context.Context, req core.Request, wait bool) (place.SpillLease, error)
 	// Lost checks a region, and reports whether it is down.
-	Lost(ctx context.Context, region regions.ID) bool
+	Lost(ctx context.Context, region core.RegionID) bool
 	// HostedTransport returns nil unless the fleet is a hosted provider. That sends requests itself, and is asked for token
 	// counts as OpenAI is.
 	HostedTransport() http.RoundTripper
@@ -49,7 +49,7 @@ var errOtherWeights = errors.New("the region does not confirm that it has the sa
 func (x *exchange) chooseRegion(wait bool) (place.Place, error) {
 	req := x.req
 	if len(req.Pods) > 0 { // regions hold state in the place of pods
-		req.Only = []regions.ID{regions.ID(req.Pods[0])}
+		req.Only = []core.RegionID{core.RegionID(req.Pods[0])}
 	}
 	lease, err := x.fleet.Lease(x.ctx, req, wait)
 	switch {
@@ -64,7 +64,7 @@ func (x *exchange) chooseRegion(wait bool) (place.Place, error) {
 
 // checkWeights returns an error if a region has begun a continuation with weights that may differ.
 func (a *remoteAttempt) checkWeights(res *http.Response) error {
-	if same := a.x.req.Same; same == (regions.Fingerprint{}) || a.fingerprint() == same || !a.x.stream.accepts(res) {
+	if same := a.x.req.Same; same == (core.Fingerprint{}) || a.fingerprint() == same || !a.x.stream.accepts(res) {
 		return nil
 	}
 	return errors.Join(errUnfit, errOtherWeights)
@@ -72,15 +72,15 @@ func (a *remoteAttempt) checkWeights(res *http.Response) error {
 
 // pinRegion restricts a stateful request to the region that holds its state. If that is not known, the regions are
 // asked in turn.
-func (x *exchange) pinRegion(owner regions.PodID) {
+func (x *exchange) pinRegion(owner core.PodID) {
 	switch state := x.req.State; {
-	case state.Kind == regions.StateSequence && state.Creates:
+	case state.Kind == core.StateSequence && state.Creates:
 		return
 	case owner != "":
-		x.candidates = []regions.PodID{owner}
+		x.candidates = []core.PodID{owner}
 	default:
 		for _, id := range x.fleet.Regions() {
-			x.candidates = append(x.candidates, regions.PodID(id))
+			x.candidates = append(x.candidates, core.PodID(id))
 		}
 		x.candidates = x.candidates[:min(len(x.candidates), x.limits.Misses)]
 	}
@@ -90,9 +90,9 @@ func (x *exchange) pinRegion(owner regions.PodID) {
 }
 
 // holder returns the name under which a destination is remembered to hold state, or "" if it is not remembered.
-func (x *exchange) holder(at place.Place) regions.PodID {
+func (x *exchange) holder(at place.Place) core.PodID {
 	if x.fleet != nil {
-		return regions.PodID(at.Region.Region())
+		return core.PodID(at.Region.Region())
 	}
 	return at.PodID()
 }
@@ -109,8 +109,8 @@ func (x *exchange) clientHeader() http.Header {
 	}
 	// Residency includes the client's own restriction, and that of the name by which the route was found.
 	if geographies := x.req.Residency.Geographies(); geographies != "" {
-		h.Set(regions.GeographyHeader, string(geographies))
+		h.Set(core.GeographyHeader, string(geographies))
 	}
-	h.Set(regions.OnlyHeader, cmp.Or(x.req.Residency.Only(), regions.AnyRegion))
+	h.Set(core.OnlyHeader, cmp.Or(x.req.Residency.Only(), core.AnyRegion))
 	return h
 }

@@ -1,8 +1,8 @@
 package proxy
 
 import (
+	"github.com/rhumb-lb/rhumb/internal/transport/http1"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
-	"github.com/rhumb-lb/rhumb/regions/transport/http1"
 )
 
 // follow is a cheaper loop of step and heartbeat.send, for a pod's plain HTTP/1.1 response. It returns when the

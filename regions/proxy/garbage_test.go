@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/status"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // recordingPod is a pod that answers each request at once, and notes them.
@@ -105,7 +105,7 @@ func TestMalformedMessageIsClientError(t *testing.T) {
 			for range 6 {
 				ctx, cancel := context.WithTimeout(t.Context(), patience)
 				s, err := g.conn(t).NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true},
-					inferencepb.GRPCInferenceService_ModelStreamInfer_FullMethodName, grpc.ForceCodec(regionstest.BytesCodec{}))
+					inferencepb.GRPCInferenceService_ModelStreamInfer_FullMethodName, grpc.ForceCodec(rhumbtest.BytesCodec{}))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -117,7 +117,7 @@ func TestMalformedMessageIsClientError(t *testing.T) {
 					}
 				}
 				if c.rests {
-					regionstest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "the stream rests")
+					rhumbtest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "the stream rests")
 				}
 				bad := []byte("\xff\xff\xff\xffgarbage")
 				for err = s.SendMsg(&bad); err == nil; {

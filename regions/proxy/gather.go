@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -51,7 +51,7 @@ func (s *stream) startOver() bool {
 // restartObject discards the events that have been assembled. It reports false if the body cannot be read again.
 func (s *stream) restartObject() bool {
 	x := s.x
-	x.req.Same = regions.Fingerprint{} // a fresh start may use any model version
+	x.req.Same = core.Fingerprint{} // a fresh start may use any model version
 	object := answer.NewObject(x.route.Profile, resume.DefaultLimits(), x.body.Content())
 	if object == nil {
 		return false
@@ -70,7 +70,7 @@ func (s *stream) gathered(res *http.Response) (*http.Response, error) {
 	}
 	switch {
 	case errors.Is(s.end, resume.ErrAnswer):
-		x.current.settle(regions.EndFailed)
+		x.current.settle(core.EndFailed)
 		return nil, s.end
 	case !errors.Is(s.end, io.EOF):
 		return nil, s.end

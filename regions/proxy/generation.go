@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // The paths of the OpenAI port whose streams can be resumed.

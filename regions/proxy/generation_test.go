@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -251,7 +251,7 @@ func TestToolCallsSettingAndHeader(t *testing.T) {
 			hold    bool
 		}{{false, "", false}, {true, "", true}, {false, "Whole", true}, {true, "stream", false}} {
 			g := scriptedRig(t, s, func(o *proxy.Options) {
-				o.Routes = map[regions.ModelName]proxy.Route{llama: {WholeCalls: c.setting}}
+				o.Routes = map[core.ModelName]proxy.Route{llama: {WholeCalls: c.setting}}
 			}, s.pod(s.eventsBefore("Central")))
 			if checkOutcome(t, s, fmt.Sprint(c), g.stream(s.path, greedy, "Rhumb-Tool-Calls", c.header), c.hold) != c.hold {
 				t.Errorf("%+v: wrong outcome", c)
@@ -382,7 +382,7 @@ func TestContinuationInAPeerRegion(t *testing.T) {
 		ready := make(chan struct{})
 		near = newRecordingRig(t, s.engine, func(o *proxy.Options) {
 			o.Spill = announcedSpiller{fakeSpiller: &fakeSpiller{urls: []string{"http://" + door}}}
-			o.Routes = map[regions.ModelName]proxy.Route{llama: {WholeCalls: true}}
+			o.Routes = map[core.ModelName]proxy.Route{llama: {WholeCalls: true}}
 		}, startPod(t, func(w http.ResponseWriter, r *http.Request) {
 			<-ready
 			near.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.Closing})

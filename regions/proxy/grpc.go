@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // checkGRPCResponse inspects a trailers-only gRPC response. It returns
@@ -35,7 +35,7 @@ func (a *podAttempt) checkGRPCResponse(res *http.Response) error {
 		if a.rerun() != retry.Never {
 			return errDraining
 		}
-		a.observe(regions.SawClosed, a.x.proxy.opts.Now().Sub(a.begun))
+		a.observe(core.SawClosed, a.x.proxy.opts.Now().Sub(a.begun))
 	}
 	return nil
 }

@@ -13,11 +13,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // TestIdleStreamHoldsNoSlot checks that idle gRPC streams hold no slots and remain usable.
@@ -41,7 +41,7 @@ func TestIdleStreamHoldsNoSlot(t *testing.T) {
 				t.Fatalf("%s: %q, %v", prompt, heard[""].text.String(), err)
 			}
 		}
-		regionstest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "no pod has any of them")
+		rhumbtest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "no pod has any of them")
 		other := g.openGRPCStream(t)
 		if err := errors.Join(other.Send(generateRequest("other", "x", 2)), other.CloseSend()); err != nil {
 			t.Fatal(err)
@@ -61,7 +61,7 @@ func TestIdleStreamHoldsNoSlot(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	g.ended(regions.EndServed, 16+3)
+	g.ended(core.EndServed, 16+3)
 }
 
 // TestARequestWithoutAPod checks that the request fails in-band and the stream stays open.
@@ -83,7 +83,7 @@ func TestARequestWithoutAPod(t *testing.T) {
 			finding == verdict.NotReady && !strings.Contains(got.err, "no pod can take a request") {
 			t.Errorf("%v: %q, %q", finding, got.text.String(), got.err)
 		}
-		regionstest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "the stream rests")
+		rhumbtest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "the stream rests")
 	}
 	if err := c.CloseSend(); err != nil {
 		t.Fatal(err)
@@ -116,7 +116,7 @@ func TestLargeRequestAfterIdle(t *testing.T) {
 			}, p.start(t))
 			c := g.openGRPCStream(t)
 			roundTrip(t, c, generateRequest("small", "hi", 3))
-			regionstest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "the stream rests")
+			rhumbtest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "the stream rests")
 			if p.refuses.Store(refuses); !refuses {
 				g.pool.SetChecks(time.Now(), "a", llama, verdict.Checks{Finding: verdict.NotReady})
 			}
@@ -225,9 +225,9 @@ func testStreamRefusesMore(t *testing.T, closes bool) {
 		if err := c.Send(generateRequest(id, "hi", 3)); err != nil {
 			t.Fatal(err)
 		}
-		regionstest.Eventually(t, patience, func() bool { return last.Load() != nil }, "a pod has the first")
+		rhumbtest.Eventually(t, patience, func() bool { return last.Load() != nil }, "a pod has the first")
 	}
-	regionstest.Eventually(t, patience, func() bool { return len(g.metric("rhumb_proxy_told_errors_total")) > 0 }, "it refuses the second")
+	rhumbtest.Eventually(t, patience, func() bool { return len(g.metric("rhumb_proxy_told_errors_total")) > 0 }, "it refuses the second")
 	if closes {
 		if err := c.CloseSend(); err != nil {
 			t.Fatal(err)
@@ -247,7 +247,7 @@ func testStreamRefusesMore(t *testing.T, closes bool) {
 	if a, b := all[0].requests.Load(), all[1].requests.Load(); a+b != 3 || a == 0 || b == 0 {
 		t.Errorf("the pods received %d and %d requests", a, b)
 	}
-	regionstest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "all slots are given back")
+	rhumbtest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "all slots are given back")
 }
 
 // TestIdleStreamTimeoutAndShutdown checks the idle timeout and shutdown.
@@ -274,7 +274,7 @@ func TestIdleStreamTimeoutAndShutdown(t *testing.T) {
 			if _, err := x.Recv(); status.Code(err) != c.code || !strings.Contains(err.Error(), c.says) {
 				t.Error(err)
 			}
-			g.ended(regions.EndServed, 1)
+			g.ended(core.EndServed, 1)
 		})
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -23,7 +23,7 @@ const requeueAfter = time.Second
 // attempt's. While a stream can still move, answer.Calls holds the slots of all its requests through that lease instead.
 type streamLoad struct {
 	a       *attempt
-	request regions.Request // for claiming a slot on the attempt's pod
+	request core.Request // for claiming a slot on the attempt's pod
 
 	mu       sync.Mutex
 	tally    *tally.Tally
@@ -34,8 +34,8 @@ type streamLoad struct {
 // newStreamLoad returns the load of a gRPC stream to a pod.
 func newStreamLoad(a *attempt) *streamLoad {
 	first := &a.x.req
-	return &streamLoad{a: a, leases: map[*pool.Lease]int{a.place.Pod: 0}, reported: 1, request: regions.Request{
-		Model: first.Model, Frontend: first.Frontend, Pods: []regions.PodID{a.place.PodID()},
+	return &streamLoad{a: a, leases: map[*pool.Lease]int{a.place.Pod: 0}, reported: 1, request: core.Request{
+		Model: first.Model, Frontend: first.Frontend, Pods: []core.PodID{a.place.PodID()},
 		Key: first.Key, User: first.User, Client: first.Client, Class: first.Class,
 	}}
 }
@@ -50,7 +50,7 @@ func (l *streamLoad) requests(body io.ReadCloser) io.ReadCloser {
 	for lease := range l.leases {
 		l.leases[lease] = 0
 		if lease != l.a.place.Pod {
-			l.endLocked(lease, regions.Outcome{End: regions.EndNotStarted})
+			l.endLocked(lease, core.Outcome{End: core.EndNotStarted})
 		}
 	}
 	ctx, stop := context.WithCancel(l.a.ctx)
@@ -105,7 +105,7 @@ func (l *streamLoad) begin(ctx context.Context, r tally.Request) (func(tally.Res
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.leases == nil || ctx.Err() != nil {
-		lease.Done(now, regions.Outcome{End: regions.EndClientGone})
+		lease.Done(now, core.Outcome{End: core.EndClientGone})
 		return nil, io.ErrClosedPipe
 	}
 	l.leases[lease] = 1
@@ -152,7 +152,7 @@ func (l *streamLoad) awaitSlot(ctx context.Context) (lease *pool.Lease) {
 
 // follow returns a function that releases a request's lease at its last response.
 func (l *streamLoad) follow(lease *pool.Lease, sent time.Time, request tally.Request) func(tally.Response) {
-	outcome := regions.Outcome{End: regions.EndServed, SawBytes: true, Prompt: request.Size}
+	outcome := core.Outcome{End: core.EndServed, SawBytes: true, Prompt: request.Size}
 	served := func(time.Time) {}
 	if l.movable() {
 		served = lease.TimeRequest(l.a.x.proxy.opts.Now())
@@ -163,9 +163,9 @@ func (l *streamLoad) follow(lease *pool.Lease, sent time.Time, request tally.Req
 		outcome.TTFT = cmp.Or(outcome.TTFT, outcome.Took)
 		outcome.Answer += r.Size
 		if r.Failed {
-			outcome.End = regions.EndFailed
+			outcome.End = core.EndFailed
 		}
-		if r.Last && outcome.End == regions.EndServed {
+		if r.Last && outcome.End == core.EndServed {
 			served(sent.Add(outcome.Took))
 		}
 		if r.Last {
@@ -177,7 +177,7 @@ func (l *streamLoad) follow(lease *pool.Lease, sent time.Time, request tally.Req
 }
 
 // leave ends one request's use of a lease.
-func (l *streamLoad) leave(lease *pool.Lease, outcome regions.Outcome) {
+func (l *streamLoad) leave(lease *pool.Lease, outcome core.Outcome) {
 	movable := l.movable()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -190,7 +190,7 @@ func (l *streamLoad) leave(lease *pool.Lease, outcome regions.Outcome) {
 	}
 }
 
-func (l *streamLoad) endLocked(lease *pool.Lease, outcome regions.Outcome) {
+func (l *streamLoad) endLocked(lease *pool.Lease, outcome core.Outcome) {
 	delete(l.leases, lease)
 	l.reportLocked(len(l.leases))
 	place.Place{Pod: lease}.Done(l.a.x.proxy.opts.Now(), outcome)
@@ -216,17 +216,17 @@ func (l *streamLoad) reportLocked(n int) {
 
 // close releases the remaining leases of an attempt that has ended, and reports whether there were none. Only one gets
 // the outcome, so that a broken stream is one failure of its pod.
-func (l *streamLoad) close(outcome regions.Outcome) (wasIdle bool) {
+func (l *streamLoad) close(outcome core.Outcome) (wasIdle bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	wasIdle = len(l.leases) == 0
 	if _, held := l.leases[l.a.place.Pod]; held {
 		l.endLocked(l.a.place.Pod, outcome)
-		outcome.End = regions.EndClientGone
+		outcome.End = core.EndClientGone
 	}
 	for lease := range l.leases {
-		l.endLocked(lease, regions.Outcome{End: outcome.End, SawBytes: outcome.SawBytes}) // the times are the stream's
-		outcome.End = regions.EndClientGone
+		l.endLocked(lease, core.Outcome{End: outcome.End, SawBytes: outcome.SawBytes}) // the times are the stream's
+		outcome.End = core.EndClientGone
 	}
 	l.leases = nil
 	l.a.x.proxy.idleStreams.add(l.request.Model, -1)
@@ -234,7 +234,7 @@ func (l *streamLoad) close(outcome regions.Outcome) (wasIdle bool) {
 }
 
 // releaseStream frees the slots of a gRPC stream to a pod.
-func (a *attempt) releaseStream(outcome regions.Outcome) {
+func (a *attempt) releaseStream(outcome core.Outcome) {
 	wasIdle := a.grpc.load.close(outcome)
 	a.x.account.IdledOut = wasIdle && errors.Is(a.bodyErr, errStalled)
 }

@@ -3,7 +3,7 @@ package proxy
 import (
 	"sync/atomic"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // streamPrompts is the [answer.PromptWatcher] of a gRPC stream to a text model. The requests after the first
@@ -15,8 +15,8 @@ type streamPrompts struct {
 
 // placedRequest is a copy of the request for which a stream's pod was chosen.
 type placedRequest struct {
-	request regions.Request
-	pod     regions.PodID
+	request core.Request
+	pod     core.PodID
 }
 
 // Leads makes the prompt of a message choose the next pod.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -16,14 +16,14 @@ import (
 // idleStreams counts each model's gRPC streams that are open on a pod and have no outstanding request.
 type idleStreams struct {
 	mu sync.Mutex
-	of map[regions.ModelName]int
+	of map[core.ModelName]int
 }
 
-func (s *idleStreams) add(model regions.ModelName, n int) {
+func (s *idleStreams) add(model core.ModelName, n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.of == nil {
-		s.of = map[regions.ModelName]int{}
+		s.of = map[core.ModelName]int{}
 	}
 	s.of[model] += n
 	if s.of[model] == 0 {
@@ -31,22 +31,22 @@ func (s *idleStreams) add(model regions.ModelName, n int) {
 	}
 }
 
-func (s *idleStreams) has(model regions.ModelName) bool {
+func (s *idleStreams) has(model core.ModelName) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.of[model] > 0
 }
 
 // crowded returns those of the pods that have more attempts than another, idle or not. It modifies pods.
-func (f *inFlight) crowded(pods []regions.PodID, model regions.ModelName) []regions.PodID {
+func (f *inFlight) crowded(pods []core.PodID, model core.ModelName) []core.PodID {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	attempts := func(pod regions.PodID) int { return len(f.at[regions.Seat{Pod: pod, Model: model}]) }
+	attempts := func(pod core.PodID) int { return len(f.at[core.Seat{Pod: pod, Model: model}]) }
 	fewest := math.MaxInt
 	for _, pod := range pods {
 		fewest = min(fewest, attempts(pod))
 	}
-	return slices.DeleteFunc(pods, func(pod regions.PodID) bool { return attempts(pod) == fewest })
+	return slices.DeleteFunc(pods, func(pod core.PodID) bool { return attempts(pod) == fewest })
 }
 
 // spreadingPool is a pool that uses crowded pods only if no other has a slot.
@@ -56,7 +56,7 @@ type spreadingPool struct {
 }
 
 // Claim implements place.Pool.
-func (p spreadingPool) Claim(now time.Time, req regions.Request) (*pool.Lease, pool.Refusal) {
+func (p spreadingPool) Claim(now time.Time, req core.Request) (*pool.Lease, pool.Refusal) {
 	if crowded := p.open.crowded(p.Eligible(req), req.Model); len(crowded) > 0 {
 		elsewhere := req
 		elsewhere.Tried = slices.Concat(req.Tried, crowded)

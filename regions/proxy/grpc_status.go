@@ -8,8 +8,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/rhumb-lb/rhumb/regions/transport/grpcunary"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/transport/grpcunary"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 )
 
 // A pod's gRPC status may quote the request, so a client controls its length. HTTP/2 cannot skip headers that

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -61,7 +61,7 @@ func (g *rig) wantNoPodFailure(t *testing.T) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, seen := range g.sights {
-		if seen.Sight != regions.SawServed {
+		if seen.Sight != core.SawServed {
 			t.Errorf("the pod was reported as %v", seen.Sight)
 		}
 	}

@@ -19,12 +19,12 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 type grpcStream = grpc.BidiStreamingClient[inferencepb.ModelInferRequest, inferencepb.ModelStreamInferResponse]
@@ -148,9 +148,9 @@ func TestGRPCStreamsSurviveCrashes(t *testing.T) {
 			}
 		})
 	}
-	regionstest.Eventually(t, patience, func() bool { return exposed.Load() >= 6 }, "the first pods stream")
+	rhumbtest.Eventually(t, patience, func() bool { return exposed.Load() >= 6 }, "the first pods stream")
 	pods[0].Crash()
-	regionstest.Eventually(t, patience, func() bool {
+	rhumbtest.Eventually(t, patience, func() bool {
 		n := g.metric("rhumb_proxy_resumes_total")
 		return len(n) > 0 && n[0] >= 3 && begun.Load() == streams // a request lost twice before any output would fail
 	}, "some go on, and others are about to")
@@ -160,7 +160,7 @@ func TestGRPCStreamsSurviveCrashes(t *testing.T) {
 	if resumed.Load() == 0 {
 		t.Error("nothing was resumed, so that nothing is shown")
 	}
-	g.ended(regions.EndServed, streams)
+	g.ended(core.EndServed, streams)
 }
 
 // TestAnIdleStreamMoves checks that losing a pod between requests is invisible to the client.
@@ -189,7 +189,7 @@ func TestAnIdleStreamMoves(t *testing.T) {
 	if _, err := c.Recv(); !errors.Is(err, io.EOF) {
 		t.Error(err)
 	}
-	g.ended(regions.EndServed, 1)
+	g.ended(core.EndServed, 1)
 }
 
 // TestUnresumableGRPCStream checks the in-band errors and the status of a stream that cannot be
@@ -216,7 +216,7 @@ func TestUnresumableGRPCStream(t *testing.T) {
 	if _, err := c.Recv(); status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "stream_interrupted") {
 		t.Errorf("the stream ended with %v", err)
 	}
-	g.ended(regions.EndPodLost, 1)
+	g.ended(core.EndPodLost, 1)
 }
 
 // TestAStreamTakesTheSlotsOfItsRequests checks that concurrent requests on a stream respect the
@@ -269,8 +269,8 @@ func TestAStreamTakesTheSlotsOfItsRequests(t *testing.T) {
 	if _, err := c.Recv(); !errors.Is(err, io.EOF) {
 		t.Error(err)
 	}
-	g.ended(regions.EndServed, 1)
-	regionstest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "all slots are given back")
+	g.ended(core.EndServed, 1)
+	rhumbtest.Eventually(t, patience, func() bool { return len(g.pool.Loads()) == 0 }, "all slots are given back")
 }
 
 // TestGRPCStreamThatBeginsWithItsPodsDeath checks that the stream goes on at another pod, and ends with a status.
@@ -289,7 +289,7 @@ func TestGRPCStreamThatBeginsWithItsPodsDeath(t *testing.T) {
 	_, healthy := callPods(t, 1)
 	g = newRig(t, func(o *proxy.Options) {
 		withResume(t)(o)
-		o.Check = func(_ context.Context, id regions.PodID) {
+		o.Check = func(_ context.Context, id core.PodID) {
 			if id == "a" {
 				g.pool.SetChecks(time.Now(), id, llama, verdict.Checks{Finding: verdict.NotReady})
 			}

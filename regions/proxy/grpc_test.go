@@ -15,10 +15,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // callPods starts simulated pods that speak gRPC.
@@ -75,7 +75,7 @@ func TestCalls(t *testing.T) {
 	_, addrs := callPods(t, 1)
 	g := newRig(t, nil, addrs...)
 	client := g.grpcClient(t)
-	regionstest.Eventually(t, patience, func() bool {
+	rhumbtest.Eventually(t, patience, func() bool {
 		ready, err := client.ModelReady(t.Context(), &inferencepb.ModelReadyRequest{Name: "llama"})
 		return err == nil && ready.GetReady()
 	}, "the model is ready")
@@ -108,7 +108,7 @@ func TestCalls(t *testing.T) {
 	if res, err := stream.Recv(); !errors.Is(err, io.EOF) {
 		t.Errorf("after the half-close: %v, %v", res, err)
 	}
-	g.ended(regions.EndServed, 4)
+	g.ended(core.EndServed, 4)
 }
 
 // TestInterruptedGRPCReturnsError checks that an interrupted stream ends with an error status.
@@ -132,7 +132,7 @@ func TestInterruptedGRPCReturnsError(t *testing.T) {
 	if status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "stream_interrupted") {
 		t.Errorf("it ended with %v, want UNAVAILABLE and stream_interrupted", err)
 	}
-	g.ended(regions.EndPodLost, 1)
+	g.ended(core.EndPodLost, 1)
 }
 
 // TestGRPCToUnreachablePod checks that an unreachable pod yields a gRPC status.
@@ -161,7 +161,7 @@ func TestACancelledCallStopsThePod(t *testing.T) {
 	}
 	left := time.Now()
 	leave()
-	regionstest.Eventually(t, patience, func() bool {
+	rhumbtest.Eventually(t, patience, func() bool {
 		for _, r := range pods[0].Requests() {
 			if r.End == tritontest.Canceled {
 				return true
@@ -170,5 +170,5 @@ func TestACancelledCallStopsThePod(t *testing.T) {
 		return false
 	}, "the pod has stopped")
 	t.Logf("cancellation reached the pod within %v", time.Since(left))
-	g.ended(regions.EndClientGone, 1)
+	g.ended(core.EndClientGone, 1)
 }

@@ -20,11 +20,11 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // service is a gRPC pod with configurable handlers.
@@ -242,12 +242,12 @@ func TestSilentCalls(t *testing.T) {
 					if !slices.Equal(g.observations(), []string{"a:served"}) { // left to the probes
 						t.Errorf("seen of the pod: %v", g.observations())
 					}
-					end := regions.EndTimeout
+					end := core.EndTimeout
 					if name == "token" && !profile {
-						end = regions.EndClientGone // the pod may be waiting for the client
+						end = core.EndClientGone // the pod may be waiting for the client
 					}
 					if name == "total" {
-						end = regions.EndOverdue
+						end = core.EndOverdue
 					}
 					g.ended(end, 1)
 				})
@@ -282,7 +282,7 @@ func TestIdleClientTripsNoPodTimeout(t *testing.T) {
 		}
 	}
 	_ = c.CloseSend()
-	g.ended(regions.EndServed, 1)
+	g.ended(core.EndServed, 1)
 }
 
 // TestHTTP2TimeoutIsNotRetried checks that a timeout is distinguished from a lost connection and is not
@@ -302,7 +302,7 @@ func TestHTTP2TimeoutIsNotRetried(t *testing.T) {
 		if status.Code(err) != codes.DeadlineExceeded || asked.Load() != 1 {
 			t.Errorf("%v, %d attempts", err, asked.Load())
 		}
-		g.ended(regions.EndTimeout, 1)
+		g.ended(core.EndTimeout, 1)
 	})
 	runInVirtualTime(t, "region", func(t *testing.T) {
 		asked.Store(0)

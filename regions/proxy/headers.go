@@ -11,11 +11,11 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/ollama"
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
-	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // connectionOptions lists the hop-by-hop names allowed in Connection (RFC 9110 section 7.6.1).
@@ -59,7 +59,7 @@ func isHopByHop(name string) bool {
 // headers that withholds selects.
 func (x *exchange) outboundHeader(withholds func(name string) bool) http.Header {
 	in := x.in.Header
-	call := x.req.Frontend == regions.GRPC
+	call := x.req.Frontend == core.GRPC
 	h := make(http.Header, len(in)+4)
 	for name, values := range in {
 		switch name {
@@ -91,7 +91,7 @@ func (x *exchange) outboundHeader(withholds func(name string) bool) http.Header 
 	if httpguts.HeaderValuesContainsToken(in["Te"], "trailers") {
 		set("Te", "trailers")
 	}
-	if !call && (x.req.Frontend == regions.OpenAI || x.req.Streams || x.generates()) {
+	if !call && (x.req.Frontend == core.OpenAI || x.req.Streams || x.generates()) {
 		set("Accept-Encoding", "identity") // the proxy reads events and errors
 	}
 	if x.account.ID != "" {
@@ -136,7 +136,7 @@ func (x *exchange) editResponse(res *http.Response) {
 	if a.cause != retry.Final {
 		x.reportKills(res.Header)
 	}
-	if s == nil && x.req.Frontend == regions.OpenAI && isEventStream(res) && !ollama.Has(x.in.URL.Path) {
+	if s == nil && x.req.Frontend == core.OpenAI && isEventStream(res) && !ollama.Has(x.in.URL.Path) {
 		x.adoptStream(res)
 	}
 	if s != nil && s.object != nil && s.resumed() > 0 {

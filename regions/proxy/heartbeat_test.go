@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/keepalive"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/keepalive"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // readByLine returns the name and data of each event but pings. Like openai-go before 3.43, it ends an event at every
@@ -64,14 +64,14 @@ func readAcrossSilence(t *testing.T, body io.Reader, last string, gate chan stru
 		}
 	}
 	close(gate)
-	if _, err := io.Copy(&text, body); regionstest.CheckEnd(text.String(), err) != nil {
+	if _, err := io.Copy(&text, body); rhumbtest.CheckEnd(text.String(), err) != nil {
 		t.Fatalf("after %q: %v", &text, err)
 	}
 	return text.String()
 }
 
 // openAs sends a streaming request that the gateway has described as req.
-func (g *rig) openAs(t *testing.T, path string, req regions.Request) io.Reader {
+func (g *rig) openAs(t *testing.T, path string, req core.Request) io.Reader {
 	t.Helper()
 	req.Model, req.Streams = llama, true
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.proxy.Forward(w, r, req) }))
@@ -89,23 +89,23 @@ func TestKeepAlivesChangeNoEvent(t *testing.T) {
 	data := func(members string) string { return "data: {" + members + "}\n\n" }
 	named := func(kind, members string) string { return "event: " + kind + "\n" + data(`"type":"`+kind+`"`+members) }
 	for path, api := range map[string]struct {
-		frontend    regions.Frontend
+		frontend    core.Frontend
 		first, rest string
 	}{
-		chatURL:           {regions.OpenAI, firstChunk, closingChunk + doneEvent},
-		"/v1/completions": {regions.OpenAI, data(`"choices":[{"text":"你好"}]`), data(`"choices":[{"text":"b","finish_reason":"stop"}]`) + doneEvent},
+		chatURL:           {core.OpenAI, firstChunk, closingChunk + doneEvent},
+		"/v1/completions": {core.OpenAI, data(`"choices":[{"text":"你好"}]`), data(`"choices":[{"text":"b","finish_reason":"stop"}]`) + doneEvent},
 		"/v1/responses": {
-			regions.OpenAI,
+			core.OpenAI,
 			named("response.created", `,"response":{}`) + named("response.output_text.delta", `,"delta":"你好"`),
 			named("response.completed", `,"response":{}`),
 		},
 		"/v1/messages": {
-			regions.OpenAI,
+			core.OpenAI,
 			named("message_start", `,"message":{}`) + named("content_block_delta", `,"index":0,"delta":{"type":"text_delta","text":"你好"}`),
 			named("message_delta", `,"delta":{"stop_reason":"end_turn"}`) + named("message_stop", ""),
 		},
-		"/v1/audio/transcriptions":         {regions.OpenAI, data(`"type":"transcript.text.delta","delta":"你好"`), data(`"type":"transcript.text.done"`)},
-		"/v2/models/llama/generate_stream": {regions.HTTP, data(`"text_output":"你好"`), data(`"text_output":"b"`)},
+		"/v1/audio/transcriptions":         {core.OpenAI, data(`"type":"transcript.text.delta","delta":"你好"`), data(`"type":"transcript.text.done"`)},
+		"/v2/models/llama/generate_stream": {core.HTTP, data(`"text_output":"你好"`), data(`"text_output":"b"`)},
 	} {
 		for name, c := range map[string]struct {
 			start, last, rest string
@@ -119,7 +119,7 @@ func TestKeepAlivesChangeNoEvent(t *testing.T) {
 				t.Parallel()
 				gate := make(chan struct{})
 				g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive = c.own }, gated(c.start, gate, writes(c.rest)))
-				text := readAcrossSilence(t, g.openAs(t, path, regions.Request{Frontend: api.frontend}), c.last, gate)
+				text := readAcrossSilence(t, g.openAs(t, path, core.Request{Frontend: api.frontend}), c.last, gate)
 				for _, got := range [][]string{readByLine(text), readByBlankLine(text)} {
 					// Triton's stream has no last event, so a keep-alive may precede its end.
 					if got[len(got)-1] == ` {"text_output":""}` {
@@ -142,7 +142,7 @@ func TestKeepAliveBeforeTheEndIsCompleted(t *testing.T) {
 	t.Parallel()
 	gate := make(chan struct{})
 	g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive = time.Millisecond }, gated(`data: {"text_output":"你好"}`+"\n\n", gate, writes("")))
-	text := readAcrossSilence(t, g.openAs(t, "/v2/models/llama/generate_stream", regions.Request{Frontend: regions.HTTP}), "你好", gate)
+	text := readAcrossSilence(t, g.openAs(t, "/v2/models/llama/generate_stream", core.Request{Frontend: core.HTTP}), "你好", gate)
 	if !slices.Equal(readByLine(text), []string{` {"text_output":"你好"}`, ` {"text_output":""}`}) {
 		t.Errorf("got %q", text)
 	}
@@ -151,7 +151,7 @@ func TestKeepAliveBeforeTheEndIsCompleted(t *testing.T) {
 func TestKeepAlivesThatAreComments(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		from        regions.ID
+		from        core.RegionID
 		own         time.Duration
 		start, want string
 	}{
@@ -160,7 +160,7 @@ func TestKeepAlivesThatAreComments(t *testing.T) {
 	} {
 		gate := make(chan struct{})
 		g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive = c.own }, gated(c.start, gate, writes(firstChunk+closingChunk+doneEvent)))
-		text := readAcrossSilence(t, g.openAs(t, chatURL, regions.Request{Frontend: regions.OpenAI, From: c.from}), "", gate)
+		text := readAcrossSilence(t, g.openAs(t, chatURL, core.Request{Frontend: core.OpenAI, From: c.from}), "", gate)
 		if !strings.HasPrefix(text, c.want) || strings.ReplaceAll(text, c.want, "") != firstChunk+closingChunk+doneEvent {
 			t.Errorf("%s: got %q", name, text)
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -45,7 +45,7 @@ func TestGRPCInBandErrors(t *testing.T) {
 				for err := error(nil); err == nil; {
 					_, err = c.Recv()
 				}
-				g.ended(regions.EndFailed, 1)
+				g.ended(core.EndFailed, 1)
 				if n := g.blamed(); n > 0 {
 					t.Errorf("blamed %d times", n)
 				}

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -34,9 +34,9 @@ const (
 // serveStreams returns the URL of a server on which the rig's proxy takes every request for a stream.
 func (g *rig) serveStreams() string {
 	server := &http.Server{Protocols: new(http.Protocols), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		req := regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: true, Streams: true, From: regions.ID(r.Header.Get(proxy.SpillHeader))}
+		req := core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true, From: core.RegionID(r.Header.Get(proxy.SpillHeader))}
 		if strings.HasPrefix(r.URL.Path, "/v2/") {
-			req.Frontend = regions.HTTP
+			req.Frontend = core.HTTP
 		}
 		g.proxy.Forward(w, r, req)
 	})}
@@ -116,9 +116,9 @@ func TestIncompleteResponseFailsForEveryClient(t *testing.T) {
 					if here.waitForRelease(); requests.Load() != 1 {
 						t.Errorf("the pod got %d requests", requests.Load())
 					}
-					if want := regions.EndFailed; spills { // and not EndPodLost, which counts against the link
+					if want := core.EndFailed; spills { // and not EndPodLost, which counts against the link
 						if strings.HasPrefix(format.path, "/v2/") {
-							want = regions.EndPodError
+							want = core.EndPodError
 						}
 						here.ended(want, 1)
 						peers.check(t, want)

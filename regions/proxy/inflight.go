@@ -5,15 +5,15 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/podqueue"
 )
 
 // inFlight tracks the running attempts per destination and model.
 type inFlight struct {
 	mu        sync.Mutex
-	at        map[regions.Seat]map[*attempt]struct{}
-	histories map[regions.Seat]*podqueue.History // see podwait.go
+	at        map[core.Seat]map[*attempt]struct{}
+	histories map[core.Seat]*podqueue.History // see podwait.go
 }
 
 func (f *inFlight) begin(a *attempt) {
@@ -33,7 +33,7 @@ func (f *inFlight) end(a *attempt) {
 }
 
 // dropIfEmpty frees the entry of a destination without attempts. A pod's entry is instead used again, until [Proxy.Keep].
-func (f *inFlight) dropIfEmpty(at regions.Seat) {
+func (f *inFlight) dropIfEmpty(at core.Seat) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.at[at]) == 0 {
@@ -41,17 +41,17 @@ func (f *inFlight) dropIfEmpty(at regions.Seat) {
 	}
 }
 
-func (f *inFlight) count(at regions.Seat) int {
+func (f *inFlight) count(at core.Seat) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.at[at])
 }
 
 // list returns the running attempts of each destination and model that has any.
-func (f *inFlight) list() map[regions.Seat][]*attempt {
+func (f *inFlight) list() map[core.Seat][]*attempt {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	running := map[regions.Seat][]*attempt{}
+	running := map[core.Seat][]*attempt{}
 	for at, attempts := range f.at {
 		if len(attempts) > 0 {
 			running[at] = slices.Collect(maps.Keys(attempts))
@@ -62,10 +62,10 @@ func (f *inFlight) list() map[regions.Seat][]*attempt {
 
 // PodOut records whether a pod is out of rotation for a model. Requests that are silent on such a pod are copied to
 // another if they can be retried or resumed, except for those that may have paused it.
-func (p *Proxy) PodOut(pod regions.PodID, model regions.ModelName, out bool) {
+func (p *Proxy) PodOut(pod core.PodID, model core.ModelName, out bool) {
 	p.inFlight.mu.Lock()
 	defer p.inFlight.mu.Unlock()
-	running := p.inFlight.at[regions.Seat{Pod: pod, Model: model}]
+	running := p.inFlight.at[core.Seat{Pod: pod, Model: model}]
 	if out {
 		holdCauses(running)
 	}
@@ -75,20 +75,20 @@ func (p *Proxy) PodOut(pod regions.PodID, model regions.ModelName, out bool) {
 }
 
 // Keep frees the state of pods that hold no request. Call it with the current pods whenever they change.
-func (p *Proxy) Keep(pods []regions.Pod) {
-	isListed := map[regions.PodID]bool{}
+func (p *Proxy) Keep(pods []core.Pod) {
+	isListed := map[core.PodID]bool{}
 	for i := range pods {
 		isListed[pods[i].ID] = true
 	}
 	p.inFlight.mu.Lock()
 	defer p.inFlight.mu.Unlock()
-	maps.DeleteFunc(p.inFlight.at, func(_ regions.Seat, running map[*attempt]struct{}) bool { return len(running) == 0 })
-	maps.DeleteFunc(p.inFlight.histories, func(at regions.Seat, _ *podqueue.History) bool { return !isListed[at.Pod] })
+	maps.DeleteFunc(p.inFlight.at, func(_ core.Seat, running map[*attempt]struct{}) bool { return len(running) == 0 })
+	maps.DeleteFunc(p.inFlight.histories, func(at core.Seat, _ *podqueue.History) bool { return !isListed[at.Pod] })
 }
 
 // forget frees the histories of removed models.
-func (f *inFlight) forget(isRemoved func(regions.ModelName) bool) {
+func (f *inFlight) forget(isRemoved func(core.ModelName) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.DeleteFunc(f.histories, func(at regions.Seat, _ *podqueue.History) bool { return isRemoved(at.Model) })
+	maps.DeleteFunc(f.histories, func(at core.Seat, _ *podqueue.History) bool { return isRemoved(at.Model) })
 }

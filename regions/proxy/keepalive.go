@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/transport/http1"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/http1"
 )
 
 // A pod may close a keep-alive connection just as a request is written to it, which looks the same
@@ -14,14 +14,14 @@ import (
 
 // usesKeepAlive reports whether the attempt uses HTTP/1.1.
 func (a *podAttempt) usesKeepAlive() bool {
-	return a.x.req.Frontend != regions.GRPC
+	return a.x.req.Frontend != core.GRPC
 }
 
 // needsNewConn reports whether the attempt must not reuse a connection. OpenAI-compatible servers
 // may close even a recently used one without warning, right after a stream or an error.
 func (a *podAttempt) needsNewConn() bool {
 	afterLoss := a.x.policy.Tries.Replayed() || a.x.policy.Wary()
-	unique := a.usesKeepAlive() && !a.terms.repeatable && a.x.req.Frontend == regions.OpenAI
+	unique := a.usesKeepAlive() && !a.terms.repeatable && a.x.req.Frontend == core.OpenAI
 	return afterLoss || unique
 }
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -20,9 +20,9 @@ import (
 const killsHeader = "Rhumb-Pods-Lost"
 
 // postAs returns the response to a streamed chat that has the given attributes.
-func (g *virtualRig) postAs(req regions.Request, body string, fields ...string) *httptest.ResponseRecorder {
+func (g *virtualRig) postAs(req core.Request, body string, fields ...string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
-	req.Model, req.Frontend, req.Streams = llama, regions.OpenAI, true
+	req.Model, req.Frontend, req.Streams = llama, core.OpenAI, true
 	g.proxy.Forward(w, newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body), fields...), req)
 	return w
 }
@@ -57,11 +57,11 @@ func TestClientsRetriesKillTwoPodsInAll(t *testing.T) {
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
 			g, killed := crashingRig(t, dropConnection)
-			if w := g.postAs(regions.Request{Key: "one"}, streamChat); w.Header().Get("X-Should-Retry") != "" {
+			if w := g.postAs(core.Request{Key: "one"}, streamChat); w.Header().Get("X-Should-Retry") != "" {
 				t.Errorf("one death stops the client: %v", w.Header())
 			}
 			<-time.After(c.after)
-			w := g.postAs(regions.Request{Key: c.key}, c.body)
+			w := g.postAs(core.Request{Key: c.key}, c.body)
 			if stopped := w.Header().Get("X-Should-Retry") == "false"; stopped != c.stopped || killed.Load() != 2 {
 				t.Errorf("%s: killed %d pods, and got %d %v", name, killed.Load(), w.Code, w.Header())
 			}
@@ -73,7 +73,7 @@ func TestClientsRetriesKillTwoPodsInAll(t *testing.T) {
 // goes down.
 func TestPodsThatDieTogetherCostNoRequest(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		var reached []regions.PodID
+		var reached []core.PodID
 		g := newVirtualRig(t, 4, func(w http.ResponseWriter, r *http.Request) {
 			if reached = append(reached, podOf(r)); podOf(r) != "d" {
 				<-time.After(2 * time.Second)
@@ -83,7 +83,7 @@ func TestPodsThatDieTogetherCostNoRequest(t *testing.T) {
 		})
 		time.AfterFunc(time.Second, func() { g.admit("b"); g.admit("c") })
 		time.AfterFunc(3*time.Second, func() { g.admit("d") })
-		g.check = func(pod regions.PodID) {
+		g.check = func(pod core.PodID) {
 			if pod != "d" {
 				g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.NotReady})
 			}
@@ -98,10 +98,10 @@ func TestPodsThatDieTogetherCostNoRequest(t *testing.T) {
 func crashingRegions(t *testing.T, death http.HandlerFunc) (relay func() *httptest.ResponseRecorder, killed func() int32) {
 	var counts []*atomic.Int32
 	var gateways sync.Map
-	fleet := &trial{failed: map[regions.ID]time.Time{}}
+	fleet := &trial{failed: map[core.RegionID]time.Time{}}
 	for _, id := range fleet.Regions() {
 		g, count := crashingRig(t, death)
-		for _, pod := range []regions.PodID{"b", "c", "d"} {
+		for _, pod := range []core.PodID{"b", "c", "d"} {
 			g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.NotReady})
 		}
 		gateways.Store(regionHost+string(id)+":1", g)
@@ -113,11 +113,11 @@ func crashingRegions(t *testing.T, death http.HandlerFunc) (relay func() *httpte
 			http.Error(w, "only HTTP/1.1", http.StatusHTTPVersionNotSupported)
 			return
 		}
-		g.(*virtualRig).proxy.Forward(w, r, regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: true, Streams: true})
+		g.(*virtualRig).proxy.Forward(w, r, core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true})
 	})
 	relay = func() *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()
-		req := regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: true, Streams: true}
+		req := core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}
 		client.proxy.Relay(w, newRequest(t, http.MethodPost, chatURL, strings.NewReader(streamChat)), req, fleet)
 		return w
 	}
@@ -168,7 +168,7 @@ func TestCountOfZeroComesWithAReason(t *testing.T) {
 		"the pod's own error": {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }, ""},
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
-			h := newVirtualRig(t, 1, c.pod).postAs(regions.Request{From: "there"}, streamChat).Header()
+			h := newVirtualRig(t, 1, c.pod).postAs(core.Request{From: "there"}, streamChat).Header()
 			if hasReason := h.Get(proxy.ReasonHeader) != ""; h.Get(killsHeader) != c.count || hasReason != (c.count != "") {
 				t.Errorf("%s: got %v", name, h)
 			}

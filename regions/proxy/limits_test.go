@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -32,7 +32,7 @@ func TestPodStallsBeforeResponse(t *testing.T) {
 			t.Errorf("status %d %s, want 504", res.StatusCode, text)
 		}
 		<-gone
-		g.ended(regions.EndTimeout, 1)
+		g.ended(core.EndTimeout, 1)
 		if got := g.observations(); len(got) != 0 { // some requests are slow
 			t.Errorf("saw %v", got)
 		}
@@ -47,7 +47,7 @@ func TestPodStallsMidResponse(t *testing.T) {
 		_, text, err := g.post("/v2/models/llama/generate_stream", "{}")
 		wantTerminal(t, text, err)
 		<-gone
-		g.ended(regions.EndTimeout, 1)
+		g.ended(core.EndTimeout, 1)
 	})
 }
 
@@ -78,11 +78,11 @@ func TestTotalTimeoutAttribution(t *testing.T) {
 		name, sent string // of a body of two bytes
 		pod        func(*testing.T) string
 		status     string
-		end        regions.End
+		end        core.End
 	}{
-		{"the pod is silent", "{}", hung, "504", regions.EndTimeout},
-		{"the client sends slowly", "{", hung, "504", regions.EndOverdue},
-		{"the pod writes", "{}", writes, "200", regions.EndOverdue},
+		{"the pod is silent", "{}", hung, "504", core.EndTimeout},
+		{"the client sends slowly", "{", hung, "504", core.EndOverdue},
+		{"the pod writes", "{}", writes, "200", core.EndOverdue},
 	} {
 		runInVirtualTime(t, c.name, func(t *testing.T) {
 			g := newRig(t, limits(func(l *proxy.Limits) { l.Total = total }), c.pod(t))
@@ -120,7 +120,7 @@ func TestStreamMayTakeLongerThanAnyOneWait(t *testing.T) {
 		if took := time.Since(begun); took < limit {
 			t.Errorf("the stream took %v, too little to show anything", took)
 		}
-		g.ended(regions.EndServed, 1)
+		g.ended(core.EndServed, 1)
 	})
 }
 
@@ -147,7 +147,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 	case <-time.After(patience):
 		t.Fatal("the pod still writes to a client that does not read")
 	}
-	g.ended(regions.EndClientGone, 1)
+	g.ended(core.EndClientGone, 1)
 }
 
 func TestInvalidBodiesAreClientErrors(t *testing.T) {
@@ -248,5 +248,5 @@ func TestPodRespondsWithoutReadingALargeBody(t *testing.T) {
 	if err != nil || res.StatusCode != http.StatusBadRequest || text != "no" {
 		t.Errorf("got %v %q %v; want the pod's own 400", res, text, err)
 	}
-	g.ended(regions.EndServed, 1)
+	g.ended(core.EndServed, 1)
 }

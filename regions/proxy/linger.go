@@ -5,7 +5,7 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 
@@ -15,7 +15,7 @@ import (
 // startsWork reports whether such an engine would go on with the request.
 func (a *podAttempt) startsWork() bool {
 	x := a.x
-	return x.req.Frontend == regions.OpenAI && !x.req.Aside && x.in.Method == http.MethodPost
+	return x.req.Frontend == core.OpenAI && !x.req.Aside && x.in.Method == http.MethodPost
 }
 
 // roundTripDetached sends a request whose context does not end with the client's.
@@ -64,7 +64,7 @@ func (a *podAttempt) roundTripDetached(to link.Target, req *http.Request) (*http
 // linger releases a request whose client has disconnected, once the pod has finished it. It gives up if
 // Limits.FirstByte (the time allowed for a whole unstreamed response) passes, the pod leaves
 // rotation, or the proxy shuts down.
-func (a *podAttempt) linger(outcome regions.Outcome) {
+func (a *podAttempt) linger(outcome core.Outcome) {
 	defer a.release(outcome)
 	a.lingering.Store(true)
 	a.watchdog.Wait(a.x.limits.FirstByte, errFirstByteTimeout)

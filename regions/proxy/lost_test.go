@@ -10,13 +10,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
 // podOf returns the pod of a virtualRig that r was sent to.
-func podOf(r *http.Request) regions.PodID { return regions.PodID(r.Host[len(r.Host)-1] - '1' + 'a') }
+func podOf(r *http.Request) core.PodID { return core.PodID(r.Host[len(r.Host)-1] - '1' + 'a') }
 
 // crashingRig has four pods. Each dies of its first request, in the next of the given ways. Only a check reveals that.
 func crashingRig(t *testing.T, deaths ...http.HandlerFunc) (g *virtualRig, killed *atomic.Int32) {
@@ -26,7 +26,7 @@ func crashingRig(t *testing.T, deaths ...http.HandlerFunc) (g *virtualRig, kille
 		dead.Store(podOf(r), true)
 		deaths[min(int(killed.Add(1)), len(deaths))-1](w, r)
 	})
-	g.check = func(pod regions.PodID) {
+	g.check = func(pod core.PodID) {
 		if _, is := dead.Load(pod); is {
 			g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.NotReady})
 		}

@@ -1,15 +1,15 @@
 package proxy
 
 import (
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 	"github.com/rhumb-lb/rhumb/regions/tenants/outage"
 )
 
 // disconnectLostOrigins frees the slots of spilled-in requests whose region has become unreachable, if others wait for
 // the model: the clients of a region that was cut off arrive here with the same requests. The requests end as they do
 // when any client disconnects.
-func (p *Proxy) disconnectLostOrigins(model regions.ModelName, attempts []*attempt) {
+func (p *Proxy) disconnectLostOrigins(model core.ModelName, attempts []*attempt) {
 	if p.WaitingFor(model) == 0 {
 		return
 	}

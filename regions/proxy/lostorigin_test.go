@@ -9,19 +9,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/tenants/outage"
 )
 
 // occupy sends n jobs from a region or client over guarded connections, and returns how many were answered.
-func (g *jobRig) occupy(n int, from regions.ID, takes time.Duration) int {
+func (g *jobRig) occupy(n int, from core.RegionID, takes time.Duration) int {
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		g.proxy.Forward(w, r, regions.Request{Model: llama, Frontend: regions.OpenAI, From: from})
+		g.proxy.Forward(w, r, core.Request{Model: llama, Frontend: core.OpenAI, From: from})
 	})}
 	var network memnet.Network
 	listener := network.Listen()
@@ -68,7 +68,7 @@ func TestSlotsOfALostRegionGoToWaitingRequests(t *testing.T) {
 	const short = 4990 * time.Millisecond
 	afterLongJob := longJob + admit.DefaultOptions().Poll // the rig does not wake the queue
 	for name, c := range map[string]struct {
-		from               regions.ID
+		from               core.RegionID
 		downFor, roundTrip time.Duration
 		jobs, wantAnswered int
 		wantSlotBy         time.Duration

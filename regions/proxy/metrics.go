@@ -9,9 +9,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
 	"github.com/rhumb-lb/rhumb/internal/status/overload"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 
@@ -32,7 +32,7 @@ type metrics struct {
 	streamTTFT   *prometheus.HistogramVec // model
 	spilledBytes *prometheus.CounterVec   // model, peer, direction
 
-	models *metricseries.Cache[regions.ModelName, *modelSeries]
+	models *metricseries.Cache[core.ModelName, *modelSeries]
 }
 
 // modelSeries holds the series of one model that most requests update, to save looking up their labels.
@@ -53,11 +53,11 @@ func (x *exchange) series() *modelSeries {
 	return x.modelSeries
 }
 
-func (m *metrics) newModelSeries(model regions.ModelName) *modelSeries {
+func (m *metrics) newModelSeries(model core.ModelName) *modelSeries {
 	label := string(model)
 	return &modelSeries{
 		inFlight:   m.inFlight.WithLabelValues(label),
-		served:     sync.OnceValue(func() prometheus.Counter { return m.requests.WithLabelValues(label, regions.EndServed.String()) }),
+		served:     sync.OnceValue(func() prometheus.Counter { return m.requests.WithLabelValues(label, core.EndServed.String()) }),
 		ttft:       sync.OnceValue(func() prometheus.Observer { return m.ttft.WithLabelValues(label) }),
 		streamTTFT: sync.OnceValue(func() prometheus.Observer { return m.streamTTFT.WithLabelValues(label) }),
 	}
@@ -150,15 +150,15 @@ func (x *exchange) countEnd() {
 	if x.account.Declined || x.account.IsCheck {
 		return
 	}
-	if x.end == regions.EndNotStarted && x.failure.client { // the client left the queue, to which a refusal had returned it
-		x.end = regions.EndClientGone
+	if x.end == core.EndNotStarted && x.failure.client { // the client left the queue, to which a refusal had returned it
+		x.end = core.EndClientGone
 	}
 	m := x.proxy.metrics
 	if !x.known && !x.proxy.opts.Pool.HasModel(x.req.Model) && !x.isForwarded() {
 		m.requests.WithLabelValues(otherModel, x.end.String()).Inc()
 		return
 	}
-	if x.end == regions.EndServed {
+	if x.end == core.EndServed {
 		x.series().served().Inc()
 	} else {
 		m.requests.WithLabelValues(string(x.req.Model), x.end.String()).Inc()
@@ -168,7 +168,7 @@ func (x *exchange) countEnd() {
 
 // countInBandErrors counts n errors that a pod reported inside a successful
 // response.
-func (m *metrics) countInBandErrors(model regions.ModelName, n int) {
+func (m *metrics) countInBandErrors(model core.ModelName, n int) {
 	if n > 0 {
 		m.errors.WithLabelValues(string(model)).Add(float64(n))
 	}
@@ -176,7 +176,7 @@ func (m *metrics) countInBandErrors(model regions.ModelName, n int) {
 
 // resumed counts a stream that lost its pod. err is the reason that the stream
 // was not resumed, or nil if it was.
-func (m *metrics) resumed(model regions.ModelName, err error) {
+func (m *metrics) resumed(model core.ModelName, err error) {
 	result := "resumed"
 	var refused *resume.RefusalError
 	switch {

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -38,7 +38,7 @@ func (p *Proxy) MoveLeaving(emptyBy time.Time) {
 	p.evicting.Lock()
 	defer p.evicting.Unlock()
 	running := p.inFlight.list()
-	maps.DeleteFunc(p.notices, func(at regions.Seat, _ time.Time) bool { return running[at] == nil })
+	maps.DeleteFunc(p.notices, func(at core.Seat, _ time.Time) bool { return running[at] == nil })
 	var claimed []*pool.Lease
 	for at, attempts := range running {
 		if attempts[0].place.Pod == nil {
@@ -53,13 +53,13 @@ func (p *Proxy) MoveLeaving(emptyBy time.Time) {
 		}
 	}
 	for _, lease := range claimed {
-		lease.Done(now, regions.Outcome{End: regions.EndNotStarted})
+		lease.Done(now, core.Outcome{End: core.EndNotStarted})
 	}
 }
 
 // stopsAt returns when the pod of an attempt will be stopped, or the zero time if it has had no notice.
-func (p *Proxy) stopsAt(now time.Time, at regions.Seat, a *attempt, grace time.Duration) time.Time {
-	if a.place.Pod.Verdict(now).State != regions.PodDraining {
+func (p *Proxy) stopsAt(now time.Time, at core.Seat, a *attempt, grace time.Duration) time.Time {
+	if a.place.Pod.Verdict(now).State != core.PodDraining {
 		delete(p.notices, at)
 		return time.Time{}
 	}
@@ -133,8 +133,8 @@ func (s *stream) movesNow() bool {
 func (s *stream) leavePod() {
 	a := s.x.current
 	_ = s.from.Close()
-	a.settle(regions.EndClientGone)
+	a.settle(core.EndClientGone)
 	a.cause = retry.Moved
-	s.x.end = regions.EndPodLost
+	s.x.end = core.EndPodLost
 	s.x.proxy.metrics.moves.WithLabelValues(string(s.x.req.Model), "moved").Inc()
 }

@@ -5,12 +5,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // blockedHolders returns the regions that could serve a request without a local pod, if the links to all of them are blocked.
 // isFinal means that the request can wait for nothing else, such as a restarted pod or a hosted provider.
-func (x *exchange) blockedHolders(now time.Time) (blocked []regions.ID, isFinal bool) {
+func (x *exchange) blockedHolders(now time.Time) (blocked []core.RegionID, isFinal bool) {
 	find := x.proxy.opts.BlockedHolders
 	if find == nil || x.isSpilledIn() || !x.search.Podless() {
 		return nil, false

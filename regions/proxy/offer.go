@@ -4,14 +4,14 @@ import (
 	"cmp"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/resumeoffer"
 )
 
 // A stream from another region can be resumed because that region says what generates it; see package resumeoffer.
 
 // fingerprint identifies the weights that serve the attempt. It is zero if they are not known.
-func (a *attempt) fingerprint() regions.Fingerprint {
+func (a *attempt) fingerprint() core.Fingerprint {
 	if o := a.offer.Load(); o != nil {
 		return o.Weights
 	}
@@ -23,7 +23,7 @@ func (x *exchange) needsOffer() bool { return x.stream != nil || x.wantsOffer() 
 
 // askFleetForOffer asks a region of the Fleet for its offer, and names the weights that a continuation needs.
 func (x *exchange) askFleetForOffer(h http.Header) {
-	if x.req.Same == (regions.Fingerprint{}) {
+	if x.req.Same == (core.Fingerprint{}) {
 		h.Set(resumeoffer.Header, resumeoffer.Ask)
 		return
 	}
@@ -44,7 +44,7 @@ func (x *exchange) wantsOffer() bool { return x.req.Streams && x.in.Header[resum
 // makeOffer describes the attempt in the response's headers, if the caller has asked for that.
 func (x *exchange) makeOffer(a *attempt, h http.Header) {
 	weights := a.fingerprint()
-	if !x.wantsOffer() || x.route.NoResume || weights == (regions.Fingerprint{}) {
+	if !x.wantsOffer() || x.route.NoResume || weights == (core.Fingerprint{}) {
 		return
 	}
 	o := resumeoffer.Offer{Weights: weights, Model: cmp.Or(x.req.Adapter, x.req.Model), Version: x.req.Version}

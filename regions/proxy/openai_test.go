@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // completion is the accumulated content of an OpenAI stream.
@@ -110,7 +110,7 @@ func TestCompletionsResume(t *testing.T) {
 		return string(text) + "\n", err
 	}
 	var want [streams]completion
-	regionstest.Eventually(t, patience, func() bool { _, err := ask(0); return err == nil }, "the models are loaded")
+	rhumbtest.Eventually(t, patience, func() bool { _, err := ask(0); return err == nil }, "the models are loaded")
 	var all sync.WaitGroup
 	for i := range want {
 		all.Go(func() {
@@ -138,13 +138,13 @@ func TestCompletionsResume(t *testing.T) {
 			}
 		})
 	}
-	regionstest.Eventually(t, patience, func() bool { return begun.Load() > before }, "the first pod streams")
+	rhumbtest.Eventually(t, patience, func() bool { return begun.Load() > before }, "the first pod streams")
 	pods[0].CutStreams()
 	all.Wait()
 	if n := g.metric("rhumb_proxy_resumes_total"); len(n) == 0 || n[0] == 0 {
 		t.Error("nothing was resumed, so that nothing is shown")
 	}
-	g.ended(regions.EndServed, 2*streams+1)
+	g.ended(core.EndServed, 2*streams+1)
 }
 
 // TestSeveralChoices checks that one finished choice does not make an interrupted stream

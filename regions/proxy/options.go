@@ -11,7 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
@@ -23,42 +23,42 @@ import (
 // Options configures a [Proxy]. Region and Pool are required.
 type Options struct {
 	// Region is the local region, as reported to clients and peer regions.
-	Region regions.ID
+	Region core.RegionID
 	// Pool supplies pods. Its owner must call [Proxy.Free] when a slot may have become free.
 	Pool *pool.Pool
 	// Spill supplies peer regions when Pool has no slot. Nil disables spillover.
 	Spill place.Spiller
 	// Vouch returns the signed token with which a spillover request authenticates itself to the
 	// region that it is sent to. The default returns the region's name, which no gateway accepts.
-	Vouch func(to regions.ID, req regions.Request) string
+	Vouch func(to core.RegionID, req core.Request) string
 	// BlockedHolders returns the other regions that could serve a request, if the links to all of them are blocked, and
 	// whether this region could serve it if it had a pod. It may be nil.
-	BlockedHolders func(time.Time, regions.Request) (blocked []regions.ID, isHeldHere bool)
+	BlockedHolders func(time.Time, core.Request) (blocked []core.RegionID, isHeldHere bool)
 	// Admit configures the queue.
 	Admit admit.Options
 	// Observe receives passive health observations. It runs on the request path and must not
 	// block. It may be nil.
-	Observe func(regions.Observation)
+	Observe func(core.Observation)
 	// Check has a pod's health checked now, and returns when the pool has the result or ctx is done. It may be nil.
-	Check func(ctx context.Context, pod regions.PodID)
+	Check func(ctx context.Context, pod core.PodID)
 	// CheckWait returns how long to wait for Check, given the wait for a nearby pod. It may be nil.
-	CheckWait func(pod regions.PodID, nearby time.Duration) time.Duration
+	CheckWait func(pod core.PodID, nearby time.Duration) time.Duration
 	// Load receives the endpoint-load-metrics header of Triton's responses. It must not block. If
 	// it is nil, load reports are not requested.
-	Load func(pod regions.PodID, model regions.ModelName, report string)
+	Load func(pod core.PodID, model core.ModelName, report string)
 	// Engine returns the name of the server on a pod's OpenAI port, or "" if it is
 	// not known. It must not block. It may be nil.
-	Engine func(regions.PodID) string
+	Engine func(core.PodID) string
 	// FinishesStreams reports whether a pod that ignores disconnects does so for streams too. It must not block. It may be nil.
-	FinishesStreams func(regions.PodID) bool
+	FinishesStreams func(core.PodID) bool
 	// AdapterPods returns the pods that have a LoRA adapter, or nil if the region does not know it. It must not block.
 	// It may be nil.
-	AdapterPods func(adapter regions.ModelName) []regions.PodID
+	AdapterPods func(adapter core.ModelName) []core.PodID
 	// Prefixes, if not nil, records the prompts of a gRPC stream's later messages, which get no lease of their own.
 	Prefixes *prefix.Index
 	// ReportsLoad reports whether a pod can send load reports for a model. It must
 	// not block. If it is nil, every pod is asked.
-	ReportsLoad func(regions.PodID, regions.ModelName) bool
+	ReportsLoad func(core.PodID, core.ModelName) bool
 	// Now is the clock for claiming pods and timing requests. The default is time.Now. Socket
 	// deadlines use time.Now regardless.
 	Now func() time.Time
@@ -73,14 +73,14 @@ type Options struct {
 	// a credential. It never sees requests to other regions. It may be nil.
 	Prepare func(*http.Request)
 	// Prioritize adds a request's class to its headers, for a pod that has its own queue. It may be nil.
-	Prioritize func(regions.PodID, regions.Class, http.Header)
+	Prioritize func(core.PodID, core.Class, http.Header)
 	// SpillTLS configures HTTPS to peer regions. Nil uses the system roots and no
 	// client certificate.
 	SpillTLS *tls.Config
 	// RegionTimeout is the time within which pings end a silent HTTP/2 connection to a region. Zero means 12 s.
 	RegionTimeout time.Duration
 	// Routes holds the retry and resumption settings per model.
-	Routes map[regions.ModelName]Route
+	Routes map[core.ModelName]Route
 	// Limits bound a request. The zero value stands for DefaultLimits.
 	Limits Limits
 	// AskUsage asks engines for the token counts of OpenAI streams whose clients did not, and
@@ -181,7 +181,7 @@ func DefaultLimits() Limits {
 }
 
 // DefaultOptions returns options with the default limits and queue settings.
-func DefaultOptions(region regions.ID, pods *pool.Pool) Options {
+func DefaultOptions(region core.RegionID, pods *pool.Pool) Options {
 	return Options{Region: region, Pool: pods, Limits: DefaultLimits(), Admit: admit.DefaultOptions()}
 }
 
@@ -196,25 +196,25 @@ func (o Options) withDefaults() Options {
 	o.Admit.Now = o.Now
 	o.Admit.Registry = o.Registry
 	if o.Observe == nil {
-		o.Observe = func(regions.Observation) {}
+		o.Observe = func(core.Observation) {}
 	}
 	if o.CheckWait == nil {
-		o.CheckWait = func(_ regions.PodID, nearby time.Duration) time.Duration { return nearby }
+		o.CheckWait = func(_ core.PodID, nearby time.Duration) time.Duration { return nearby }
 	}
 	if o.Check == nil {
-		o.Check = func(context.Context, regions.PodID) {}
+		o.Check = func(context.Context, core.PodID) {}
 	}
 	if o.FinishesStreams == nil {
-		o.FinishesStreams = func(regions.PodID) bool { return false }
+		o.FinishesStreams = func(core.PodID) bool { return false }
 	}
 	if o.Engine == nil {
-		o.Engine = func(regions.PodID) string { return "" }
+		o.Engine = func(core.PodID) string { return "" }
 	}
 	if o.AdapterPods == nil {
-		o.AdapterPods = func(regions.ModelName) []regions.PodID { return nil }
+		o.AdapterPods = func(core.ModelName) []core.PodID { return nil }
 	}
 	if o.ReportsLoad == nil {
-		o.ReportsLoad = func(regions.PodID, regions.ModelName) bool { return true }
+		o.ReportsLoad = func(core.PodID, core.ModelName) bool { return true }
 	}
 	if o.Loading == nil {
 		o.Loading = func() bool { return false }
@@ -223,7 +223,7 @@ func (o Options) withDefaults() Options {
 		o.Prepare = func(*http.Request) {}
 	}
 	if o.Vouch == nil {
-		o.Vouch = func(regions.ID, regions.Request) string { return string(o.Region) }
+		o.Vouch = func(core.RegionID, core.Request) string { return string(o.Region) }
 	}
 	if o.Dial == nil {
 		o.Dial = link.Dialer().DialContext

@@ -17,9 +17,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -32,10 +32,10 @@ type virtualRig struct {
 	t      *testing.T
 	pool   *pool.Pool
 	proxy  *proxy.Proxy
-	pods   []regions.Pod
+	pods   []core.Pod
 	dials  atomic.Int32
-	engine string              // of the pods; empty for vLLM
-	check  func(regions.PodID) // stands for a round of health checks; may be nil
+	engine string           // of the pods; empty for vLLM
+	check  func(core.PodID) // stands for a round of health checks; may be nil
 }
 
 func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc, tune ...func(*proxy.Options)) *virtualRig {
@@ -46,15 +46,15 @@ func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc, tune ...func(*p
 	remembering.Prefixes = new(prefix.Index)
 	g := &virtualRig{t: t, pool: pool.New(remembering)}
 	for i := range pods {
-		g.pods = append(g.pods, regions.Pod{
-			ID: regions.PodID(rune('a' + i)), OpenAI: netip.MustParseAddrPort(fmt.Sprint("192.0.2.1:", i+1)), Models: []regions.PodModel{{Name: llama, Slots: 8}},
+		g.pods = append(g.pods, core.Pod{
+			ID: core.PodID(rune('a' + i)), OpenAI: netip.MustParseAddrPort(fmt.Sprint("192.0.2.1:", i+1)), Models: []core.PodModel{{Name: llama, Slots: 8}},
 		})
 	}
 	g.pool.SetPods(time.Now(), g.pods)
 	g.admit("a")
 	o := proxy.DefaultOptions("here", g.pool)
-	o.Engine = func(regions.PodID) string { return cmp.Or(g.engine, engine.VLLM) }
-	o.Check = func(_ context.Context, pod regions.PodID) {
+	o.Engine = func(core.PodID) string { return cmp.Or(g.engine, engine.VLLM) }
+	o.Check = func(_ context.Context, pod core.PodID) {
 		if g.check != nil {
 			g.check(pod)
 		}
@@ -74,15 +74,15 @@ func newVirtualRig(t *testing.T, pods int, pod http.HandlerFunc, tune ...func(*p
 	return g
 }
 
-func (g *virtualRig) admit(pod regions.PodID) {
+func (g *virtualRig) admit(pod core.PodID) {
 	g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.Passing})
-	g.pool.SetFacts(time.Now(), pod, llama, regions.Facts{Fingerprint: loaded})
+	g.pool.SetFacts(time.Now(), pod, llama, core.Facts{Fingerprint: loaded})
 }
 
 // stream returns the response to a streamed chat, and how long it took.
 func (g *virtualRig) stream(body string, fields ...string) (*httptest.ResponseRecorder, time.Duration) {
 	w, began := httptest.NewRecorder(), time.Now()
-	req := regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: true, Streams: true}
+	req := core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}
 	g.proxy.Forward(w, newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(body), fields...), req)
 	return w, time.Since(began)
 }
@@ -135,7 +135,7 @@ func TestStreamWithoutResumesWaitsForItsPod(t *testing.T) {
 			<-time.After(time.Second)
 			g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.Unanswered, Since: time.Now()})
 			g.proxy.PodOut(pod, llama, true)
-			g.admit(regions.PodID(rune(pod[0] + 1)))
+			g.admit(core.PodID(rune(pod[0] + 1)))
 			select {
 			case <-time.After(20 * time.Second):
 				fmt.Fprint(w, `data: {"choices":[{"delta":{},"finish_reason":"stop"}]}`+"\n\ndata: [DONE]\n\n")
@@ -215,7 +215,7 @@ func TestRequestsOnAPausedPod(t *testing.T) {
 // fullPeer is a region that has the model, and no room.
 type fullPeer struct{ *fakeSpiller }
 
-func (fullPeer) HasTarget(time.Time, regions.Request) bool { return true }
+func (fullPeer) HasTarget(time.Time, core.Request) bool { return true }
 
 func TestLoneRequestLeavesAPausedPodIfAnotherRegionWouldRemain(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -131,9 +131,9 @@ func TestSpillSharesAConnection(t *testing.T) {
 	if c := there.conns.Load(); there.served("HTTP/2.0") != n+1 || c != 1 {
 		t.Errorf("%d of %d requests came by HTTP/2, over %d connections, want 1", there.served("HTTP/2.0"), n+1, c)
 	}
-	g.ended(regions.EndPodLost, 1)
-	g.ended(regions.EndClientGone, 1)
-	g.ended(regions.EndServed, n-1)
+	g.ended(core.EndPodLost, 1)
+	g.ended(core.EndClientGone, 1)
+	g.ended(core.EndServed, n-1)
 }
 
 // TestSpillToOldPeers checks the fallback to HTTP/1.1, after one HTTP/2 attempt and without
@@ -172,7 +172,7 @@ func TestSpillToOldPeers(t *testing.T) {
 					t.Fatalf("%v %q %v", res, text, err)
 				}
 			}
-			to.check(t, regions.EndServed, regions.EndServed, regions.EndServed)
+			to.check(t, core.EndServed, core.EndServed, core.EndServed)
 			if n := greeted(); n != 1 {
 				t.Errorf("greeted %d times with HTTP/2's preface, want once", n)
 			}
@@ -199,7 +199,7 @@ func TestSpillPassesOverAHungPeer(t *testing.T) {
 		if res, text, err := g.post("/v2/models/llama/infer", "body"); err != nil || text != "there:4" {
 			t.Fatalf("%v %q %v", res, text, err)
 		}
-		to.check(t, regions.EndPodLost, regions.EndServed)
+		to.check(t, core.EndPodLost, core.EndServed)
 		if n := there.served("HTTP/2.0"); n != 1 {
 			t.Errorf("%d requests by HTTP/2, want 1", n)
 		}

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/keepalive"
+	"github.com/rhumb-lb/rhumb/internal/formats/keepalive"
 )
 
 // A spilled request gets one copy, although two regions look after it. The peer, which sees the pod, makes it. If

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // rigSlots is how many requests a pod of a rig takes at a time.
@@ -48,7 +48,7 @@ func (g *rig) fill(t *testing.T, pods, n int) (ended *sync.WaitGroup) {
 			}
 		})
 	}
-	regionstest.Eventually(t, patience, func() bool {
+	rhumbtest.Eventually(t, patience, func() bool {
 		held := 0.0
 		for _, v := range g.metric("rhumb_proxy_in_flight") {
 			held += v
@@ -94,7 +94,7 @@ func TestFullQueueWithoutPods(t *testing.T) {
 			t.Errorf("%v %q %v", res, text, err)
 		}
 	})
-	regionstest.Eventually(t, patience, func() bool { return g.proxy.Waiting()[llama] == 1 }, "the first waits")
+	rhumbtest.Eventually(t, patience, func() bool { return g.proxy.Waiting()[llama] == 1 }, "the first waits")
 	res, text, err := g.post("/v2/models/llama/generate", "{}")
 	if err != nil || res.StatusCode != http.StatusServiceUnavailable || res.Header.Get(proxy.ReasonHeader) != "no-pod" {
 		t.Errorf("%v %q %v, want 503 for no-pod", res, text, err)
@@ -146,7 +146,7 @@ func TestTheNextRegionIsTriedOnce(t *testing.T) {
 	if res, text, err := g.post("/v2/models/llama/infer", "body"); err != nil || text != "there:4" {
 		t.Fatalf("%v %q %v", res, text, err)
 	}
-	to.check(t, regions.EndNotStarted, regions.EndServed)
+	to.check(t, core.EndNotStarted, core.EndServed)
 
 	asked = 0
 	to = &fakeSpiller{urls: []string{full}, knows: true}
@@ -154,7 +154,7 @@ func TestTheNextRegionIsTriedOnce(t *testing.T) {
 	if res, text, err := g.post("/v2/models/llama/infer", "body"); err != nil || res.StatusCode != http.StatusServiceUnavailable || asked != 2 {
 		t.Errorf("%v %q %v after %d regions, want 503 after two", res, text, err, asked)
 	}
-	to.check(t, regions.EndNotStarted, regions.EndNotStarted)
+	to.check(t, core.EndNotStarted, core.EndNotStarted)
 }
 
 // TestOverflowingQueueSpills checks that an overflowing queue spills, but not to a region that is
@@ -235,7 +235,7 @@ func TestTotalEndsAStream(t *testing.T) {
 		if !strings.Contains(text, "took too long") {
 			t.Errorf("final event = %q", text)
 		}
-		g.ended(regions.EndOverdue, 1)
+		g.ended(core.EndOverdue, 1)
 	})
 }
 

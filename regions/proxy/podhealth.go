@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -23,7 +23,7 @@ func (a *podAttempt) condition(now time.Time) evict.Destination {
 		at.Kind = evict.Router
 	}
 	if at.Health == evict.Unanswering && !at.Redundant {
-		at.Redundant = a.x.proxy.places.CanMove(now, regions.Request{Model: a.x.req.Model}, false, false)
+		at.Redundant = a.x.proxy.places.CanMove(now, core.Request{Model: a.x.req.Model}, false, false)
 	}
 	return at
 }
@@ -49,8 +49,8 @@ func (a *podAttempt) findFate() retry.Fate {
 func (*podAttempt) reportedKills() int { return 0 }
 
 // observe reports a passive health observation.
-func (a *podAttempt) observe(s regions.Sight, took time.Duration) {
-	a.x.proxy.opts.Observe(regions.Observation{Pod: a.place.PodID(), Model: a.x.req.Model, Sight: s, Took: took})
+func (a *podAttempt) observe(s core.Sight, took time.Duration) {
+	a.x.proxy.opts.Observe(core.Observation{Pod: a.place.PodID(), Model: a.x.req.Model, Sight: s, Took: took})
 }
 
 // podIsDead reports whether the attempt's pod is down.
@@ -70,10 +70,10 @@ func (a *podAttempt) podIsPaused() bool {
 // KServe HTTP port, it means that the pod is draining or dead.
 func (a *podAttempt) mayBeRejected() bool {
 	switch {
-	case a.x.req.Frontend == regions.GRPC:
+	case a.x.req.Frontend == core.GRPC:
 		return false
 	case !a.answered():
-		return a.x.req.Frontend == regions.OpenAI && a.first.Load() == 0
+		return a.x.req.Frontend == core.OpenAI && a.first.Load() == 0
 	default:
 		beforeToken := isEventStream(a.res) && !a.producing.Load()
 		rejects := a.status >= http.StatusBadRequest && a.status <= http.StatusNotImplemented

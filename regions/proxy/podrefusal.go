@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
@@ -28,7 +28,7 @@ func (a *podAttempt) hasUnloadedModel(res *http.Response) bool {
 	switch {
 	case a.x.unaryCall():
 		message = statusMessage(res.Header)
-	case a.x.req.Frontend == regions.HTTP && slices.Contains(unloadedStatuses, res.StatusCode):
+	case a.x.req.Frontend == core.HTTP && slices.Contains(unloadedStatuses, res.StatusCode):
 		text, _ := peekError(res) // a partial body does not parse
 		if podErr := resume.ParsePodError(text); podErr != nil {
 			message = podErr.Text
@@ -83,8 +83,8 @@ func (a *podAttempt) refusal(res *http.Response) retry.Cause {
 	if !full && !mayHideRefusal {
 		return retry.Final
 	}
-	start, _ := peekError(res)                              // a part may be enough
-	needsWords := !full || x.req.Frontend != regions.OpenAI // an OpenAI server's own status says enough
+	start, _ := peekError(res)                           // a part may be enough
+	needsWords := !full || x.req.Frontend != core.OpenAI // an OpenAI server's own status says enough
 	switch text := string(start); {
 	case needsWords && !x.req.Aside && engine.BodySaysFull(start):
 		return retry.QueueFull

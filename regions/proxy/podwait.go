@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 	"github.com/rhumb-lb/rhumb/regions/tenants/podqueue"
@@ -13,7 +13,7 @@ import (
 
 // notePodWait adds an attempt that has ended to its pod's history. If its client has left before any output, the
 // request's account learns how long it had waited inside the pod.
-func (a *podAttempt) notePodWait(outcome *regions.Outcome) {
+func (a *podAttempt) notePodWait(outcome *core.Outcome) {
 	x := a.x
 	f := &a.x.proxy.inFlight
 	if a.router != nil || !a.queuesInPod() {
@@ -23,7 +23,7 @@ func (a *podAttempt) notePodWait(outcome *regions.Outcome) {
 	if outcome.TTFT > 0 {
 		r.Output = a.begun.Add(outcome.TTFT)
 	}
-	hasLeft := outcome.End == regions.EndClientGone || outcome.End == regions.EndOverdue
+	hasLeft := outcome.End == core.EndClientGone || outcome.End == core.EndOverdue
 	if hasLeft && !x.produced && !a.detached { // a detached request runs although its client has left
 		x.account.PodWait = a.podWait(r)
 	}
@@ -114,9 +114,9 @@ func (a *attempt) queuesInPod() bool {
 	return !a.terms.bound && a.grpc.load == nil && a.wire.delivered.Load()
 }
 
-func (f *inFlight) historyLocked(at regions.Seat) *podqueue.History {
+func (f *inFlight) historyLocked(at core.Seat) *podqueue.History {
 	if f.histories == nil {
-		f.histories = map[regions.Seat]*podqueue.History{}
+		f.histories = map[core.Seat]*podqueue.History{}
 	}
 	if f.histories[at] == nil {
 		f.histories[at] = new(podqueue.History)

@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -57,7 +57,7 @@ func TestWaitInsideAPodIsNotBilled(t *testing.T) {
 				}
 				<-time.After(c.firstLeavesEarly)
 			}
-			g.pool.SetFacts(time.Now(), "a", llama, regions.Facts{At: time.Now(), Active: c.active, Waiting: c.waiting})
+			g.pool.SetFacts(time.Now(), "a", llama, core.Facts{At: time.Now(), Active: c.active, Waiting: c.waiting})
 			_ = second.Close()
 			g.want(usage.Abandoned, c.want)
 		})
@@ -115,7 +115,7 @@ func newForwardingRig(t *testing.T, peer *recordingRig) *recordingRig {
 			return
 		}
 		r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{}}}
-		peer.proxy.Forward(w, r, regions.Request{Model: llama, Frontend: regions.OpenAI, From: "here"})
+		peer.proxy.Forward(w, r, core.Request{Model: llama, Frontend: core.OpenAI, From: "here"})
 	})
 	to := queueingPeer{&fakeSpiller{urls: []string{"http://" + addr}}}
 	return newRecordingRig(t, engine.Generic, func(o *proxy.Options) { o.Spill = to })
@@ -123,7 +123,7 @@ func newForwardingRig(t *testing.T, peer *recordingRig) *recordingRig {
 
 type queueingPeer struct{ *fakeSpiller }
 
-func (p queueingPeer) Forward(now time.Time, req regions.Request) (*place.QueueLease, bool) {
+func (p queueingPeer) Forward(now time.Time, req core.Request) (*place.QueueLease, bool) {
 	lease, ok := p.Spill(now, req, true)
 	return &place.QueueLease{SpillLease: lease, MayWait: true}, ok
 }
@@ -132,7 +132,7 @@ func newWaitRig(t *testing.T, engineName string, slots int) *recordingRig {
 	t.Helper()
 	at := netip.MustParseAddrPort(startPod(t, silentOnRequest))
 	g := newRecordingRig(t, engineName, nil, at.String())
-	g.pool.SetPods(time.Now(), []regions.Pod{{ID: "a", HTTP: at, GRPC: at, OpenAI: at, Models: []regions.PodModel{{Name: llama, Slots: slots}}}})
+	g.pool.SetPods(time.Now(), []core.Pod{{ID: "a", HTTP: at, GRPC: at, OpenAI: at, Models: []core.PodModel{{Name: llama, Slots: slots}}}})
 	return g
 }
 

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/overload"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/poderrors"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
@@ -20,7 +20,7 @@ const maxReportedKeys = 32
 // failing.
 func (p *Proxy) Pressure() overload.Report {
 	now := p.opts.Now()
-	models := map[regions.ModelName]overload.Model{}
+	models := map[core.ModelName]overload.Model{}
 	for name, terms := range p.localHolders() {
 		models[name] = overload.Model{Holders: overload.Sum(maxReportedKeys, terms)}
 	}
@@ -44,9 +44,9 @@ func (p *Proxy) Pressure() overload.Report {
 
 // localHolders returns terms that add up to the requests of each key and user, less those in other regions, whose gateways
 // count them.
-func (p *Proxy) localHolders() map[regions.ModelName]overload.Holders {
-	terms := map[regions.ModelName]overload.Holders{}
-	add := func(model regions.ModelName, key, user string, running, queued int) {
+func (p *Proxy) localHolders() map[core.ModelName]overload.Holders {
+	terms := map[core.ModelName]overload.Holders{}
+	add := func(model core.ModelName, key, user string, running, queued int) {
 		requests := overload.Requests{Running: running, Queued: queued}
 		h := terms[model]
 		h.Keys = append(h.Keys, overload.Key{ID: key, Requests: requests})
@@ -69,14 +69,14 @@ func (p *Proxy) localHolders() map[regions.ModelName]overload.Holders {
 }
 
 func (p *Proxy) isGone(f overload.FailingPod) bool {
-	pod, known := p.opts.Pool.Pod(regions.PodID(f.Pod), regions.ModelName(f.Model))
-	return !known || pod.State == regions.PodGone
+	pod, known := p.opts.Pool.Pod(core.PodID(f.Pod), core.ModelName(f.Model))
+	return !known || pod.State == core.PodGone
 }
 
 // recordWait records how long the client has waited for a pod's first output. Low priority waits by choice.
 func (a *podAttempt) recordWait() {
 	x := a.x
-	if a.resuming || x.req.Class == regions.ClassLow {
+	if a.resuming || x.req.Class == core.ClassLow {
 		return
 	}
 	mean := &x.series().firstByte
@@ -99,13 +99,13 @@ func (x *exchange) judgeAttempts() {
 	for i := range tries {
 		try := &tries[i]
 		try.Judged = true
-		isRoutine := try.End == regions.EndServed && !x.proxy.podErrors.Any()
+		isRoutine := try.End == core.EndServed && !x.proxy.podErrors.Any()
 		if isRoutine || try.Spilled {
 			continue
 		}
 		if result, counts := resultOnPod(try, tries); counts {
 			x.proxy.podErrors.Add(poderrors.Attempt{
-				Seat: regions.Seat{Pod: regions.PodID(try.To), Model: x.req.Model}, By: sender.Of(&x.req),
+				Seat: core.Seat{Pod: core.PodID(try.To), Model: x.req.Model}, By: sender.Of(&x.req),
 				Ended: x.account.Arrived.Add(try.Start + try.Took), Result: result,
 			})
 		}
@@ -132,8 +132,8 @@ func resultOnPod(try *meter.Attempt, all []meter.Attempt) (_ poderrors.Result, c
 	}
 }
 
-func hasFailed(try *meter.Attempt) bool { return try.End.Resumable() || try.End == regions.EndTimeout }
+func hasFailed(try *meter.Attempt) bool { return try.End.Resumable() || try.End == core.EndTimeout }
 
 func hasServed(try *meter.Attempt) bool {
-	return try.End == regions.EndServed && try.Status < http.StatusBadRequest
+	return try.End == core.EndServed && try.Status < http.StatusBadRequest
 }

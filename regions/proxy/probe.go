@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 
@@ -27,13 +27,13 @@ type ProbeReply struct {
 
 // Probe sends a body of the given size to a region's gateway, over the connection that requests share. With isFresh it uses a
 // connection of its own instead, which shows whether one can be opened, and leaves none to keep alive.
-func (p *Proxy) Probe(ctx context.Context, to regions.ID, at regions.Endpoint, size int, isFresh bool) (ProbeReply, error) {
+func (p *Proxy) Probe(ctx context.Context, to core.RegionID, at core.Endpoint, size int, isFresh bool) (ProbeReply, error) {
 	send := func() (*http.Response, error) {
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost, at.URL()+ProbePath, bytes.NewReader(make([]byte, size)))
 		if err != nil {
 			return nil, err
 		}
-		req.Header.Set(ProbeHeader, p.opts.Vouch(to, regions.Request{}))
+		req.Header.Set(ProbeHeader, p.opts.Vouch(to, core.Request{}))
 		return p.links.ToRegion(link.Target{Scheme: at.Scheme, Host: at.HostPort(), Fresh: isFresh, Whole: true}).RoundTrip(req)
 	}
 	res, err := send()

@@ -31,7 +31,7 @@
 //   - pressure.go: naming the keys that cause an overload.
 //
 // A client's faults never count against a pod: malformed bodies, disconnects
-// and stalls end as [regions.EndClientGone].
+// and stalls end as [core.EndClientGone].
 package proxy
 
 import (
@@ -45,9 +45,10 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/transport/deadlines"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
@@ -57,7 +58,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/poderrors"
 	"github.com/rhumb-lb/rhumb/regions/proxy/suspect"
 	"github.com/rhumb-lb/rhumb/regions/tenants/outage"
-	"github.com/rhumb-lb/rhumb/regions/transport/deadlines"
 )
 
 // Headers added by Rhumb. RegionHeader names the serving region, and PodHeader the pod if
@@ -82,7 +82,7 @@ const (
 type Proxy struct {
 	opts        Options
 	limits      atomic.Pointer[Limits]
-	routes      atomic.Pointer[map[regions.ModelName]Route]
+	routes      atomic.Pointer[map[core.ModelName]Route]
 	links       *link.Links
 	admission   *admit.Admission
 	queueLimits atomic.Pointer[admit.Options]
@@ -101,7 +101,7 @@ type Proxy struct {
 	// and when each draining pod was first seen.
 	emptying      atomic.Bool
 	emptyingSince time.Time
-	notices       map[regions.Seat]time.Time
+	notices       map[core.Seat]time.Time
 
 	dismissed    context.Context //nolint:containedctx // ends at shutdown; see Dismiss
 	dismiss      context.CancelFunc
@@ -121,7 +121,7 @@ func New(o Options) *Proxy {
 	o = o.withDefaults()
 	p := &Proxy{
 		opts:      o,
-		inFlight:  inFlight{at: map[regions.Seat]map[*attempt]struct{}{}},
+		inFlight:  inFlight{at: map[core.Seat]map[*attempt]struct{}{}},
 		killers:   newKillers(),
 		links:     link.New(link.Options{Dial: o.Dial, DialPod: o.DialPod, Timeout: o.Limits.Dial, TLS: o.SpillTLS, RegionTimeout: o.RegionTimeout, Now: o.Now}),
 		admission: admit.New(o.Admit),
@@ -129,10 +129,10 @@ func New(o Options) *Proxy {
 		metrics:   newMetrics(o.Registry),
 	}
 	p.dismissed, p.dismiss = context.WithCancel(context.Background())
-	p.owners, _ = lru.New[uint64, regions.PodID](maxOwners)     // fails only for a size below 1
+	p.owners, _ = lru.New[uint64, core.PodID](maxOwners)        // fails only for a size below 1
 	p.rejecters, _ = lru.New[rejecter, time.Time](maxRejecters) // fails only for a size below 1
 	p.places = place.Places{Region: o.Region, Pool: o.Pool, Spill: o.Spill, Guests: &p.spilledIn, Emptying: &p.emptying}
-	p.notices = map[regions.Seat]time.Time{}
+	p.notices = map[core.Seat]time.Time{}
 	p.unacknowledged = outage.Unacknowledged
 	p.SetLimits(o.Limits)
 	p.SetRoutes(o.Routes)
@@ -147,26 +147,26 @@ func (p *Proxy) SetQueueLimits(o admit.Options) {
 }
 
 // Free signals to queued requests that a slot for the model may have become free.
-func (p *Proxy) Free(m regions.ModelName) { p.admission.Free(m) }
+func (p *Proxy) Free(m core.ModelName) { p.admission.Free(m) }
 
 // Refused returns the number of requests per model that were recently rejected without waiting.
-func (p *Proxy) Refused() map[regions.ModelName]int { return p.admission.Refused() }
+func (p *Proxy) Refused() map[core.ModelName]int { return p.admission.Refused() }
 
 // Waiting returns the number of queued requests per model.
-func (p *Proxy) Waiting() map[regions.ModelName]int { return p.admission.Waiting() }
+func (p *Proxy) Waiting() map[core.ModelName]int { return p.admission.Waiting() }
 
 // WaitingFor returns the number of queued requests for one model.
-func (p *Proxy) WaitingFor(m regions.ModelName) int { return p.admission.WaitingFor(m) }
+func (p *Proxy) WaitingFor(m core.ModelName) int { return p.admission.WaitingFor(m) }
 
 // SetLimits replaces the limits for new requests, except for Dial. Pooled connections stay
 // open.
 func (p *Proxy) SetLimits(l Limits) { p.limits.Store(&l) }
 
 // SetRoutes replaces [Options.Routes] for new requests. The map must not be modified afterwards.
-func (p *Proxy) SetRoutes(routes map[regions.ModelName]Route) { p.routes.Store(&routes) }
+func (p *Proxy) SetRoutes(routes map[core.ModelName]Route) { p.routes.Store(&routes) }
 
 // RouteOf returns a model's entry in [Options.Routes].
-func (p *Proxy) RouteOf(m regions.ModelName) Route { return (*p.routes.Load())[m] }
+func (p *Proxy) RouteOf(m core.ModelName) Route { return (*p.routes.Load())[m] }
 
 // Dismiss ends idle gRPC streams with UNAVAILABLE, including those that become idle later. Call
 // it at shutdown, before waiting for requests to finish.
@@ -176,7 +176,7 @@ func (p *Proxy) Dismiss() { p.dismiss() }
 func (p *Proxy) CloseIdle() { p.links.CloseIdle() }
 
 // CloseIdleTo closes the idle connections to a pod that drains, because it waits for them before it stops.
-func (p *Proxy) CloseIdleTo(pod regions.Pod) {
+func (p *Proxy) CloseIdleTo(pod core.Pod) {
 	p.links.Pods().CloseIdleTo(pod.HTTP.String())
 	p.links.Pods().CloseIdleTo(pod.OpenAI.String())
 	if pod.GRPC.IsValid() {
@@ -192,13 +192,13 @@ func (p *Proxy) CloseIdleTo(pod regions.Pod) {
 // A failure before the first response byte produces an error in the client's format. A later
 // one is reported in-band where the format allows. Except in a gRPC status, it then panics with [http.ErrAbortHandler],
 // so that a truncated response never looks complete. Enclosing handlers must propagate that panic.
-func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
 	p.Relay(w, r, req, nil)
 }
 
 // Relay is like [Proxy.Forward], but acts as the client: it sends r to a region of fleet with the client's own
 // credential and headers, and retries and resumes it in other regions. It uses the proxy's pods and queue only if fleet is nil.
-func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req regions.Request, fleet Fleet) {
+func (p *Proxy) Relay(w http.ResponseWriter, r *http.Request, req core.Request, fleet Fleet) {
 	limits := *p.limits.Load()
 	cw := client.NewWriter(w, limits.ClientStall)
 	// Clear the caller's deadlines, which are meant for short responses.

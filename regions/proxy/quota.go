@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
 // quota returns what the request must reserve to leave the queue, or nil. Once it has output, or is a gRPC stream that has
 // had a pod, it keeps its reservation.
-func (x *exchange) quota() regions.Quota {
+func (x *exchange) quota() core.Quota {
 	if x.produced || x.duplex() && x.current != nil {
 		return nil
 	}
@@ -26,16 +26,16 @@ func (x *exchange) awaitQuota() error {
 		return nil
 	}
 	switch now := x.proxy.opts.Now(); quota.Reserve(now) {
-	case regions.Reserved:
+	case core.Reserved:
 		return nil
-	case regions.LimitBusy:
+	case core.LimitBusy:
 		return x.queueForQuota(now, quota)
 	default:
 		return quotaError(quota)
 	}
 }
 
-func (x *exchange) queueForQuota(now time.Time, quota regions.Quota) error {
+func (x *exchange) queueForQuota(now time.Time, quota core.Quota) error {
 	x.search.Begin(now)
 	if !x.proxy.opts.Pool.HasModel(x.req.Model) && x.search.RefuseUnlessServedElsewhere(now) { // clients must not create queues
 		_, err := x.found()
@@ -69,7 +69,7 @@ func (x *exchange) queueForQuota(now time.Time, quota regions.Quota) error {
 
 // quotaTimeout returns how long a request may wait for a limit. Neither idle pods nor a fallback are a reason to end that
 // wait sooner. alsoForSlot reports that the same timeout applies to the wait for a slot.
-func (p *Proxy) quotaTimeout(req regions.Request, quota regions.Quota) (wait time.Duration, alsoForSlot bool) {
+func (p *Proxy) quotaTimeout(req core.Request, quota core.Quota) (wait time.Duration, alsoForSlot bool) {
 	limits := p.queueLimits.Load()
 	forSlot := limits.WaitLimit(req)
 	req.MaxWait = quota.MaxWait()
@@ -79,31 +79,31 @@ func (p *Proxy) quotaTimeout(req regions.Request, quota regions.Quota) (wait tim
 
 // AwaitQuota queues a request that is not forwarded by itself, such as a later one on a gRPC stream, until it has its
 // reservation. It reports false if the request must be refused.
-func (p *Proxy) AwaitQuota(ctx context.Context, req regions.Request, quota regions.Quota) bool {
+func (p *Proxy) AwaitQuota(ctx context.Context, req core.Request, quota core.Quota) bool {
 	wait, _ := p.quotaTimeout(req, quota)
 	return p.awaitQuota(ctx, req, p.opts.Now(), wait, quota, func(time.Time) bool { return false })
 }
 
-func (p *Proxy) awaitQuota(ctx context.Context, req regions.Request, since time.Time, wait time.Duration, quota regions.Quota, givesUp func(time.Time) bool) bool {
-	req.Awaits, req.MaxWait = regions.ForLimit, max(wait, time.Nanosecond)
-	result := regions.LimitBusy
+func (p *Proxy) awaitQuota(ctx context.Context, req core.Request, since time.Time, wait time.Duration, quota core.Quota, givesUp func(time.Time) bool) bool {
+	req.Awaits, req.MaxWait = core.ForLimit, max(wait, time.Nanosecond)
+	result := core.LimitBusy
 	err := p.admission.Enter(ctx, req, since, func(now time.Time, _ admit.Line) admit.Verdict {
 		if givesUp(now) {
 			return admit.Done
 		}
-		if result = quota.Reserve(now); result == regions.LimitBusy {
+		if result = quota.Reserve(now); result == core.LimitBusy {
 			return admit.Pass
 		}
 		return admit.Done
 	})
-	return err == nil && result == regions.Reserved
+	return err == nil && result == core.Reserved
 }
 
 // FreeLimit signals to queued requests that one of a key and its team has ended its reservation.
 func (p *Proxy) FreeLimit(team, key string) { p.admission.FreeLimit(team, key) }
 
 // quotaError refuses a request because of its own limits, which is no failure of the model.
-func quotaError(quota regions.Quota) errorResponse {
+func quotaError(quota core.Quota) errorResponse {
 	f := errorResponse{status: http.StatusTooManyRequests, client: true}
 	f.reason, f.text, f.retry = quota.Refuse()
 	return f

@@ -17,8 +17,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
@@ -26,7 +26,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
-const mistral = regions.ModelName("mistral")
+const mistral = core.ModelName("mistral")
 
 // tenantsRig is a gateway with keys, a proxy with the default queue, and one pod that has llama and mistral. The alias "chat"
 // leads to llama, and then to mistral. A token costs one unit.
@@ -70,8 +70,8 @@ func newTenantsRig(t *testing.T, slots int, memory int64, teams map[string]budge
 		o.Admit = admit.DefaultOptions()
 		o.Admit.Registry, o.Admit.Memory = o.Registry, cmp.Or(memory, o.Admit.Memory)
 	})
-	models := []regions.PodModel{{Name: llama, Slots: slots}, {Name: mistral, Slots: slots}}
-	g.pool.SetPods(time.Now(), []regions.Pod{{ID: "a", HTTP: addr, OpenAI: addr, Models: models}})
+	models := []core.PodModel{{Name: llama, Slots: slots}, {Name: mistral, Slots: slots}}
+	g.pool.SetPods(time.Now(), []core.Pod{{ID: "a", HTTP: addr, OpenAI: addr, Models: models}})
 	prices := map[budget.Item]budget.Price{}
 	for _, m := range models {
 		g.pool.SetChecks(time.Now(), "a", m.Name, verdict.Checks{Finding: verdict.Passing})

@@ -15,8 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // periodLimit returns one of the limits that requests wait for, at so many tokens.
@@ -41,8 +41,8 @@ func TestLimitsDelayNoHigherPriorityAndHoldNoMoreThanTheBound(t *testing.T) {
 			for i := range people {
 				team := fmt.Sprint("team", i)
 				teams[team] = budget.Team{Limits: periodLimit(random.IntN(3), limit)}
-				class := regions.Class(pick(int64(regions.ClassNormal), int64(regions.ClassHigh)))
-				job := keyring.Key{ID: fmt.Sprint("job", i), Team: team, Class: regions.Class(pick(int64(regions.ClassLow), int64(class-1)))}
+				class := core.Class(pick(int64(core.ClassNormal), int64(core.ClassHigh)))
+				job := keyring.Key{ID: fmt.Sprint("job", i), Team: team, Class: core.Class(pick(int64(core.ClassLow), int64(class-1)))}
 				if random.IntN(3) == 0 {
 					job.Limits = periodLimit(random.IntN(3), pick(limit/10, limit))
 				}
@@ -140,7 +140,7 @@ func TestJobLeavesRoomInALimitPerMinute(t *testing.T) {
 	const limit, minutes = 30_000, 5
 	for _, uses := range []int64{200, 2000} {
 		inVirtualTime(t, func(t *testing.T) {
-			job := keyring.Key{ID: "job0", Team: "research", Class: regions.ClassLow}
+			job := keyring.Key{ID: "job0", Team: "research", Class: core.ClassLow}
 			g := newTenantsRig(t, 100, 0, research(quota.Limits{TokensPerMinute: limit}), job, keyring.Key{ID: "alice", Team: "research"})
 			g.start(900*200/int(uses), call{key: job.ID, maxTokens: 2000, uses: uses, takes: 2 * time.Second})
 			for range minutes * 12 {

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -43,7 +43,7 @@ func (x *exchange) roundTripOrRecall() (*http.Response, error) {
 	}
 	if err == nil {
 		_ = res.Body.Close()
-		x.current.settle(regions.EndClientGone)
+		x.current.settle(core.EndClientGone)
 	}
 	return nil, refusedError(pool.NoPod, x.req.Model)
 }

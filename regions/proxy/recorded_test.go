@@ -13,11 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 const (
@@ -87,8 +87,8 @@ func newVLLMRig(t *testing.T, tune func(*proxy.Options), pods ...http.HandlerFun
 	}
 	g.rig = newRig(t, func(o *proxy.Options) {
 		o.Admit.MaxWait = patience
-		o.Engine = func(regions.PodID) string { return engine.VLLM }
-		o.Check = func(_ context.Context, pod regions.PodID) {
+		o.Engine = func(core.PodID) string { return engine.VLLM }
+		o.Check = func(_ context.Context, pod core.PodID) {
 			if g.dead.Swap(false) {
 				g.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.NotReady})
 			}
@@ -105,7 +105,7 @@ func newVLLMRig(t *testing.T, tune func(*proxy.Options), pods ...http.HandlerFun
 func (g *rig) open(path, body string) *http.Response {
 	g.tb.Helper()
 	server := newUnstartedServer(g.tb, func(w http.ResponseWriter, r *http.Request) {
-		g.proxy.Forward(w, r, regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: true, Streams: strings.Contains(body, `"stream":true`)})
+		g.proxy.Forward(w, r, core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: strings.Contains(body, `"stream":true`)})
 	})
 	server.Start()
 	g.tb.Cleanup(server.Close)
@@ -219,15 +219,15 @@ func TestFullPodQueuesItsRequestAndStaysIn(t *testing.T) {
 				served = stopped.serve
 			}
 			g := newVLLMRig(t, nil, firstThen(refusals, c.refusal.serve, served))
-			running, _ := g.pool.Claim(time.Now(), regions.Request{Model: llama})
+			running, _ := g.pool.Claim(time.Now(), core.Request{Model: llama})
 			var client sync.WaitGroup
 			client.Go(func() {
 				if status, text := g.chat(c.path, streamChat); status != http.StatusOK || !isWholeChat(text) && text != stopped.body {
 					t.Errorf("got %d %s", status, text)
 				}
 			})
-			regionstest.Eventually(t, patience, func() bool { return g.proxy.WaitingFor(llama) == 1 }, "the request to queue")
-			running.Done(time.Now(), regions.Outcome{End: regions.EndServed})
+			rhumbtest.Eventually(t, patience, func() bool { return g.proxy.WaitingFor(llama) == 1 }, "the request to queue")
+			running.Done(time.Now(), core.Outcome{End: core.EndServed})
 			client.Wait()
 			g.waitForRelease()
 			if pod := g.pool.Pods()[0]; pod.Why != "" || !pod.State.Takes() || pod.Failed != 0 || pod.Slots >= 8 {
@@ -388,11 +388,11 @@ func TestQueuedStreamGetsNoKeepAlive(t *testing.T) {
 	t.Parallel()
 	g := newVLLMRig(t, func(o *proxy.Options) { o.Limits.KeepAlive, o.Admit.MaxWait = time.Millisecond, 50*time.Millisecond }, healthyChat(t))
 	for range 8 {
-		lease, _ := g.pool.Claim(time.Now(), regions.Request{Model: llama})
-		defer lease.Done(time.Now(), regions.Outcome{End: regions.EndServed})
+		lease, _ := g.pool.Claim(time.Now(), core.Request{Model: llama})
+		defer lease.Done(time.Now(), core.Outcome{End: core.EndServed})
 	}
 	if status, text := g.chat(chatURL, streamChat); status != http.StatusTooManyRequests {
 		t.Errorf("got %d %s", status, text)
 	}
-	regionstest.Eventually(t, patience, func() bool { return g.proxy.WaitingFor(llama) == 0 }, "an empty queue")
+	rhumbtest.Eventually(t, patience, func() bool { return g.proxy.WaitingFor(llama) == 0 }, "an empty queue")
 }

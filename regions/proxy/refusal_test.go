@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -98,9 +98,9 @@ func TestTrailersOnlyErrorRetries(t *testing.T) {
 				}
 			}
 			if c.calls == 1 {
-				end := map[string]regions.End{"13": regions.EndFailed, "14": regions.EndPodError}[c.code]
+				end := map[string]core.End{"13": core.EndFailed, "14": core.EndPodError}[c.code]
 				if c.words == full {
-					end = regions.EndNotStarted
+					end = core.EndNotStarted
 				}
 				g.ended(end, 1)
 			}
@@ -127,9 +127,9 @@ func TestClientsOwnWaitIsNotDoubled(t *testing.T) {
 				gatewayError(http.StatusTooManyRequests, c.reason)(w, r)
 			})
 			w := httptest.NewRecorder()
-			req := regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: true, Streams: true}
+			req := core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: true}
 			in := newRequest(t, http.MethodPost, chatURL, strings.NewReader(streamChat), c.fields...)
-			client.proxy.Relay(w, in, req, &trial{failed: map[regions.ID]time.Time{}})
+			client.proxy.Relay(w, in, req, &trial{failed: map[core.RegionID]time.Time{}})
 			if w.Code != http.StatusTooManyRequests || asked != c.regions {
 				t.Errorf("%s: got %d after asking %d regions, want %d", name, w.Code, asked, c.regions)
 			}

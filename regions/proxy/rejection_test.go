@@ -13,14 +13,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 const (
@@ -71,13 +71,13 @@ type rowSpiller struct {
 func spillingTo(peers ...*rig) func(*proxy.Options) {
 	s := spill.New(spill.Options{
 		Region: "here", Names: gateway.NoFleet{}.Names,
-		Snapshot: func() regions.Snapshot { return regions.Snapshot{} }, Trips: func() []regions.Trip { return nil },
+		Snapshot: func() core.Snapshot { return core.Snapshot{} }, Trips: func() []core.Trip { return nil },
 	})
-	row := regions.SpillRow{Source: "here", Model: llama, Lifetime: time.Hour}
+	row := core.SpillRow{Source: "here", Model: llama, Lifetime: time.Hour}
 	for _, p := range peers {
 		at := netip.MustParseAddrPort(p.addr)
-		row.Targets = append(row.Targets, regions.SpillTarget{
-			Region: regions.ID(p.addr), Endpoint: regions.Endpoint{Scheme: "http", Host: at.Addr().String(), Port: at.Port()},
+		row.Targets = append(row.Targets, core.SpillTarget{
+			Region: core.RegionID(p.addr), Endpoint: core.Endpoint{Scheme: "http", Host: at.Addr().String(), Port: at.Port()},
 		})
 	}
 	s.Heard(time.Now(), row)
@@ -90,7 +90,7 @@ func (g *rig) wantBlameless() {
 	g.waitForRelease()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	against := func(o regions.Observation) bool { return o.Sight != regions.SawServed && o.Sight != regions.SawAborted }
+	against := func(o core.Observation) bool { return o.Sight != core.SawServed && o.Sight != core.SawAborted }
 	if g.blamed() > 0 || slices.ContainsFunc(g.sights, against) {
 		g.tb.Errorf("blamed %d times, observed %v", g.blamed(), g.sights)
 	}
@@ -151,7 +151,7 @@ func TestPodThatAbortsGoodRequestsIsEjected(t *testing.T) {
 			}
 			g.waitForRelease()
 		}
-		if p := g.pool.Pods()[0]; p.State != regions.PodEjected || p.Failed != 5 {
+		if p := g.pool.Pods()[0]; p.State != core.PodEjected || p.Failed != 5 {
 			t.Errorf("%+v, want it ejected after five failures", p)
 		}
 	}
@@ -199,7 +199,7 @@ func TestFirstByteLimitLastsUntilTheFirstToken(t *testing.T) {
 			<-r.Context().Done()
 		}))
 		_, _, _ = g.post("/v1/completions", streamedPrompt)
-		g.ended(regions.EndTimeout, 1)
+		g.ended(core.EndTimeout, 1)
 		if saw := g.observations(); len(saw) > 0 {
 			t.Errorf("observed %v without a token", saw)
 		}
@@ -220,7 +220,7 @@ func TestTTFTMeasuresOutput(t *testing.T) {
 		}, 50 * time.Millisecond},
 	} {
 		p := pool.New(pool.DefaultOptions())
-		setOnlyPod(p, regions.Pod{OpenAI: netip.MustParseAddrPort(startPod(t, c.pod))})
+		setOnlyPod(p, core.Pod{OpenAI: netip.MustParseAddrPort(startPod(t, c.pod))})
 		g := newRig(t, func(o *proxy.Options) { o.Pool = p })
 		_, _, _ = g.post("/v1/completions", streamedPrompt)
 		g.waitForRelease()
@@ -230,20 +230,20 @@ func TestTTFTMeasuresOutput(t *testing.T) {
 	}
 }
 
-func setOnlyPod(p *pool.Pool, pod regions.Pod) {
-	pod.ID, pod.Models = "a", []regions.PodModel{{Name: llama, Slots: 8}}
-	p.SetPods(time.Now(), []regions.Pod{pod})
+func setOnlyPod(p *pool.Pool, pod core.Pod) {
+	pod.ID, pod.Models = "a", []core.PodModel{{Name: llama, Slots: 8}}
+	p.SetPods(time.Now(), []core.Pod{pod})
 	p.SetChecks(time.Now(), pod.ID, llama, verdict.Checks{Finding: verdict.Passing})
 }
 
 func TestMissingPortIsRefusedWithoutWaiting(t *testing.T) {
 	at := netip.MustParseAddrPort(startPod(t, echo("a")))
-	region := func(pod regions.Pod, peers ...*rig) *rig {
+	region := func(pod core.Pod, peers ...*rig) *rig {
 		g := newRig(t, spillingTo(peers...))
 		setOnlyPod(g.pool, pod)
 		return g
 	}
-	kserve, openAI := regions.Pod{HTTP: at}, regions.Pod{OpenAI: at}
+	kserve, openAI := core.Pod{HTTP: at}, core.Pod{OpenAI: at}
 	for _, c := range []struct {
 		g          *rig
 		path, want string
@@ -272,8 +272,8 @@ func TestSlotAfterDisconnect(t *testing.T) {
 		runInVirtualTime(t, c.name, func(t *testing.T) {
 			started, finish := make(chan struct{}), make(chan struct{})
 			g := newRig(t, func(o *proxy.Options) {
-				o.Engine = func(regions.PodID) string { return c.engine }
-				o.FinishesStreams = func(regions.PodID) bool { return c.streams && c.name != "cancelled" }
+				o.Engine = func(core.PodID) string { return c.engine }
+				o.FinishesStreams = func(core.PodID) bool { return c.streams && c.name != "cancelled" }
 				if c.name == "never ends" {
 					o.Limits.FirstByte = 200 * time.Millisecond
 				}
@@ -301,7 +301,7 @@ func TestSlotAfterDisconnect(t *testing.T) {
 			}
 			switch c.name {
 			case "finishes":
-				g.ended(regions.EndClientGone, 1)
+				g.ended(core.EndClientGone, 1)
 				if n := g.pool.Pods()[0].InFlight; n != 1 {
 					t.Errorf("%d in flight while the pod generates, want 1", n)
 				}
@@ -310,7 +310,7 @@ func TestSlotAfterDisconnect(t *testing.T) {
 			case "shutdown":
 				g.proxy.Dismiss()
 			}
-			regionstest.Eventually(t, patience, func() bool { return g.pool.Pods()[0].InFlight == 0 }, "the slot is free")
+			rhumbtest.Eventually(t, patience, func() bool { return g.pool.Pods()[0].InFlight == 0 }, "the slot is free")
 		})
 	}
 }

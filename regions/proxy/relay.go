@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // relay sends a response to the client. It aborts one whose body fails, or whose events end in an error.
@@ -88,7 +88,7 @@ func (x *exchange) writeHead(res *http.Response) int {
 }
 
 // unaryCall reports whether the response is one gRPC message, which is best sent together with its headers and trailers.
-func (x *exchange) unaryCall() bool { return x.req.Frontend == regions.GRPC && !x.duplex() }
+func (x *exchange) unaryCall() bool { return x.req.Frontend == core.GRPC && !x.duplex() }
 
 // copyStream sends each part of a stream as soon as it is ready. It needs no buffer of its own.
 func (x *exchange) copyStream(s *stream) error {

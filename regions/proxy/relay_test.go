@@ -10,14 +10,14 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // postOpenAI forwards a request to the OpenAI port and returns the response body.
 func (g *rig) postOpenAI(path, body string, streams bool) string {
 	g.tb.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		g.proxy.Forward(w, r, regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: true, Streams: streams})
+		g.proxy.Forward(w, r, core.Request{Model: llama, Frontend: core.OpenAI, Replayable: true, Streams: streams})
 	}))
 	defer server.Close()
 	_, text, err := g.do(newRequest(g.tb, http.MethodPost, server.URL+path, strings.NewReader(body), "Accept-Encoding", "gzip, br"))

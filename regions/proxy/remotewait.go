@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
@@ -139,7 +139,7 @@ func (x *exchange) reportWaitState(state string) {
 // busyWait returns how long the request may wait here while its pods are working, or zero if it has a timeout.
 func (x *exchange) busyWait() time.Duration {
 	limit := x.proxy.queueLimits.Load().BusyWaitLimit(x.req)
-	if hasRun := x.duplex() || x.req.Same != (regions.Fingerprint{}); hasRun {
+	if hasRun := x.duplex() || x.req.Same != (core.Fingerprint{}); hasRun {
 		return limit
 	}
 	return max(0, limit-x.forwardedWait.age-x.quotaWait)

@@ -8,9 +8,9 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
-	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
@@ -19,7 +19,7 @@ import (
 // fingerprint (version and configuration), which is looked up on each call because it may become
 // known during a stall.
 func (s *stream) movable(a *attempt) bool {
-	return s.resumable.Load() && a.fingerprint() != (regions.Fingerprint{})
+	return s.resumable.Load() && a.fingerprint() != (core.Fingerprint{})
 }
 
 // resumeOrFail handles an interruption: it continues the stream on another pod, or ends it with an
@@ -53,7 +53,7 @@ func (s *stream) resumeOrFail() {
 		s.out = append(s.out, out...)
 		switch {
 		case errors.Is(err, resume.ErrComplete):
-			x.end = regions.EndServed
+			x.end = core.EndServed
 			s.cut = nil
 			s.end = io.EOF
 			return
@@ -109,7 +109,7 @@ func (s *stream) prepareContinuation(lost *attempt) ([]byte, error) {
 	switch {
 	case s.x.route.NoResume, !s.x.end.Resumable() && !errors.Is(s.cut, errOvertaken):
 		return nil, errNoResume
-	case lost.fingerprint() == (regions.Fingerprint{}) && s.x.req.Same == (regions.Fingerprint{}):
+	case lost.fingerprint() == (core.Fingerprint{}) && s.x.req.Same == (core.Fingerprint{}):
 		return nil, errNoFingerprint
 	default:
 		out, err := s.Continue(s.x.proxy.opts.Now())
@@ -320,5 +320,5 @@ func (s *stream) release() {
 		a.settle(a.classifyEnd())
 	}
 	s.x.current.cause = retry.Moved
-	s.x.end = regions.EndPodLost
+	s.x.end = core.EndPodLost
 }

@@ -14,15 +14,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // loaded is the default model fingerprint.
-var loaded = regions.Fingerprint{Version: 1, ConfigHash: 7}
+var loaded = core.Fingerprint{Version: 1, ConfigHash: 7}
 
 // withResume makes a rig resume llama's streams.
 func withResume(tb testing.TB) func(*proxy.Options) {
@@ -32,14 +32,14 @@ func withResume(tb testing.TB) func(*proxy.Options) {
 	}
 	return func(o *proxy.Options) {
 		o.ExposePod, o.Admit.MaxWait = true, patience
-		o.Routes = map[regions.ModelName]proxy.Route{llama: {Profile: profile}}
+		o.Routes = map[core.ModelName]proxy.Route{llama: {Profile: profile}}
 	}
 }
 
 // setFingerprints tells the rig's pool the fingerprints of its pods.
 func (g *rig) setFingerprints(pods int) {
 	for i := range pods {
-		g.pool.SetFacts(time.Now(), regions.PodID(rune('a'+i)), llama, regions.Facts{Fingerprint: loaded})
+		g.pool.SetFacts(time.Now(), core.PodID(rune('a'+i)), llama, core.Facts{Fingerprint: loaded})
 	}
 }
 
@@ -165,12 +165,12 @@ func TestCrashesAreNotSeen(t *testing.T) {
 		})
 	}
 	// A pod crashes only when every request has finished or stalled, so none races the crash.
-	regionstest.Eventually(t, patience, func() bool {
+	rhumbtest.Eventually(t, patience, func() bool {
 		return finished.Load()+gates[0].stalled.Load()+gates[1].stalled.Load() == 2*each
 	}, "all requests finish or stall")
 	interrupted := 2*each - finished.Load()
 	crash[0]()
-	regionstest.Eventually(t, patience, func() bool {
+	rhumbtest.Eventually(t, patience, func() bool {
 		return finished.Load()+gates[1].stalled.Load() == 2*each
 	}, "the first pod's requests resume")
 	crash[1]()
@@ -178,7 +178,7 @@ func TestCrashesAreNotSeen(t *testing.T) {
 	if got := resumed.Load(); got == 0 || got != interrupted {
 		t.Errorf("resumed %d of %d interrupted responses, want all and at least one", got, interrupted)
 	}
-	g.ended(regions.EndServed, 2*each)
+	g.ended(core.EndServed, 2*each)
 }
 
 // TestBufferedResponseRestarts checks that a buffered response is retried once from scratch
@@ -219,8 +219,8 @@ func TestBufferedResponseRestarts(t *testing.T) {
 		})
 		for range losses {
 			cut++
-			regionstest.Eventually(t, patience, lose, "a pod answers")
-			regionstest.Eventually(t, patience, lost, "it knows that it was cut")
+			rhumbtest.Eventually(t, patience, lose, "a pod answers")
+			rhumbtest.Eventually(t, patience, lost, "it knows that it was cut")
 		}
 		all.Wait()
 	}

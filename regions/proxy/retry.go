@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -36,11 +36,11 @@ func (x *exchange) sendWithRetries(body answer.Payload) (*http.Response, error) 
 		x.trackRunning(x.holder(to))
 		res, err := a.begin()
 		if err != nil {
-			var end regions.End
+			var end core.End
 			end, err = a.classifyFailure(err)
 			a.settle(end)
 		}
-		if a.copies.latest != nil && (err != nil || a.classifyResponse() != regions.EndServed || !a.outrunCopy()) {
+		if a.copies.latest != nil && (err != nil || a.classifyResponse() != core.EndServed || !a.outrunCopy()) {
 			if c, adopted := a.yieldToCopy(err); adopted {
 				x.countRetry()
 				a = x.current
@@ -75,13 +75,13 @@ func (x *exchange) sendWithRetries(body answer.Payload) (*http.Response, error) 
 func (x *exchange) releaseIfUnfit(to place.Place) bool {
 	switch {
 	case to.Pod != nil && x.policy.Wary() && x.isDead(to.Pod):
-		to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndClientGone})
+		to.Done(x.proxy.opts.Now(), core.Outcome{End: core.EndClientGone})
 		x.search.Avoid(to.PodID(), false)
 	case to.Pod != nil && x.copyOf.needsCheck() && !x.responds(to.Pod):
-		to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndClientGone})
+		to.Done(x.proxy.opts.Now(), core.Outcome{End: core.EndClientGone})
 		x.sleepUntil(x.proxy.opts.Now().Add(pool.CanariesEvery)) // the check may not have waited
 	case x.skipsSuspect(to):
-		to.Done(x.proxy.opts.Now(), regions.Outcome{End: regions.EndNotStarted})
+		to.Done(x.proxy.opts.Now(), core.Outcome{End: core.EndNotStarted})
 		x.search.Avoid(to.PodID(), true)
 	default:
 		return false
@@ -123,7 +123,7 @@ func (x *exchange) decide(a *attempt, stage retry.Stage, stream retry.Stream) re
 		return step
 	}
 	if step.Distrust {
-		a.handler.observe(regions.SawAborted, x.proxy.opts.Now().Sub(a.begun))
+		a.handler.observe(core.SawAborted, x.proxy.opts.Now().Sub(a.begun))
 		x.proxy.opts.Pool.SuspectModel(x.req.Model)
 	}
 	switch {
@@ -167,7 +167,7 @@ func (a *attempt) facts(stream retry.Stream) retry.Facts {
 	held := time.Duration(a.hold.Load()) == vigil.Forever && !a.answered()
 	f := retry.Facts{Rerun: a.rerun(), Fate: a.fate, Stream: stream, Replayable: a.terms.replayable, Whole: a.terms.whole, Held: held}
 	if x := a.x; x.fleet != nil && a.cause != retry.Final {
-		f.LastRegion = !slices.ContainsFunc(x.fleet.Regions(), func(id regions.ID) bool {
+		f.LastRegion = !slices.ContainsFunc(x.fleet.Regions(), func(id core.RegionID) bool {
 			return id != a.place.Region.Region() && !slices.Contains(x.req.Not, id)
 		})
 	}
@@ -190,7 +190,7 @@ func (a *attempt) rerun() retry.Rerun {
 		return retry.Never
 	case x.route.NoReplay:
 		return retry.IfUnsent
-	case x.req.Frontend == regions.OpenAI, x.isForTextModel() && !pool.Pinned(x.req): // elsewhere, a step that has run may have had effects
+	case x.req.Frontend == core.OpenAI, x.isForTextModel() && !pool.Pinned(x.req): // elsewhere, a step that has run may have had effects
 		return retry.IfRefused
 	default:
 		return retry.IfUnsent
@@ -215,7 +215,7 @@ func (a *attempt) explain(err error) error {
 // resolveSuspicion counts an earlier error against the suspect pod if this attempt has succeeded, and clears the
 // suspicion in any case.
 func (a *attempt) resolveSuspicion() {
-	if x := a.x; a.status < http.StatusBadRequest && a.classifyResponse() == regions.EndServed {
+	if x := a.x; a.status < http.StatusBadRequest && a.classifyResponse() == core.EndServed {
 		x.policy.Served(x.proxy.opts.Now(), a.place)
 	} else {
 		x.policy.Acquit()

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -82,9 +82,9 @@ func TestReplayMatrix(t *testing.T) {
 			want := []string{"a:" + tt.observations}
 			if tt.want == 200 {
 				want = append(want, "b:served")
-				g.ended(regions.EndServed, 1)
+				g.ended(core.EndServed, 1)
 			} else {
-				g.ended(regions.EndPodLost, 1)
+				g.ended(core.EndPodLost, 1)
 				if !strings.HasPrefix(text, `{"error":"`) {
 					t.Errorf("body %q is not Triton's shape", text)
 				}
@@ -234,18 +234,18 @@ func TestLocalErrorIsNotPodFailure(t *testing.T) {
 	if res.StatusCode != http.StatusServiceUnavailable || len(g.observations()) != 0 {
 		t.Errorf("status %d, saw %v; want 503 and nothing seen", res.StatusCode, g.observations())
 	}
-	g.ended(regions.EndNotStarted, 1)
+	g.ended(core.EndNotStarted, 1)
 }
 
 func TestPodErrorClassification(t *testing.T) {
-	for status, want := range map[int]regions.End{
-		200: regions.EndServed, 204: regions.EndServed, 400: regions.EndServed, 404: regions.EndServed,
+	for status, want := range map[int]core.End{
+		200: core.EndServed, 204: core.EndServed, 400: core.EndServed, 404: core.EndServed,
 		// A 500 may be the fault of the pod or of the request.
-		500: regions.EndFailed, 503: regions.EndPodError,
+		500: core.EndFailed, 503: core.EndPodError,
 		// A request of the wrong kind for the model is the client's mistake.
-		501: regions.EndServed,
+		501: core.EndServed,
 		// Nobody asked for another protocol.
-		101: regions.EndPodError,
+		101: core.EndPodError,
 	} {
 		t.Run(http.StatusText(status), func(t *testing.T) {
 			g := newRig(t, nil, rawPod(t, func(c net.Conn) {

@@ -19,21 +19,21 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
-	llama    = regions.ModelName("llama")
+	llama    = core.ModelName("llama")
 	patience = 20 * time.Second
 )
 
@@ -49,7 +49,7 @@ type rig struct {
 	proxy   *proxy.Proxy
 
 	mu     sync.Mutex
-	sights []regions.Observation
+	sights []core.Observation
 }
 
 // newRig starts a proxy in front of pods at the given addresses; they are named
@@ -59,18 +59,18 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 	g := &rig{tb: tb, reg: prometheus.NewRegistry(), poolReg: prometheus.NewRegistry()}
 	pools := pool.DefaultOptions()
 	pools.Registry = g.poolReg
-	pools.CacheOverflow = func(regions.ModelName) conversations.Overflow { return conversations.Wait } // only for pods that report a size
-	pools.OnFree = func(m regions.ModelName) {
+	pools.CacheOverflow = func(core.ModelName) conversations.Overflow { return conversations.Wait } // only for pods that report a size
+	pools.OnFree = func(m core.ModelName) {
 		if g.proxy != nil { // nil during setup
 			g.proxy.Free(m)
 		}
 	}
 	g.pool = pool.New(pools)
-	var set []regions.Pod
+	var set []core.Pod
 	for i, addr := range pods {
-		set = append(set, regions.Pod{
-			ID: regions.PodID(rune('a' + i)), HTTP: netip.MustParseAddrPort(addr), GRPC: netip.MustParseAddrPort(addr), OpenAI: netip.MustParseAddrPort(addr),
-			Models: []regions.PodModel{{Name: llama, Slots: 8}},
+		set = append(set, core.Pod{
+			ID: core.PodID(rune('a' + i)), HTTP: netip.MustParseAddrPort(addr), GRPC: netip.MustParseAddrPort(addr), OpenAI: netip.MustParseAddrPort(addr),
+			Models: []core.PodModel{{Name: llama, Slots: 8}},
 		})
 	}
 	now := time.Now()
@@ -84,7 +84,7 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 		o.Dial = n.Dial
 	}
 	o.Admit.MaxWait = 100 * time.Millisecond // fail quickly if no slot is free
-	o.Observe = func(seen regions.Observation) {
+	o.Observe = func(seen core.Observation) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.sights = append(g.sights, seen)
@@ -96,7 +96,7 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		model := llama
 		if m := r.Header.Get("Test-Model"); m != "" {
-			model = regions.ModelName(m)
+			model = core.ModelName(m)
 		}
 		wait, _ := time.ParseDuration(r.Header.Get("Test-Wait")) // none by default
 		var until time.Time
@@ -108,14 +108,14 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 		if r.Header.Get("Test-Cache-Aware") != "" {
 			hashes, promptBytes = []uint64{1}, prefix.Bytes(1)
 		}
-		g.proxy.Forward(w, r, regions.Request{
+		g.proxy.Forward(w, r, core.Request{
 			Prefix: hashes, PromptBytes: promptBytes,
 			Model: model, Client: netip.MustParseAddr("198.51.100.7"),
 			Replayable: strings.Contains(r.URL.Path, "/generate") || strings.HasSuffix(r.URL.Path, "/ModelStreamInfer") || r.URL.Path == "/v1/completions",
 			Streams:    strings.HasSuffix(r.URL.Path, "/generate_stream") || strings.HasSuffix(r.URL.Path, "/ModelStreamInfer") || r.URL.Path == "/v1/completions",
 			Frontend:   frontendOf(r),
 			Aside:      r.Header.Get("Test-Aside") != "",
-			From:       regions.ID(r.Header.Get(proxy.SpillHeader)),
+			From:       core.RegionID(r.Header.Get(proxy.SpillHeader)),
 			MaxWait:    wait,
 			Until:      until,
 		})
@@ -137,14 +137,14 @@ func newRig(tb testing.TB, tune func(*proxy.Options), pods ...string) *rig {
 }
 
 // frontendOf is the frontend of a request.
-func frontendOf(r *http.Request) regions.Frontend {
+func frontendOf(r *http.Request) core.Frontend {
 	switch {
 	case rpc.IsCall(r):
-		return regions.GRPC
+		return core.GRPC
 	case strings.HasPrefix(r.URL.Path, "/v1/"):
-		return regions.OpenAI
+		return core.OpenAI
 	default:
-		return regions.HTTP
+		return core.HTTP
 	}
 }
 
@@ -152,7 +152,7 @@ func frontendOf(r *http.Request) regions.Frontend {
 // connection, and with it the server's Close, by as long as it takes to notice.
 func (g *rig) waitForRelease() {
 	g.tb.Helper()
-	regionstest.Eventually(g.tb, patience, func() bool {
+	rhumbtest.Eventually(g.tb, patience, func() bool {
 		keys := len(g.proxy.Holders())
 		return keys == 0 && !slices.ContainsFunc(g.metric("rhumb_proxy_in_flight"), func(held float64) bool { return held != 0 })
 	}, "no request is in flight at the end")
@@ -177,10 +177,10 @@ func (g *rig) metric(name string) (out []float64) {
 }
 
 // ended waits until n requests for llama have the given outcome.
-func (g *rig) ended(end regions.End, n int) {
+func (g *rig) ended(end core.End, n int) {
 	g.tb.Helper()
 	want := fmt.Sprintf(`rhumb_proxy_requests_total{end=%q,model="llama"} %d`, end.String(), n)
-	regionstest.Eventually(g.tb, patience, func() bool {
+	rhumbtest.Eventually(g.tb, patience, func() bool {
 		text, err := testutil.CollectAndFormat(g.reg, expfmt.TypeTextPlain, "rhumb_proxy_requests_total")
 		return err == nil && strings.Contains(string(text), want)
 	}, want)
@@ -211,7 +211,7 @@ func (g *rig) do(req *http.Request) (*http.Response, string, error) {
 		return nil, "", err
 	}
 	defer res.Body.Close()
-	text, err := regionstest.ReadEvents(res)
+	text, err := rhumbtest.ReadEvents(res)
 	return res, text, err
 }
 

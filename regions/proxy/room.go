@@ -3,7 +3,7 @@ package proxy
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
@@ -13,7 +13,7 @@ func (x *exchange) awaitRoom(now time.Time) (settled bool, err error) {
 	x.removeFromFairShare() // the wait does not count against its key's share of the slots
 	defer x.addToFairShare()
 	queued := x.queued(now)
-	queued.Awaits = regions.ForCache
+	queued.Awaits = core.ForCache
 	err = x.proxy.admission.Enter(x.ctx, queued, x.begun.Add(-x.forwardedWait.age), x.tryRoom)
 	x.markKnown()
 	to, _ := x.search.Found()

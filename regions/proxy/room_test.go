@@ -8,23 +8,23 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // longPrompt returns a request of 100,000 tokens.
-func longPrompt(letter string) regions.Request {
+func longPrompt(letter string) core.Request {
 	var h prefix.Hasher
 	n, _ := h.Write([]byte(strings.Repeat(letter, 400_000)))
-	return regions.Request{Model: llama, PromptBytes: n, Prefix: h.Blocks(), MaxWait: time.Minute}
+	return core.Request{Model: llama, PromptBytes: n, Prefix: h.Blocks(), MaxWait: time.Minute}
 }
 
 func TestLongPromptWaitsForRoomAndDelaysNoOther(t *testing.T) {
 	g := newRig(t, nil, startPod(t, echo("a")))
-	g.pool.SetFacts(time.Now(), "a", llama, regions.Facts{CacheTokens: 150_000, Active: -1, Waiting: -1, At: time.Now()})
+	g.pool.SetFacts(time.Now(), "a", llama, core.Facts{CacheTokens: 150_000, Active: -1, Waiting: -1, At: time.Now()})
 	running, _ := g.pool.Claim(time.Now(), longPrompt("a"))
-	send := func(ctx context.Context, req regions.Request) <-chan int {
+	send := func(ctx context.Context, req core.Request) <-chan int {
 		status := make(chan int, 1)
 		go func() {
 			w := httptest.NewRecorder()
@@ -34,7 +34,7 @@ func TestLongPromptWaitsForRoomAndDelaysNoOther(t *testing.T) {
 		return status
 	}
 	awaitHeld := func(want uint32) {
-		regionstest.Eventually(t, time.Minute, func() bool { return g.pool.Models(time.Now(), nil)[0].HeldBack == want }, "requests are held back")
+		rhumbtest.Eventually(t, time.Minute, func() bool { return g.pool.Models(time.Now(), nil)[0].HeldBack == want }, "requests are held back")
 	}
 	ctx, leave := context.WithCancel(t.Context())
 	left := send(ctx, longPrompt("b"))
@@ -48,11 +48,11 @@ func TestLongPromptWaitsForRoomAndDelaysNoOther(t *testing.T) {
 	if status := <-send(t.Context(), hurried); status == http.StatusOK {
 		t.Error("a short timeout gets a request past the others")
 	}
-	if status := <-send(t.Context(), regions.Request{Model: llama}); status != http.StatusOK || g.proxy.WaitingFor(llama) > 0 {
+	if status := <-send(t.Context(), core.Request{Model: llama}); status != http.StatusOK || g.proxy.WaitingFor(llama) > 0 {
 		t.Errorf("a short request got status %d, behind %d others", status, g.proxy.WaitingFor(llama))
 	}
 	awaitHeld(1)
-	running.Done(time.Now(), regions.Outcome{End: regions.EndServed})
+	running.Done(time.Now(), core.Outcome{End: core.EndServed})
 	if status := <-patient; status != http.StatusOK {
 		t.Errorf("the held request got status %d", status)
 	}

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/internal/transport/http1"
 	"github.com/rhumb-lb/rhumb/regions/caches/saltcheck"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/transport/http1"
 )
 
 // This file decides whether a response's cache hits are the tenant's own. They are only if the pod got the tenant's salt, and has
@@ -78,7 +78,7 @@ func (a *podAttempt) obeysSalt(measures bool) bool {
 // saltProbe sends the requests of a measurement. They take no slot, and count in no bill and in no judgment of the pod.
 type saltProbe struct {
 	proxy     *Proxy
-	seat      regions.Seat
+	seat      core.Seat
 	api       saltcheck.API
 	url       url.URL
 	model     string // as the pod names it
@@ -89,7 +89,7 @@ type saltProbe struct {
 
 func (a *podAttempt) newSaltProbe(api saltcheck.API) *saltProbe {
 	s := &saltProbe{proxy: a.x.proxy, seat: a.seat, api: api, model: string(a.seat.Model), header: a.saltHeader, strangers: 1}
-	s.url.Scheme, s.url.Host = a.place.Address(regions.OpenAI)
+	s.url.Scheme, s.url.Host = a.place.Address(core.OpenAI)
 	s.url.Path = api.Path()
 	s.rank = a.rank
 	if pod := a.place.Pod.Pod(); pod.ServeAs == a.seat.Model {

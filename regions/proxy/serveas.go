@@ -5,13 +5,13 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
-	"github.com/rhumb-lb/rhumb/regions/formats/rewrite"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/formats/rewrite"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 )
 
-// This file gives a request the name that its pod has for the model; see [regions.Pod.ServeAs]. The name is set for each
+// This file gives a request the name that its pod has for the model; see [core.Pod.ServeAs]. The name is set for each
 // attempt, because a model's pods may differ in it.
 
 // ownName returns the destination's name for the request's model, or "" if the request already has it.
@@ -39,12 +39,12 @@ func (a *podAttempt) renameInPath(u *url.URL) {
 // withOwnName returns the body to send to the destination.
 func (a *podAttempt) withOwnName(body answer.Payload) answer.Payload {
 	own := a.ownName()
-	if own == "" || a.x.req.Frontend == regions.HTTP || body.Length() == 0 {
+	if own == "" || a.x.req.Frontend == core.HTTP || body.Length() == 0 {
 		return body
 	}
 	renamed := &renamedPayload{Payload: body}
 	switch boundary := peek.Boundary(a.x.in.Header.Get("Content-Type")); {
-	case a.x.req.Frontend == regions.GRPC:
+	case a.x.req.Frontend == core.GRPC:
 		renamed.rename = func(r io.Reader) io.Reader { return rewrite.MessagesFor(r, own) }
 	case boundary != "":
 		renamed.rename = func(r io.Reader) io.Reader { return rewrite.FormReader(r, boundary, own) }

@@ -4,12 +4,12 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 )
 
 // settle records the outcome and releases the slot. Only the first call has an effect.
-func (a *attempt) settle(end regions.End) {
+func (a *attempt) settle(end core.End) {
 	if a.settled {
 		return
 	}
@@ -18,7 +18,7 @@ func (a *attempt) settle(end regions.End) {
 	x.end = end
 	x.written = x.written || a.answered() || !a.nothingWritten()
 	now := x.proxy.opts.Now()
-	outcome := regions.Outcome{End: end, Took: now.Sub(a.begun), SawBytes: a.first.Load() != 0, Prompt: x.prompt, Answer: a.read, Parts: a.streamed}
+	outcome := core.Outcome{End: end, Took: now.Sub(a.begun), SawBytes: a.first.Load() != 0, Prompt: x.prompt, Answer: a.read, Parts: a.streamed}
 	a.took = outcome.Took
 	// Record the time to first token (TTFT) only for inference. Metadata requests and rejections
 	// say nothing about the pod's load.
@@ -42,7 +42,7 @@ func (a *attempt) settle(end regions.End) {
 }
 
 // recordLoss tells the search if the destination has lost a request that it had received.
-func (a *attempt) recordLoss(outcome *regions.Outcome) {
+func (a *attempt) recordLoss(outcome *core.Outcome) {
 	if !outcome.End.Resumable() || a.nothingWritten() {
 		return
 	}
@@ -56,9 +56,9 @@ func (a *attempt) recordLoss(outcome *regions.Outcome) {
 
 // excused returns the outcome that counts against the destination. The destination is not blamed if the request itself may
 // be at fault, or needs an API that the destination lacks.
-func (a *attempt) excused(outcome regions.Outcome) regions.Outcome {
+func (a *attempt) excused(outcome core.Outcome) core.Outcome {
 	if a.cause == retry.Aborted || a.cause == retry.Unfit {
-		outcome.End = regions.EndFailed
+		outcome.End = core.EndFailed
 	}
 	return outcome
 }

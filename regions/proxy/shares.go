@@ -3,7 +3,7 @@ package proxy
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // addToFairShare counts one more place that the request holds or waits for.
@@ -20,13 +20,13 @@ func (x *exchange) changeFairShare(by int) {
 }
 
 // reportWork tells the queue how much of an attempt's time its tokens account for.
-func (a *attempt) reportWork(now time.Time, out regions.Outcome) {
+func (a *attempt) reportWork(now time.Time, out core.Outcome) {
 	x := a.x
 	if x.req.Aside || out.Took < notableWait {
 		return
 	}
 	var generated int64
-	if isCounted := out.End == regions.EndServed && a == x.current && !a.resuming && !x.duplex(); isCounted {
+	if isCounted := out.End == core.EndServed && a == x.current && !a.resuming && !x.duplex(); isCounted {
 		tokens := x.tokens()
 		generated = tokens.Output
 		out.PromptTokens = int(tokens.Input)

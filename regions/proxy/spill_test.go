@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // fakeSpiller is a Spiller that cycles through regions and records the outcomes.
@@ -26,19 +26,19 @@ type fakeSpiller struct {
 	urls  []string
 	asked int
 	open  int
-	ends  []regions.Outcome
+	ends  []core.Outcome
 	knows bool
 }
 
-func (e *fakeSpiller) Knows(regions.ModelName) bool { return e.knows }
+func (e *fakeSpiller) Knows(core.ModelName) bool { return e.knows }
 
-func (e *fakeSpiller) Spill(_ time.Time, req regions.Request, _ bool) (place.SpillLease, bool) {
+func (e *fakeSpiller) Spill(_ time.Time, req core.Request, _ bool) (place.SpillLease, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if len(e.urls) == 0 || slices.Contains(req.Not, "there") {
 		return nil, false
 	}
-	to, err := regions.ParseEndpoint(e.urls[e.asked%len(e.urls)])
+	to, err := core.ParseEndpoint(e.urls[e.asked%len(e.urls)])
 	if err != nil {
 		return nil, false
 	}
@@ -47,21 +47,21 @@ func (e *fakeSpiller) Spill(_ time.Time, req regions.Request, _ bool) (place.Spi
 	return &ticket{e: e, to: to}, true
 }
 
-func (e *fakeSpiller) Forward(now time.Time, req regions.Request) (*place.QueueLease, bool) {
+func (e *fakeSpiller) Forward(now time.Time, req core.Request) (*place.QueueLease, bool) {
 	lease, ok := e.Spill(now, req, true)
 	return &place.QueueLease{SpillLease: lease}, ok
 }
 
 type ticket struct {
 	e  *fakeSpiller
-	to regions.Endpoint
+	to core.Endpoint
 }
 
-func (l *ticket) Region() regions.ID { return "there" }
-func (*ticket) Uploaded(time.Time)   {}
+func (l *ticket) Region() core.RegionID { return "there" }
+func (*ticket) Uploaded(time.Time)      {}
 
-func (l *ticket) Endpoint() regions.Endpoint { return l.to }
-func (l *ticket) Done(_ time.Time, out regions.Outcome) {
+func (l *ticket) Endpoint() core.Endpoint { return l.to }
+func (l *ticket) Done(_ time.Time, out core.Outcome) {
 	l.e.mu.Lock()
 	defer l.e.mu.Unlock()
 	l.e.open--
@@ -69,11 +69,11 @@ func (l *ticket) Done(_ time.Time, out regions.Outcome) {
 }
 
 // check compares the ends of the leases, which must all have been returned.
-func (e *fakeSpiller) check(t *testing.T, want ...regions.End) {
+func (e *fakeSpiller) check(t *testing.T, want ...core.End) {
 	t.Helper()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	var got []regions.End
+	var got []core.End
 	for _, out := range e.ends {
 		got = append(got, out.End)
 	}
@@ -108,8 +108,8 @@ func TestSpillGoesOneHop(t *testing.T) {
 	if heard.Get(proxy.SpillHeader) != "" {
 		t.Errorf("the remote pod received the gateway-only header %s", proxy.SpillHeader)
 	}
-	here.ended(regions.EndServed, 1)
-	to.check(t, regions.EndServed)
+	here.ended(core.EndServed, 1)
+	to.check(t, core.EndServed)
 	if out := to.ends[0]; !out.SawBytes || out.TTFT <= 0 || out.Took < out.TTFT {
 		t.Errorf("outcome %+v does not add up", out)
 	}
@@ -137,7 +137,7 @@ func TestSpillNeverLoops(t *testing.T) {
 	if toThere.asked != 1 || toHere.asked != 0 {
 		t.Errorf("spilled %d times locally and %d remotely, want 1 and 0", toThere.asked, toHere.asked)
 	}
-	toThere.check(t, regions.EndServed)
+	toThere.check(t, core.EndServed)
 }
 
 func TestRefusals(t *testing.T) {
@@ -155,7 +155,7 @@ func TestRefusals(t *testing.T) {
 	if got := res.Header.Get("Content-Type"); got != "application/json" {
 		t.Errorf("Content-Type %q", got)
 	}
-	g.ended(regions.EndNotStarted, 1) // the unknown model has no label of its own
+	g.ended(core.EndNotStarted, 1) // the unknown model has no label of its own
 }
 
 func TestSpillIsTriedElsewhereBeforeTheFirstByte(t *testing.T) {
@@ -166,8 +166,8 @@ func TestSpillIsTriedElsewhereBeforeTheFirstByte(t *testing.T) {
 	if err != nil || res.StatusCode != http.StatusOK || text != "there:2" {
 		t.Fatalf("got %v %q %v", res, text, err)
 	}
-	here.ended(regions.EndServed, 1)
-	to.check(t, regions.EndPodLost, regions.EndServed)
+	here.ended(core.EndServed, 1)
+	to.check(t, core.EndPodLost, core.EndServed)
 }
 
 // TestAModelOfOtherRegionsIsNotUnknown tells unavailable from unknown.
@@ -191,7 +191,7 @@ func TestAllPodsGoneAtOnce(t *testing.T) {
 	if err != nil || res.StatusCode != http.StatusOK || text != "there:2" {
 		t.Fatalf("got %v %q %v", res, text, err)
 	}
-	to.check(t, regions.EndServed)
+	to.check(t, core.EndServed)
 }
 
 func TestSpilledStreamThatIsCutNeverLooksComplete(t *testing.T) {
@@ -206,8 +206,8 @@ func TestSpilledStreamThatIsCutNeverLooksComplete(t *testing.T) {
 		t.Errorf("the event before the cut is missing: %q", text)
 	}
 	// The peer reported the failure in a complete response.
-	here.ended(regions.EndPodError, 1)
-	to.check(t, regions.EndPodError)
+	here.ended(core.EndPodError, 1)
+	to.check(t, core.EndPodError)
 }
 
 func TestSpillOverTLS(t *testing.T) {
@@ -229,8 +229,8 @@ func TestSpillOverTLS(t *testing.T) {
 	if err != nil || res.StatusCode != http.StatusOK || text != "there:2" || proto != "HTTP/2.0" {
 		t.Fatalf("got %v %q %v by %s", res, text, err, proto)
 	}
-	here.ended(regions.EndServed, 1)
-	to.check(t, regions.EndServed)
+	here.ended(core.EndServed, 1)
+	to.check(t, core.EndServed)
 }
 
 // TestResumeCountIsReported checks the Rhumb-Resumed count, locally and through spillover.
@@ -256,7 +256,7 @@ func TestResumeCountIsReported(t *testing.T) {
 		}
 		var crash sync.WaitGroup
 		crash.Go(func() {
-			regionstest.Eventually(t, patience, func() bool { return len(there.observations()) > 0 }, "a pod writes")
+			rhumbtest.Eventually(t, patience, func() bool { return len(there.observations()) > 0 }, "a pod writes")
 			pods[there.observations()[0][0]-'a'].Crash()
 		})
 		res, text, err := asked.post("/v2/models/llama/"+c.verb, fmt.Sprintf(`{"text_input":"x","parameters":{"stream":%s,"max_tokens":100}}`, c.stream))

@@ -11,25 +11,25 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 )
 
 // pin restricts a stateful request to the pod most likely to hold its state.
 func (x *exchange) pin() {
 	state := x.req.State
-	if state.ID == "" || state.Kind == regions.StateRequest && state.Creates {
+	if state.ID == "" || state.Kind == core.StateRequest && state.Creates {
 		return
 	}
 	key := stateKey(&x.req, state.ID)
 	owner, known := x.proxy.owners.Get(key)
-	if state.Kind == regions.StateRequest {
+	if state.Kind == core.StateRequest {
 		// A cancellation takes no slot, so that it does not queue behind the
 		// request that it cancels. Removing the owner entry allows only one such
 		// bypass per running request. A gRPC stream still needs a slot, because it
 		// may carry other requests too.
 		if known && x.proxy.owners.Remove(key) {
-			x.req.Pods = []regions.PodID{owner}
+			x.req.Pods = []core.PodID{owner}
 			x.req.Aside = !x.duplex()
 			x.req.Replayable = false
 		}
@@ -69,14 +69,14 @@ func (x *exchange) searchOn() {
 // Sequences are not searched for, because clients of different regions may choose the same IDs.
 func (x *exchange) mayBeInAnotherRegion() bool {
 	state := x.req.State
-	if state.Kind != regions.StateResponse || state.ID == "" || x.isSpilledIn() {
+	if state.Kind != core.StateResponse || state.ID == "" || x.isSpilledIn() {
 		return false
 	}
 	peers := x.proxy.opts.Spill
 	return peers != nil && peers.HasOtherHolder(x.proxy.opts.Now(), x.req, x.attemptedRegion())
 }
 
-func (x *exchange) attemptedRegion() regions.ID {
+func (x *exchange) attemptedRegion() core.RegionID {
 	if peer := x.current.place.Region; peer != nil {
 		return peer.Region()
 	}
@@ -95,7 +95,7 @@ func (x *exchange) lacksState(res *http.Response) bool {
 		text, _ := peekError(res) // a part may be enough
 		message = string(text)
 	}
-	if x.req.State.Kind == regions.StateSequence {
+	if x.req.State.Kind == core.StateSequence {
 		return strings.Contains(strings.ReplaceAll(message, "%20", " "), "must specify the START flag")
 	}
 	return res.StatusCode == http.StatusNotFound || strings.Contains(message, x.req.State.ID) && strings.Contains(message, "not found")
@@ -103,9 +103,9 @@ func (x *exchange) lacksState(res *http.Response) bool {
 
 // trackRunning records which pod runs a request that has an ID, so that a cancellation can find it.
 // An empty pod ID deletes the record.
-func (x *exchange) trackRunning(pod regions.PodID) {
+func (x *exchange) trackRunning(pod core.PodID) {
 	switch state := x.req.State; {
-	case state.Kind != regions.StateRequest || !state.Creates:
+	case state.Kind != core.StateRequest || !state.Creates:
 	case pod == "":
 		x.proxy.owners.Remove(stateKey(&x.req, state.ID))
 	default:
@@ -114,9 +114,9 @@ func (x *exchange) trackRunning(pod regions.PodID) {
 }
 
 // rememberOwner records that a pod holds the state of a request that it has served.
-func (x *exchange) rememberOwner(pod regions.PodID, res *http.Response) {
+func (x *exchange) rememberOwner(pod core.PodID, res *http.Response) {
 	state := x.req.State
-	if state.Kind != regions.StateSequence && state.Kind != regions.StateResponse || pod == "" {
+	if state.Kind != core.StateSequence && state.Kind != core.StateResponse || pod == "" {
 		return
 	}
 	if code, ended := rpc.Answered(res.Header); res.StatusCode != http.StatusOK || ended && code != rpc.OK {
@@ -126,7 +126,7 @@ func (x *exchange) rememberOwner(pod regions.PodID, res *http.Response) {
 	if state.ID != "" {
 		remember(state.ID)
 	}
-	if state.Kind != regions.StateResponse || !state.Creates {
+	if state.Kind != core.StateResponse || !state.Creates {
 		return
 	}
 	if s, streams := res.Body.(*stream); !streams {

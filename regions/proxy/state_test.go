@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
@@ -22,7 +22,7 @@ import (
 func behindGateway(t *testing.T, pods ...string) *rig {
 	g := newRig(t, nil, pods...)
 	o := gateway.DefaultOptions(gatewaytest.Through(g.proxy))
-	o.Models = func() []regions.ModelName { return []regions.ModelName{"other", llama} }
+	o.Models = func() []core.ModelName { return []core.ModelName{"other", llama} }
 	o.Forward = gatewaytest.WithModels(o.Forward, o.Region, o.Models()...)
 	server := httptest.NewServer(gateway.New(o))
 	t.Cleanup(server.Close)
@@ -130,7 +130,7 @@ func TestStoredResponseIsFound(t *testing.T) {
 	if err != nil || res.StatusCode != http.StatusNotFound || text != "no such response\n" || misses.Load() != 3 {
 		t.Errorf("unknown ID: %v %q %v after %d misses", res, text, err, misses.Load())
 	}
-	for _, pod := range []regions.PodID{"a", "b", "c"} {
+	for _, pod := range []core.PodID{"a", "b", "c"} {
 		first.pool.SetChecks(time.Now(), pod, llama, verdict.Checks{Finding: verdict.NotReady})
 	}
 	res, text, err = first.do(newRequest(t, "GET", first.url+"/v1/responses/"+ids[0], nil))

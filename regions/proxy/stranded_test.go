@@ -13,8 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -70,9 +70,9 @@ func (g *jobRig) supervise() {
 		_, hangs := g.hung.Load(c.Pod.ID)
 		_, blocks := g.busy.Load(c.Pod.ID)
 		isBusy := blocks && g.pool.Pods()[c.Pod.ID[0]-'a'].InFlight > 0
-		sight := regions.SawReady
+		sight := core.SawReady
 		if hangs || isBusy {
-			sight = regions.SawTimeout
+			sight = core.SawTimeout
 		}
 		g.pool.CanaryDone(time.Now(), c, sight)
 	}
@@ -83,7 +83,7 @@ func (g *jobRig) supervise() {
 func (g *jobRig) job(takes time.Duration) time.Duration {
 	w, began := httptest.NewRecorder(), time.Now()
 	r := newRequest(g.t, http.MethodPost, chatURL, strings.NewReader(`{"messages":[]}`), "Test-Takes", takes.String())
-	g.proxy.Forward(w, r, regions.Request{Model: llama, Frontend: regions.OpenAI, Replayable: !g.unique})
+	g.proxy.Forward(w, r, core.Request{Model: llama, Frontend: core.OpenAI, Replayable: !g.unique})
 	if w.Code != http.StatusOK {
 		return forever
 	}
@@ -102,7 +102,7 @@ func TestShortRequestsLeaveAHungPod(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
 				g := newJobRig(t, 3)
-				g.hung.Store(regions.PodID("a"), true)
+				g.hung.Store(core.PodID("a"), true)
 				var clients sync.WaitGroup
 				for range 8 {
 					clients.Go(func() {
@@ -114,7 +114,7 @@ func TestShortRequestsLeaveAHungPod(t *testing.T) {
 				<-time.After(time.Second)
 				g.admit("b")
 				if c.copyHangs {
-					g.hung.Store(regions.PodID("b"), true)
+					g.hung.Store(core.PodID("b"), true)
 					time.AfterFunc(30*time.Second, func() { g.admit("c") })
 				}
 				for i := range c.workers {
@@ -139,7 +139,7 @@ func TestRequestThatIsNotReplayableIsNeverCopied(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		g := newJobRig(t, 2)
 		g.unique = true
-		g.hung.Store(regions.PodID("a"), true)
+		g.hung.Store(core.PodID("a"), true)
 		time.AfterFunc(time.Second, func() { g.admit("b") })
 		if took := g.job(shortJob); took != forever {
 			t.Errorf("another pod answered it after %s", took)
@@ -207,7 +207,7 @@ func TestLateDeaths(t *testing.T) {
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
 			var g *virtualRig
-			var victim regions.PodID
+			var victim core.PodID
 			g, _ = crashingRig(t, func(w http.ResponseWriter, r *http.Request) {
 				victim = podOf(r)
 				<-time.After(c.first)

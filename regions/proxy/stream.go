@@ -9,12 +9,12 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/ollama"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // stream is the body of a streamed response. It reads from one pod, or from several in turn if
@@ -64,7 +64,7 @@ func (x *exchange) newStream() *stream {
 	profile := x.route.Profile
 	limits := resume.DefaultLimits()
 	switch {
-	case x.req.Frontend == regions.GRPC:
+	case x.req.Frontend == core.GRPC:
 		if !x.duplex() || profile.Name == "" || profile.Name == resume.OpenAI().Name {
 			x.spreadStream()
 			return nil
@@ -75,7 +75,7 @@ func (x *exchange) newStream() *stream {
 			Arrived: func() { x.countArrival(x.req.Model) }, Prompts: s.prompts,
 		})
 		s.Answer = s.calls
-	case x.req.Streams && x.req.Frontend == regions.OpenAI:
+	case x.req.Streams && x.req.Frontend == core.OpenAI:
 		generation, ok := generations[x.in.URL.Path]
 		if !ok {
 			s.Answer = answer.NewRelay(x.in.URL.Path, x.body)
@@ -149,7 +149,7 @@ func (x *exchange) adoptStream(res *http.Response) {
 const readSize, maxReadSize = 512, 4 << 10
 
 // duplex reports whether the request is a bidirectional gRPC stream.
-func (x *exchange) duplex() bool { return x.req.Frontend == regions.GRPC && x.req.Streams }
+func (x *exchange) duplex() bool { return x.req.Frontend == core.GRPC && x.req.Streams }
 
 // accepts reports whether res should be read as a stream.
 func (s *stream) accepts(res *http.Response) bool {

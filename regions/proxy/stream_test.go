@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // stepPod sends an event per word received. It ends cleanly when the channel closes, and aborts
@@ -91,7 +91,7 @@ func TestEveryEventArrivesBeforeTheNextIsMade(t *testing.T) {
 	if got := res.Header.Get(proxy.RegionHeader); got != "here" {
 		t.Errorf("%s is %q", proxy.RegionHeader, got)
 	}
-	g.ended(regions.EndServed, 1)
+	g.ended(core.EndServed, 1)
 }
 
 func TestClientThatLeavesStopsThePod(t *testing.T) {
@@ -134,7 +134,7 @@ func TestClientThatLeavesStopsThePod(t *testing.T) {
 				t.Fatal("the pod still works for a client that left")
 			}
 			all.Wait()
-			g.ended(regions.EndClientGone, 1)
+			g.ended(core.EndClientGone, 1)
 			for _, s := range g.observations() {
 				if s != "a:served" {
 					t.Errorf("saw %s of a pod that did nothing wrong", s)
@@ -162,7 +162,7 @@ func TestCutStreamNeverLooksComplete(t *testing.T) {
 	if !strings.Contains(text, "one") {
 		t.Errorf("the event before the cut is missing: %q", text)
 	}
-	g.ended(regions.EndPodLost, 1)
+	g.ended(core.EndPodLost, 1)
 	if got := strings.Join(g.observations(), " "); got != "a:lost a:served" {
 		t.Errorf("saw %q", got)
 	}
@@ -178,7 +178,7 @@ func TestTruncatedFixedLengthResponse(t *testing.T) {
 	if _, text, err := g.post("/v2/models/llama/generate", "{}"); text != "half" || !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("the client got %q and %v, want what the pod sent and an unexpected end", text, err)
 	}
-	g.ended(regions.EndPodLost, 1)
+	g.ended(core.EndPodLost, 1)
 }
 
 // TestTruncatedHTTP10ResponseIsReset checks for a TCP reset when the response cannot carry an
@@ -193,7 +193,7 @@ func TestTruncatedHTTP10ResponseIsReset(t *testing.T) {
 	if !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the client got %q and %v, want a reset: HTTP/1.0 has no other sign", text, err)
 	}
-	g.ended(regions.EndPodLost, 1)
+	g.ended(core.EndPodLost, 1)
 }
 
 // startTritons starts simulated pods that are slow enough to interrupt, and waits until they
@@ -211,7 +211,7 @@ func startTritons(t *testing.T, n int) (pods []*tritontest.Pod, addrs []string) 
 		}
 		t.Cleanup(pod.Close)
 		pods, addrs = append(pods, pod), append(addrs, pod.Addr())
-		regionstest.Eventually(t, patience, func() bool {
+		rhumbtest.Eventually(t, patience, func() bool {
 			res, err := http.DefaultClient.Do(newRequest(t, http.MethodGet, "http://"+pod.Addr()+"/v2/models/llama/ready", nil))
 			if err != nil {
 				return false
@@ -237,7 +237,7 @@ func TestCrashUnderStreams(t *testing.T) {
 			stream, tokens = false, 200
 		}
 		if i == early {
-			regionstest.Eventually(t, patience, func() bool { return pods[0].Stats("llama").InFlight > 0 }, "pod a has one of them")
+			rhumbtest.Eventually(t, patience, func() bool { return pods[0].Stats("llama").InFlight > 0 }, "pod a has one of them")
 		}
 		if stream {
 			verb = "generate_stream"
@@ -280,6 +280,6 @@ func TestCrashUnderStreams(t *testing.T) {
 	if failed.Load() != want {
 		t.Errorf("%d clients saw an error, want exactly the %d whose answer had begun", failed.Load(), want)
 	}
-	g.ended(regions.EndPodLost, int(want))
-	g.ended(regions.EndServed, int(2*each-want))
+	g.ended(core.EndPodLost, int(want))
+	g.ended(core.EndServed, int(2*each-want))
 }

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/suspect"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // This file gathers the facts for package suspect, which judges the errors that no retry explains.
@@ -19,8 +19,8 @@ import (
 // maxSkipped is the most pods that one request skips.
 const maxSkipped = 4
 
-func (x *exchange) requestOn(pod regions.PodID, begun time.Time) suspect.Request {
-	return suspect.Request{Seat: regions.Seat{Pod: pod, Model: x.req.Model}, By: sender.Of(&x.req), Begun: begun}
+func (x *exchange) requestOn(pod core.PodID, begun time.Time) suspect.Request {
+	return suspect.Request{Seat: core.Seat{Pod: pod, Model: x.req.Model}, By: sender.Of(&x.req), Begun: begun}
 }
 
 // skipsSuspect reports whether the request should give up the destination that it has claimed for another pod.
@@ -38,27 +38,27 @@ func (x *exchange) hasUntriedPod(current place.Place) bool {
 	return x.hasPodBesides(append(slices.Clip(x.req.Tried), current.PodID()))
 }
 
-func (x *exchange) hasPodBesides(these []regions.PodID) bool {
-	return slices.ContainsFunc(x.proxy.opts.Pool.Eligible(x.req), func(pod regions.PodID) bool { return !slices.Contains(these, pod) })
+func (x *exchange) hasPodBesides(these []core.PodID) bool {
+	return slices.ContainsFunc(x.proxy.opts.Pool.Eligible(x.req), func(pod core.PodID) bool { return !slices.Contains(these, pod) })
 }
 
 // compareWithPeers records how the attempt has ended.
-func (a *podAttempt) compareWithPeers(now time.Time, end regions.End) {
+func (a *podAttempt) compareWithPeers(now time.Time, end core.End) {
 	switch x := a.x; {
 	case x.req.Aside:
 	case a.hasUnexplainedError(end):
 		x.proxy.suspects.Erred(now, x.requestOn(a.place.PodID(), a.begun), attemptPool{a})
-	case x.proxy.suspects.Any() && end == regions.EndServed && a.hasOutput():
+	case x.proxy.suspects.Any() && end == core.EndServed && a.hasOutput():
 		x.proxy.suspects.Served(now, x.requestOn(a.place.PodID(), a.begun))
 	}
 }
 
 // hasUnexplainedError reports whether the attempt has ended with an error that may be the pod's, and is never retried.
-func (a *podAttempt) hasUnexplainedError(end regions.End) bool {
+func (a *podAttempt) hasUnexplainedError(end core.End) bool {
 	switch x := a.x; {
 	case x.duplex(), a.res == nil:
 		return false
-	case end == regions.EndFailed:
+	case end == core.EndFailed:
 		return !x.req.Replayable || x.route.NoReplay
 	case x.unaryCall():
 		code, answered := rpc.Answered(a.trailers())
@@ -71,7 +71,7 @@ func (a *podAttempt) hasUnexplainedError(end regions.End) bool {
 // attemptPool implements [suspect.Pool].
 type attemptPool struct{ a *podAttempt }
 
-func (p attemptPool) HasOther(than []regions.PodID) bool { return p.a.x.hasPodBesides(than) }
+func (p attemptPool) HasOther(than []core.PodID) bool { return p.a.x.hasPodBesides(than) }
 
 func (p attemptPool) Eject(now time.Time, senders, errors, contrasts int) bool {
 	return p.a.place.Pod.EjectBroken(now, senders, errors, contrasts)

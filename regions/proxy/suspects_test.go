@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // inferFault is an error in HTTP, or in gRPC if it has a code.
@@ -75,7 +75,7 @@ func (c *steppedClock) tune(o *proxy.Options) {
 	o.Admit.MaxWait = patience
 }
 
-func (g *rig) isEjected(pod int) bool { return g.pool.Pods()[pod].State == regions.PodEjected }
+func (g *rig) isEjected(pod int) bool { return g.pool.Pods()[pod].State == core.PodEjected }
 
 func TestBrokenPodLeavesAndReturns(t *testing.T) {
 	t.Parallel()
@@ -134,8 +134,8 @@ func TestOneSenderEjectsNoPodThatAnotherUses(t *testing.T) {
 	broken.Store(true) // as if the sender knew which requests go to this pod
 	fault := inferFault{status: http.StatusInternalServerError}
 	g := newRig(t, clock.tune, fault.startPod(t, &broken), fault.startPod(t, &never))
-	lease, _ := g.pool.Claim(time.Now(), regions.Request{Model: llama, Key: "another"})
-	lease.Done(time.Now(), regions.Outcome{End: regions.EndServed})
+	lease, _ := g.pool.Claim(time.Now(), core.Request{Model: llama, Key: "another"})
+	lease.Done(time.Now(), core.Outcome{End: core.EndServed})
 	if failed := fault.client(t, g)(300); failed > 15 || g.isEjected(0) || g.blamed() > 0 {
 		t.Errorf("%d of 300 failed: %+v", failed, g.pool.Pods())
 	}

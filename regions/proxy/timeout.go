@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // timeoutHeaders are where the SDKs of OpenAI and Anthropic state their timeouts, in seconds.
@@ -44,7 +44,7 @@ func (x *exchange) reportWait() {
 	var ran time.Duration
 	assembled := x.stream != nil && x.stream.object != nil // the client gets no output before the end
 	switch a := x.current; {
-	case assembled && x.end == regions.EndServed:
+	case assembled && x.end == core.EndServed:
 		x.proxy.admission.Ended(&x.req, queued+a.took, a.took, false)
 	case x.produced && !assembled:
 		waited := time.Duration(x.account.TTFT)

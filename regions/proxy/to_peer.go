@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -84,7 +84,7 @@ func (a *peerAttempt) check(res *http.Response) error {
 	case rejectedByGateway(res) && a.x.hasLocalPods():
 		// The peer lacks the model, or has other limits. The local pods may still serve the request.
 		return a.unfit()
-	case a.x.req.Frontend == regions.GRPC:
+	case a.x.req.Frontend == core.GRPC:
 		shortenStatus(res.Header)
 	}
 	return nil
@@ -101,13 +101,13 @@ func (a *peerAttempt) causeOf(res *http.Response) retry.Cause {
 	}
 }
 
-func (a *peerAttempt) finish(now time.Time, outcome regions.Outcome) {
+func (a *peerAttempt) finish(now time.Time, outcome core.Outcome) {
 	a.addToAccount(&outcome, meter.Attempt{To: string(a.region), Spilled: true, Error: a.errorText(), Why: a.why})
 	a.traffic("received").Add(float64(a.read))
 	a.reportWork(now, outcome)
 	a.recordLoss(&outcome)
 	if a.cause == retry.TooLong || a.cause == retry.NoState {
-		outcome.End = regions.EndFailed // EndNotStarted would mark the peer as full
+		outcome.End = core.EndFailed // EndNotStarted would mark the peer as full
 	}
 	a.release(a.excused(outcome))
 }

@@ -7,7 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/grpcunary"
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
+	"github.com/rhumb-lb/rhumb/internal/transport/http1"
 	"github.com/rhumb-lb/rhumb/regions/caches/saltcheck"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
@@ -16,9 +19,6 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/transport/grpcunary"
-	"github.com/rhumb-lb/rhumb/regions/transport/heads"
-	"github.com/rhumb-lb/rhumb/regions/transport/http1"
 )
 
 // podAttempt is an attempt at a pod of this region. Its other files are keepalive.go, linger.go, podhealth.go,
@@ -86,7 +86,7 @@ func (a *podAttempt) prepare(out *http.Request) {
 	if opts.Prioritize != nil {
 		opts.Prioritize(pod, x.req.Class, out.Header)
 	}
-	if opts.Load != nil && x.req.Replayable && x.req.Frontend == regions.HTTP && opts.ReportsLoad(pod, x.req.Model) {
+	if opts.Load != nil && x.req.Replayable && x.req.Frontend == core.HTTP && opts.ReportsLoad(pod, x.req.Model) {
 		out.Header.Set(loadFormatHeader, "text")
 	}
 	if x.stream != nil && x.stream.calls != nil {
@@ -148,14 +148,14 @@ func (a *podAttempt) transmit(target link.Target, out *http.Request) (*http.Resp
 }
 
 func (a *podAttempt) check(res *http.Response) error {
-	if a.x.req.Frontend == regions.GRPC {
+	if a.x.req.Frontend == core.GRPC {
 		return a.checkGRPCResponse(res)
 	}
 	return nil
 }
 
 func (a *podAttempt) began() {
-	a.observe(regions.SawServed, a.ttft())
+	a.observe(core.SawServed, a.ttft())
 	if !a.hasOutput() {
 		return
 	}
@@ -168,7 +168,7 @@ func (a *podAttempt) began() {
 
 func (a *podAttempt) causeOf(res *http.Response) retry.Cause {
 	if a.hasUnloadedModel(res) && a.x.hasAlternative(a.place) {
-		a.observe(regions.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
+		a.observe(core.SawAborted, a.x.proxy.opts.Now().Sub(a.begun))
 		return retry.NotBegun
 	}
 	if a.refusesRank(res) {
@@ -208,11 +208,11 @@ func (a *podAttempt) editResponse(res *http.Response) {
 	}
 }
 
-func (a *podAttempt) finish(now time.Time, outcome regions.Outcome) {
+func (a *podAttempt) finish(now time.Time, outcome core.Outcome) {
 	a.addToAccount(&outcome, meter.Attempt{To: string(a.place.PodID()), Error: a.errorText()})
 	a.notePodWait(&outcome)
 	a.reportWork(now, outcome)
-	hasClientLeft := outcome.End == regions.EndClientGone || outcome.End == regions.EndOverdue
+	hasClientLeft := outcome.End == core.EndClientGone || outcome.End == core.EndOverdue
 	if a.finished != nil && hasClientLeft {
 		go a.linger(a.excused(outcome))
 		return
@@ -223,7 +223,7 @@ func (a *podAttempt) finish(now time.Time, outcome regions.Outcome) {
 }
 
 // release cancels the request and frees its slots.
-func (a *podAttempt) release(outcome regions.Outcome) {
+func (a *podAttempt) release(outcome core.Outcome) {
 	x := a.x
 	a.hangUp()
 	if a.grpc.load != nil {

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
@@ -59,7 +59,7 @@ func (a *providerAttempt) check(res *http.Response) error { return a.checkWeight
 func (*providerAttempt) causeOf(*http.Response) retry.Cause { return retry.Final }
 
 // finish records no error text, which may quote the operator's credential.
-func (a *providerAttempt) finish(_ time.Time, outcome regions.Outcome) {
+func (a *providerAttempt) finish(_ time.Time, outcome core.Outcome) {
 	a.addToAccount(&outcome, meter.Attempt{To: string(a.region), Spilled: true, Hosted: true})
 	a.recordLoss(&outcome)
 	a.release(a.excused(outcome))

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
@@ -55,7 +55,7 @@ func (a *regionAttempt) causeOf(res *http.Response) retry.Cause {
 	}
 }
 
-func (a *regionAttempt) finish(_ time.Time, outcome regions.Outcome) {
+func (a *regionAttempt) finish(_ time.Time, outcome core.Outcome) {
 	a.addToAccount(&outcome, meter.Attempt{To: string(a.region), Spilled: true, Error: a.errorText()})
 	a.recordLoss(&outcome)
 	a.release(a.excused(outcome))

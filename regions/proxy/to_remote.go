@@ -5,14 +5,14 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/transport/http1"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
-	"github.com/rhumb-lb/rhumb/regions/transport/http1"
 )
 
 // remoteAttempt is what the attempts at peers, regions and providers have in common.
@@ -24,7 +24,7 @@ type remoteAttempt struct {
 func (a *remoteAttempt) initRemote(to destination, kind retry.Kind, x *exchange, at place.Place, body answer.Payload) {
 	a.init(to, kind, x, at, body)
 	a.region = at.Region.Region()
-	a.seat.Pod = regions.PodID(at.String())
+	a.seat.Pod = core.PodID(at.String())
 	if x.stream != nil && x.stream.calls != nil {
 		x.stream.calls.Hold(answer.Unbounded()) // the other region enforces its own limit
 		x.stream.prompts.placed.Store(nil)
@@ -97,7 +97,7 @@ func (*remoteAttempt) began()                      {}
 func (*remoteAttempt) editResponse(*http.Response) {}
 
 // release cancels the request and ends its lease.
-func (a *remoteAttempt) release(outcome regions.Outcome) {
+func (a *remoteAttempt) release(outcome core.Outcome) {
 	x := a.x
 	a.hangUp()
 	x.proxy.inFlight.dropIfEmpty(a.seat)
@@ -122,9 +122,9 @@ func (a *remoteAttempt) engineName() (name string, known bool) {
 	return made.Engine, true
 }
 
-func (*remoteAttempt) findFate() retry.Fate                 { return retry.Alive }
-func (*remoteAttempt) observe(regions.Sight, time.Duration) {}
-func (*remoteAttempt) podIsDead() bool                      { return false }
-func (*remoteAttempt) podIsPaused() bool                    { return false }
-func (*remoteAttempt) mayBeRejected() bool                  { return false }
-func (*remoteAttempt) leftUnfinished() bool                 { return false }
+func (*remoteAttempt) findFate() retry.Fate              { return retry.Alive }
+func (*remoteAttempt) observe(core.Sight, time.Duration) {}
+func (*remoteAttempt) podIsDead() bool                   { return false }
+func (*remoteAttempt) podIsPaused() bool                 { return false }
+func (*remoteAttempt) mayBeRejected() bool               { return false }
+func (*remoteAttempt) leftUnfinished() bool              { return false }

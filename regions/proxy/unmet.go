@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
@@ -22,14 +22,14 @@ const (
 )
 
 // CountUnmet counts a request in [Proxy.Refused] if its model, which must be known, has no pod here.
-func (p *Proxy) CountUnmet(model regions.ModelName) {
+func (p *Proxy) CountUnmet(model core.ModelName) {
 	if !p.opts.Pool.HasPodInRotation(model) {
 		p.admission.CountRefused(model)
 	}
 }
 
 // ReportUnmet makes the region in which req would have waited call [Proxy.CountUnmet]. It does not block.
-func (p *Proxy) ReportUnmet(req regions.Request) {
+func (p *Proxy) ReportUnmet(req core.Request) {
 	if _, isRecent := p.reportsUnmet.LoadOrStore(req.Model, true); isRecent {
 		return
 	}
@@ -38,11 +38,11 @@ func (p *Proxy) ReportUnmet(req regions.Request) {
 		ctx, cancel := context.WithTimeout(meter.NewContext(p.dismissed, &meter.Account{ReportsUnmet: true}), reportUnmetEvery)
 		defer cancel()
 		// This request takes no slot, and names its model in the body, where a slash is allowed. No pod gets it.
-		body, _ := json.Marshal(map[string]regions.ModelName{"model": req.Model})                    // never fails
+		body, _ := json.Marshal(map[string]core.ModelName{"model": req.Model})                       // never fails
 		r, _ := http.NewRequestWithContext(ctx, http.MethodPost, "/tokenize", bytes.NewReader(body)) // likewise
 		r.Header.Set("Content-Type", "application/json")
-		p.Forward(noClient{}, r, regions.Request{
-			Model: req.Model, Frontend: regions.OpenAI, Aside: true, Key: req.Key, Team: req.Team, Only: req.Only, Residency: req.Residency,
+		p.Forward(noClient{}, r, core.Request{
+			Model: req.Model, Frontend: core.OpenAI, Aside: true, Key: req.Key, Team: req.Team, Only: req.Only, Residency: req.Residency,
 		})
 		<-ctx.Done()
 	}()

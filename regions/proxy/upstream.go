@@ -9,11 +9,11 @@ import (
 	"net/textproto"
 	"net/url"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/http1"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
-	"github.com/rhumb-lb/rhumb/regions/transport/http1"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // newRequest returns the request for the attempt's destination, without headers, body or context.
@@ -22,7 +22,7 @@ func (a *attempt) newRequest() (link.Target, *http.Request) {
 	scheme, host := a.place.Address(x.req.Frontend)
 	out := &http.Request{Method: x.in.Method, Host: host}
 	out.URL = &url.URL{Scheme: scheme, Host: host, Path: x.path, RawPath: x.in.URL.RawPath, RawQuery: cleanQuery(x.in.URL.RawQuery)}
-	return link.Target{Scheme: scheme, Host: host, GRPC: x.req.Frontend == regions.GRPC}, out
+	return link.Target{Scheme: scheme, Host: host, GRPC: x.req.Frontend == core.GRPC}, out
 }
 
 // complete adds the body to a prepared request, and the headers that every destination gets.

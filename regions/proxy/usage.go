@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/ollama"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
@@ -38,7 +38,7 @@ func (a *peerAttempt) askPeerForUsage(h http.Header) {
 	switch x := a.x; {
 	case a.metering.asksUsage:
 		h.Set(usageHeader, runningUsage)
-	case x.req.Frontend != regions.OpenAI && x.stream == nil && !x.readsText():
+	case x.req.Frontend != core.OpenAI && x.stream == nil && !x.readsText():
 		h.Set(usageHeader, delegatedUsage)
 	case x.counting != nil:
 		h.Set(usageHeader, tensorUsage)
@@ -61,7 +61,7 @@ func (s *stream) shareUsage() {
 
 // rejecter is a pod or provider that has rejected a field that the proxy added.
 type rejecter struct {
-	regions.Seat
+	core.Seat
 	salt, path string // set if the field was that cache salt, and empty for stream_options
 }
 
@@ -89,7 +89,7 @@ func (a *attempt) acceptsUsageOption() bool {
 
 // usageSource returns the key under which the attempt's pod or provider is remembered to reject stream_options.
 func (a *attempt) usageSource() rejecter {
-	return rejecter{Seat: regions.Seat{Pod: a.x.holder(a.place), Model: a.x.req.Model}}
+	return rejecter{Seat: core.Seat{Pod: a.x.holder(a.place), Model: a.x.req.Model}}
 }
 
 // askEngine fills in how the named engine is asked for token counts.
@@ -153,11 +153,11 @@ func (a *attempt) meterBody(p []byte) {
 	case x.duplex() && x.stream == nil && len(p) > 0 && x.route.Profile.Name != "" && x.account.Progress != nil:
 		x.account.Progress(meter.Progress{Untracked: true}) // the profile cannot track a gRPC stream's requests
 	case a.streamed || a.status != http.StatusOK || x.req.Aside:
-	case x.req.Frontend == regions.GRPC:
+	case x.req.Frontend == core.GRPC:
 		if x.readsText() && a.read <= maxMeteredCall {
 			a.metering.message = append(a.metering.message, p...)
 		}
-	case x.req.Frontend == regions.OpenAI || x.readsText():
+	case x.req.Frontend == core.OpenAI || x.readsText():
 		a.metering.tokens.Body(p)
 		if x.infersText() && a.read <= maxMeteredCall {
 			a.metering.message = append(a.metering.message, p...)
@@ -170,7 +170,7 @@ func (x *exchange) readsText() bool {
 	switch {
 	case x.req.Aside:
 		return false
-	case x.req.Frontend == regions.OpenAI:
+	case x.req.Frontend == core.OpenAI:
 		return !hasType(x.in.Header, "multipart/form-data") // the size of a file says little about its tokens
 	default:
 		// Only a profile shows that the tensors of an infer request are text.
@@ -180,7 +180,7 @@ func (x *exchange) readsText() bool {
 
 // isOpaque reports whether the response is of an unknown format, as on an extra path, or need not be JSON, as for audio.
 func (x *exchange) isOpaque() bool {
-	if x.req.Frontend != regions.OpenAI || x.req.Aside {
+	if x.req.Frontend != core.OpenAI || x.req.Aside {
 		return false
 	}
 	return !x.req.Replayable || strings.HasPrefix(x.in.URL.Path, "/v1/audio/")
@@ -203,7 +203,7 @@ func (x *exchange) tokens() usage.Tokens {
 	t := x.reportedTokens()
 	a := x.current
 	path := x.in.URL.Path
-	isWhole := x.end == regions.EndServed && !a.streamed && x.adopted == nil
+	isWhole := x.end == core.EndServed && !a.streamed && x.adopted == nil
 	switch {
 	case strings.HasSuffix(path, "/rerank"), strings.HasSuffix(path, "/embeddings"), !x.readsText() && !x.isOpaque():
 		t = withoutEstimate(t) // text in these responses is not generated
@@ -232,10 +232,10 @@ func withoutEstimate(t usage.Tokens) usage.Tokens {
 
 // addTokens adds the counts of tokens to the outcome, from which the pool corrects its estimates of caches and of
 // speed. The counts of a resumed stream span several pods, and are left out.
-func (a *attempt) addTokens(out *regions.Outcome) {
+func (a *attempt) addTokens(out *core.Outcome) {
 	x := a.x
 	out.Resumed = a.resuming || a != x.current
-	if out.End != regions.EndServed || out.Resumed {
+	if out.End != core.EndServed || out.Resumed {
 		return
 	}
 	t := x.reportedTokens()
@@ -259,14 +259,14 @@ func (s *stream) reportProgress() {
 }
 
 // addToAccount adds an attempt that has ended to the request's path. try has the fields that depend on the destination.
-func (a *attempt) addToAccount(outcome *regions.Outcome, try meter.Attempt) {
+func (a *attempt) addToAccount(outcome *core.Outcome, try meter.Attempt) {
 	account := a.x.account
 	try.Start = a.begun.Sub(account.Arrived)
 	try.FirstOutput = outcome.TTFT
 	try.Took = outcome.Took
 	try.Status = int16(a.status)
 	try.End = outcome.End
-	try.Moved = a.departure.Load() == moving && outcome.End == regions.EndClientGone && a.x.cause() == nil
+	try.Moved = a.departure.Load() == moving && outcome.End == core.EndClientGone && a.x.cause() == nil
 	account.AddAttempt(try)
 	if a.x.duplex() { // a stream's next attempt may be for another request
 		a.x.judgeAttempts()
@@ -320,7 +320,7 @@ func (x *exchange) timeOnPod(gaveUp bool) {
 	account := x.account
 	a := x.current
 	queued := time.Duration(a.remoteWait.waited.Load()) + account.PodWait.Took
-	account.Unseen = gaveUp && x.end == regions.EndClientGone && account.Estimated && !a.streamed && x.readsText() && !a.handler.podIsPaused()
+	account.Unseen = gaveUp && x.end == core.EndClientGone && account.Estimated && !a.streamed && x.readsText() && !a.handler.podIsPaused()
 	switch {
 	case account.Unseen && a.ttft() > 0: // the output was complete when the response began
 		account.OnPod = a.ttft() - queued
@@ -336,7 +336,7 @@ func (x *exchange) outcome() (outcome usage.Outcome, reason string) {
 	switch {
 	case x.failure.status == statusClientGone:
 		return usage.Abandoned, x.failure.reason
-	case x.failure.status != 0 && (!x.written || x.end == regions.EndNotStarted):
+	case x.failure.status != 0 && (!x.written || x.end == core.EndNotStarted):
 		return usage.Refused, x.failure.reason
 	case x.failure.status != 0:
 		return usage.Failed, x.failure.reason
@@ -349,13 +349,13 @@ func (x *exchange) outcome() (outcome usage.Outcome, reason string) {
 			reason = a.res.Header.Get(ReasonHeader)
 		}
 		return usage.Failed, cmp.Or(reason, "pod-error")
-	case x.end == regions.EndServed:
+	case x.end == core.EndServed:
 		return usage.Served, ""
 	case errors.Is(a.bodyErr, errDeadline):
 		return usage.Interrupted, "deadline"
-	case x.end == regions.EndClientGone:
+	case x.end == core.EndClientGone:
 		return usage.Abandoned, "client-gone"
-	case x.end != regions.EndFailed && x.end != regions.EndPodError:
+	case x.end != core.EndFailed && x.end != core.EndPodError:
 		return usage.Interrupted, interruptionReason(a.bodyErr)
 	case x.produced && (s == nil || s.object == nil):
 		return usage.Interrupted, "pod-error"

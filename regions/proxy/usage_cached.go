@@ -4,9 +4,9 @@ import (
 	"net/http"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 	"github.com/rhumb-lb/rhumb/regions/caches/cachedtokens"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
-	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // An engine may count its cache hits without reporting them in responses. The record then gets the pool's estimate, which no

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
@@ -18,7 +18,7 @@ func TestUnreportedCachedTokensAreEstimated(t *testing.T) {
 	for _, c := range []struct{ streams, spills, isOff bool }{{}, {streams: true}, {spills: true}, {streams: true, spills: true}, {isOff: true}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			server := newRecordingRig(t, engine.VLLM, nil, startPod(t, respondWith(responses[c.streams])))
-			server.pool.SetFacts(time.Now(), "a", llama, regions.Facts{At: time.Now(), CacheBlock: 64, CacheOff: c.isOff})
+			server.pool.SetFacts(time.Now(), "a", llama, core.Facts{At: time.Now(), CacheBlock: 64, CacheOff: c.isOff})
 			server.pool.AddModel(llama, balance.LeastConnections{})
 			origin := server
 			if c.spills {

@@ -17,11 +17,11 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // requireKey makes the rig accept only the given key, and returns its token.
@@ -124,7 +124,7 @@ func TestBackgroundResponseIsBilledOnce(t *testing.T) {
 	}
 	// The response's place among the key's streams is released just after its record is written.
 	isRefusedForTokens := func() bool { return start(usage.Refused).Reason == "limit-tokens" }
-	regionstest.Eventually(t, patience, isRefusedForTokens, "a later request is refused for its tokens")
+	rhumbtest.Eventually(t, patience, isRefusedForTokens, "a later request is refused for its tokens")
 
 	token = g.requireKey(t, keyring.Key{})
 	state.Store("queued")

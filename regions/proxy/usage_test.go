@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
@@ -33,7 +33,7 @@ func newRecordingRig(t *testing.T, name string, tune func(*proxy.Options), pods 
 	t.Helper()
 	g := &recordingRig{records: make(chan usage.Record, 16)}
 	g.rig = newRig(t, func(o *proxy.Options) {
-		o.AskUsage, o.Engine = true, func(regions.PodID) string { return name }
+		o.AskUsage, o.Engine = true, func(core.PodID) string { return name }
 		if tune != nil {
 			tune(o)
 		}
@@ -42,9 +42,9 @@ func newRecordingRig(t *testing.T, name string, tune func(*proxy.Options), pods 
 	o := gateway.DefaultOptions(gatewaytest.Through(g.proxy))
 	o.Record = func(r *usage.Record) { g.records <- *r }
 	o.HashPrompts = true
-	o.Generates = func(regions.ModelName) bool { return true }
-	o.Guest = func(*http.Request, time.Time) (regions.Guest, error) {
-		return regions.Guest{From: "here", Model: llama}, nil
+	o.Generates = func(core.ModelName) bool { return true }
+	o.Guest = func(*http.Request, time.Time) (core.Guest, error) {
+		return core.Guest{From: "here", Model: llama}, nil
 	}
 	l := listen(t)
 	g.gateway = gateway.New(o)
@@ -395,7 +395,7 @@ func TestUnaryGRPCCallOfTextModel(t *testing.T) {
 		_, _ = io.WriteString(w, "\x00\x00\x00\x00\x1d"+message)
 		w.Header().Set(http.TrailerPrefix+"Grpc-Status", "0")
 	})
-	g := newRecordingRig(t, "", func(o *proxy.Options) { o.Routes = map[regions.ModelName]proxy.Route{llama: {Profile: profile}} }, pod)
+	g := newRecordingRig(t, "", func(o *proxy.Options) { o.Routes = map[core.ModelName]proxy.Route{llama: {Profile: profile}} }, pod)
 	if _, err := g.grpcClient(t).ModelInfer(t.Context(), generation("r", 2)); err != nil {
 		t.Fatal(err)
 	}

@@ -11,13 +11,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/proxy/tensors"
-	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 // This file counts the responses of Triton's text models that arrive in one piece.
@@ -35,7 +35,7 @@ const (
 // isForTextModel reports whether the request is an inference on a KServe port, for a model with a profile.
 func (x *exchange) isForTextModel() bool {
 	name := x.route.Profile.Name
-	return name != "" && name != resume.OpenAI().Name && x.req.Frontend != regions.OpenAI && !x.req.Aside
+	return name != "" && name != resume.OpenAI().Name && x.req.Frontend != core.OpenAI && !x.req.Aside
 }
 
 // infersText reports whether it is such a request to the infer path.
@@ -168,7 +168,7 @@ func (a *attempt) meterMessage() {
 	if len(message) == 0 {
 		return
 	}
-	if a.x.req.Frontend == regions.GRPC {
+	if a.x.req.Frontend == core.GRPC {
 		m := new(inferencepb.ModelInferResponse)
 		if decodeMessage(message, m) {
 			a.metering.tokens.Tensors(m)

@@ -13,11 +13,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // ensemble describes a TensorRT-LLM model.
@@ -26,7 +26,7 @@ type ensemble struct{ counts, omitsPrompt bool }
 func (e ensemble) configure(o *proxy.Options) {
 	p, _ := resume.NewProfile("trtllm")
 	p.Counted, p.OmitsPrompt = e.counts, e.omitsPrompt
-	o.Routes = map[regions.ModelName]proxy.Route{llama: {Profile: p}}
+	o.Routes = map[core.ModelName]proxy.Route{llama: {Profile: p}}
 }
 
 // serve responds with the text "ahoy", as 7 tokens for a prompt of 5. It rejects tensors that the model lacks.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
@@ -72,8 +72,8 @@ func TestSkyWalkerAdmitsByWaiting(t *testing.T) {
 
 func TestSkyWalkerRoutesByPrefix(t *testing.T) {
 	s := &skywalker{dns: dns{w: idleWorld(t)}, nearest: [][]int{{0, 1, 2}}}
-	balancers := []regionalBalancer{{available: map[regions.PodID]bool{"a": true, "b": true}}, {}, {open: true}}
-	s.balancers = map[regions.ModelName][]regionalBalancer{"": balancers}
+	balancers := []regionalBalancer{{available: map[core.PodID]bool{"a": true, "b": true}}, {}, {open: true}}
+	s.balancers = map[core.ModelName][]regionalBalancer{"": balancers}
 	job := func(prompt int) engine.Job {
 		return engine.Job{Prompt: prompt, Prefixes: []gpu.Prefix{{Name: 1, Tokens: 100}}}
 	}

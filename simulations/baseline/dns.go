@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
@@ -24,10 +24,10 @@ type dns struct {
 
 	w        *engine.World
 	places   []engine.Place
-	cells    map[regions.CellID]int
+	cells    map[core.CellID]int
 	healthy  []bool
-	rotation int                             // answers given so far, for round-robin
-	shed     map[regions.ModelName][]float64 // probability of omitting each region from an answer
+	rotation int                          // answers given so far, for round-robin
+	shed     map[core.ModelName][]float64 // probability of omitting each region from an answer
 }
 
 // Name implements engine.Policy.
@@ -35,7 +35,7 @@ func (d *dns) Name() string { return d.name }
 
 // Begin implements engine.Policy.
 func (d *dns) Begin(w *engine.World) {
-	d.w, d.places, d.cells = w, w.Places(), map[regions.CellID]int{}
+	d.w, d.places, d.cells = w, w.Places(), map[core.CellID]int{}
 	for i, c := range w.Cells() {
 		d.cells[c.ID] = i
 	}
@@ -153,7 +153,7 @@ func k8gb() engine.Policy {
 // rises from 0 at the low watermark to 1 at the high one (ns1.com, "shed load").
 func ns1() engine.Policy {
 	const low, high = 0.8, 1.0
-	d := &dns{name: "ns1-shed", ttl: 5 * time.Second, scoped: true, shed: map[regions.ModelName][]float64{}}
+	d := &dns{name: "ns1-shed", ttl: 5 * time.Second, scoped: true, shed: map[core.ModelName][]float64{}}
 	d.startChecks = func(d *dns) {
 		healthChecks(time.Second, time.Second, 2)(d)
 		d.w.Every(time.Second, func() {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
@@ -33,7 +33,7 @@ type envoy struct {
 	edgeProxy
 	w      *engine.World
 	order  [][]int
-	health map[regions.ModelName][]float64
+	health map[core.ModelName][]float64
 }
 
 // overprovisioning is Envoy's default overprovisioning factor.
@@ -44,7 +44,7 @@ func (*envoy) Name() string { return "envoy" }
 
 // Begin implements engine.Policy.
 func (e *envoy) Begin(w *engine.World) {
-	e.w, e.order, e.health = w, nearFirst(w), map[regions.ModelName][]float64{}
+	e.w, e.order, e.health = w, nearFirst(w), map[core.ModelName][]float64{}
 	w.Every(time.Second, e.refresh)
 }
 
@@ -61,7 +61,7 @@ func (e *envoy) refresh() {
 }
 
 // Route implements engine.Router.
-func (e *envoy) Route(front int, m regions.ModelName, tried []int) (int, bool) {
+func (e *envoy) Route(front int, m core.ModelName, tried []int) (int, bool) {
 	health := e.health[m]
 	order := slices.DeleteFunc(slices.Clone(e.order[front]), func(r int) bool { return slices.Contains(tried, r) })
 	if len(order) == 0 {
@@ -102,8 +102,8 @@ type waterfall struct {
 	w        *engine.World
 	order    [][]int
 	healthy  []bool
-	load     map[regions.ModelName][]float64 // running and queued requests by region, as last reported
-	capacity map[regions.ModelName][]float64
+	load     map[core.ModelName][]float64 // running and queued requests by region, as last reported
+	capacity map[core.ModelName][]float64
 	sent     map[[2]int]float64 // requests since that report, by edge proxy and region
 }
 
@@ -113,7 +113,7 @@ func (*waterfall) Name() string { return "gcp-waterfall" }
 // Begin implements engine.Policy.
 func (g *waterfall) Begin(w *engine.World) {
 	g.w, g.order = w, nearFirst(w)
-	g.load, g.capacity, g.sent = map[regions.ModelName][]float64{}, map[regions.ModelName][]float64{}, map[[2]int]float64{}
+	g.load, g.capacity, g.sent = map[core.ModelName][]float64{}, map[core.ModelName][]float64{}, map[[2]int]float64{}
 	d := &dns{}
 	d.Begin(w)
 	healthChecks(time.Second, time.Second, 2)(d)
@@ -140,7 +140,7 @@ func (g *waterfall) refresh() {
 }
 
 // Route implements engine.Router.
-func (g *waterfall) Route(front int, m regions.ModelName, tried []int) (int, bool) {
+func (g *waterfall) Route(front int, m core.ModelName, tried []int) (int, bool) {
 	best, least := -1, 0.0
 	for _, r := range g.order[front] {
 		if slices.Contains(tried, r) || !g.healthy[r] || g.capacity[m] == nil || g.capacity[m][r] == 0 {
@@ -192,7 +192,7 @@ func (o *oracle) Begin(w *engine.World) { o.w, o.places = w, w.Places() }
 const serviceTime = 4 * time.Second
 
 // Route implements engine.Router.
-func (o *oracle) Route(front int, m regions.ModelName, tried []int) (int, bool) {
+func (o *oracle) Route(front int, m core.ModelName, tried []int) (int, bool) {
 	best, least := -1, time.Duration(0)
 	for r := range o.places {
 		report, ok := o.w.Report(r, m)
@@ -230,4 +230,4 @@ func (edgeProxy) Answer(int, engine.Question) (engine.Answer, bool) {
 }
 
 // Ended implements engine.Router.
-func (edgeProxy) Ended(int, int, regions.ModelName) {}
+func (edgeProxy) Ended(int, int, core.ModelName) {}

@@ -3,7 +3,7 @@ package baseline
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
@@ -17,18 +17,18 @@ import (
 type skywalker struct {
 	dns
 	nearest   [][]int // by region: all regions, nearest first
-	balancers map[regions.ModelName][]regionalBalancer
+	balancers map[core.ModelName][]regionalBalancer
 }
 
 // regionalBalancer is SkyWalker's state for one model in one region.
 type regionalBalancer struct {
 	// available holds the pods that had no waiting request at the last poll.
-	available map[regions.PodID]bool
+	available map[core.PodID]bool
 	// open reports whether the last poll found the region able to take forwarded requests.
 	open bool
 	// pods and peers are the paper's two prefix trees. They record which prompt prefixes were sent to each
 	// local pod and to each other region.
-	pods  prefixIndex[regions.PodID]
+	pods  prefixIndex[core.PodID]
 	peers prefixIndex[int]
 }
 
@@ -49,7 +49,7 @@ func (*skywalker) Name() string { return "skywalker" }
 func (s *skywalker) Begin(w *engine.World) {
 	s.dns = dns{ttl: 5 * time.Second, scoped: true, choose: byDistance, startChecks: healthChecks(time.Second, time.Second, 1)}
 	s.dns.Begin(w)
-	s.nearest, s.balancers = nearFirst(w), map[regions.ModelName][]regionalBalancer{}
+	s.nearest, s.balancers = nearFirst(w), map[core.ModelName][]regionalBalancer{}
 	for _, m := range w.Models() {
 		s.balancers[m] = make([]regionalBalancer, len(s.nearest))
 	}
@@ -61,7 +61,7 @@ func (s *skywalker) poll() {
 	for m, balancers := range s.balancers {
 		for r := range balancers {
 			b := &balancers[r]
-			b.available = map[regions.PodID]bool{}
+			b.available = map[core.PodID]bool{}
 			for id, waiting := range s.w.EngineQueues(r, m) {
 				if waiting == 0 {
 					b.available[id] = true

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
-	"github.com/rhumb-lb/rhumb/regions"
 	daemon "github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/agent/probe"
 	"github.com/rhumb-lb/rhumb/regions/agent/scale"
@@ -25,7 +25,7 @@ import (
 type agent struct {
 	w          *World
 	region     *region
-	id         regions.AgentID
+	id         core.AgentID
 	pool       *pool.Pool
 	prefixes   prefix.Index
 	queues     *admit.Lines
@@ -41,22 +41,22 @@ type agent struct {
 	probers    map[*pod]*prober
 	admit      admit.Options
 	ended      bool
-	inactive   bool                       // starting or terminating: takes no new requests and publishes no status
-	exchanges  []*exchange                // active requests
-	freed      map[regions.ModelName]bool // models with a queue check already scheduled
+	inactive   bool                    // starting or terminating: takes no new requests and publishes no status
+	exchanges  []*exchange             // active requests
+	freed      map[core.ModelName]bool // models with a queue check already scheduled
 
 	clients        *clients.Table // client statistics of this process
 	epoch, version uint64
 	heartbeat      heartbeat
-	view           regions.Snapshot // this agent's view of the fleet
-	urgent         urgent           // urgent status fields as of the last gossip digest; see agent.digest
-	facts          *scale.Facts     // autoscaler inputs; nil without an autoscaler
+	view           core.Snapshot // this agent's view of the fleet
+	urgent         urgent        // urgent status fields as of the last gossip digest; see agent.digest
+	facts          *scale.Facts  // autoscaler inputs; nil without an autoscaler
 }
 
 func newAgent(r *region, i int) *agent {
 	a := &agent{
-		w: r.w, region: r, id: regions.AgentID(fmt.Sprintf("%s/%c", r.spec.Name, 'a'+i)), epoch: 1,
-		probers: map[*pod]*prober{}, freed: map[regions.ModelName]bool{}, clients: clients.New(r.w.clock.Time()),
+		w: r.w, region: r, id: core.AgentID(fmt.Sprintf("%s/%c", r.spec.Name, 'a'+i)), epoch: 1,
+		probers: map[*pod]*prober{}, freed: map[core.ModelName]bool{}, clients: clients.New(r.w.clock.Time()),
 	}
 	o := pool.DefaultOptions()
 	for _, m := range r.spec.Models {
@@ -71,7 +71,7 @@ func newAgent(r *region, i int) *agent {
 	a.pool = pool.New(o)
 	a.spill = spill.New(spill.Options{
 		Region: r.spec.Name, Agent: a.id, Prefixes: &a.prefixes, Names: r.w.modelNames,
-		Snapshot: func() regions.Snapshot { return a.view }, Trips: func() []regions.Trip { return a.w.trips },
+		Snapshot: func() core.Snapshot { return a.view }, Trips: func() []core.Trip { return a.w.trips },
 	})
 	a.places = place.Places{Region: r.spec.Name, Pool: a.pool, Guests: &a.guests, Basic: !r.w.native()}
 	a.admit = admit.DefaultOptions()
@@ -96,7 +96,7 @@ func (a *agent) start() {
 	a.discover()
 	alive := func() bool { return !a.ended }
 	a.w.repeat(pool.TickEvery, alive, a.tick)
-	a.w.repeat(regions.StatusEvery, alive, a.publish)
+	a.w.repeat(core.StatusEvery, alive, a.publish)
 	if a.w.native() {
 		a.w.repeat(scrapeEvery, alive, a.scrape)
 		a.w.repeat(pool.CanariesEvery, alive, a.checkSuspicions)
@@ -109,13 +109,13 @@ func (a *agent) kill() {
 	for len(a.exchanges) > 0 {
 		s := a.exchanges[len(a.exchanges)-1]
 		s.countTokens()
-		s.abandon(regions.EndClientGone)
+		s.abandon(core.EndClientGone)
 		s.end(broken)
 	}
 }
 
 // free schedules a check of the model's queue after the current event.
-func (a *agent) free(m regions.ModelName) {
+func (a *agent) free(m core.ModelName) {
 	if a.freed[m] {
 		return
 	}
@@ -130,17 +130,17 @@ func (a *agent) free(m regions.ModelName) {
 
 // discover syncs the pool and the probers with the region's current pods.
 func (a *agent) discover() {
-	var set []regions.Pod
+	var set []core.Pod
 	known := map[*pod]*prober{}
 	for _, p := range a.region.pods {
-		model := regions.PodModel{Name: p.model.Name, Slots: p.model.Slots}
+		model := core.PodModel{Name: p.model.Name, Slots: p.model.Slots}
 		if p.model.NextBatch {
 			model.Slots *= 2
 		}
 		if p.model.LearnSlots && a.w.native() {
 			model.Slots = 0
 		}
-		set = append(set, regions.Pod{ID: p.id, HTTP: p.at, Models: []regions.PodModel{model}, Terminating: p.deleted})
+		set = append(set, core.Pod{ID: p.id, HTTP: p.at, Models: []core.PodModel{model}, Terminating: p.deleted})
 		x := a.probers[p]
 		if x == nil {
 			x = &prober{agent: a, pod: p}
@@ -197,7 +197,7 @@ func (a *agent) publish() {
 
 // status builds the agent's status, including the false slot counts that a fault of kind "lie" makes the
 // region report.
-func (a *agent) status(now time.Time) *regions.Status {
+func (a *agent) status(now time.Time) *core.Status {
 	models := a.pool.Models(now, a.queues.Waiting())
 	a.pool.AddLowQueued(models, a.queues.WaitingLow())
 	a.pool.ShareReserves(now, a.view.Region(a.region.spec.Name))
@@ -215,12 +215,12 @@ func (a *agent) status(now time.Time) *regions.Status {
 	}
 	if a.region.slotFactor != 1 {
 		for i := range models {
-			models[i].Slots = regions.MilliSlots(float64(models[i].Slots) * a.region.slotFactor)
+			models[i].Slots = core.MilliSlots(float64(models[i].Slots) * a.region.slotFactor)
 		}
 	}
-	return &regions.Status{
-		Agent: a.id, Region: a.region.spec.Name, Epoch: a.epoch, Version: a.version, Protocol: regions.ProtocolVersion,
-		Location: a.region.location, Endpoints: []regions.Endpoint{a.region.endpoint}, Models: models, Draining: a.region.drained,
+	return &core.Status{
+		Agent: a.id, Region: a.region.spec.Name, Epoch: a.epoch, Version: a.version, Protocol: core.ProtocolVersion,
+		Location: a.region.location, Endpoints: []core.Endpoint{a.region.endpoint}, Models: models, Draining: a.region.drained,
 		Geographies: a.region.spec.Geographies,
 		Restricted:  len(a.region.spec.Geographies) > 0 || a.places.Spill == nil, // without spillover, every request is bound here
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -102,26 +102,26 @@ func (s *exchange) sendFirstByte(from place.Place) {
 // finished handles a complete response from the pod.
 func (s *exchange) finished() {
 	p, lease := s.pod, s.lease
-	s.release(regions.EndServed)
-	s.agent.observe(p, regions.SawServed)
+	s.release(core.EndServed)
+	s.agent.observe(p, core.SawServed)
 	s.sendFirstByte(place.Place{Pod: lease})
 	s.end(served)
 }
 
 // release returns the pod's lease with the attempt's outcome.
-func (s *exchange) release(how regions.End) {
-	out := regions.Outcome{
+func (s *exchange) release(how core.End) {
+	out := core.Outcome{
 		End: how, Took: s.now().Sub(s.began), SawBytes: s.started, Prompt: s.work.prompt * bytesPerToken,
 		Answer: s.work.answer * bytesPerToken, Parts: s.work.streams,
 	}
-	if how == regions.EndServed {
+	if how == core.EndServed {
 		out.TTFT = out.Took // for streams, the pool already has the real TTFT
 		s.cached = s.seq.Cached
 		out.PromptTokens, out.CachedTokens = s.cacheReport()
 	}
 	s.search.Ran(out.Took, s.started && s.seq != nil)
 	lease, p := s.lease, s.pod
-	if how.Resumable() && (s.seq != nil || how == regions.EndFailed) {
+	if how.Resumable() && (s.seq != nil || how == core.EndFailed) {
 		s.search.Failed(place.Place{Pod: lease}, how, s.streaming)
 	}
 	s.lease, s.seq, s.pod, s.streaming = nil, nil, nil, false
@@ -146,11 +146,11 @@ func (s *exchange) onConnRefused() {
 		return
 	}
 	p, r := s.pod, s.result(retry.Unsent, retry.Lost)
-	sight := regions.SawRefused
+	sight := core.SawRefused
 	if p != nil && p.state == terminating {
-		r.Cause, sight = retry.NotBegun, regions.SawClosed
+		r.Cause, sight = retry.NotBegun, core.SawClosed
 	}
-	s.release(regions.EndPodLost)
+	s.release(core.EndPodLost)
 	if p != nil {
 		s.agent.observe(p, sight)
 	}
@@ -161,7 +161,7 @@ func (s *exchange) onConnRefused() {
 func (s *exchange) failed(lease *pool.Lease) {
 	if s.lease == lease {
 		r := s.result(retry.Answered, retry.Erred)
-		s.release(regions.EndFailed)
+		s.release(core.EndFailed)
 		s.decide(r, retry.Alive)
 	}
 }
@@ -170,8 +170,8 @@ func (s *exchange) failed(lease *pool.Lease) {
 func (s *exchange) onPodLost() {
 	p, r := s.pod, s.result(retry.Sent, retry.Lost)
 	s.countTokens()
-	s.release(regions.EndPodLost)
-	s.agent.observe(p, regions.SawLost)
+	s.release(core.EndPodLost)
+	s.agent.observe(p, core.SawLost)
 	s.decide(r, retry.Dead)
 }
 
@@ -222,12 +222,12 @@ func (s *exchange) spillFailed(cause retry.Cause) {
 		return
 	}
 	r := s.result(retry.Unsent, cause)
-	end := regions.EndPodLost
+	end := core.EndPodLost
 	if cause == retry.NoRoom {
-		end = regions.EndNotStarted
+		end = core.EndNotStarted
 	}
 	s.spillLease, s.remote = nil, nil
-	r.Dest.Done(s.now(), regions.Outcome{End: end})
+	r.Dest.Done(s.now(), core.Outcome{End: end})
 	s.decide(r, retry.Alive)
 }
 
@@ -272,7 +272,7 @@ func (h *spillCaller) ended(how outcome) {
 	h.later(func() {
 		s := h.origin
 		if how == busy && h.remote.turn.over && !s.agent.pool.HasPodInRotation(s.req.Model) { // the queue's refusal is the client's
-			s.abandon(regions.EndNotStarted)
+			s.abandon(core.EndNotStarted)
 			s.reject()
 			return
 		}
@@ -281,13 +281,13 @@ func (h *spillCaller) ended(how outcome) {
 			return
 		}
 		r := s.result(retry.Answered, retry.Final)
-		out := regions.Outcome{End: regions.EndPodLost, SawBytes: s.started}
+		out := core.Outcome{End: core.EndPodLost, SawBytes: s.started}
 		switch {
 		case how == served:
-			out.End = regions.EndServed
+			out.End = core.EndServed
 			out.PromptTokens, out.CachedTokens = h.remote.cacheReport()
 		case how == erred:
-			out.End, r.Cause = regions.EndFailed, retry.Erred
+			out.End, r.Cause = core.EndFailed, retry.Erred
 		case h.remote.agent.ended:
 			r = s.result(retry.Sent, retry.Lost)
 		case h.remote.started:

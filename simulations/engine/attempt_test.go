@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -129,25 +129,25 @@ func playOnProxy(t *testing.T, s failureSequence) (int, clientResult) {
 	defer backend.Close()
 
 	addr := netip.MustParseAddrPort(backend.Listener.Addr().String())
-	var set []regions.Pod
+	var set []core.Pod
 	for i := range sequencePods {
-		set = append(set, regions.Pod{
-			ID: regions.PodID(fmt.Sprint("pod-", i)), HTTP: addr, Models: []regions.PodModel{{Name: "llama", Slots: 8}},
+		set = append(set, core.Pod{
+			ID: core.PodID(fmt.Sprint("pod-", i)), HTTP: addr, Models: []core.PodModel{{Name: "llama", Slots: 8}},
 		})
 	}
 	pods, now := pool.New(pool.DefaultOptions()), time.Now()
 	pods.SetPods(now, set)
 	for _, p := range set {
 		pods.SetChecks(now, p.ID, "llama", verdict.Checks{Finding: verdict.Passing})
-		pods.SetFacts(now, p.ID, "llama", regions.Facts{Fingerprint: regions.Fingerprint{Version: 1, ConfigHash: 1}})
+		pods.SetFacts(now, p.ID, "llama", core.Facts{Fingerprint: core.Fingerprint{Version: 1, ConfigHash: 1}})
 	}
 	profile, err := resume.NewProfile("vllm")
 	if err != nil {
 		t.Fatal(err)
 	}
 	o := proxy.DefaultOptions("eu", pods)
-	o.Routes = map[regions.ModelName]proxy.Route{"llama": {Profile: profile, NoResume: s.noResume}}
-	o.Check = func(_ context.Context, id regions.PodID) {
+	o.Routes = map[core.ModelName]proxy.Route{"llama": {Profile: profile, NoResume: s.noResume}}
+	o.Check = func(_ context.Context, id core.PodID) {
 		if dying.Swap(false) {
 			pods.SetChecks(time.Now(), id, "llama", verdict.Checks{Finding: verdict.NotReady})
 		}
@@ -162,7 +162,7 @@ func playOnProxy(t *testing.T, s failureSequence) (int, clientResult) {
 	p := proxy.New(o)
 	defer p.CloseIdle()
 	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		p.Forward(w, r, regions.Request{Model: "llama", Replayable: true, Streams: true, Frontend: regions.HTTP})
+		p.Forward(w, r, core.Request{Model: "llama", Replayable: true, Streams: true, Frontend: core.HTTP})
 	}))
 	defer gateway.Close()
 
@@ -196,7 +196,7 @@ func playOnEngine(t *testing.T, s failureSequence) (int, clientResult) {
 
 	c := &scriptedCaller{sequence: s, region: w.regions[0]}
 	c.exchange = c.region.nextAgent().enter(
-		regions.Request{Model: "llama", Replayable: true, Streams: true}, work{prompt: 100, answer: 100, streams: true}, c, guestTurn{})
+		core.Request{Model: "llama", Replayable: true, Streams: true}, work{prompt: 100, answer: 100, streams: true}, c, guestTurn{})
 	w.clock.Run(time.Minute)
 	if left := w.Left(); len(left) > 0 {
 		t.Errorf("leaked: %v", left)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 var sweep = flag.Int("sweep", 0, "compare the default balancer with round-robin at every size and load, with this many seeds")
@@ -80,7 +80,7 @@ func TestBusyPodsAreNotEjected(t *testing.T) {
 	ejected := 0
 	count := func(w *World) {
 		for _, p := range w.regions[0].agents[0].pool.Pods() {
-			if p.State == regions.PodEjected {
+			if p.State == core.PodEjected {
 				ejected++
 			}
 		}

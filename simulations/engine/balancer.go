@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
@@ -30,7 +30,7 @@ type Offloader interface {
 
 // Job is a request as a [Balancer] sees it.
 type Job struct {
-	Model regions.ModelName
+	Model core.ModelName
 	// Prompt is the length of the prompt in tokens.
 	Prompt int
 	// Prefixes stands in for the prompt's text. It lists, shortest first, the leading parts that
@@ -40,7 +40,7 @@ type Job struct {
 
 // Pod is a pod as a [Balancer] sees it.
 type Pod struct {
-	ID regions.PodID
+	ID core.PodID
 	// Slots is the batch size that the pod's engine is configured with.
 	Slots int
 	// Active is the number of unfinished requests sent to the pod.
@@ -50,8 +50,8 @@ type Pod struct {
 // EngineQueues returns the number of requests that wait inside each of a region's responsive pods, as the
 // engines' metrics report it. It includes pods that the drill marks no_metrics, because an operator who
 // runs a Balancer that needs this number would deploy engines that export it.
-func (w *World) EngineQueues(region int, m regions.ModelName) map[regions.PodID]int {
-	out := map[regions.PodID]int{}
+func (w *World) EngineQueues(region int, m core.ModelName) map[core.PodID]int {
+	out := map[core.PodID]int{}
 	for _, p := range w.regions[region].pods {
 		if p.model.Name == m && p.state == up {
 			_, out[p.id], _ = p.gpu.Gauges()
@@ -91,7 +91,7 @@ type balanced struct {
 
 // Claim implements place.Pool. Its leases take no slot, so the pool neither limits them nor learns
 // from their latency.
-func (b balanced) Claim(now time.Time, req regions.Request) (*pool.Lease, pool.Refusal) {
+func (b balanced) Claim(now time.Time, req core.Request) (*pool.Lease, pool.Refusal) {
 	a := b.s.agent
 	req.Aside = true
 	var pods []Pod
@@ -105,7 +105,7 @@ func (b balanced) Claim(now time.Time, req regions.Request) (*pool.Lease, pool.R
 		if !ok {
 			return nil, pool.Full
 		}
-		req.Pods = []regions.PodID{pods[i].ID}
+		req.Pods = []core.PodID{pods[i].ID}
 	}
 	return a.pool.Claim(now, req)
 }
@@ -118,7 +118,7 @@ type offloaded struct {
 }
 
 // Spill implements place.Spiller.
-func (o offloaded) Spill(time.Time, regions.Request, bool) (place.SpillLease, bool) {
+func (o offloaded) Spill(time.Time, core.Request, bool) (place.SpillLease, bool) {
 	to, ok := o.policy.ChooseRegion(o.s.agent.region.index, o.s.job())
 	if !ok {
 		return nil, false
@@ -130,21 +130,21 @@ func (o offloaded) Spill(time.Time, regions.Request, bool) (place.SpillLease, bo
 type freeLease struct{ to *region }
 
 // Region implements place.SpillLease.
-func (l freeLease) Region() regions.ID { return l.to.spec.Name }
+func (l freeLease) Region() core.RegionID { return l.to.spec.Name }
 
 // Uploaded does nothing, because only links between gateways are timed.
 func (freeLease) Uploaded(time.Time) {}
 
 // Endpoint implements place.SpillLease.
-func (l freeLease) Endpoint() regions.Endpoint { return l.to.endpoint }
+func (l freeLease) Endpoint() core.Endpoint { return l.to.endpoint }
 
 // Done implements place.SpillLease.
-func (freeLease) Done(time.Time, regions.Outcome) {}
+func (freeLease) Done(time.Time, core.Outcome) {}
 
 // wakeQueues makes the region's agents retry their queues after a Balancer's request has left a pod.
 // Normally the pool wakes the queues, but it does so only for leases that take a slot, and a Balancer's
 // leases take none.
-func (r *region) wakeQueues(m regions.ModelName) {
+func (r *region) wakeQueues(m core.ModelName) {
 	for _, a := range r.agents {
 		a.free(m)
 	}
@@ -152,7 +152,7 @@ func (r *region) wakeQueues(m regions.ModelName) {
 
 // outstanding returns the number of a model's requests that are on the region's pods or in its
 // queues. It is the autoscaling metric under a Balancer, whose requests the pool does not count.
-func (r *region) outstanding(m regions.ModelName) float64 {
+func (r *region) outstanding(m core.ModelName) float64 {
 	n := 0
 	for _, p := range r.pods {
 		if p.model.Name == m {

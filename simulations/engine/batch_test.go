@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 )
@@ -16,9 +16,9 @@ import (
 // batchRun is what users and regions saw in the drill batch-backlog.
 type batchRun struct {
 	errors int
-	p99    time.Duration          // of the time to first token, which includes the queue time
-	shares map[[2]string]float64  // of DNS answers, by cell and region
-	fill   map[regions.ID]float64 // mean
+	p99    time.Duration             // of the time to first token, which includes the queue time
+	shares map[[2]string]float64     // of DNS answers, by cell and region
+	fill   map[core.RegionID]float64 // mean
 }
 
 func runBatchDrill(t *testing.T, loads int) batchRun {
@@ -28,7 +28,7 @@ func runBatchDrill(t *testing.T, loads int) batchRun {
 		t.Fatal(err)
 	}
 	d.Load, d.Clients.SDK.Retries = d.Load[:loads], 0
-	run := batchRun{shares: map[[2]string]float64{}, fill: map[regions.ID]float64{}}
+	run := batchRun{shares: map[[2]string]float64{}, fill: map[core.RegionID]float64{}}
 	seconds, isLow := (d.For - d.Warm).Seconds(), map[uint64]bool{}
 	var table *director.Table
 	var delays []time.Duration
@@ -54,9 +54,9 @@ func runBatchDrill(t *testing.T, loads int) batchRun {
 				}
 			}
 			const networks = 100
-			for _, cell := range []regions.CellID{"GB", "US", "JP"} {
+			for _, cell := range []core.CellID{"GB", "US", "JP"} {
 				for i := range byte(networks) {
-					drawn, _ := director.Draw(table, "llama", regions.Client{Cell: cell, Unit: regions.Unit(netip.AddrFrom4([4]byte{10, 0, i, 0}))})
+					drawn, _ := director.Draw(table, "llama", core.Client{Cell: cell, Unit: core.Unit(netip.AddrFrom4([4]byte{10, 0, i, 0}))})
 					run.shares[[2]string{string(cell), string(drawn.Region)}] += 1 / seconds / networks
 				}
 			}

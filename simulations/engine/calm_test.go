@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 )
@@ -39,14 +39,14 @@ load: [{prompt: {median: 200, sigma: 0.3}, `+load+`}]
 		t.Fatal(err)
 	}
 	var world *World
-	var answers [16]regions.ID
+	var answers [16]core.RegionID
 	var changes [len(answers)]int
 	_, err = Watch(t.Context(), d, &Rhumb{}, Observer{
 		Begin: func(w *World) { world = w },
 		Planned: func(p Planning) {
 			for i := range answers {
-				network := regions.Unit(netip.AddrFrom4([4]byte{10, 0, byte(i), 0}))
-				drawn, _ := director.Draw(p.Table, "llama", regions.Client{Cell: "GB", Unit: network})
+				network := core.Unit(netip.AddrFrom4([4]byte{10, 0, byte(i), 0}))
+				drawn, _ := director.Draw(p.Table, "llama", core.Client{Cell: "GB", Unit: network})
 				if drawn.Region != answers[i] && world.Now() > d.Warm && world.Now() < d.For {
 					changes[i]++
 				}

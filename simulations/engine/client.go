@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
@@ -18,7 +18,7 @@ type request struct {
 	load    *load
 	client  *client
 	host    *hostState
-	model   regions.ModelName
+	model   core.ModelName
 	work    work
 	arrived time.Duration
 
@@ -273,16 +273,16 @@ func (q *request) arrive() {
 	q.noteRegion(q.region)
 	who := q.w.population.identity(int(q.client.cell), q.client.prefix)
 	a := r.nextAgent()
-	var class regions.Class
+	var class core.Class
 	if q.w.native() { // the models of other products have no priorities
 		class = q.load.class
 	}
 	if !a.pool.UsesSpareCapacity(class) {
 		a.clients.Arrived(q.w.clock.Time(), who.Unit.Addr(), q.model, q.w.net.Shortest(int(q.client.cell), q.region))
 	}
-	s := a.enter(regions.Request{
+	s := a.enter(core.Request{
 		Model: q.model, Client: who.Unit.Addr(), Replayable: true, Streams: q.work.streams, Affinity: q.work.affinity(),
-		Residency: regions.Residency(q.load.spec.Geography), Class: class,
+		Residency: core.Residency(q.load.spec.Geography), Class: class,
 	}, q.remaining(), q, guestTurn{})
 	if !s.over {
 		q.exchange = s
@@ -438,7 +438,7 @@ func (q *request) finish(failed bool) {
 	} else {
 		q.load.maybeContinue(q)
 	}
-	if q.load.class >= regions.ClassNormal {
+	if q.load.class >= core.ClassNormal {
 		q.w.recorder.Request(out)
 	}
 	if notify := q.w.observer.Ended; notify != nil {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -26,9 +26,9 @@ const (
 // connectProxy simulates the rhumb connect of one client network, for one model. It runs the production choice of
 // region, retry policy and resume limits.
 type connectProxy struct {
-	route    []regions.ID  // the last good route, or nil
-	routeDue time.Duration // when a request may refresh it
-	down     map[regions.ID]bool
+	route    []core.RegionID // the last good route, or nil
+	routeDue time.Duration   // when a request may refresh it
+	down     map[core.RegionID]bool
 	budgets  retry.Budgets
 	futility retry.Futility
 }
@@ -36,7 +36,7 @@ type connectProxy struct {
 // relay is the state of a request in a connectProxy. A retry by the SDK starts a new one.
 type relay struct {
 	*connectProxy
-	req     regions.Request
+	req     core.Request
 	policy  retry.Policy
 	resumes resume.Resumes
 	// delivered counts the tokens that the client has from earlier regions, and received those from the current one.
@@ -51,9 +51,9 @@ func (w *World) usesConnect() bool {
 // beginRelay passes a try to the client's proxy.
 func (q *request) beginRelay() {
 	if q.host.proxy == nil {
-		q.host.proxy = &connectProxy{down: map[regions.ID]bool{}}
+		q.host.proxy = &connectProxy{down: map[core.RegionID]bool{}}
 	}
-	r := &relay{connectProxy: q.host.proxy, req: regions.Request{Model: q.model}}
+	r := &relay{connectProxy: q.host.proxy, req: core.Request{Model: q.model}}
 	r.policy = retry.Policy{Search: &place.Search{Request: &r.req}, Futility: &r.futility}
 	r.policy.Tries = retry.Tries{Budgets: &r.budgets, Model: q.model, Replays: connectReplays, Misses: proxy.DefaultLimits().Misses}
 	r.policy.Tries.Begin(q.w.clock.Time(), &r.req)
@@ -83,7 +83,7 @@ func (q *request) fetchRoute() time.Duration {
 		if p.route == nil && !slices.ContainsFunc(w.regions, func(r *region) bool { return len(r.spec.Geographies) > 0 }) {
 			took = min(took, place.RouteWait)
 		}
-		route := make([]regions.ID, len(a.Regions))
+		route := make([]core.RegionID, len(a.Regions))
 		for i, r := range a.Regions {
 			route[i] = w.regions[r].spec.Name
 		}
@@ -113,7 +113,7 @@ func (q *request) moveOn() {
 }
 
 // isDown reports whether the proxy has found a region down, and its health checks still fail.
-func (q *request) isDown(id regions.ID) bool {
+func (q *request) isDown(id core.RegionID) bool {
 	if !q.w.byName[id].unreachable() {
 		delete(q.relay.down, id)
 	}
@@ -241,10 +241,10 @@ func (q *request) resumeElsewhere(result retry.Result, f retry.Facts) {
 }
 
 // routeEntry is a region of a proxy's route, as a [place.SpillLease]. It holds no slot.
-type routeEntry regions.ID
+type routeEntry core.RegionID
 
-func (e routeEntry) Region() regions.ID { return regions.ID(e) }
-func (routeEntry) Uploaded(time.Time)   {}
+func (e routeEntry) Region() core.RegionID { return core.RegionID(e) }
+func (routeEntry) Uploaded(time.Time)      {}
 
-func (routeEntry) Endpoint() regions.Endpoint      { return regions.Endpoint{} }
-func (routeEntry) Done(time.Time, regions.Outcome) {}
+func (routeEntry) Endpoint() core.Endpoint      { return core.Endpoint{} }
+func (routeEntry) Done(time.Time, core.Outcome) {}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 )
@@ -45,7 +45,7 @@ func TestConnectUsesADrainedRegionLast(t *testing.T) {
 	const drainUS, drainAP = "{at: 8s, do: drain, region: us}, ", "{at: 8s, do: drain, region: ap}, "
 	for name, c := range map[string]struct {
 		timeline     string
-		unused, used regions.ID
+		unused, used core.RegionID
 	}{
 		"another is in service": {drainUS + "{at: 20s, do: lose-region, region: eu}", "us", "ap"},
 		"the other is killed":   {drainUS + drainAP + "{at: 20s, do: lose-region, region: eu}", "ap", "us"},

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 )
 
 // maxConnectionAge is the gateway's default limit on the age of a connection.
@@ -15,7 +15,7 @@ var maxConnectionAge = guard.DefaultLimits().Age
 // them when the plan moves their clients to other regions.
 type shedding struct {
 	conns []scheduledConn
-	share map[regions.ModelName]regions.Permille // latest share of connections to close
+	share map[core.ModelName]core.Permille // latest share of connections to close
 }
 
 // scheduledConn is a client's connection with the production schedule for closing it.
@@ -49,9 +49,9 @@ func (r *region) openConns(all []scheduledConn) []scheduledConn {
 
 // scheduleCloses schedules the closing of client connections, as [guard.Guard] does. row is a director's
 // spillover plan for this region and one model, which says which connections should move elsewhere.
-func (r *region) scheduleCloses(row *regions.SpillRow) {
+func (r *region) scheduleCloses(row *core.SpillRow) {
 	s, now := &r.shedding, r.w.clock.Time()
-	if s.share[row.Model] == 0 && row.Leave == 0 && row.Rehome == (regions.AgeRange{}) {
+	if s.share[row.Model] == 0 && row.Leave == 0 && row.Rehome == (core.AgeRange{}) {
 		return
 	}
 	s.share[row.Model] = row.Leave

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -76,7 +76,7 @@ func TestMovedNetworksNarrowScopes(t *testing.T) {
 		"1.0.5.0/24": "US~west 1.0.5.0/24", "1.0.4.0/24": "US 1.0.4.0/24", "1.0.9.0/24": "US 1.0.8.0/21", "1.0.16.0/24": "US 1.0.16.0/20",
 	} {
 		p := netip.MustParsePrefix(unit)
-		c := m.correct(regions.Client{Unit: p, Cell: "US", Scope: netip.PrefixFrom(p.Addr(), blockBits).Masked()})
+		c := m.correct(core.Client{Unit: p, Cell: "US", Scope: netip.PrefixFrom(p.Addr(), blockBits).Masked()})
 		if got := string(c.Cell) + " " + c.Scope.String(); got != want {
 			t.Errorf("%s: got %s, want %s", unit, got, want)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/beat"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
 )
@@ -22,16 +22,16 @@ type directorNode struct {
 	w        *World
 	index    int
 	name     string
-	location regions.Location
+	location core.Location
 
 	down       bool
 	isolated   bool          // cut off from gossip
 	replyDelay time.Duration // delay of DNS replies while the director is cut off
 	delay      time.Duration // extra delay on outgoing messages
 	skew       time.Duration // clock offset
-	reports    map[regions.AgentID]regions.Report
+	reports    map[core.AgentID]core.Report
 	changed    bool
-	snapshot   regions.Snapshot
+	snapshot   core.Snapshot
 	findings   mind.Findings
 	probed     []probeHistory // by region
 	controller *mind.Mind
@@ -66,16 +66,16 @@ func (d *directorNode) restart() {
 }
 
 // start starts the director from saved reports and planner state.
-func (d *directorNode) start(reports map[regions.AgentID]regions.Report, control director.Control) {
+func (d *directorNode) start(reports map[core.AgentID]core.Report, control director.Control) {
 	d.down = false
 	if !d.w.native() {
 		return
 	}
 	d.generation++
 	d.replyDelay, d.headroom = 0, director.Headroom{}
-	d.reports, d.findings, d.table = map[regions.AgentID]regions.Report{}, mind.Findings{}, nil
+	d.reports, d.findings, d.table = map[core.AgentID]core.Report{}, mind.Findings{}, nil
 	d.probed = make([]probeHistory, len(d.w.regions))
-	d.snapshot, d.census = regions.Snapshot{}, census.New()
+	d.snapshot, d.census = core.Snapshot{}, census.New()
 	d.surveyed, d.geo = &census.Result{}, &geoMap{population: &d.w.population}
 	maps.Copy(d.reports, reports)
 	d.changed = len(reports) > 0
@@ -102,7 +102,7 @@ func (d *directorNode) start(reports map[regions.AgentID]regions.Report, control
 // step applies corrections to the GeoIP map, evaluates region health and replans when due.
 func (d *directorNode) step() {
 	if d.changed {
-		d.snapshot = regions.NewSnapshot(slices.Collect(maps.Values(d.reports)))
+		d.snapshot = core.NewSnapshot(slices.Collect(maps.Values(d.reports)))
 		d.changed = false
 	}
 	if moves, changed := d.controller.Moves(d.surveyed, d.snapshot); changed {
@@ -151,7 +151,7 @@ func (d *directorNode) probe() {
 type probeHistory struct{ dialed, signed time.Time }
 
 // probeRegion probes one region. That takes one round trip on the held connection, and three on a new one.
-func (d *directorNode) probeRegion(r *region, known *regions.Region) {
+func (d *directorNode) probeRegion(r *region, known *core.Region) {
 	began, generation := d.w.clock.Time(), d.generation // without skew, so that a clock jump cannot reorder probes
 	history, trips := &d.probed[r.index], 1
 	isNew := mind.NeedsConnection(history.dialed, began)
@@ -170,7 +170,7 @@ func (d *directorNode) probeRegion(r *region, known *regions.Region) {
 	case r.down:
 		took, answered, refused = d.w.net.Watcher(d.index, r.index), false, true
 	}
-	var statuses []*regions.Status
+	var statuses []*core.Status
 	if answered && isSigned && !d.w.gossipOnly {
 		statuses = r.probeResponse()
 	}
@@ -182,7 +182,7 @@ func (d *directorNode) probeRegion(r *region, known *regions.Region) {
 			*history = probeHistory{}
 		}
 		for _, s := range statuses {
-			d.receive(regions.Report{Status: s, Heard: d.now()})
+			d.receive(core.Report{Status: s, Heard: d.now()})
 		}
 		if f := d.findings.Of(r.spec.Name); refused && f.RecordRefusal(began) || !refused && f.Record(began, answered) {
 			d.step()
@@ -248,7 +248,7 @@ func (d *directorNode) sendSpillRows() {
 }
 
 // applySpillRows applies a director's spillover budgets and its requests to close connections.
-func (a *agent) applySpillRows(rows []regions.SpillRow) {
+func (a *agent) applySpillRows(rows []core.SpillRow) {
 	if a.ended {
 		return
 	}
@@ -262,8 +262,8 @@ func (a *agent) applySpillRows(rows []regions.SpillRow) {
 
 // probeResponse returns the statuses that the region includes in its reply to a director's
 // probe.
-func (r *region) probeResponse() []*regions.Status {
-	var out []*regions.Status
+func (r *region) probeResponse() []*core.Status {
+	var out []*core.Status
 	for _, a := range r.agents {
 		if !a.ended && !a.inactive && a.heartbeat.status != nil {
 			a.version++
@@ -341,9 +341,9 @@ func (r *Rhumb) Answer(ns int, q Question) (Answer, bool) {
 // rankedKey identifies the clients that get the same answer.
 type rankedKey struct {
 	name   serviceName
-	cell   regions.CellID
-	first  regions.ID
-	beside regions.ID
+	cell   core.CellID
+	first  core.RegionID
+	beside core.RegionID
 }
 
 // ranked returns a decision's regions, best first. Like the real name server, it caches the
@@ -377,7 +377,7 @@ func (w *World) capacityHistory() []credit.Account {
 					pods = max(pods, to)
 				}
 			}
-			out = append(out, credit.Past(r.spec.Name, m.Name, regions.Slots(pods*m.Slots), w.clock.Time()))
+			out = append(out, credit.Past(r.spec.Name, m.Name, core.Slots(pods*m.Slots), w.clock.Time()))
 		}
 	}
 	return out

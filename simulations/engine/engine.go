@@ -21,8 +21,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/mesh"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/clock"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
@@ -46,15 +46,15 @@ type World struct {
 	net               *network.Network
 	population        population
 	regions           []*region
-	byName            map[regions.ID]*region
+	byName            map[core.RegionID]*region
 	nameTable         *names.Table // see [World.modelNames]
 	directors         []*directorNode
 	providers         []*provider
 	loads             []*load
 	recorder          *simulations.Recorder
-	order             [][]int        // for each cell, the name servers, nearest first
-	nearest           []int          // for each cell, the nearest region
-	trips             []regions.Trip // region-to-region RTTs as reported by agents
+	order             [][]int     // for each cell, the name servers, nearest first
+	nearest           []int       // for each cell, the nearest region
+	trips             []core.Trip // region-to-region RTTs as reported by agents
 	firstByteTimeouts *clock.Line[try]
 	idle              []*request          // finished requests, for reuse
 	open              int                 // requests in flight
@@ -138,7 +138,7 @@ func (f *Files) newWorld(d *simulations.Drill, p Policy) (*World, error) {
 	if err := checkFaults(d); err != nil {
 		return nil, err
 	}
-	w := &World{drill: d, policy: p, rng: rand.New(rand.NewPCG(d.Seed, 1)), providers: newProviders(d), byName: map[regions.ID]*region{}}
+	w := &World{drill: d, policy: p, rng: rand.New(rand.NewPCG(d.Seed, 1)), providers: newProviders(d), byName: map[core.RegionID]*region{}}
 	// The fleet starts before the clients. A real director does not answer until every region has had time to
 	// report, because its first plan would send all clients to the first region that it hears from.
 	w.clock = clock.StartingAt(-beat.SyncGrace)
@@ -152,7 +152,7 @@ func (f *Files) newWorld(d *simulations.Drill, p Policy) (*World, error) {
 	if err != nil {
 		return nil, err
 	}
-	var ids []regions.ID
+	var ids []core.RegionID
 	for i := range d.World.Regions {
 		r := w.newRegion(i, &d.World.Regions[i], spots.Regions[i].At)
 		w.regions = append(w.regions, r)
@@ -194,7 +194,7 @@ func (w *World) measureRTTs() {
 		for j, other := range w.regions {
 			if i != j {
 				c.Regions = append(c.Regions, wire.RegionHash(other.spec.Name))
-				c.Rtt = append(c.Rtt, uint32(r.reportedRTT(regions.MicrosOf(w.net.Peers[i][j]))))
+				c.Rtt = append(c.Rtt, uint32(r.reportedRTT(core.MicrosOf(w.net.Peers[i][j]))))
 			}
 		}
 		all[i] = mesh.Said{Region: r.spec.Name, Coord: c}
@@ -203,7 +203,7 @@ func (w *World) measureRTTs() {
 }
 
 // share converts thousandths to a fraction.
-func share(p regions.Permille) float64 { return float64(p) / float64(regions.Whole) }
+func share(p core.Permille) float64 { return float64(p) / float64(core.Whole) }
 
 // native reports whether the policy uses Rhumb's directors.
 func (w *World) native() bool { return w.rhumb() != nil }

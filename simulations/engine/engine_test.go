@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -263,7 +263,7 @@ func count(r *simulations.Result, from, to int, of func(simulations.Second) int)
 	return n
 }
 
-func servedBy(r *simulations.Result, id regions.ID, from, to int) int {
+func servedBy(r *simulations.Result, id core.RegionID, from, to int) int {
 	for i, have := range r.Regions {
 		if have == id {
 			return count(r, from, to, func(s simulations.Second) int { return s.Served[i] })

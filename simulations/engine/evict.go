@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
@@ -105,7 +105,7 @@ func (s *exchange) describe(p *pod, silence time.Duration) evict.Request {
 
 // review carries out the decision about a request.
 func (s *exchange) review(at evict.Destination, r evict.Request) {
-	at.Redundant = at.Redundant || s.search.Places.CanMove(s.now(), regions.Request{Model: s.req.Model}, false, false)
+	at.Redundant = at.Redundant || s.search.Places.CanMove(s.now(), core.Request{Model: s.req.Model}, false, false)
 	if at.Health == evict.Frozen {
 		others := s.agent.pool.HasOther(s.req, s.pod.id)
 		r.Elsewhere = s.search.Places.CanMove(s.now(), s.req, others, s.started)
@@ -121,12 +121,12 @@ func (s *exchange) review(at evict.Destination, r evict.Request) {
 			s.cancel()
 		}
 	case do == evict.Fail:
-		s.abandon(regions.EndTimeout)
+		s.abandon(core.EndTimeout)
 		s.end(broken)
 	case do == evict.Move:
 		r := s.result(retry.Sent, retry.Stalled)
 		s.countTokens()
-		s.abandon(regions.EndPodLost)
+		s.abandon(core.EndPodLost)
 		s.decide(r, retry.Alive)
 	}
 }
@@ -211,7 +211,7 @@ func (s *exchange) queueCopy(why evict.Reason) {
 		c.dispatch(err)
 	case ticket.Polls():
 		a.w.clock.Every(a.w.clock.Now()+a.admit.Poll, a.admit.Poll, func() bool {
-			return !a.ended && a.queues.Poll(s.now(), s.req.Model, regions.ForSlot)
+			return !a.ended && a.queues.Poll(s.now(), s.req.Model, core.ForSlot)
 		})
 	}
 }
@@ -222,7 +222,7 @@ func (s *exchange) dispatchCopy(err error) {
 	case !s.over:
 		s.dispatch(err)
 	case !to.None():
-		to.Done(s.now(), regions.Outcome{End: regions.EndClientGone})
+		to.Done(s.now(), core.Outcome{End: core.EndClientGone})
 	}
 }
 
@@ -279,7 +279,7 @@ func (c copyCaller) first() {
 	winner := s.copy
 	s.detachCopy(true)
 	s.delivered = s.tokensSent()
-	s.abandon(regions.EndClientGone)
+	s.abandon(core.EndClientGone)
 	s.remote = winner
 	winner.policy.Tries.Replays = proxy.DefaultLimits().Replays
 	if s.started {

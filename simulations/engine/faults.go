@@ -8,7 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
 	"github.com/rhumb-lb/rhumb/simulations/internal/workload"
@@ -311,7 +311,7 @@ func when(on bool, d time.Duration) time.Duration {
 
 // node returns the network node of the named region or director.
 func (w *World) node(name string) network.Node {
-	if r := w.byName[regions.ID(name)]; r != nil {
+	if r := w.byName[core.RegionID(name)]; r != nil {
 		return network.Region(r.index)
 	}
 	return network.Director(slices.IndexFunc(w.directors, func(d *directorNode) bool { return d.name == name }))

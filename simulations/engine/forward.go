@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
@@ -21,7 +21,7 @@ type guestTurn struct {
 }
 
 // Forward leases the region in which a request that no local pod can serve takes its turn.
-func (o overflow) Forward(now time.Time, req regions.Request) (*place.QueueLease, bool) {
+func (o overflow) Forward(now time.Time, req core.Request) (*place.QueueLease, bool) {
 	lease, ok := o.Spiller.Forward(now, req)
 	if ok {
 		lease.SpillLease = o.watch(now, &req, lease.SpillLease, true)
@@ -30,7 +30,7 @@ func (o overflow) Forward(now time.Time, req regions.Request) (*place.QueueLease
 }
 
 // Join leases a place in the queue of a region that has a shorter one.
-func (o overflow) Join(now time.Time, req regions.Request, region regions.ID) (*place.QueueLease, bool) {
+func (o overflow) Join(now time.Time, req core.Request, region core.RegionID) (*place.QueueLease, bool) {
 	lease, ok := o.Spiller.Join(now, req, region)
 	if ok {
 		lease.SpillLease = o.watch(now, &req, lease.SpillLease, true)
@@ -71,7 +71,7 @@ func (s *exchange) askForTurn() guestTurn {
 // busyWait returns how long the request may wait here while its pods are working, or zero if it has a timeout.
 func (s *exchange) busyWait() time.Duration {
 	limit := s.agent.admit.BusyWaitLimit(s.req)
-	if hasRun := s.req.Same != (regions.Fingerprint{}); hasRun {
+	if hasRun := s.req.Same != (core.Fingerprint{}); hasRun {
 		return limit
 	}
 	return max(0, limit-s.turn.age)

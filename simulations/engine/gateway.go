@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
@@ -52,7 +52,7 @@ type requestEvent struct {
 type exchange struct {
 	agent   *agent
 	caller  caller
-	req     regions.Request
+	req     core.Request
 	work    work
 	begun   time.Time
 	search  place.Search
@@ -114,7 +114,7 @@ type overflow struct {
 }
 
 // Spill implements place.Spiller.
-func (o overflow) Spill(now time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
+func (o overflow) Spill(now time.Time, req core.Request, must bool) (place.SpillLease, bool) {
 	lease, ok := o.Spiller.Spill(now, req, must)
 	if !ok {
 		return nil, false
@@ -123,7 +123,7 @@ func (o overflow) Spill(now time.Time, req regions.Request, must bool) (place.Sp
 }
 
 // watch reports a lease, and later its end, to the observer.
-func (o overflow) watch(now time.Time, req *regions.Request, lease place.SpillLease, must bool) place.SpillLease {
+func (o overflow) watch(now time.Time, req *core.Request, lease place.SpillLease, must bool) place.SpillLease {
 	notify := o.agent.w.observer.Spilled
 	if notify == nil {
 		return lease
@@ -145,13 +145,13 @@ type watchedLease struct {
 }
 
 // Done implements place.SpillLease.
-func (l *watchedLease) Done(now time.Time, out regions.Outcome) {
+func (l *watchedLease) Done(now time.Time, out core.Outcome) {
 	l.SpillLease.Done(now, out)
 	l.ended()
 }
 
 // enter starts a request at the agent. req.From is set for a spilled request.
-func (a *agent) enter(req regions.Request, k work, g caller, turn guestTurn) *exchange {
+func (a *agent) enter(req core.Request, k work, g caller, turn guestTurn) *exchange {
 	limits := proxy.DefaultLimits()
 	req.PromptBytes, req.Prefix = k.prompt*bytesPerToken, nil
 	req.BodyBytes = req.PromptBytes
@@ -209,18 +209,18 @@ func (s *exchange) cancel() {
 	if s.ticket != nil {
 		_ = s.agent.queues.Withdraw(s.now(), s.ticket, admit.Late)
 	}
-	s.abandon(regions.EndClientGone)
+	s.abandon(core.EndClientGone)
 	s.close()
 }
 
 // abandon aborts the current attempt and releases its lease.
-func (s *exchange) abandon(how regions.End) {
+func (s *exchange) abandon(how core.End) {
 	if s.remote != nil {
 		s.remote.cancel()
 		s.remote = nil
 	}
 	if s.spillLease != nil {
-		s.spillLease.Done(s.now(), regions.Outcome{End: how, SawBytes: s.started})
+		s.spillLease.Done(s.now(), core.Outcome{End: how, SawBytes: s.started})
 		s.spillLease = nil
 	}
 	if s.lease != nil {

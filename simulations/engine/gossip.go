@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/beat"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
 	"github.com/rhumb-lb/rhumb/simulations/globe"
 )
@@ -25,12 +25,12 @@ const (
 // heartbeat sends an agent's latest status on the production schedule.
 type heartbeat struct {
 	beat.Beats
-	status *regions.Status
+	status *core.Status
 	wakeAt time.Time // the latest time for which a send was scheduled
 }
 
 // renewStatus replaces the agent's status and sends it if a heartbeat is due.
-func (a *agent) renewStatus(s *regions.Status) {
+func (a *agent) renewStatus(s *core.Status) {
 	a.heartbeat.status = s
 	a.heartbeat.Renewed(a.w.clock.Time())
 	a.sendHeartbeat()
@@ -57,18 +57,18 @@ func (a *agent) sendHeartbeat() {
 }
 
 // sendStatus sends an agent's status directly to every director.
-func (w *World) sendStatus(a *agent, s *regions.Status) {
+func (w *World) sendStatus(a *agent, s *core.Status) {
 	r := a.region
 	for _, d := range w.directors {
 		if d.down || d.isolated || !w.net.Hears(d.index, r.index) || w.net.Lost(r.index) {
 			continue
 		}
-		w.clock.After(w.net.Watcher(d.index, r.index)/2, func() { d.receive(regions.Report{Status: s, Heard: d.now(), Said: d.now()}) })
+		w.clock.After(w.net.Watcher(d.index, r.index)/2, func() { d.receive(core.Report{Status: s, Heard: d.now(), Said: d.now()}) })
 	}
 }
 
 // receive stores a report if it is newer than the one held.
-func (d *directorNode) receive(r regions.Report) {
+func (d *directorNode) receive(r core.Report) {
 	if d.down {
 		return
 	}
@@ -92,8 +92,8 @@ type urgent struct{ draining, serving bool }
 // digest models gossip repair. A digest announces the agent's latest status, so that members that
 // lack the status fetch it. Those members are the directors that the agent cannot reach, and the
 // agents of other regions, which never receive the status directly.
-func (a *agent) digest(s *regions.Status) {
-	u := urgent{s.Draining, slices.ContainsFunc(s.Models, func(m regions.ModelStatus) bool { return m.Slots > 0 })}
+func (a *agent) digest(s *core.Status) {
+	u := urgent{s.Draining, slices.ContainsFunc(s.Models, func(m core.ModelStatus) bool { return m.Slots > 0 })}
 	changed := u != a.urgent
 	if a.urgent = u; !changed && (a.version+uint64(7*a.region.index))%digestEvery != 0 {
 		return
@@ -105,7 +105,7 @@ func (a *agent) digest(s *regions.Status) {
 		for _, d := range a.w.directors {
 			for _, o := range d.peers() {
 				if r, ok := o.reports[a.id]; ok && !d.isolated {
-					d.receive(regions.Report{Status: r.Status, Heard: r.Heard.Add(d.skew - o.skew)})
+					d.receive(core.Report{Status: r.Status, Heard: r.Heard.Add(d.skew - o.skew)})
 				}
 			}
 		}
@@ -139,7 +139,7 @@ func (a *agent) copyView(d *directorNode) {
 		for i := range all {
 			all[i].Heard = all[i].Heard.Add(-d.skew)
 		}
-		a.view = regions.NewSnapshot(all)
+		a.view = core.NewSnapshot(all)
 	}
 }
 
@@ -168,17 +168,17 @@ func (d *directorNode) syncState() {
 	o.mergeReports(d)
 }
 
-// mergeReports merges a peer's reports. Each report is treated as at least regions.SecondHand old, because
+// mergeReports merges a peer's reports. Each report is treated as at least core.SecondHand old, because
 // a relayed status does not prove that its agent is alive.
 func (d *directorNode) mergeReports(o *directorNode) {
-	latest := d.now().Add(-regions.SecondHand)
+	latest := d.now().Add(-core.SecondHand)
 	for _, id := range sorted(o.reports) {
 		r := o.reports[id]
 		heard := r.Heard.Add(d.skew - o.skew)
 		if heard.After(latest) {
 			heard = latest
 		}
-		d.receive(regions.Report{Status: r.Status, Heard: heard})
+		d.receive(core.Report{Status: r.Status, Heard: heard})
 	}
 }
 

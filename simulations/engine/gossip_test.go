@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
 	"github.com/rhumb-lb/rhumb/simulations/internal/members"
 )
@@ -23,7 +23,7 @@ var (
 // gossipFleet abstracts over the engine's gossip model and real gossip members.
 type gossipFleet struct {
 	pass func(time.Duration)
-	lose func(regions.Permille)
+	lose func(core.Permille)
 	// cut cuts the first director off from the first region.
 	cut func()
 	// drain sets a region's draining flag.
@@ -52,7 +52,7 @@ func modelled(t *testing.T) gossipFleet {
 	w.begin()
 	return gossipFleet{
 		pass: func(d time.Duration) { w.clock.Run(w.clock.Now() + d) },
-		lose: func(p regions.Permille) {
+		lose: func(p core.Permille) {
 			for i := range w.net.Weather {
 				w.net.Weather[i].Loss = share(p)
 			}
@@ -134,7 +134,7 @@ func changes(g gossipFleet, director, region, times int) (all []time.Duration) {
 }
 
 // measure collects the gossip delays that affect drills.
-func measure(g gossipFleet, minute time.Duration, losses ...regions.Permille) figures {
+func measure(g gossipFleet, minute time.Duration, losses ...core.Permille) figures {
 	out := figures{}
 	g.pass(20 * time.Second)
 	for _, loss := range losses {
@@ -173,9 +173,9 @@ var whole = flag.Bool("whole", false, "run the long comparison of the gossip mod
 // peer selection and are only printed.
 func TestGossipIsAsReal(t *testing.T) {
 	// Relayed statuses refresh every ten seconds. Fewer than six periods would be too noisy.
-	minute, losses := time.Minute, []regions.Permille{100}
+	minute, losses := time.Minute, []core.Permille{100}
 	if *whole {
-		minute, losses = 5*time.Minute, []regions.Permille{0, 100, 300}
+		minute, losses = 5*time.Minute, []core.Permille{0, 100, 300}
 	}
 	model := measure(modelled(t), minute, losses...)
 	members.Run(t, members.Options{Regions: fleetRegions, Agents: len(fleetRegions), Directors: fleetDirectors, Seed: 1}, func(w *members.Fleet) {

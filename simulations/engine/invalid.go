@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -45,7 +45,7 @@ func (w *World) sendUnservable(f *simulations.Fault, k work) {
 		model = r.spec.Models[0].Name
 	}
 	if !r.unreachable() {
-		req := regions.Request{Model: model, Client: invalidClientAddr, Replayable: true, Streams: k.streams}
+		req := core.Request{Model: model, Client: invalidClientAddr, Replayable: true, Streams: k.streams}
 		r.nextAgent().enter(req, k, invalidClient{}, guestTurn{})
 	}
 }

@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -12,13 +12,13 @@ import (
 
 // limitLink applies a fault of kind "link".
 func (w *World) limitLink(f *simulations.Fault) func() {
-	end := func(name regions.ID) int {
+	end := func(name core.RegionID) int {
 		if name == "" {
 			return network.AnyRegion
 		}
 		return w.byName[name].index
 	}
-	return w.net.AddLink(network.Link{A: end(f.Region), B: end(regions.ID(f.To)), Mbit: f.Mbit, Loss: share(f.Loss)})
+	return w.net.AddLink(network.Link{A: end(f.Region), B: end(core.RegionID(f.To)), Mbit: f.Mbit, Loss: share(f.Loss)})
 }
 
 // connects reports whether packets pass between the gateways of two regions.

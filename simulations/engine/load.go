@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 	"github.com/rhumb-lb/rhumb/simulations/engine/trace"
@@ -19,7 +19,7 @@ import (
 type load struct {
 	w             *World
 	spec          *simulations.Load
-	class         regions.Class
+	class         core.Class
 	name          int     // identifies the DNS name: the index of the first load that uses it
 	rate          float64 // mean requests per second
 	maxFactor     float64 // upper bound on the result of the factor method
@@ -43,7 +43,7 @@ func (w *World) newLoad(f *Files, i int) (*load, error) {
 	spec := &w.drill.Load[i]
 	l := &load{w: w, spec: spec, rng: LoadDraws(w.drill, i), maxFactor: workload.MaxFactor(w.drill, spec)}
 	l.talkDraws = l.rng
-	l.class, _ = regions.ParseClass(spec.Priority) // normal if empty
+	l.class, _ = core.ParseClass(spec.Priority) // normal if empty
 	l.name = slices.IndexFunc(w.drill.Load, func(x simulations.Load) bool { return w.nameOf(&x) == w.nameOf(spec) })
 	prompt, answer := workload.Mean(spec.Prompt), workload.Mean(spec.Answer)
 	var err error
@@ -214,7 +214,7 @@ func (l *load) startRequest(c *client, prompt, answer int, recorded []gpu.Prefix
 	q := w.allocRequest()
 	*q = request{
 		w: w, id: w.requestCount, load: l, client: c, host: &c.hosts[l.name], model: l.spec.Model, arrived: w.clock.Now(), server: -1, front: -1, generation: q.generation,
-		work: l.work(prefixes, prompt, answer, regions.Permille(l.rng.IntN(int(regions.Whole))) < l.spec.Streams),
+		work: l.work(prefixes, prompt, answer, core.Permille(l.rng.IntN(int(core.Whole))) < l.spec.Streams),
 	}
 	q.begin()
 }

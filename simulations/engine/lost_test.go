@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // TestAnswersAvoidLostRegions checks that within three seconds of losing most of the fleet, no new
@@ -15,7 +15,7 @@ func TestAnswersAvoidLostRegions(t *testing.T) {
 	const at, within = 20 * time.Second, 3 * time.Second
 	for _, c := range []struct {
 		name, world, timeline string
-		lost                  map[regions.ID]bool
+		lost                  map[core.RegionID]bool
 	}{
 		{
 			"two of three die", `
@@ -23,7 +23,7 @@ func TestAnswersAvoidLostRegions(t *testing.T) {
     - {name: us, at: aws/us-east-1, models: [{name: llama, pods: 4, slots: 16}]}
     - {name: ap, at: aws/ap-northeast-1, models: [{name: llama, pods: 4, slots: 16}]}`, `
   - {at: 20s, do: lose-region, region: eu}
-  - {at: 20s, do: lose-region, region: us}`, map[regions.ID]bool{"eu": true, "us": true},
+  - {at: 20s, do: lose-region, region: us}`, map[core.RegionID]bool{"eu": true, "us": true},
 		},
 		{
 			"two of three vanish", `
@@ -31,13 +31,13 @@ func TestAnswersAvoidLostRegions(t *testing.T) {
     - {name: us, at: aws/us-east-1, models: [{name: llama, pods: 4, slots: 16}]}
     - {name: ap, at: aws/ap-northeast-1, models: [{name: llama, pods: 4, slots: 16}]}`, `
   - {at: 20s, do: hide-region, region: eu}
-  - {at: 20s, do: hide-region, region: us}`, map[regions.ID]bool{"eu": true, "us": true},
+  - {at: 20s, do: hide-region, region: us}`, map[core.RegionID]bool{"eu": true, "us": true},
 		},
 		{
 			"the larger of two", `
     - {name: eu, at: aws/eu-west-1, models: [{name: llama, pods: 7, slots: 16}]}
     - {name: us, at: aws/us-east-1, models: [{name: llama, pods: 3, slots: 16}]}`, `
-  - {at: 20s, do: hide-region, region: eu}`, map[regions.ID]bool{"eu": true},
+  - {at: 20s, do: hide-region, region: eu}`, map[core.RegionID]bool{"eu": true},
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

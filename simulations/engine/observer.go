@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/mind"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
@@ -23,7 +23,7 @@ type Observer struct {
 	// Planned is called when a Rhumb director computes a plan.
 	Planned func(Planning)
 	// Entered is called when a request, spilled or not, reaches a gateway.
-	Entered func(at Process, m regions.ModelName)
+	Entered func(at Process, m core.ModelName)
 	// Reached is called when a client's request arrives in a region, from the client or by spillover.
 	Reached func(request uint64, l *simulations.Load, r *simulations.Region)
 	// Hosted is called when a client's request is sent to a hosted provider.
@@ -48,14 +48,14 @@ type Planning struct {
 // Harm describes an attempt on a pod that passes its probes, but returns an error or is stalled.
 type Harm struct {
 	Request uint64
-	Region  regions.ID
-	Model   regions.ModelName
+	Region  core.RegionID
+	Model   core.ModelName
 	Stalled bool
 }
 
 // Process identifies one run of an agent.
 type Process struct {
-	Agent regions.AgentID
+	Agent core.AgentID
 	Epoch uint64
 }
 
@@ -65,7 +65,7 @@ func (a *agent) process() Process { return Process{a.id, a.epoch} }
 // number of active requests for the model at that gateway.
 type Repeat struct {
 	Process
-	Model   regions.ModelName
+	Model   core.ModelName
 	Cause   retry.Cause
 	Running int
 	// Right is true if this event is not a new retry but a refund: an earlier retry succeeded on another
@@ -76,11 +76,11 @@ type Repeat struct {
 // Spill describes a spillover lease granted to a request.
 type Spill struct {
 	Process
-	Source, To regions.ID
-	Model      regions.ModelName
+	Source, To core.RegionID
+	Model      core.ModelName
 	Guest      bool // the request had already been spilled once
 	Must       bool // there was no local pod to wait for
-	Budget     regions.MilliSlots
+	Budget     core.MilliSlots
 	Counted    time.Duration // when the gateway last refreshed its spillover budgets
 }
 
@@ -123,7 +123,7 @@ func (w *World) Left() []string {
 
 // BusyPods returns the summed utilization of a region's ready pods of a model: each one's share of slots in use, or 1 if
 // prompts are waiting for their turn.
-func (w *World) BusyPods(region regions.ID, m regions.ModelName) float64 {
+func (w *World) BusyPods(region core.RegionID, m core.ModelName) float64 {
 	sum := 0.0
 	for _, p := range w.byName[region].replicas(m) {
 		switch {

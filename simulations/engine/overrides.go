@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // overrideDelay is the time an override takes to reach a director. overrideTTL is how long the
@@ -66,11 +66,11 @@ func (r *region) setRTTFactor(by float64) {
 
 // reportedRTT converts a true RTT to the possibly falsified value that the region reports. Zero
 // (unknown) stays zero.
-func (r *region) reportedRTT(rtt regions.Micros) regions.Micros {
+func (r *region) reportedRTT(rtt core.Micros) core.Micros {
 	if r.rttFactor == 1 || rtt == 0 {
 		return rtt
 	}
-	return max(1, regions.Micros(float64(rtt)*r.rttFactor))
+	return max(1, core.Micros(float64(rtt)*r.rttFactor))
 }
 
 // fakeClientsPerCell is the number of clients per cell for which a lying region invents RTTs.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
@@ -25,7 +25,7 @@ const (
 // pod is one Triton server.
 type pod struct {
 	region    *region
-	id        regions.PodID
+	id        core.PodID
 	at        netip.AddrPort
 	model     *simulations.Model
 	kind      gpu.Kind
@@ -46,7 +46,7 @@ func (r *region) newPod(m *simulations.Model, kind gpu.Kind) *pod {
 	i := r.made
 	r.made++
 	p := &pod{
-		region: r, id: regions.PodID(fmt.Sprintf("%s-%s-%d", r.spec.Name, m.Name, i)), model: m, kind: kind,
+		region: r, id: core.PodID(fmt.Sprintf("%s-%s-%d", r.spec.Name, m.Name, i)), model: m, kind: kind,
 		at:  netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}), 8000),
 		gpu: gpu.New(kind, m.Slots, &r.w.clock), state: loading,
 	}
@@ -158,18 +158,18 @@ func (p *pod) remove() {
 }
 
 // probeResult returns the result and latency of a health probe.
-func (p *pod) probeResult(timeout time.Duration) (regions.Sight, time.Duration) {
+func (p *pod) probeResult(timeout time.Duration) (core.Sight, time.Duration) {
 	const near = time.Millisecond // within a cluster
 	switch p.state {
 	case up:
-		return regions.SawReady, near
+		return core.SawReady, near
 	case loading:
-		return regions.SawNotReady, near
+		return core.SawNotReady, near
 	case hung:
-		return regions.SawTimeout, timeout
+		return core.SawTimeout, timeout
 	case terminating:
-		return regions.SawClosed, near
+		return core.SawClosed, near
 	default:
-		return regions.SawRefused, near
+		return core.SawRefused, near
 	}
 }

@@ -5,17 +5,17 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
-// Question is a DNS query for a model's name, or for the zone's own ([regions.Apex]).
+// Question is a DNS query for a model's name, or for the zone's own ([core.Apex]).
 type Question struct {
-	Model regions.ModelName
+	Model core.ModelName
 	// Host is the name's label if the name is bound to a geography. Only Rhumb applies it.
 	Host string
 	// Client is the ECS subnet if the resolver sent one, and otherwise the sender's network.
-	Client regions.Client
+	Client core.Client
 }
 
 // Answer tells a client which regions to use.
@@ -59,9 +59,9 @@ func (w *World) answer(ns int, q Question) (a Answer, ok bool) {
 type Router interface {
 	// Route picks a region for a request at edge proxy front, excluding the regions already
 	// tried. It returns false if there is none.
-	Route(front int, m regions.ModelName, tried []int) (to int, ok bool)
+	Route(front int, m core.ModelName, tried []int) (to int, ok bool)
 	// Ended reports that a routed request has finished or could not be sent.
-	Ended(front, to int, m regions.ModelName)
+	Ended(front, to int, m core.ModelName)
 }
 
 // Places returns the name, location and endpoint of each region, by index.
@@ -75,13 +75,13 @@ func (w *World) Places() []Place {
 
 // Place describes a region's location and endpoint.
 type Place struct {
-	Name     regions.ID
-	At       regions.Location
-	Endpoint regions.Endpoint
+	Name     core.RegionID
+	At       core.Location
+	Endpoint core.Endpoint
 }
 
 // Cells returns the cells (geographic areas) in which the drill has clients.
-func (w *World) Cells() []regions.Cell { return w.population.cells }
+func (w *World) Cells() []core.Cell { return w.population.cells }
 
 // RTT returns the actual round-trip time between a cell and a region, without jitter or faults.
 func (w *World) RTT(cell, region int) time.Duration { return w.net.Clients[cell][region] }
@@ -141,7 +141,7 @@ type Report struct {
 
 // Report returns the current state of a model in a region. It returns false if the region is
 // down, black-holed or cut off from gossip.
-func (w *World) Report(region int, m regions.ModelName) (Report, bool) {
+func (w *World) Report(region int, m core.ModelName) (Report, bool) {
 	r := w.regions[region]
 	out := Report{Drained: r.drained}
 	if r.down || w.net.Weather[region].Hidden || w.net.Weather[region].Silent {
@@ -165,8 +165,8 @@ func (w *World) Report(region int, m regions.ModelName) (Report, bool) {
 }
 
 // Models returns the sorted names of all models.
-func (w *World) Models() []regions.ModelName {
-	seen := map[regions.ModelName]bool{}
+func (w *World) Models() []core.ModelName {
+	seen := map[core.ModelName]bool{}
 	for _, r := range w.regions {
 		for _, m := range r.spec.Models {
 			seen[m.Name] = true

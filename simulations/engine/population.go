@@ -12,16 +12,16 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
 // population holds the simulated clients, their locations and their resolvers.
 type population struct {
-	cells   []regions.Cell // sorted as in a director's inputs
-	clients []client       // grouped by cell
-	first   []int          // index of each cell's first client, then len(clients)
+	cells   []core.Cell // sorted as in a director's inputs
+	clients []client    // grouped by cell
+	first   []int       // index of each cell's first client, then len(clients)
 	caches  []*cache
 	kinds   [][]int // indexes into caches, by resolver kind
 
@@ -48,8 +48,8 @@ type conn struct {
 	region   int16 // -1 for none
 	opened   time.Duration
 	used     time.Duration
-	model    regions.ModelName // of the latest request
-	schedule *guard.Schedule   // when the gateway closes it; nil if never
+	model    core.ModelName  // of the latest request
+	schedule *guard.Schedule // when the gateway closes it; nil if never
 }
 
 // blockBits is the prefix length of simulated GeoIP entries. A /20 is typical of real
@@ -91,24 +91,24 @@ func newPopulation(d *simulations.Drill, rng *rand.Rand) (population, error) {
 }
 
 // cellsOf returns one cell per client location, plus the unknown cell.
-func cellsOf(d *simulations.Drill) ([]regions.Cell, error) {
+func cellsOf(d *simulations.Drill) ([]core.Cell, error) {
 	earth, err := geo.Default()
 	if err != nil {
 		return nil, err
 	}
-	known := map[regions.CellID]regions.Cell{}
+	known := map[core.CellID]core.Cell{}
 	for _, c := range earth.Cells() {
 		known[c.ID] = c
 	}
-	cells := []regions.Cell{known[regions.UnknownCell]}
+	cells := []core.Cell{known[core.UnknownCell]}
 	for _, p := range d.Clients.Places {
 		at, err := d.Locate(p.At)
 		if err != nil {
 			return nil, err
 		}
-		cells = append(cells, regions.Cell{ID: regions.CellID(p.At), Location: at, Known: true, Weight: p.Weight})
+		cells = append(cells, core.Cell{ID: core.CellID(p.At), Location: at, Known: true, Weight: p.Weight})
 	}
-	slices.SortFunc(cells, func(a, b regions.Cell) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(cells, func(a, b core.Cell) int { return cmp.Compare(a.ID, b.ID) })
 	return cells, nil
 }
 
@@ -155,7 +155,7 @@ func (p *population) assignResolvers(kinds []simulations.Resolver, rng *rand.Ran
 }
 
 func kindOf(kinds []simulations.Resolver, rng *rand.Rand) int {
-	x := regions.Permille(rng.IntN(int(regions.Whole)))
+	x := core.Permille(rng.IntN(int(core.Whole)))
 	for k := range kinds {
 		if x -= kinds[k].Share; x < 0 {
 			return k
@@ -182,7 +182,7 @@ func (p *population) locateResolvers(d *simulations.Drill) error {
 }
 
 // nearest returns the index of the cell nearest to a location.
-func (p *population) nearest(at regions.Location) int {
+func (p *population) nearest(at core.Location) int {
 	best, least := 0, math.MaxInt64
 	for i, c := range p.cells {
 		if d := int(latency.Distance(c.Location, at)); c.Known && d < least {
@@ -193,17 +193,17 @@ func (p *population) nearest(at regions.Location) int {
 }
 
 // identity returns a client's or resolver's network as a director sees it.
-func (p *population) identity(cell int, unit uint32) regions.Client {
+func (p *population) identity(cell int, unit uint32) core.Client {
 	addr := netip.AddrFrom4([4]byte{byte(unit >> 16), byte(unit >> 8), byte(unit)})
-	return regions.Client{
-		Unit: netip.PrefixFrom(addr, regions.UnitBits4), Cell: p.mapped(cell),
+	return core.Client{
+		Unit: netip.PrefixFrom(addr, core.UnitBits4), Cell: p.mapped(cell),
 		Scope: netip.PrefixFrom(addr, blockBits).Masked(),
 	}
 }
 
 // Cell is the simulated GeoIP lookup. It returns the cell of the client network that contains addr,
 // or else of the next client network in address order.
-func (p *population) Cell(addr netip.Addr) regions.CellID {
+func (p *population) Cell(addr netip.Addr) core.CellID {
 	b := addr.As4()
 	unit := uint32(b[0])<<16 | uint32(b[1])<<8 | uint32(b[2])
 	i := sort.Search(len(p.clients), func(i int) bool { return p.clients[i].prefix >= unit })
@@ -211,9 +211,9 @@ func (p *population) Cell(addr netip.Addr) regions.CellID {
 }
 
 // mapped returns where the map places the networks of a cell.
-func (p *population) mapped(cell int) regions.CellID {
+func (p *population) mapped(cell int) core.CellID {
 	if p.unlocated {
-		return regions.UnknownCell
+		return core.UnknownCell
 	}
 	return p.cells[cell].ID
 }

@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/probe"
 )
 
@@ -52,7 +52,7 @@ func (x *prober) probe() {
 		if x.ended || x.agent.ended {
 			return
 		}
-		x.step(regions.Observation{Pod: x.pod.id, Model: x.pod.model.Name, Sight: sight, Took: took})
+		x.step(core.Observation{Pod: x.pod.id, Model: x.pod.model.Name, Sight: sight, Took: took})
 		if !x.settled() {
 			x.scheduleNext()
 		}
@@ -66,18 +66,18 @@ func (x *prober) scheduleNext() {
 
 // settled reports whether further probes would leave the pod's state unchanged.
 func (x *prober) settled() bool {
-	return x.pod.state == up && x.state.Pod() == regions.PodReady && !x.state.Suspect()
+	return x.pod.state == up && x.state.Pod() == core.PodReady && !x.state.Suspect()
 }
 
 // step applies an observation from a probe or a request and updates the pool.
-func (x *prober) step(obs regions.Observation) {
+func (x *prober) step(obs core.Observation) {
 	now := x.agent.w.clock.Time()
 	before := x.state
 	x.state = probe.DefaultPolicy().Step(x.state, obs, now)
 	if checks := x.state.Checks(); checks != before.Checks() {
 		x.agent.pool.SetChecks(now, x.pod.id, x.pod.model.Name, checks)
 	}
-	if x.state.Pod() == regions.PodGone && before.Pod() != regions.PodGone {
+	if x.state.Pod() == core.PodGone && before.Pod() != core.PodGone {
 		x.agent.holdCauses(x.pod)
 	}
 	if s := x.state.Suspect(); s != before.Suspect() {
@@ -86,13 +86,13 @@ func (x *prober) step(obs regions.Observation) {
 }
 
 // observe records a passive health observation made by a request.
-func (a *agent) observe(p *pod, sight regions.Sight) {
+func (a *agent) observe(p *pod, sight core.Sight) {
 	x := a.probers[p]
 	if x == nil {
 		return
 	}
-	x.step(regions.Observation{Pod: p.id, Model: p.model.Name, Sight: sight})
-	if sight != regions.SawServed && !x.busy {
+	x.step(core.Observation{Pod: p.id, Model: p.model.Name, Sight: sight})
+	if sight != core.SawServed && !x.busy {
 		x.scheduleNext()
 	}
 }

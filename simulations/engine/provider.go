@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -24,10 +24,10 @@ func newProviders(d *simulations.Drill) (all []*provider) {
 	return all
 }
 
-// resort is one request's [regions.LastResort].
+// resort is one request's [core.LastResort].
 type resort struct {
 	providers []*provider
-	residency regions.Residency
+	residency core.Residency
 	claimed   *provider
 }
 
@@ -37,10 +37,10 @@ func (r *resort) choose() int {
 	})
 }
 
-// Ready implements [regions.LastResort].
+// Ready implements [core.LastResort].
 func (r *resort) Ready(time.Time) bool { return r.choose() >= 0 }
 
-// Claim implements [regions.LastResort].
+// Claim implements [core.LastResort].
 func (r *resort) Claim(time.Time) bool {
 	if i := r.choose(); r.claimed == nil && i >= 0 {
 		r.claimed = r.providers[i]

@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
@@ -21,7 +21,7 @@ func (s *exchange) acquire() {
 		return
 	}
 	s.agent.loadChanged()
-	s.wait(regions.ForCache, s.search.TryRoom, func(err error) {
+	s.wait(core.ForCache, s.search.TryRoom, func(err error) {
 		if to, _ := s.search.Found(); err != nil || !to.None() || s.search.Resorted() {
 			s.dispatch(err)
 			return
@@ -30,10 +30,10 @@ func (s *exchange) acquire() {
 	})
 }
 
-func (s *exchange) awaitSlot() { s.wait(regions.ForSlot, s.search.Try, s.dispatch) }
+func (s *exchange) awaitSlot() { s.wait(core.ForSlot, s.search.Try, s.dispatch) }
 
 // wait queues the request for a resource, and calls then with the result.
-func (s *exchange) wait(resource regions.Resource, try admit.Try, then func(error)) {
+func (s *exchange) wait(resource core.Resource, try admit.Try, then func(error)) {
 	now, a := s.now(), s.agent
 	queue, poll := a.queues, a.admit.PollEvery(resource)
 	queued := s.search.Queued(now, a.admit.WaitLimit(s.req))

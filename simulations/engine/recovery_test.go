@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestRegionsThatRecoverTogetherDoNotExchangeRequests(t *testing.T) {
@@ -22,7 +22,7 @@ timeline:
   - {at: 10s, do: fail, region: us, share: 1, for: 20s}
 `)
 	var w *World
-	forwarded := map[regions.ID]int{}
+	forwarded := map[core.RegionID]int{}
 	r, err := Watch(t.Context(), d, &Rhumb{}, Observer{
 		Begin: func(x *World) { w = x },
 		Spilled: func(s Spill) func() {

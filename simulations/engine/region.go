@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/scale"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
@@ -22,8 +22,8 @@ type region struct {
 	w           *World
 	index       int
 	spec        *simulations.Region
-	location    regions.Location
-	endpoint    regions.Endpoint
+	location    core.Location
+	endpoint    core.Endpoint
 	pods        []*pod
 	agents      []*agent
 	inactive    []*agent      // agents that are starting or terminating
@@ -42,11 +42,11 @@ type region struct {
 	shedding    shedding
 }
 
-func (w *World) newRegion(i int, spec *simulations.Region, at regions.Location) *region {
+func (w *World) newRegion(i int, spec *simulations.Region, at core.Location) *region {
 	addr := netip.AddrFrom4([4]byte{203, byte(i >> 8), byte(i), 1})
 	return &region{
-		w: w, index: i, spec: spec, location: at, drained: spec.Drained, slotFactor: 1, rttFactor: 1, shedding: shedding{share: map[regions.ModelName]regions.Permille{}},
-		endpoint: regions.Endpoint{Scheme: "https", Host: string(spec.Name) + ".example", Port: 443, Addrs: []netip.Addr{addr}},
+		w: w, index: i, spec: spec, location: at, drained: spec.Drained, slotFactor: 1, rttFactor: 1, shedding: shedding{share: map[core.ModelName]core.Permille{}},
+		endpoint: core.Endpoint{Scheme: "https", Host: string(spec.Name) + ".example", Port: 443, Addrs: []netip.Addr{addr}},
 	}
 }
 
@@ -123,7 +123,7 @@ func (r *region) demand(m *simulations.Model) (float64, error) {
 			case m.LearnSlots && r.w.native(): // an operator who does not know the slots scales by pods
 				total += a.facts.Models[i].PodsOrFirst() * float64(m.Slots)
 			default:
-				total += float64(s.Demand) / float64(regions.Slots(1))
+				total += float64(s.Demand) / float64(core.Slots(1))
 			}
 		}
 	}
@@ -131,7 +131,7 @@ func (r *region) demand(m *simulations.Model) (float64, error) {
 }
 
 // failoverPods returns the highest failover figure of the region's agents, or false if none has one.
-func (r *region) failoverPods(m regions.ModelName) (most float64, known bool) {
+func (r *region) failoverPods(m core.ModelName) (most float64, known bool) {
 	for _, a := range r.agents {
 		if a.facts == nil {
 			continue
@@ -146,7 +146,7 @@ func (r *region) failoverPods(m regions.ModelName) (most float64, known bool) {
 }
 
 // replicas returns the non-terminating pods of model m, or of all models if m is empty.
-func (r *region) replicas(m regions.ModelName) []*pod {
+func (r *region) replicas(m core.ModelName) []*pod {
 	var out []*pod
 	for _, p := range r.pods {
 		if (m == "" || p.model.Name == m) && !p.deleted {
@@ -158,7 +158,7 @@ func (r *region) replicas(m regions.ModelName) []*pod {
 
 // scale sets the number of pods of a model. start is the delay until new pods are ready; zero means
 // their GPU's model load time.
-func (r *region) scale(m regions.ModelName, to int, start time.Duration) {
+func (r *region) scale(m core.ModelName, to int, start time.Duration) {
 	have := slices.DeleteFunc(r.replicas(m), func(p *pod) bool { return p.replaced })
 	// Like Kubernetes, remove unready pods first, then the newest.
 	slices.SortStableFunc(have, func(a, b *pod) int { return cmp.Compare(a.unready(), b.unready()) })
@@ -238,7 +238,7 @@ func (r *region) syncPods() {
 }
 
 // pod returns the pod with the given ID, or nil.
-func (r *region) pod(id regions.PodID) *pod {
+func (r *region) pod(id core.PodID) *pod {
 	for _, p := range r.pods {
 		if p.id == id {
 			return p
@@ -272,14 +272,14 @@ func (r *region) capacity() (load, slots float64) {
 // setSelector configures the pool with each model's balancing policy.
 func (r *region) setSelector(o *pool.Options) {
 	rng := rand.New(rand.NewPCG(o.Seed, 1))
-	o.Selector = func(name regions.ModelName) balance.Selector {
+	o.Selector = func(name core.ModelName) balance.Selector {
 		chosen, _ := balance.ByName(r.balance(name), rng) // already validated
 		return chosen
 	}
 }
 
 // balance returns the name of a model's balancing algorithm.
-func (r *region) balance(name regions.ModelName) string {
+func (r *region) balance(name core.ModelName) string {
 	for i := range r.spec.Models {
 		if m := &r.spec.Models[i]; m.Name == name && m.Balance != "" {
 			return m.Balance

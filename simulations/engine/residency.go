@@ -4,20 +4,20 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
 // serviceName is the name that a load's clients look up.
 type serviceName struct {
-	model regions.ModelName
+	model core.ModelName
 	host  string // label of the name if it is bound to a geography, or else empty
 }
 
 func (w *World) nameOf(l *simulations.Load) serviceName {
 	name := serviceName{model: l.Model}
 	if w.usesZoneName() {
-		name.model = regions.Apex
+		name.model = core.Apex
 	}
 	if l.Geography != "" {
 		name.host = l.Geography + "." + string(name.model)

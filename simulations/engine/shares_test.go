@@ -11,8 +11,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -31,9 +31,9 @@ func TestSharesThroughResolvers(t *testing.T) {
 	)
 	for _, c := range []struct {
 		name, resolvers, fill string
-		few                   bool             // few clients repeat their lookups
-		weight                regions.Permille // of the nearest region
-		minute, ten           float64          // allowed mean error in points, over 60 s and 10 s
+		few                   bool          // few clients repeat their lookups
+		weight                core.Permille // of the nearest region
+		minute, ten           float64       // allowed mean error in points, over 60 s and 10 s
 	}{
 		{"ten equal ones, by weight", ten, "0.3", false, 500, 3, 10},
 		{"one with 40 % of all, by weight", large, "0.3", false, 500, 3, 10},
@@ -74,7 +74,7 @@ load: [{fill: %[6]s}]
 
 // shareErrors returns the largest gap between any region's actual and planned share, in points,
 // averaged over 60 s and 10 s windows.
-func shareErrors(t *testing.T, d *simulations.Drill, weight regions.Permille) (minute, ten float64) {
+func shareErrors(t *testing.T, d *simulations.Drill, weight core.Permille) (minute, ten float64) {
 	n, length := len(d.World.Regions), int(d.For/time.Second)
 	wanted, came := make([][]float64, length), make([][]float64, length)
 	for i := range wanted {
@@ -97,7 +97,7 @@ func shareErrors(t *testing.T, d *simulations.Drill, weight regions.Permille) (m
 			if s == nil {
 				return
 			}
-			sum := regions.MilliSlots(0)
+			sum := core.MilliSlots(0)
 			for _, have := range s.Supply {
 				sum += have.Planned
 			}
@@ -107,7 +107,7 @@ func shareErrors(t *testing.T, d *simulations.Drill, weight regions.Permille) (m
 				}
 			}
 		},
-		Entered: func(at Process, _ regions.ModelName) {
+		Entered: func(at Process, _ core.ModelName) {
 			for i, r := range d.World.Regions {
 				if second < length && strings.HasPrefix(string(at.Agent), string(r.Name)) {
 					came[second][i]++

@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/signals"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
@@ -22,7 +22,7 @@ func (a *agent) scrape() {
 }
 
 // wantGauges schedules an extra scrape.
-func (a *agent) wantGauges(id regions.PodID) {
+func (a *agent) wantGauges(id core.PodID) {
 	const scrapeTime = 10 * time.Millisecond
 	a.w.clock.After(scrapeTime, func() {
 		if p := a.region.pod(id); p != nil && !a.ended {
@@ -40,8 +40,8 @@ func (a *agent) scrapePod(p *pod) {
 	if running > 0 && !p.halted() {
 		p.counter++
 	}
-	a.pool.SetFacts(now, p.id, p.model.Name, regions.Facts{
-		Active: running, Waiting: waiting, KV: regions.Permille(kv * float64(regions.Whole)), Generated: p.counter, At: now,
+	a.pool.SetFacts(now, p.id, p.model.Name, core.Facts{
+		Active: running, Waiting: waiting, KV: core.Permille(kv * float64(core.Whole)), Generated: p.counter, At: now,
 		CacheTokens: p.cacheTokens(),
 	})
 }
@@ -55,7 +55,7 @@ func (p *pod) cacheTokens() int64 {
 }
 
 // cacheOverflow returns the default of that setting. As in an agent, only cache-aware balancing recognizes conversations.
-func (r *region) cacheOverflow(model regions.ModelName) conversations.Overflow {
+func (r *region) cacheOverflow(model core.ModelName) conversations.Overflow {
 	if r.balance(model) != balance.CacheAwareName {
 		return conversations.Ignore
 	}

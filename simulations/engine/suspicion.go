@@ -3,8 +3,8 @@ package engine
 import (
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
@@ -24,11 +24,11 @@ func (a *agent) checkSuspicions() {
 }
 
 // shareSuspicions puts the models that this agent finds failing or silent under suspicion at all agents of the region.
-func (a *agent) shareSuspicions(models []regions.ModelStatus) {
+func (a *agent) shareSuspicions(models []core.ModelStatus) {
 	for i := range models {
 		for _, other := range a.region.agents {
 			switch models[i].Failing {
-			case regions.Whole:
+			case core.Whole:
 				other.pool.SuspectModel(models[i].Name)
 			case evict.SilentShare:
 				other.pool.SuspectStall(a.w.clock.Time(), models[i].Name)
@@ -83,7 +83,7 @@ const canaryPrompt = 2
 // sendCanary has a pod generate one token, and reports the result to the pool.
 func (a *agent) sendCanary(c pool.Canary) {
 	over := false
-	report := func(sight regions.Sight) {
+	report := func(sight core.Sight) {
 		if !over && !a.ended {
 			a.pool.CanaryDone(a.w.clock.Time(), c, sight)
 		}
@@ -92,11 +92,11 @@ func (a *agent) sendCanary(c pool.Canary) {
 	p := a.region.pod(c.Pod.ID)
 	switch {
 	case p == nil || p.state != up && p.state != hung:
-		report(regions.SawRefused)
+		report(core.SawRefused)
 	case a.w.net.Chance(p.fails):
-		a.w.clock.After(errorLatency, func() { report(regions.SawNotReady) })
+		a.w.clock.After(errorLatency, func() { report(core.SawNotReady) })
 	default:
-		seq := &gpu.Sequence{Prompt: canaryPrompt, Answer: 1, First: func() {}, Done: func() { report(regions.SawReady) }}
+		seq := &gpu.Sequence{Prompt: canaryPrompt, Answer: 1, First: func() {}, Done: func() { report(core.SawReady) }}
 		p.canaries++
 		p.gpu.Add(seq)
 		a.w.clock.After(pool.CanaryTimeout, func() {
@@ -104,7 +104,7 @@ func (a *agent) sendCanary(c pool.Canary) {
 			if !over {
 				p.gpu.Drop(seq)
 			}
-			report(regions.SawTimeout)
+			report(core.SawTimeout)
 		})
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -22,8 +22,8 @@ type Load struct{ Load, Slots float64 }
 // Order is an operator override for a region.
 type Order struct {
 	Do     simulations.Do // Drain or Weight
-	Region regions.ID
-	Share  regions.Permille // the weight, if Do is Weight
+	Region core.RegionID
+	Share  core.Permille // the weight, if Do is Weight
 }
 
 // String formats the override like the equivalent CLI command.
@@ -36,9 +36,9 @@ func (o Order) String() string {
 
 // Sight is a snapshot of the fleet's state.
 type Sight struct {
-	Loads map[regions.ID]Load
+	Loads map[core.RegionID]Load
 	// Sent is the share of the client population that directors route to each region.
-	Sent map[regions.ID]float64
+	Sent map[core.RegionID]float64
 	// Holds lists the drill's overrides that are still active. Any operator can remove one.
 	Holds []Order
 }
@@ -56,7 +56,7 @@ type Fleet interface {
 // Answer is the outcome of a probe request.
 type Answer struct {
 	First  time.Duration // time to first byte; 0 if none arrived
-	Region regions.ID    // serving region; empty if unknown
+	Region core.RegionID // serving region; empty if unknown
 	Err    error
 	Cut    bool // the response was interrupted
 }
@@ -109,7 +109,7 @@ func Can(d *simulations.Drill) error {
 		if f.Do != simulations.Drain && f.Do != simulations.Weight {
 			errs = append(errs, fmt.Errorf("timeline[%d]: %s would harm real clients; only drain and weight are allowed on a real fleet", i, f.Do))
 		}
-		if f.Do == simulations.Weight && f.Share >= regions.Whole {
+		if f.Do == simulations.Weight && f.Share >= core.Whole {
 			errs = append(errs, fmt.Errorf("timeline[%d]: weight must be below 100%%", i))
 		}
 		for j, g := range d.Timeline[:i] {
@@ -160,9 +160,9 @@ type runner struct {
 	Options
 	began     time.Time
 	record    *simulations.Recorder
-	index     map[regions.ID]int
+	index     map[core.RegionID]int
 	overrides map[Order]*effect // active overrides
-	sent      map[regions.ID]float64
+	sent      map[core.RegionID]float64
 	failed    []bool // outcomes of the most recent probes
 }
 
@@ -180,8 +180,8 @@ func Run(ctx context.Context, o Options) (*simulations.Result, error) {
 	if err := Can(o.Drill); err != nil {
 		return nil, err
 	}
-	d := &runner{Options: o, began: time.Now(), index: map[regions.ID]int{}, overrides: map[Order]*effect{}}
-	var ids []regions.ID
+	d := &runner{Options: o, began: time.Now(), index: map[core.RegionID]int{}, overrides: map[Order]*effect{}}
+	var ids []core.RegionID
 	for i, r := range o.Drill.World.Regions {
 		ids, d.index[r.Name] = append(ids, r.Name), i
 	}

@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -56,7 +56,7 @@ func (f *fleet) Look(context.Context) (Sight, error) {
 	if f.others > 0 && time.Since(f.began) > f.others {
 		f.holds = nil
 	}
-	s := Sight{Loads: map[regions.ID]Load{"eu": {4, 8}}, Sent: map[regions.ID]float64{"eu": 0.6, "us": 0.4}, Holds: slices.Clone(f.holds)}
+	s := Sight{Loads: map[core.RegionID]Load{"eu": {4, 8}}, Sent: map[core.RegionID]float64{"eu": 0.6, "us": 0.4}, Holds: slices.Clone(f.holds)}
 	for _, o := range f.holds {
 		if !f.ignores {
 			s.Sent[o.Region] *= float64(o.Share) / 1000 // 0 for a drain

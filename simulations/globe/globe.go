@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // The RTT estimate is base plus perKm for each kilometer: a linear fit to the RTTs of 5,045 region
@@ -22,6 +22,6 @@ const (
 const Anywhere = base + 10_008*perKm
 
 // RTT returns the estimated round-trip time between two locations, rounded to microseconds.
-func RTT(a, b regions.Location) time.Duration {
+func RTT(a, b core.Location) time.Duration {
 	return (base + time.Duration(latency.Distance(a, b))*perKm/1000).Round(time.Microsecond)
 }

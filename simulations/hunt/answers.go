@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
@@ -19,8 +19,8 @@ type answers struct {
 // directorView is what a director has learned about the regions since it last started.
 type directorView struct {
 	life   int
-	models map[regions.ModelName]bool
-	drains map[regions.ID]time.Duration // when each drain first appeared in a plan
+	models map[core.ModelName]bool
+	drains map[core.RegionID]time.Duration // when each drain first appeared in a plan
 	table  *director.Table
 }
 
@@ -31,7 +31,7 @@ func (a *answers) begin(w *watcher) {
 func (a *answers) planned(p engine.Planning) {
 	h := &a.views[p.Director]
 	if h.life != p.Life {
-		*h = directorView{life: p.Life, models: map[regions.ModelName]bool{}, drains: map[regions.ID]time.Duration{}}
+		*h = directorView{life: p.Life, models: map[core.ModelName]bool{}, drains: map[core.RegionID]time.Duration{}}
 	}
 	h.table = p.Table
 	for _, r := range p.Inputs.Snapshot.Regions() {
@@ -80,7 +80,7 @@ func (a *answers) answered(ns int, q engine.Question, got engine.Answer, ok bool
 }
 
 // hasRegion reports whether t knows a region for a model.
-func hasRegion(t *director.Table, m regions.ModelName) bool {
+func hasRegion(t *director.Table, m core.ModelName) bool {
 	s := t.Services[m]
 	return s != nil && slices.ContainsFunc(s.Supply, func(x director.Supply) bool { return x.Tier != director.Absent })
 }

@@ -3,7 +3,7 @@ package hunt
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
@@ -21,14 +21,14 @@ type spills struct {
 // path identifies one model's spillover from an agent to a region.
 type path struct {
 	from  engine.Process
-	to    regions.ID
-	model regions.ModelName
+	to    core.RegionID
+	model core.ModelName
 }
 
 // process identifies an agent process and a model.
 type process struct {
 	engine.Process
-	model regions.ModelName
+	model core.ModelName
 }
 
 func (s *spills) begin(w *watcher) {
@@ -43,7 +43,7 @@ func (s *spills) spilled(x engine.Spill) func() {
 	key := path{x.Process, x.To, x.Model}
 	accounted := s.accountedFor(key, x.Counted)
 	s.change(key, 1)
-	if n := regions.Slots(s.out[key] - accounted); !x.Must && n > x.Budget {
+	if n := core.Slots(s.out[key] - accounted); !x.Must && n > x.Budget {
 		s.fail(Spilled, "agent %s spilled %d millislots of model %s to %s on top of %d earlier requests "+
 			"that its budget already accounts for; the budget is %d millislots",
 			x.Agent, n, x.Model, x.To, accounted, x.Budget)
@@ -87,7 +87,7 @@ func (s *spills) accountedFor(key path, received time.Duration) int {
 	return most
 }
 
-func (s *spills) entered(at engine.Process, m regions.ModelName) {
+func (s *spills) entered(at engine.Process, m core.ModelName) {
 	key := process{at, m}
 	s.arrivals[key] = append(s.arrivals[key], s.world.Now())
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
@@ -106,7 +106,7 @@ func (w *watcher) checkServed(r *simulations.Result) {
 	// which has a probability of loss squared. The allowance is five times the expected number,
 	// plus one.
 	allowed := 0
-	if loss := float64(w.drill.World.Network.Loss) / float64(regions.Whole); loss > 0 {
+	if loss := float64(w.drill.World.Network.Loss) / float64(core.Whole); loss > 0 {
 		allowed = 1 + int(5*loss*loss*float64(requests))
 	}
 	if failed > allowed && (w.drill.World.Forward || w.clientsFollowPlan()) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
@@ -37,12 +37,12 @@ func neededTime(d *simulations.Drill) time.Duration {
 type generator struct {
 	*rand.Rand
 	d      *simulations.Drill
-	models []regions.ModelName
+	models []core.ModelName
 }
 
 // Draw generates a random drill, determined by the seed.
 func Draw(seed uint64) (*simulations.Drill, error) {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0x68756e74)), d: simulations.DefaultDrill(), models: []regions.ModelName{"llama"}}
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0x68756e74)), d: simulations.DefaultDrill(), models: []core.ModelName{"llama"}}
 	d := g.d
 	d.Name = fmt.Sprintf("hunt-%d", seed)
 	d.Seed, d.Warm = seed, warm
@@ -90,7 +90,7 @@ func (g *generator) world() error {
 	// Favour small fleets, which are easier to debug.
 	n := 1 + min(g.IntN(8), g.IntN(8))
 	for i, at := range g.Perm(len(clouds))[:n] {
-		r := simulations.Region{Name: regions.ID(fmt.Sprintf("r%d", i+1)), At: clouds[at].Code, Agents: pick(g, 1, 1, 1, 2, 3)}
+		r := simulations.Region{Name: core.RegionID(fmt.Sprintf("r%d", i+1)), At: clouds[at].Code, Agents: pick(g, 1, 1, 1, 2, 3)}
 		for k, m := range g.models {
 			if i > 0 && g.maybe(0.3) && (k > 0 || len(g.models) > 1) {
 				continue // only the first region must have every model
@@ -108,7 +108,7 @@ func (g *generator) world() error {
 		w.Directors = append(w.Directors, simulations.Director{Name: fmt.Sprintf("ns%d", i+1), At: string(w.Regions[g.IntN(n)].Name)})
 	}
 	w.TTL = pick(g, 5*time.Second, 10*time.Second, 20*time.Second)
-	w.Network = simulations.Network{Jitter: pick(g, 0, 10*time.Millisecond, 30*time.Millisecond), Loss: pick[regions.Permille](g, 0, 0, 0, 10, 50, 100)}
+	w.Network = simulations.Network{Jitter: pick(g, 0, 10*time.Millisecond, 30*time.Millisecond), Loss: pick[core.Permille](g, 0, 0, 0, 10, 50, 100)}
 	w.Resume, w.Forward = g.maybe(0.85), g.maybe(0.85)
 	return nil
 }
@@ -125,10 +125,10 @@ func (g *generator) clients() error {
 	}
 	c.Prefixes = pick(g, 20, 200, 1000, 4000)
 	c.Resolvers = nil
-	left := regions.Whole
+	left := core.Whole
 	kinds := simulations.Kinds()
 	for left > 0 {
-		share := min(left, pick[regions.Permille](g, 200, 500, 1000))
+		share := min(left, pick[core.Permille](g, 200, 500, 1000))
 		c.Resolvers = append(c.Resolvers, g.resolver(kinds[g.IntN(len(kinds))], share))
 		left -= share
 	}
@@ -142,7 +142,7 @@ func (g *generator) clients() error {
 }
 
 // resolver returns a resolver with the defaults of the given preset.
-func (g *generator) resolver(kind string, share regions.Permille) simulations.Resolver {
+func (g *generator) resolver(kind string, share core.Permille) simulations.Resolver {
 	d, err := simulations.Parse("resolver", []byte("clients: {resolvers: [{kind: "+kind+", share: 1}]}"))
 	if err != nil {
 		return simulations.Resolver{Share: share} // unreachable: every preset parses
@@ -159,13 +159,13 @@ func (g *generator) load() error {
 	d.Load = nil
 	for _, m := range g.models {
 		l := template
-		l.Model, l.Fill = m, regions.Permille(100+g.IntN(1401))
+		l.Model, l.Fill = m, core.Permille(100+g.IntN(1401))
 		if g.maybe(0.6) { // prefer 10% to 75%, because most invariants apply only below 80% load
-			l.Fill = regions.Permille(100 + g.IntN(651))
+			l.Fill = core.Permille(100 + g.IntN(651))
 		}
 		l.Answer = simulations.Lengths{Median: pick(g, 50.0, 150, 400), Sigma: pick(g, 0, 0.8)}
 		l.Prompt = simulations.Lengths{Median: pick(g, 100.0, 500, 2000), Sigma: pick(g, 0, 1.0)}
-		l.Streams = pick(g, 0, 500, regions.Whole, regions.Whole)
+		l.Streams = pick(g, 0, 500, core.Whole, core.Whole)
 		for range 10 {
 			rate, err := engine.Rate(d, &l)
 			if err != nil {
@@ -179,7 +179,7 @@ func (g *generator) load() error {
 		if l.Answer.Median > 400 {
 			l.Answer.Sigma = 0 // use a fixed length, or the longest responses would outlast the run
 		}
-		if l.Streams < regions.Whole {
+		if l.Streams < core.Whole {
 			// A non-streamed response sends no byte until it is complete. Fix the response length
 			// and raise the clients' first-byte timeout, so that long responses do not time out.
 			l.Answer.Sigma, d.Clients.SDK.First = 0, 5*time.Minute

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
@@ -18,19 +18,19 @@ type plans struct {
 	last      []engine.Planning // by director
 	made      int
 	reversals map[shareKey]*swing
-	sums      map[regions.ID]float64 // planned request rates, summed over finalWindow
+	sums      map[core.RegionID]float64 // planned request rates, summed over finalWindow
 }
 
 // shareKey is a region's share of a model in a director's plans.
 type shareKey struct {
 	director int
-	model    regions.ModelName
-	region   regions.ID
+	model    core.ModelName
+	region   core.RegionID
 }
 
 func (p *plans) begin(w *watcher) {
 	p.watcher, p.last = w, make([]engine.Planning, len(w.drill.World.Directors))
-	p.reversals, p.sums = map[shareKey]*swing{}, map[regions.ID]float64{}
+	p.reversals, p.sums = map[shareKey]*swing{}, map[core.RegionID]float64{}
 }
 
 // replanEvery sets how often the planner's determinism is checked: one plan in this many is
@@ -63,7 +63,7 @@ func shuffled(in director.Inputs, ahead time.Duration) director.Inputs {
 	for i := range reports {
 		reports[i].Heard = reports[i].Heard.Add(ahead)
 	}
-	in.Snapshot = regions.NewSnapshot(reports)
+	in.Snapshot = core.NewSnapshot(reports)
 	in.Verdicts = slices.Clone(in.Verdicts)
 	slices.Reverse(in.Verdicts)
 	in.Control.Landed = in.Control.Landed.Add(ahead)
@@ -91,8 +91,8 @@ func (p *plans) checkOverload(x engine.Planning) {
 		}
 		// The plan still follows the average of a load that has ended, but the rows no longer say which regions help.
 		isIdle := !slices.ContainsFunc(supply, func(s director.Supply) bool { return s.Now > 0 && s.Tier != director.Silent })
-		var full, room, load regions.MilliSlots
-		var which regions.ID
+		var full, room, load core.MilliSlots
+		var which core.RegionID
 		for i, s := range supply {
 			load += s.Load
 			switch {
@@ -109,7 +109,7 @@ func (p *plans) checkOverload(x engine.Planning) {
 			}
 		}
 		// Allow for random fluctuation in load.
-		if slack := regions.MilliSlots(1000 * noise(load)); full > slack && room > slack && !isBound(p.drill, m) {
+		if slack := core.MilliSlots(1000 * noise(load)); full > slack && room > slack && !isBound(p.drill, m) {
 			p.fail(Planned, "director %d overcommitted %s by %d millislots of model %s while another region has %d "+
 				"free; the tolerance is %d millislots", x.Director, which, full, m, room, slack)
 		}
@@ -117,21 +117,21 @@ func (p *plans) checkOverload(x engine.Planning) {
 }
 
 // isHelped reports whether the plan lets a region's gateways send a model's requests to another region to make them faster.
-func isHelped(x engine.Planning, region int, m regions.ModelName) bool {
-	return slices.ContainsFunc(director.SpillRows(x.Table, x.Inputs.Latency, x.Table.Regions[region].ID), func(row regions.SpillRow) bool {
-		return row.Model == m && slices.ContainsFunc(row.Targets, func(target regions.SpillTarget) bool { return target.Helps })
+func isHelped(x engine.Planning, region int, m core.ModelName) bool {
+	return slices.ContainsFunc(director.SpillRows(x.Table, x.Inputs.Latency, x.Table.Regions[region].ID), func(row core.SpillRow) bool {
+		return row.Model == m && slices.ContainsFunc(row.Targets, func(target core.SpillTarget) bool { return target.Helps })
 	})
 }
 
 // noise returns how many requests a load is expected to fluctuate by: two standard deviations of a
 // Poisson count.
-func noise(load regions.MilliSlots) float64 { return 2 * math.Sqrt(max(1, float64(load)/1000)) }
+func noise(load core.MilliSlots) float64 { return 2 * math.Sqrt(max(1, float64(load)/1000)) }
 
 // swing detects oscillation by counting how often a region's planned share of traffic turns from
 // rising to falling, or back.
 type swing struct {
-	load, seen regions.MilliSlots // sum and count of load samples
-	least      float64            // smallest change that counts as a rise or fall
+	load, seen core.MilliSlots // sum and count of load samples
+	least      float64         // smallest change that counts as a rise or fall
 	extreme    float64
 	up, moving bool
 	reversals  int
@@ -174,10 +174,10 @@ func (p *plans) second() {
 // cover the last minute of a drill.
 const oscillationLead = 30 * time.Second
 
-func (p *plans) share(i int, m regions.ModelName, t *director.Table) {
+func (p *plans) share(i int, m core.ModelName, t *director.Table) {
 	rates := plannedRates(t.Services[m].Supply)
 	var sum float64
-	var load regions.MilliSlots
+	var load core.MilliSlots
 	for r, s := range t.Services[m].Supply {
 		sum, load = sum+rates[r], load+s.Load
 	}
@@ -204,7 +204,7 @@ func (p *plans) share(i int, m regions.ModelName, t *director.Table) {
 }
 
 // sum adds the traffic that the directors' latest plans give each region for model m to p.sums.
-func (p *plans) sum(m regions.ModelName) {
+func (p *plans) sum(m core.ModelName) {
 	for i, x := range p.last {
 		if x.Table == nil || p.world.Life(i) != x.Life || x.Table.Services[m] == nil {
 			continue
@@ -218,7 +218,7 @@ func (p *plans) sum(m regions.ModelName) {
 // plannedRates converts the regions' planned slots to request rates, because a request holds a slot for longer on a
 // slower GPU.
 func plannedRates(supply []director.Supply) []float64 {
-	var fallback regions.Micros // longest service time; used for regions with no measurement of their own
+	var fallback core.Micros // longest service time; used for regions with no measurement of their own
 	for _, s := range supply {
 		fallback = max(fallback, s.Residence)
 	}

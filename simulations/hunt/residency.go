@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -31,7 +31,7 @@ func (g *generator) bind() {
 			d.Load = append(d.Load, bound)
 		}
 	}
-	if slices.ContainsFunc(g.models, func(m regions.ModelName) bool { return isBound(d, m) }) {
+	if slices.ContainsFunc(g.models, func(m core.ModelName) bool { return isBound(d, m) }) {
 		for i := range g.IntN(3) {
 			d.World.Providers = append(d.World.Providers, simulations.Provider{
 				Name: fmt.Sprintf("p%d", i+1), Geographies: g.geographies(), Concurrency: pick(g, 0, 2, 16),
@@ -60,6 +60,6 @@ func (w *watcher) checkResident(request uint64, l *simulations.Load, kind, name 
 }
 
 // isBound reports whether some of a model's requests cannot use all of its regions. Spare capacity then proves nothing.
-func isBound(d *simulations.Drill, m regions.ModelName) bool {
+func isBound(d *simulations.Drill, m core.ModelName) bool {
 	return slices.ContainsFunc(d.Load, func(l simulations.Load) bool { return l.Model == m && l.Geography != "" })
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -119,7 +119,7 @@ func fewerRegions(d *simulations.Drill) []*simulations.Drill {
 }
 
 // removeModel deletes a model and its load and faults from d.
-func removeModel(d *simulations.Drill, m regions.ModelName) {
+func removeModel(d *simulations.Drill, m core.ModelName) {
 	d.Load = slices.DeleteFunc(d.Load, func(l simulations.Load) bool { return l.Model == m })
 	d.Timeline = slices.DeleteFunc(d.Timeline, func(f simulations.Fault) bool { return f.Model == m })
 	for i := range d.World.Regions {
@@ -169,10 +169,10 @@ func simplerClients(d *simulations.Drill) []*simulations.Drill {
 	changes := []func(*simulations.Drill){
 		func(c *simulations.Drill) {
 			c.Clients.Resolvers = c.Clients.Resolvers[:1]
-			c.Clients.Resolvers[0].Share = regions.Whole
+			c.Clients.Resolvers[0].Share = core.Whole
 		},
 		func(c *simulations.Drill) {
-			c.Clients.Resolvers = []simulations.Resolver{{Kind: "public-ecs", Share: regions.Whole, ECS: true}}
+			c.Clients.Resolvers = []simulations.Resolver{{Kind: "public-ecs", Share: core.Whole, ECS: true}}
 		},
 		func(c *simulations.Drill) { c.Clients.SDK.By = "dns" },
 		func(c *simulations.Drill) { c.Clients.SDK.Reuse = 0 },
@@ -191,7 +191,7 @@ func simplerClients(d *simulations.Drill) []*simulations.Drill {
 	}
 	for i, l := range d.Load {
 		changes = append(changes,
-			func(c *simulations.Drill) { c.Load[i].Streams = regions.Whole },
+			func(c *simulations.Drill) { c.Load[i].Streams = core.Whole },
 			func(c *simulations.Drill) { c.Load[i].Answer.Sigma = 0 },
 			func(c *simulations.Drill) { c.Load[i].Prompt.Sigma = 0 },
 			func(c *simulations.Drill) { c.Load[i].Prompt.Median = 100 },

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
@@ -22,7 +22,7 @@ type harm struct {
 
 type faultOfModel struct {
 	fault *simulations.Fault
-	model regions.ModelName
+	model core.ModelName
 }
 
 func (h *harm) begin(w *watcher) {
@@ -78,7 +78,7 @@ func (h *harm) overdue(x engine.Harm, arrived time.Duration) *simulations.Fault 
 
 // restartedSince reports whether a fault has stopped or replaced a region's agents or pods since the given time.
 // Agents then have to find out again what the pods do.
-func (h *harm) restartedSince(region regions.ID, since time.Duration) bool {
+func (h *harm) restartedSince(region core.RegionID, since time.Duration) bool {
 	restarts := []simulations.Do{simulations.LoseRegion, simulations.Upgrade, simulations.Crash, simulations.CrashLoop, simulations.Hang}
 	return slices.ContainsFunc(h.drill.Timeline, func(f simulations.Fault) bool {
 		return f.Region == region && slices.Contains(restarts, f.Do) && f.At <= h.world.Now() && f.At+f.For > since
@@ -90,9 +90,9 @@ const roomShare = 0.7
 
 // canLeave reports whether a region's requests for a model have somewhere else to go: spillover is on, the region
 // can reach the fleet, and the regions that no fault has touched have room for all the model's requests.
-func (h *harm) canLeave(from regions.ID, model regions.ModelName) bool {
+func (h *harm) canLeave(from core.RegionID, model core.ModelName) bool {
 	d, now := h.drill, h.world.Now()
-	touched, surge := []regions.ID{from}, 1.0
+	touched, surge := []core.RegionID{from}, 1.0
 	for _, f := range d.Timeline {
 		switch {
 		case f.At > now:
@@ -101,7 +101,7 @@ func (h *harm) canLeave(from regions.ID, model regions.ModelName) bool {
 		case f.Do == simulations.HideRegion && f.Region == from, f.Do == simulations.Weather && f.Region == "":
 			return false
 		case f.Do != simulations.Invalid:
-			touched = append(touched, f.Region, regions.ID(f.To))
+			touched = append(touched, f.Region, core.RegionID(f.To))
 		}
 	}
 	i := slices.IndexFunc(d.Load, func(l simulations.Load) bool { return l.Model == model })

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine/gpu"
 )
@@ -139,9 +139,9 @@ func (g *generator) amount(f *simulations.Fault, key string) {
 			f.By = pick(g, 0.2, 2, 3)
 		}
 	case "share":
-		f.Share = pick[regions.Permille](g, 50, 300, 700, 1000)
+		f.Share = pick[core.Permille](g, 50, 300, 700, 1000)
 	case "loss":
-		f.Loss = pick[regions.Permille](g, 50, 100, 300)
+		f.Loss = pick[core.Permille](g, 50, 100, 300)
 	case "delay":
 		f.Delay = pick(g, 50*time.Millisecond, 300*time.Millisecond, 5*time.Second)
 		if f.Do == simulations.Weather {

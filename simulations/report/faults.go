@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -57,7 +57,7 @@ func faultText(f *simulations.Fault) string {
 	if f.Mbit > 0 {
 		rate = fmt.Sprintf("%g Mbit/s", f.Mbit)
 	}
-	share := func(p regions.Permille) string { return fmt.Sprintf("%g%%", float64(p)/10) }
+	share := func(p core.Permille) string { return fmt.Sprintf("%g%%", float64(p)/10) }
 	return strings.NewReplacer(
 		"{target}", target,
 		"{model}", model,

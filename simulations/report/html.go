@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -49,7 +49,7 @@ type runView struct {
 	Index                              int
 	Policy, Verdict, Tone, How, Totals string
 	Checks                             []checkView
-	Regions                            []regions.ID
+	Regions                            []core.RegionID
 	Rows                               []rowView
 	Events                             []string
 	Charts                             []chart
@@ -142,7 +142,7 @@ func (r Run) view(index int, charts []chart) runView {
 
 // mixesModels reports whether the run's fleet has several models.
 func (r Run) mixesModels() bool {
-	names := map[regions.ModelName]bool{}
+	names := map[core.ModelName]bool{}
 	for _, region := range r.Drill.World.Regions {
 		for _, m := range region.Models {
 			if m.Pods > 0 {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -27,7 +27,7 @@ func record(policy, awaits string, detection int, want ...simulations.Expectatio
 	d.Name, d.About, d.Rival = "small", "A region is lost.", "Others <wait>."
 	d.For, d.Warm, d.Want, d.Awaits = 14*time.Second, 2*time.Second, want, awaits
 	d.Timeline = []simulations.Fault{{At: 6 * time.Second, Do: simulations.LoseRegion, Region: "us", For: 4 * time.Second}}
-	r := simulations.NewRecorder(d, []regions.ID{"eu", "us"})
+	r := simulations.NewRecorder(d, []core.RegionID{"eu", "us"})
 	for second := range 14 {
 		at := time.Duration(second) * time.Second
 		lost := second >= 6 && second < 10

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"text/template"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/stage/crowd"
 )
@@ -71,7 +71,7 @@ director:
 type configData struct {
 	*simulations.World
 	Name, Zone    string
-	At            regions.Location
+	At            core.Location
 	Admin, Gossip netip.AddrPort
 	HTTP          netip.AddrPort // of the gateway or redirector
 	DNS           netip.AddrPort
@@ -110,7 +110,7 @@ func (w *deployment) writeConfigs(clients []crowd.Override) error {
 			s.NS = append(s.NS, nameServer{d.Name, w.at(d.Name, gossipPort)})
 		}
 		text := directorTemplate
-		if r := w.region(regions.ID(site.name)); r != nil {
+		if r := w.region(core.RegionID(site.name)); r != nil {
 			text, s.Models = agentTemplate, r.spec.Models
 		}
 		if err := w.cluster.WriteConfig(s.Name, template.Must(template.New(s.Name).Parse(text)), s); err != nil {

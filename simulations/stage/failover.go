@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/stage/crowd"
@@ -181,20 +181,20 @@ func failoverDrill(ttl time.Duration, x routingMethod) *simulations.Drill {
 	d.World.Regions = nil
 	for _, r := range [][2]string{{victim, "aws/eu-west-1"}, {"us-east", "aws/us-east-1"}, {"ap-northeast", "aws/ap-northeast-1"}} {
 		d.World.Regions = append(d.World.Regions, simulations.Region{
-			Name: regions.ID(r[0]), At: r[1], Agents: 1, Models: []simulations.Model{{Name: "llama", Pods: 3, Slots: 24, GPU: "h100-8b"}},
+			Name: core.RegionID(r[0]), At: r[1], Agents: 1, Models: []simulations.Model{{Name: "llama", Pods: 3, Slots: 24, GPU: "h100-8b"}},
 		})
 	}
 	d.World.Directors = nil
 	for i := range 3 {
 		d.World.Directors = append(d.World.Directors, simulations.Director{Name: fmt.Sprintf("ns%d", i+1), At: string(d.World.Regions[i].Name)})
 	}
-	x.resolver.Share, x.resolver.Clients = regions.Whole, 1
+	x.resolver.Share, x.resolver.Clients = core.Whole, 1
 	d.Clients = simulations.Clients{
 		Places: []simulations.Place{{At: "GB", Weight: 1}}, Prefixes: 40, Resolvers: []simulations.Resolver{x.resolver},
 		SDK: simulations.SDK{By: x.by, Connect: time.Second, First: 5 * time.Second, Backoff: time.Second},
 	}
 	one := simulations.Lengths{Median: 2}
-	d.Load = []simulations.Load{{Model: "llama", Rate: 20, Shape: "constant", Prompt: one, Answer: one, Streams: regions.Whole}}
+	d.Load = []simulations.Load{{Model: "llama", Rate: 20, Shape: "constant", Prompt: one, Answer: one, Streams: core.Whole}}
 	d.Timeline, d.Want = nil, nil
 	return d
 }

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
@@ -55,7 +55,7 @@ func (w *deployment) inject(ctx context.Context, f *simulations.Fault) (revertFu
 }
 
 // region returns the named region, or nil if the name is a director's.
-func (w *deployment) region(id regions.ID) *site {
+func (w *deployment) region(id core.RegionID) *site {
 	if i := slices.IndexFunc(w.regions, func(r *site) bool { return r.spec.Name == id }); i >= 0 {
 		return w.regions[i]
 	}

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/stage/crowd"
 	"github.com/rhumb-lb/rhumb/simulations/stage/rival"
@@ -119,7 +119,7 @@ func (o Options) plan(d *simulations.Drill) (*simulations.Drill, string, error) 
 
 // runDrill runs the drill in a new deployment.
 func runDrill(ctx context.Context, o Options, d *simulations.Drill) (result *simulations.Result, err error) {
-	ids := make([]regions.ID, len(d.World.Regions))
+	ids := make([]core.RegionID, len(d.World.Regions))
 	for i := range ids {
 		ids[i] = d.World.Regions[i].Name
 	}

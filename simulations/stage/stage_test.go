@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
@@ -58,7 +58,7 @@ func parse(t *testing.T, text string) *simulations.Drill {
 func options(t *testing.T) Options {
 	t.Helper()
 	o := DefaultOptions()
-	o.Net, o.Bin, o.Dir = "loopback", regionstest.Binary(t), filepath.Join(t.TempDir(), "world")
+	o.Net, o.Bin, o.Dir = "loopback", rhumbtest.Binary(t), filepath.Join(t.TempDir(), "world")
 	if err := os.Mkdir(o.Dir, 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/demo/process"
@@ -29,7 +29,7 @@ type thirdPartyStack struct {
 
 	mu      sync.Mutex // guards the drain flags and the files rendered from them
 	regions []*rival.Region
-	at      []regions.Location // location of each region
+	at      []core.Location // location of each region
 	groups  []rival.Group
 }
 
@@ -143,10 +143,10 @@ func (o *thirdPartyStack) groupClients() error {
 }
 
 // regionsByDistance returns the regions sorted by distance, nearest first.
-func (o *thirdPartyStack) regionsByDistance(from regions.Location) []*rival.Region {
-	far := map[*rival.Region]regions.Micros{}
+func (o *thirdPartyStack) regionsByDistance(from core.Location) []*rival.Region {
+	far := map[*rival.Region]core.Micros{}
 	for i, r := range o.regions {
-		far[r] = regions.MicrosOf(globe.RTT(from, o.at[i]))
+		far[r] = core.MicrosOf(globe.RTT(from, o.at[i]))
 	}
 	return slices.SortedStableFunc(slices.Values(o.regions), func(a, b *rival.Region) int { return cmp.Compare(far[a], far[b]) })
 }
@@ -207,7 +207,7 @@ func (o *thirdPartyStack) resolve(ctx context.Context, server string, client net
 }
 
 // model returns the single model that all regions serve.
-func (o *thirdPartyStack) model() regions.ModelName {
+func (o *thirdPartyStack) model() core.ModelName {
 	return o.deployment.drill.World.Regions[0].Models[0].Name
 }
 

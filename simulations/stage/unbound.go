@@ -10,7 +10,7 @@ import (
 	"strings"
 	"text/template"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 	"github.com/rhumb-lb/rhumb/simulations/stage/crowd"
@@ -65,7 +65,7 @@ func (c cache) withoutECS() bool { return !crowd.TellsNetwork(c.Kind) }
 func (c *caches) overrides() ([]crowd.Override, error) {
 	var out []crowd.Override
 	for _, x := range c.all {
-		o := crowd.Override{CIDR: netip.PrefixFrom(x.At.Addr(), regions.UnitBits4).Masked()}
+		o := crowd.Override{CIDR: netip.PrefixFrom(x.At.Addr(), core.UnitBits4).Masked()}
 		if !x.withoutECS() || slices.ContainsFunc(out, func(have crowd.Override) bool { return have.CIDR == o.CIDR }) {
 			continue
 		}

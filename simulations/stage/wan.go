@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	virtual "github.com/rhumb-lb/rhumb/simulations/engine/network"
 	"github.com/rhumb-lb/rhumb/simulations/stage/wan"
@@ -149,7 +149,7 @@ func (g *wanNetwork) inject(f *simulations.Fault) (revertFunc, error) {
 
 // touchesRegion reports whether a link starts or ends at the region, or at any region if
 // region is empty.
-func (g *wanNetwork) touchesRegion(l wan.LinkState, region regions.ID) bool {
+func (g *wanNetwork) touchesRegion(l wan.LinkState, region core.RegionID) bool {
 	return slices.ContainsFunc(g.drill.World.Regions, func(r simulations.Region) bool {
 		selected := region == "" || region == r.Name
 		return selected && slices.Contains([]string{l.From, l.To}, string(r.Name))

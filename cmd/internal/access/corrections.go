@@ -15,8 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // CorrectionPlan is a correction of a price that has been checked, and not yet made.
@@ -73,7 +73,7 @@ func setSince(ctx context.Context, s Store, item budget.Item, t time.Time) bool 
 // compare sets the plan's preview. The first one tells which models of older usage the correction must name.
 func (p *CorrectionPlan) compare(ctx context.Context, v *survey) (err error) {
 	c := &p.correction
-	v.cover(c, []regions.ModelName{v.names.Canonical(c.Item.Model)})
+	v.cover(c, []core.ModelName{v.names.Canonical(c.Item.Model)})
 	p.Preview, err = p.preview(ctx)
 	if err == nil && len(p.OlderModels) > 0 {
 		v.cover(c, p.OlderModels)
@@ -93,7 +93,7 @@ func (p *CorrectionPlan) compare(ctx context.Context, v *survey) (err error) {
 }
 
 // cover adds those of the models that have the correction's price to its lists.
-func (v *survey) cover(c *budget.Correction, models []regions.ModelName) {
+func (v *survey) cover(c *budget.Correction, models []core.ModelName) {
 	targets := v.targetsOf(c.Item.Model)
 	for _, model := range models {
 		switch {

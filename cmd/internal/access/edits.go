@@ -10,8 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Preview is a store whose records read as they will after some edits. It asks the store each question only once.
@@ -74,7 +74,7 @@ func (p *Preview) Check(ctx context.Context) (warnings []string, err error) {
 	}
 	for _, e := range p.edits {
 		if e.Kind == changeset.Route {
-			warnings = append(warnings, CheckRoutePrices(ctx, p, regions.ModelName(e.Name))...)
+			warnings = append(warnings, CheckRoutePrices(ctx, p, core.ModelName(e.Name))...)
 		}
 	}
 	return union(nil, warnings), nil

@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // This file keeps a file from loosening what a command has tightened. The command's change names the setting as held, until a
@@ -24,13 +24,13 @@ type restriction struct {
 }
 
 var restrictions = slices.Concat([]restriction{
-	allowList("models", func(k *keyring.Key) *[]regions.ModelName { return &k.Models }),
-	allowList("regions", func(k *keyring.Key) *[]regions.ID { return &k.Regions }),
+	allowList("models", func(k *keyring.Key) *[]core.ModelName { return &k.Models }),
+	allowList("regions", func(k *keyring.Key) *[]core.RegionID { return &k.Regions }),
 	allowList("geographies", func(k *keyring.Key) *[]string { return &k.Geographies }),
 	{"providers", func(k, limit *keyring.Key) bool { return intersect(&k.Providers, limit.Providers) }},
 	ceiling("rate", func(k *keyring.Key) *float64 { return &k.Rate }),
 	ceiling("burst", func(k *keyring.Key) *int { return &k.Burst }),
-	restrict("priority", func(k *keyring.Key) *regions.Class { return &k.Class }, func(own, limit regions.Class) bool { return own > limit }),
+	restrict("priority", func(k *keyring.Key) *core.Class { return &k.Class }, func(own, limit core.Class) bool { return own > limit }),
 	restrict("expires", func(k *keyring.Key) *time.Time { return &k.Expires }, func(own, limit time.Time) bool {
 		return !limit.IsZero() && (own.IsZero() || own.After(limit))
 	}),

@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func changeByCommand(t *testing.T, kind string, current *changeset.Change, record any) *changeset.Change {
@@ -27,15 +27,15 @@ func changeByCommand(t *testing.T, kind string, current *changeset.Change, recor
 // tighteners makes each setting of a key stricter than in the loose key of the test.
 var tighteners = func() map[string]func(*keyring.Key) {
 	all := map[string]func(*keyring.Key){
-		"Models":      func(k *keyring.Key) { k.Models = []regions.ModelName{"a"} },
-		"Regions":     func(k *keyring.Key) { k.Regions = []regions.ID{"eu"} },
+		"Models":      func(k *keyring.Key) { k.Models = []core.ModelName{"a"} },
+		"Regions":     func(k *keyring.Key) { k.Regions = []core.RegionID{"eu"} },
 		"Geographies": func(k *keyring.Key) { k.Geographies = []string{"eu"} },
 		"Providers":   func(k *keyring.Key) { k.Providers = []string{"p"} },
 		"Rate":        func(k *keyring.Key) { k.Rate = 1 },
 		"Burst":       func(k *keyring.Key) { k.Burst = 1 },
 		"Team":        func(k *keyring.Key) { k.Team = "lab" },
 		"UserFrom":    func(k *keyring.Key) { k.UserFrom = "body" },
-		"Class":       func(k *keyring.Key) { k.Class = regions.ClassLow },
+		"Class":       func(k *keyring.Key) { k.Class = core.ClassLow },
 		"Expires":     func(k *keyring.Key) { k.Expires = time.Unix(1e9, 0).UTC() },
 		"Disabled":    func(k *keyring.Key) { k.Disabled = true },
 	}
@@ -65,7 +65,7 @@ func TestAnUnchangedFileLoosensNothing(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		file := keyring.Key{ID: "k", Providers: []string{"p", "q"}}
 		if random.IntN(2) == 0 {
-			file.Models, file.Rate, file.Limits.TokensPerDay, file.Expires = []regions.ModelName{"a", "b"}, 9, 9, time.Unix(2e9, 0).UTC()
+			file.Models, file.Rate, file.Limits.TokensPerDay, file.Expires = []core.ModelName{"a", "b"}, 9, 9, time.Unix(2e9, 0).UTC()
 		}
 		stored, current := file, changeByCommand(t, changeset.Key, nil, file)
 		if len(current.Held) > 0 {

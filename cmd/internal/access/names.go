@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // ReadNames returns a daemon's table of models, without routes. fetch reads a path of its admin API. The table is empty
@@ -25,7 +25,7 @@ func (records Records) Routes() (routes []names.Route) {
 	for name, change := range records {
 		var route names.Route
 		if change.ReadRecord(&route) == nil {
-			route.Name = regions.ModelName(name)
+			route.Name = core.ModelName(name)
 			routes = append(routes, route)
 		}
 	}
@@ -42,7 +42,7 @@ func knownNames(table *names.Table, all []adminapi.Region) (known []string) {
 	}
 	for _, r := range all {
 		for _, m := range r.Models {
-			if !table.Has(regions.ModelName(m.Name)) {
+			if !table.Has(core.ModelName(m.Name)) {
 				known = append(known, m.Name)
 			}
 		}

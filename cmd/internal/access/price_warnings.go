@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // setPrice puts a price into the survey's book, and returns the doubts about it.
@@ -26,7 +26,7 @@ func (v *survey) setPrice(ctx context.Context, s Store, item budget.Item, price 
 		v.book.Prices = map[budget.Item]budget.Price{}
 	}
 	v.book.Prices[item] = price
-	names := keyring.Key{Models: []regions.ModelName{item.Model}}
+	names := keyring.Key{Models: []core.ModelName{item.Model}}
 	if item.Provider != "" {
 		names.Providers = []string{item.Provider}
 	}
@@ -69,19 +69,19 @@ func doubtUnit(price budget.Price, others []budget.Price) []string {
 }
 
 // applies reports whether an item's price is that of a model, if the client asks for it by the given name.
-func (v *survey) applies(item budget.Item, model, asked regions.ModelName) bool {
+func (v *survey) applies(item budget.Item, model, asked core.ModelName) bool {
 	found, _ := budget.Find(&v.book, v.names.Sought(nil, item.Provider, model, asked))
 	return found == item
 }
 
 // targetsOf returns the models to which requests for a name go first.
-func (v *survey) targetsOf(name regions.ModelName) (models []regions.ModelName) {
+func (v *survey) targetsOf(name core.ModelName) (models []core.ModelName) {
 	route := v.names.Routes()[name]
 	if route == nil {
 		if v.overview != nil && v.names.Resolve(name) == nil { // it may be a route in the configuration
-			name = cmp.Or(regions.ModelName(v.overview.Aliases[string(name)]), name)
+			name = cmp.Or(core.ModelName(v.overview.Aliases[string(name)]), name)
 		}
-		return []regions.ModelName{v.names.Canonical(name)}
+		return []core.ModelName{v.names.Canonical(name)}
 	}
 	for _, t := range route.Targets {
 		if t.Weight > 0 {
@@ -95,7 +95,7 @@ func (v *survey) targetsOf(name regions.ModelName) (models []regions.ModelName) 
 func (v *survey) shadowed(item budget.Item) []string {
 	_, isPriced := v.book.Prices[item]
 	isOwnModel := v.names.Model(item.Model) != nil
-	others := slices.DeleteFunc(v.targetsOf(item.Model), func(model regions.ModelName) bool { return v.applies(item, model, item.Model) })
+	others := slices.DeleteFunc(v.targetsOf(item.Model), func(model core.ModelName) bool { return v.applies(item, model, item.Model) })
 	if !isPriced || isOwnModel || len(others) == 0 {
 		return nil
 	}
@@ -107,14 +107,14 @@ func (v *survey) unhosted(item budget.Item) []string {
 	if item.Provider == "" || v.overview == nil {
 		return nil
 	}
-	var hosted []regions.ModelName
+	var hosted []core.ModelName
 	for _, b := range v.overview.Providers {
 		if b.Provider == item.Provider {
-			hosted = append(hosted, v.names.Canonical(regions.ModelName(b.Model)))
+			hosted = append(hosted, v.names.Canonical(core.ModelName(b.Model)))
 		}
 	}
 	targets := v.targetsOf(item.Model)
-	isMeant := func(model regions.ModelName) bool {
+	isMeant := func(model core.ModelName) bool {
 		return slices.Contains(targets, model) || v.applies(item, model, "")
 	}
 	if len(hosted) == 0 || slices.ContainsFunc(hosted, isMeant) {
@@ -125,7 +125,7 @@ func (v *survey) unhosted(item budget.Item) []string {
 
 // CheckRoutePrices warns if requests for a name, whose route has just been set or removed, lack a price or get another
 // than the name's own. It is silent if no price is set.
-func CheckRoutePrices(ctx context.Context, s Store, name regions.ModelName) []string {
+func CheckRoutePrices(ctx context.Context, s Store, name core.ModelName) []string {
 	book, err := readBook(ctx, s)
 	if err != nil || len(book.Prices) == 0 {
 		return nil
@@ -135,7 +135,7 @@ func CheckRoutePrices(ctx context.Context, s Store, name regions.ModelName) []st
 	if v.names.Routes()[name] == nil && v.names.Resolve(name) == nil {
 		return nil
 	}
-	hasPrice := func(model regions.ModelName) bool {
+	hasPrice := func(model core.ModelName) bool {
 		_, found := v.names.PriceOf(&book, "", model, name)
 		return found
 	}

@@ -10,16 +10,16 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Price describes the cost of a million tokens to operators.
 type Price struct {
-	Model    regions.ModelName `json:"model"`
-	Provider string            `json:"provider,omitempty"`
-	Input    usage.Money       `json:"input"`
-	Cached   usage.Money       `json:"cached"`
-	Output   usage.Money       `json:"output"`
+	Model    core.ModelName `json:"model"`
+	Provider string         `json:"provider,omitempty"`
+	Input    usage.Money    `json:"input"`
+	Cached   usage.Money    `json:"cached"`
+	Output   usage.Money    `json:"output"`
 	Origin
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Ref names a record.
@@ -106,7 +106,7 @@ func readRecord(c *changeset.Change) (record any, err error) {
 		return k, err
 	case changeset.Route:
 		r, err := readAs[names.Route](c)
-		r.Name = regions.ModelName(c.Name)
+		r.Name = core.ModelName(c.Name)
 		return r, err
 	case budget.TeamKind:
 		record, err = readAs[budget.Team](c)

@@ -15,8 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const overviewPath = "/api/v1/overview"
@@ -85,7 +85,7 @@ func (v *survey) unpriced(k *keyring.Key) []string {
 	}
 	lacking := map[string]bool{}
 	check := func(model, provider string) {
-		asked := regions.ModelName(model)
+		asked := core.ModelName(model)
 		for _, target := range v.targetsOf(asked) {
 			_, priced := v.names.PriceOf(&v.book, provider, target, asked)
 			if !priced && v.names.RightsOf(k.Allows).MaySend(asked) {

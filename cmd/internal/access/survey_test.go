@@ -8,9 +8,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 var oneTeam = Records{"lab": {Kind: budget.TeamKind, Name: "lab", Record: []byte("{}")}}
@@ -58,7 +58,7 @@ func TestUnpricedModels(t *testing.T) {
 	if got := v.unpriced(nil); len(got) != 1 || !strings.Contains(got[0], ": large, other;") {
 		t.Errorf("for any key: %q", got)
 	}
-	if got := v.unpriced(&keyring.Key{Models: []regions.ModelName{"adapter"}}); got != nil {
+	if got := v.unpriced(&keyring.Key{Models: []core.ModelName{"adapter"}}); got != nil {
 		t.Errorf("for a key whose models have prices: %q", got)
 	}
 }

@@ -9,10 +9,10 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // cannedStore has fixed teams and no other records, and responds to each path with fixed JSON.
@@ -38,7 +38,7 @@ func (s cannedStore) Fetch(_ context.Context, path string, out any) error {
 }
 
 func TestOnlyACompleteListOfProvidersCausesWarnings(t *testing.T) {
-	key := keyring.Key{Models: []regions.ModelName{"large"}, Providers: []string{"hosted"}}
+	key := keyring.Key{Models: []core.ModelName{"large"}, Providers: []string{"hosted"}}
 	for list, want := range map[string]int{`{}`: 2, `{"warnings":["eu/a did not respond"]}`: 0, "unreadable": 0} {
 		got := unmatchedNames(t.Context(), cannedStore{bodies: map[string]string{regionsPath: "[]", backends.Path: list}}, &key)
 		if len(got) != want {
@@ -52,7 +52,7 @@ func TestNamesAreMatchedAgainstTheTableAndTheStatuses(t *testing.T) {
 		names.Path:  `[{"name":"smol:latest","spellings":["smol"]}]`,
 		regionsPath: `[{"models":[{"name":"route-in-a-file"}]}]`,
 	}}
-	got := unmatchedNames(t.Context(), store, &keyring.Key{Models: []regions.ModelName{"smol", "smol:latest", "route-in-a-file", "smoll"}})
+	got := unmatchedNames(t.Context(), store, &keyring.Key{Models: []core.ModelName{"smol", "smol:latest", "route-in-a-file", "smoll"}})
 	if want := `no region has the model "smoll"; did you mean smol?`; !slices.Equal(got, []string{want}) {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // importedToken is the token of the key "imported" in input/access.yaml.
@@ -22,7 +22,7 @@ const importedToken = "sk-imported-sample"
 
 // TestAccessFormats checks access files, keys with imported hashes, and the totals of users.
 func TestAccessFormats(t *testing.T) {
-	bin := regionstest.Binary(t)
+	bin := rhumbtest.Binary(t)
 	for _, r := range releasesSince(v070) {
 		r.checkFormat(t, "access-files", readAccessFiles)
 		r.checkFormat(t, "gateway-imports", func(t *testing.T, f *facts) { readGatewayImports(t, f, bin) })

@@ -14,12 +14,12 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // TestBackupFormats checks the formats that appeared in 0.4.0: backups, and the records of rotated keys.
 func TestBackupFormats(t *testing.T) {
-	bin := regionstest.Binary(t)
+	bin := rhumbtest.Binary(t)
 	for _, r := range releasesSince(v040) {
 		r.checkFormat(t, "rotation", readRotation)
 		r.checkFormat(t, "fleet-backup", readFleetBackup)

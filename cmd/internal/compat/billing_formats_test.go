@@ -14,12 +14,12 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // TestBillingFormats checks durable totals, teams and prices. Package regions/tenants/accounts checks monthly counts.
 func TestBillingFormats(t *testing.T) {
-	bin := regionstest.Binary(t)
+	bin := rhumbtest.Binary(t)
 	for _, r := range releasesSince(v050) {
 		r.checkFormat(t, "totals", readTotals)
 		r.checkFormat(t, "fleet-book", readFleetBook)

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
@@ -73,19 +73,19 @@ func requestsBefore(now time.Time) (requests []usage.Request) {
 }
 
 // sampleLoad records one status of a model, and its requests.
-func sampleLoad(book *peaks.Book, now time.Time, model regions.ModelStatus) {
+func sampleLoad(book *peaks.Book, now time.Time, model core.ModelStatus) {
 	places := []peaks.Place{{Cell: "IE", Lat: 53, Lon: -6, Share: 1}}
-	status := &regions.Status{Agent: "eu/a", Region: "eu", Models: []regions.ModelStatus{model}}
-	for _, name := range book.Sample(now, regions.NewSnapshot([]regions.Report{{Heard: now, Status: status}})) {
+	status := &core.Status{Agent: "eu/a", Region: "eu", Models: []core.ModelStatus{model}}
+	for _, name := range book.Sample(now, core.NewSnapshot([]core.Report{{Heard: now, Status: status}})) {
 		book.Learn(now, name, requestsBefore(now))
 	}
-	book.NotePeaks(now, func(regions.ModelName) []peaks.Place { return places })
+	book.NotePeaks(now, func(core.ModelName) []peaks.Place { return places })
 }
 
 // writePeaks stores two minutes of load on each of two days.
 func writePeaks() {
 	var book peaks.Book
-	model := regions.ModelStatus{Name: "llama", Slots: regions.Slots(4), Pods: regions.PodCounts{Ready: 1}}
+	model := core.ModelStatus{Name: "llama", Slots: core.Slots(4), Pods: core.PodCounts{Ready: 1}}
 	for day := range 2 {
 		now := written.AddDate(0, 0, day-2)
 		for range 2 * time.Minute / peaks.Step {
@@ -104,9 +104,9 @@ func readPeaks(_ *testing.T, f *facts) {
 	f.addJSON("encoded", must(book.Encode()))
 }
 
-var provenPods = []regions.Pod{
-	{ID: "full", Models: []regions.PodModel{{Name: "llama"}}},
-	{ID: "roomy", Models: []regions.PodModel{{Name: "llama"}}},
+var provenPods = []core.Pod{
+	{ID: "full", Models: []core.PodModel{{Name: "llama"}}},
+	{ID: "roomy", Models: []core.PodModel{{Name: "llama"}}},
 }
 
 // restorePool returns a pool that has loaded proofs, and then discovered its pods.
@@ -133,8 +133,8 @@ func writeProofs() {
 		{"model": "llama", "reported": 100000, "proven": 60000, "limit": 70000},
 		{"model": "llama", "reported": 0, "proven": 30000}
 	]}`))
-	fingerprint := regions.Fingerprint{Version: 3, ConfigHash: 1<<63 + 7}
-	p.SetFacts(written, "full", "llama", regions.Facts{Active: -1, Waiting: -1, Fingerprint: fingerprint})
+	fingerprint := core.Fingerprint{Version: 3, ConfigHash: 1<<63 + 7}
+	p.SetFacts(written, "full", "llama", core.Facts{Active: -1, Waiting: -1, Fingerprint: fingerprint})
 	writeFile(proofsFile, p.Proofs())
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // TestCorrectionFormats checks the corrections of prices in each place that stores them.
@@ -32,8 +32,8 @@ func sampleCorrection() budget.Correction {
 		Price:   budget.Price{Input: 2 * budget.Unit, Cached: budget.Unit, Output: 6 * budget.Unit},
 		Since:   "2023-12-01",
 		Made:    "2024-01-01",
-		Models:  []regions.ModelName{"llama", "tuned"},
-		Targets: []regions.ModelName{"routed"},
+		Models:  []core.ModelName{"llama", "tuned"},
+		Targets: []core.ModelName{"routed"},
 	}
 }
 
@@ -97,7 +97,7 @@ func writeCorrectedTotals(t *testing.T) {
 		}
 		store.Add(&record)
 	}
-	store.SetTerms(budget.Terms{Corrections: budget.Corrections{correction}, HasPrices: true, Free: []regions.ModelName{"free"}})
+	store.SetTerms(budget.Terms{Corrections: budget.Corrections{correction}, HasPrices: true, Free: []core.ModelName{"free"}})
 	check(store.Finish())
 	check(store.Close())
 	packTree(dir, "corrected-totals.tree")

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // TestDefaultsFormats checks generated admin tokens, what directors announce, and totals with estimated cached tokens.
@@ -62,7 +62,7 @@ func writeAnnouncements() {
 	address := gossip.Address{Gossip: netip.MustParseAddrPort("192.0.2.53:7946"), NameServer: endpoint.Addrs, Serial: 7, Rest: 1 << 60}
 	writeFile("address.json", must(json.Marshal(address)))
 	writeFile("bound-hosts.json", wire.EncodeBoundHosts(wire.BoundHosts{
-		Hosts: map[string]regions.Residency{"any.example.test": "", "eu.example.test": regions.Residency("europe").And(regions.FromOnly("eu,us"))},
+		Hosts: map[string]core.Residency{"any.example.test": "", "eu.example.test": core.Residency("europe").And(core.FromOnly("eu,us"))},
 	}))
 }
 

@@ -29,13 +29,13 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // TestFleetFormats checks the formats that appeared in 0.3.0.
 func TestFleetFormats(t *testing.T) {
-	bin := regionstest.Binary(t)
+	bin := rhumbtest.Binary(t)
 	for _, r := range releasesSince(v030) {
 		r.checkFormat(t, "changes", readChanges)
 		r.checkFormat(t, "invitation", readInvitation)
@@ -251,7 +251,7 @@ func whileServing(t *testing.T, bin, tokenFile string, use func(address string))
 		check(cmd.Wait())
 	}()
 	token := string(readFile(tokenFile))
-	regionstest.Eventually(t, timeout, func() bool { return complete(t, address, token) == http.StatusOK }, "the key is served")
+	rhumbtest.Eventually(t, timeout, func() bool { return complete(t, address, token) == http.StatusOK }, "the key is served")
 	use(address)
 }
 

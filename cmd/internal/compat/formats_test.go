@@ -24,7 +24,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/voucher"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
@@ -176,9 +176,9 @@ func readConfig(_ *testing.T, f *facts) {
 func readPods(_ *testing.T, f *facts) {
 	pods := must(podsfile.Rules{Most: 100}.Decode("pods.yaml", readFile("pods.yaml")))
 	for i, p := range pods {
-		var names []regions.ModelName
+		var names []core.ModelName
 		for _, m := range p.Models {
-			if m.Name != regions.AnyModel {
+			if m.Name != core.AnyModel {
 				names = append(names, m.Name)
 			}
 		}

@@ -9,9 +9,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/fleet/fleetstage"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // TestMemberFormats checks rosters and the fleet's stage.
@@ -30,7 +30,7 @@ func writeMemberFormats(t *testing.T) {
 
 // writeRoster stores a roster as members send it, and the state of a director that has received it.
 func writeRoster(t *testing.T) {
-	status := sample[regions.Status]()
+	status := sample[core.Status]()
 	leader := status.Models[0].Name
 	r := must(roster.New([]roster.Group{
 		{Leader: leader, Adapters: true, Followers: []roster.Follower{{Name: "tuned"}}},

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/repocheck"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestNames(t *testing.T) {
@@ -19,11 +19,11 @@ func TestNames(t *testing.T) {
 }
 
 func TestCommands(t *testing.T) {
-	latest.baseline(t, "commands", func(t *testing.T, f *facts) { listCommands(t, f, regionstest.Binary(t), nil) })
+	latest.baseline(t, "commands", func(t *testing.T, f *facts) { listCommands(t, f, rhumbtest.Binary(t), nil) })
 }
 
 func TestRoutes(t *testing.T) {
-	bin := regionstest.Binary(t)
+	bin := rhumbtest.Binary(t)
 	daemons := startCluster(t, bin)
 	latest.baseline(t, "routes", func(t *testing.T, f *facts) {
 		daemons.requestRoutes(t, f, latest.input()+"/requests.txt")

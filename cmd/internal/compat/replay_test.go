@@ -9,7 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/journal"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
@@ -41,8 +41,8 @@ func writeReplay(t *testing.T) {
 		}
 		next = p.Now.Add(10 * time.Second)
 		j.Planned(journal.Plan{Made: p.Table.Made, Table: p.Table.Hash, In: p.Inputs, Trips: p.Measured.Trips, Reaches: p.Measured.Reaches})
-		for i, cell := range []regions.CellID{"GB", "US", "JP"} {
-			client := regions.Client{Unit: regions.Unit(netip.AddrFrom4([4]byte{198, 51, byte(len(ids))})), Cell: cell}
+		for i, cell := range []core.CellID{"GB", "US", "JP"} {
+			client := core.Client{Unit: core.Unit(netip.AddrFrom4([4]byte{198, 51, byte(len(ids))})), Cell: cell}
 			if i == 0 {
 				client.Turn = director.Turn(p.Now)
 			}

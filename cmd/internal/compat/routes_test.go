@@ -26,9 +26,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // timeout bounds waits that end early unless the test is failing.
@@ -123,7 +123,7 @@ func (c *cluster) startDaemon(t *testing.T, bin, role, config string) {
 
 // await waits until a GET request succeeds.
 func (c *cluster) await(t *testing.T, server, path string) {
-	regionstest.Eventually(t, timeout, func() bool {
+	rhumbtest.Eventually(t, timeout, func() bool {
 		return strings.HasPrefix(c.request(server, http.MethodGet, path, ""), "200")
 	}, server+" GET "+path)
 }

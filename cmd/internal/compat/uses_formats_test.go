@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // TestUsesFormats checks the record of what clients have used, as an agent sends it and as a director stores it.
@@ -35,10 +35,10 @@ func writeUsesFormats() {
 	writeFile("uses.json", must(json.Marshal(list)))
 
 	var book peaks.Book
-	model := regions.ModelStatus{
+	model := core.ModelStatus{
 		Name:          "llama",
-		Slots:         regions.Slots(4),
-		Pods:          regions.PodCounts{Ready: 1},
+		Slots:         core.Slots(4),
+		Pods:          core.PodCounts{Ready: 1},
 		CacheTokens:   500_000,
 		ContextTokens: 200_000,
 	}

@@ -13,12 +13,12 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // TestWithdrawalFormats checks the credentials of CI jobs, and keys that were suspended, rotated or revoked.
 func TestWithdrawalFormats(t *testing.T) {
-	bin := regionstest.Binary(t)
+	bin := rhumbtest.Binary(t)
 	for _, r := range releasesSince(v080) {
 		r.checkFormat(t, "credentials", readCredentials)
 		r.checkFormat(t, "fleet-withdrawals", readFleetWithdrawals)

@@ -22,9 +22,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/agent/voucher"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // TestWriteFixtures writes a file in every stored format, as the files of the latest release.
@@ -32,7 +32,7 @@ func TestWriteFixtures(t *testing.T) {
 	if !*writeFixtures {
 		t.Skip("run by the regenerate script")
 	}
-	bin := regionstest.Binary(t)
+	bin := rhumbtest.Binary(t)
 	drill := readFile(root + "/simulations/testdata/whole.yaml")
 	t.Chdir(latest.files())
 	writeFile("whole.yaml", drill)
@@ -57,7 +57,7 @@ func TestWriteFixtures(t *testing.T) {
 	writeDigestFormats()
 }
 
-var endpoint = must(regions.ParseEndpoint("https://gateway.test:8443", netip.MustParseAddr("192.0.2.1")))
+var endpoint = must(core.ParseEndpoint("https://gateway.test:8443", netip.MustParseAddr("192.0.2.1")))
 
 // sample returns a T in which every exported field is nonzero, so that a field
 // lost in decoding shows. Numbers and strings differ from field to field.
@@ -84,7 +84,7 @@ func fill(v reflect.Value, n *int, parents []reflect.Type) {
 	*n++
 	for _, x := range []any{
 		written.Add(-time.Duration(*n) * time.Second), time.Duration(*n) * time.Second, override.Next(written, 0),
-		endpoint, endpoint.Addrs[0], netip.MustParsePrefix("198.51.100.0/24"), director.Lost, regions.Class(1),
+		endpoint, endpoint.Addrs[0], netip.MustParsePrefix("198.51.100.0/24"), director.Lost, core.Class(1),
 	} {
 		if v.Type() == reflect.TypeOf(x) {
 			v.Set(reflect.ValueOf(x))
@@ -131,7 +131,7 @@ func fill(v reflect.Value, n *int, parents []reflect.Type) {
 func writeCertificates(t *testing.T) {
 	ca := must(fleet.NewAuthority("compat", written, 12*month))
 	check(fleet.Save(ca, "fleet.pem", "fleet.key"))
-	grant := fleet.Grant{Endpoints: []regions.Endpoint{endpoint}, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}, MaxSlots: 500}
+	grant := fleet.Grant{Endpoints: []core.Endpoint{endpoint}, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}, MaxSlots: 500}
 	grant.Geographies = []string{"europe"}
 	for _, r := range []fleet.Request{
 		{Role: fleet.RoleRegion, Name: "eu", Grant: grant},
@@ -187,7 +187,7 @@ func sampleControl() *wire.Control {
 
 func writeMessages() {
 	eu, ops := loadIdentity("eu"), loadIdentity("ops")
-	status := sample[regions.Status]()
+	status := sample[core.Status]()
 	status.Agent, status.Region, status.Protocol = "eu/a", "eu", 1
 	envelope := must(trust.Seal(eu, &wire.Body{Kind: wire.Kind_STATUS, Origin: "eu/a", Epoch: 3, Version: 4, Payload: must(wire.EncodeStatus(status))}))
 	held := &wire.Held{Envelope: envelope, AgeMs: 250}
@@ -219,15 +219,15 @@ func writeMessages() {
 		"keyring":       must(wire.EncodeKeyring(sample[wire.Keyring]())),
 		"keys":          must(wire.EncodeKeys(keys)),
 		"meta":          must(wire.EncodeMeta(meta)),
-		"pods":          must(wire.EncodePods("eu", *sample[[]regions.PodLoad](), wire.Hints{})),
-		"spill":         must(wire.EncodeSpillRow(sample[regions.SpillRow]())),
+		"pods":          must(wire.EncodePods("eu", *sample[[]core.PodLoad](), wire.Hints{})),
+		"spill":         must(wire.EncodeSpillRow(sample[core.SpillRow]())),
 		"state":         must(wire.EncodeState(state)),
 		"view":          must(wire.EncodeView(view)),
 		"want":          must(wire.EncodeWant(sample[wire.Want]())),
 	} {
 		writeFile(name+".pb", data)
 	}
-	writeFile("spillover.token", []byte(voucher.Issue(eu, "us", *sample[regions.Request](), written)))
+	writeFile("spillover.token", []byte(voucher.Issue(eu, "us", *sample[core.Request](), written)))
 }
 
 func writeState(t *testing.T) {
@@ -243,7 +243,7 @@ func writeState(t *testing.T) {
 
 func writeJournal(t *testing.T) {
 	plan, decision := sample[journal.Plan](), sample[journal.Decision]()
-	plan.In.Snapshot = regions.NewSnapshot(*sample[[]regions.Report]())
+	plan.In.Snapshot = core.NewSnapshot(*sample[[]core.Report]())
 	decision.ID, decision.Table = "decision", plan.Table
 	j := openJournal(t)
 	j.Planned(*plan)

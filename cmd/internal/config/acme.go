@@ -14,8 +14,8 @@ import (
 	"golang.org/x/net/idna"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/autotls"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // acme checks the automatic certificate of the listener whose section is at parent.
@@ -82,13 +82,13 @@ func listenerTLS(path string, files TLS, a ACME) (*tls.Config, error) {
 // of zone.names. It omits names that are bound to other geographies than the given ones, which are the region's.
 func (c *Config) GatewayHosts(geographies ...string) (hosts []string) {
 	for _, configured := range c.Agent.Endpoints {
-		e, err := regions.ParseEndpoint(configured.URL)
+		e, err := core.ParseEndpoint(configured.URL)
 		if _, notIP := netip.ParseAddr(e.Host); err == nil && notIP != nil && e.Scheme == "https" {
 			hosts = append(hosts, strings.ToLower(strings.TrimSuffix(e.Host, ".")))
 		}
 	}
 	for _, n := range c.Zone.Names {
-		if n.Name != "@" && regions.InAnyOf(n.Geographies).Allows("", geographies) {
+		if n.Name != "@" && core.InAnyOf(n.Geographies).Allows("", geographies) {
 			hosts = append(hosts, n.Name+"."+c.Zone.Name)
 		}
 	}

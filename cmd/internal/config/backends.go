@@ -3,15 +3,15 @@ package config
 import (
 	"fmt"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
 // BackendSources returns a source of pods for each URL. A pod is named HOST:PORT, followed by its path if that server is
 // listed with several. An error starts with the URL's position, and does not quote it because it may hold a secret.
 func BackendSources(urls []string) ([]discovery.Source, error) {
-	pods := make([]regions.Pod, len(urls))
-	paths, hasSeveralPaths := map[regions.PodID]string{}, map[regions.PodID]bool{}
+	pods := make([]core.Pod, len(urls))
+	paths, hasSeveralPaths := map[core.PodID]string{}, map[core.PodID]bool{}
 	for i, url := range urls {
 		pod, err := discovery.ParseURL(url)
 		if err != nil {
@@ -25,7 +25,7 @@ func BackendSources(urls []string) ([]discovery.Source, error) {
 	var sources []discovery.Source
 	for _, pod := range pods {
 		if hasSeveralPaths[pod.ID] {
-			pod.ID += regions.PodID(pod.Path)
+			pod.ID += core.PodID(pod.Path)
 		}
 		sources = append(sources, discovery.NewPod(pod))
 	}

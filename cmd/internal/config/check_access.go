@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/cors"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func (c *checker) corsOrigins(list []string) {
@@ -64,7 +64,7 @@ func isRemoteHTTP(text string) bool {
 func (c *checker) routes(a *Agent) {
 	labels := map[string]string{}
 	for _, m := range a.Models {
-		labels[cmp.Or(m.Host, regions.ModelName(m.Name).Label())] = m.Name
+		labels[cmp.Or(m.Host, core.ModelName(m.Name).Label())] = m.Name
 	}
 	for i := range a.Routes {
 		at, r := index("agent.routes", i), &a.Routes[i]
@@ -83,7 +83,7 @@ func (c *checker) routes(a *Agent) {
 		}
 		path, label := at+".host", r.Host
 		if label == "" {
-			path, label = at+".name", regions.ModelName(r.Name).Label()
+			path, label = at+".name", core.ModelName(r.Name).Label()
 		}
 		if other, taken := labels[label]; c.modelLabel(path, label, Model{Name: r.Name, Host: r.Host}) && taken {
 			c.fail(path, fmt.Sprintf("the DNS label %q is already used by %q", label, other), "set host: to another label")

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
@@ -21,7 +21,7 @@ func (c *checker) agent(a *Agent) {
 	if len(a.Name) > 63 || !nameShape.MatchString(a.Name) {
 		c.fail("agent.name", fmt.Sprintf("%q is not a valid agent name", a.Name), "use at most 63 characters from a-z, A-Z, 0-9, '.', '_' and '-', unique in the region")
 	}
-	if err := regions.ID(a.Region).Validate(); err != nil {
+	if err := core.RegionID(a.Region).Validate(); err != nil {
 		c.fail("agent.region", fmt.Sprintf("%q is not a valid region name", a.Region), "write a lower-case DNS label, like eu-west")
 	}
 	if !c.cfg.loaded.standalone {
@@ -85,7 +85,7 @@ func (c *checker) endpoints(list []Endpoint) {
 	var urls []string
 	for i, e := range list {
 		at := index("agent.endpoints", i)
-		parsed, err := regions.ParseEndpoint(e.URL, e.Addresses...)
+		parsed, err := core.ParseEndpoint(e.URL, e.Addresses...)
 		switch {
 		case err != nil || !isHost(parsed.Host):
 			c.fail(at+".url", fmt.Sprintf("%q is not a valid endpoint URL", e.URL), "use http or https, a host and an optional port, like https://eu-west.example.com:8443")
@@ -99,7 +99,7 @@ func (c *checker) endpoints(list []Endpoint) {
 }
 
 func (c *checker) modelName(path, name string) bool {
-	if !regions.ModelName(name).Valid() {
+	if !core.ModelName(name).Valid() {
 		c.fail(path, fmt.Sprintf("%q is not a valid model name", name), "use at most 255 characters from a-z, A-Z, 0-9 and . _ - : / @ +")
 		return false
 	}
@@ -151,7 +151,7 @@ func (c *checker) models(a *Agent) {
 		c.served(at+".name", m.Name, a)
 		path, label := at+".host", m.Host
 		if label == "" {
-			path, label = at+".name", regions.ModelName(m.Name).Label()
+			path, label = at+".name", core.ModelName(m.Name).Label()
 		}
 		if !c.modelLabel(path, label, m) {
 			continue
@@ -182,7 +182,7 @@ func (c *checker) generation(at string, m *Model) {
 func (c *checker) balance(at string, m *Model, all string) {
 	c.emptyOrOneOf(at+".balance", m.Balance, balance.Names()...)
 	name := cmp.Or(m.Balance, all)
-	_, err := regions.ParseAffinity(m.Affinity)
+	_, err := core.ParseAffinity(m.Affinity)
 	switch {
 	case err != nil:
 		c.fail(at+".affinity", err.Error(), "for example, use header:X-Session")
@@ -220,7 +220,7 @@ func (c *checker) modelLabel(path, label string, m Model) bool {
 	if m.Host != "" {
 		return c.hostLabel(path, label)
 	}
-	if use := regions.ReservedLabel(label); use != "" || label == "" || len(m.Name) > 63 {
+	if use := core.ReservedLabel(label); use != "" || label == "" || len(m.Name) > 63 {
 		why := fmt.Sprintf("maps to the DNS label %q, which is reserved for %s", label, use)
 		switch {
 		case len(m.Name) > 63:

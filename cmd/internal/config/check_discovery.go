@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/podsfile"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // sourceKeys lists the keys that apply to each discovery type.
@@ -104,7 +104,7 @@ func (c *checker) pod(at string, p Pod) (key, server string) {
 	if len(p.Name) > 253 || !nameShape.MatchString(p.Name) {
 		c.fail(at+".name", fmt.Sprintf("%q is not a valid pod name", p.Name), "use at most 253 characters from a-z, A-Z, 0-9, '.', '_' and '-'")
 	}
-	key, server = p.addresses().Parse(new(regions.Pod), func(key, what, remedy string) { c.fail(strict.Join(at, key), what, remedy) })
+	key, server = p.addresses().Parse(new(core.Pod), func(key, what, remedy string) { c.fail(strict.Join(at, key), what, remedy) })
 	c.modelNames(at+".models", p.Models)
 	between(c, at+".slots", p.Slots, 0, maxSlots)
 	return key, server

@@ -15,9 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/certificates/certseries"
 	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // contents parses the referenced files in the same way as the daemon. Missing files were already reported.
@@ -185,7 +185,7 @@ func (c *checker) matchesRole(cert *fleet.Cert) bool {
 		return false
 	}
 	region := c.cfg.Agent.Region
-	return cert.Name == region || regions.ID(region).Validate() != nil // an invalid name was already reported
+	return cert.Name == region || core.RegionID(region).Validate() != nil // an invalid name was already reported
 }
 
 // roots reads the CA certificates of the fleet and of its issuer. It returns nil after a problem.
@@ -234,7 +234,7 @@ func (c *checker) granted(grant *fleet.Grant) {
 	a := c.cfg.Agent
 	for i, e := range a.Endpoints {
 		at := index("agent.endpoints", i)
-		parsed, err := regions.ParseEndpoint(e.URL, e.Addresses...)
+		parsed, err := core.ParseEndpoint(e.URL, e.Addresses...)
 		if err != nil {
 			continue // already reported
 		}

@@ -6,25 +6,25 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director/node/statefile"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // hiddenModels warns of static records that replace the routed answer at a model's label. A director's
 // configuration does not list models, so they are taken from its state file, from the agent section of
 // the same file, and from Source.Models. The running director warns about any others.
 func (c *checker) hiddenModels() {
-	models := map[string]regions.ModelName{}
+	models := map[string]core.ModelName{}
 	if file := c.cfg.Director.StateFile; file != "" && !c.skip && !c.serving {
 		for _, n := range statefile.ReadNames(file) {
 			models[n.Label] = n.Model
 		}
 	}
 	for _, name := range c.knownModels {
-		models[regions.ModelName(name).Label()] = regions.ModelName(name)
+		models[core.ModelName(name).Label()] = core.ModelName(name)
 	}
 	if c.cfg.Agent != nil {
 		for _, m := range c.cfg.Agent.Models {
-			models[cmp.Or(m.Host, regions.ModelName(m.Name).Label())] = regions.ModelName(m.Name)
+			models[cmp.Or(m.Host, core.ModelName(m.Name).Label())] = core.ModelName(m.Name)
 		}
 	}
 	for _, r := range c.static {

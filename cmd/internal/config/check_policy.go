@@ -12,18 +12,18 @@ import (
 	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/director/zonerules"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // rules checks the routing settings of a name.
 func (c *checker) rules(at string, z *Zone, n *ServiceName) {
 	for i, id := range n.Only {
-		if err := regions.ID(id).Validate(); err != nil {
+		if err := core.RegionID(id).Validate(); err != nil {
 			c.fail(index(at+".only", i), err.Error(), "use the region name from its certificate")
 		}
 	}
-	if err := regions.CheckGeographies(n.Geographies); err != nil {
+	if err := core.CheckGeographies(n.Geographies); err != nil {
 		c.failWith(at+".geographies", err, "")
 	}
 	if n.Answers != 0 || c.doc.Has(at+".answers") {
@@ -154,9 +154,9 @@ func (z *Zone) places() iter.Seq2[string, string] {
 
 // subdivisions checks that every country subdivision named in a policy is in parts, the list that
 // the GeoIP database knows. Clients in an unknown subdivision would silently be routed elsewhere.
-func (c *checker) subdivisions(database string, parts []regions.CellID) {
+func (c *checker) subdivisions(database string, parts []core.CellID) {
 	for at, place := range c.cfg.Zone.places() {
-		if !zonerules.IsState(place) || slices.Contains(parts, regions.CellID(place)) {
+		if !zonerules.IsState(place) || slices.Contains(parts, core.CellID(place)) {
 			continue
 		}
 		var available []string

@@ -14,9 +14,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director/acme"
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/dnsserver"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -229,7 +229,7 @@ func (c *checker) warnOfLikelyMistakes(z *Zone, all []sourcedRecord, routed map[
 	exists := func(name string) bool {
 		found := owners[name] != "" || routed[name] != ""
 		for _, above, more := strings.Cut(name, "."); more && !found; _, above, more = strings.Cut(above, ".") {
-			found = owners["*."+above] != "" || owners[above] == "NS" || owners[above] == "DNAME" || regions.ReservedLabel(above) != ""
+			found = owners["*."+above] != "" || owners[above] == "NS" || owners[above] == "DNAME" || core.ReservedLabel(above) != ""
 		}
 		return found
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // maxTTL is the highest TTL of routed answers. Above it, cached answers delay failover.
@@ -18,7 +18,7 @@ func (c *checker) hostLabel(path, label string) bool {
 		c.fail(path, fmt.Sprintf("%q is not a lower-case DNS label", label), "use at most 63 characters from a-z, 0-9 and inner hyphens")
 		return false
 	}
-	if use := regions.ReservedLabel(label); use != "" {
+	if use := core.ReservedLabel(label); use != "" {
 		c.fail(path, fmt.Sprintf("%q is reserved for %s", label, use), "choose another name")
 		return false
 	}
@@ -108,7 +108,7 @@ func (c *checker) nameServers(z *Zone) {
 		ns.Name, inside = name, inside || !strings.Contains(name, ".")
 		_, notIP := netip.ParseAddr(name)
 		switch first, duplicate := seen[name]; {
-		case inside && !regions.NameServerLabel(name), !isName(name), name == z.Name, notIP == nil:
+		case inside && !core.NameServerLabel(name), !isName(name), name == z.Name, notIP == nil:
 			c.fail(at+".name", fmt.Sprintf("%q is not a valid name server", name), "write ns1, ns2, … or the full name of a host outside the zone")
 		case duplicate:
 			c.fail(at+".name", fmt.Sprintf("%q is already the name of %s", name, index("zone.ns", first)), "give each name server its own name")

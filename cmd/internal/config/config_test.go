@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/zonerules"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func read(t *testing.T, path string) string {
@@ -290,8 +290,8 @@ agent:
 		t.Fatal(err)
 	}
 	cells := database.Cells()
-	i := slices.IndexFunc(cells, func(c regions.Cell) bool { return c.ID == "203.0.113.0/24" })
-	if i < 0 || cells[i].Location != (regions.Location{Lat: 35_676_200, Lon: 139_650_000}) {
+	i := slices.IndexFunc(cells, func(c core.Cell) bool { return c.ID == "203.0.113.0/24" })
+	if i < 0 || cells[i].Location != (core.Location{Lat: 35_676_200, Lon: 139_650_000}) {
 		t.Errorf("the network is not in Tokyo: %d", i)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
@@ -45,20 +45,20 @@ func sourceOf(t *testing.T, item string) discovery.Source {
 
 // TestDNSDiscovery uses localhost, which resolves on every machine.
 func TestDNSDiscovery(t *testing.T) {
-	for item, want := range map[string]regions.Pod{
+	for item, want := range map[string]core.Pod{
 		`{type: dns, name: localhost}`: {
-			ID: "127.0.0.1:8000", HTTP: netip.MustParseAddrPort("127.0.0.1:8000"), Models: []regions.PodModel{{Name: regions.AnyModel}},
+			ID: "127.0.0.1:8000", HTTP: netip.MustParseAddrPort("127.0.0.1:8000"), Models: []core.PodModel{{Name: core.AnyModel}},
 		},
 		`{type: dns, name: localhost, family: ipv4, http_port: 9000, metrics_port: 9002, grpc_port: 9001, openai_port: 9003, models: [llama], slots: 16}`: {
 			ID: "127.0.0.1:9000", HTTP: netip.MustParseAddrPort("127.0.0.1:9000"),
 			Metrics: netip.MustParseAddrPort("127.0.0.1:9002"), GRPC: netip.MustParseAddrPort("127.0.0.1:9001"), OpenAI: netip.MustParseAddrPort("127.0.0.1:9003"),
-			Models: []regions.PodModel{{Name: "llama", Slots: 16}},
+			Models: []core.PodModel{{Name: "llama", Slots: 16}},
 		},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
-		var got regions.Pod
-		err := sourceOf(t, item).Run(ctx, func(pods []regions.Pod) {
-			if i := slices.IndexFunc(pods, func(p regions.Pod) bool { return p.HTTP.Addr().Is4() }); i >= 0 {
+		var got core.Pod
+		err := sourceOf(t, item).Run(ctx, func(pods []core.Pod) {
+			if i := slices.IndexFunc(pods, func(p core.Pod) bool { return p.HTTP.Addr().Is4() }); i >= 0 {
 				got = pods[i]
 			}
 			cancel()
@@ -78,10 +78,10 @@ func TestFileDiscovery(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	err := sourceOf(t, "{type: file, file: "+path+"}").Run(ctx, func(got []regions.Pod) {
-		want := []regions.Pod{
-			{ID: "a", HTTP: netip.MustParseAddrPort("10.0.0.1:8000"), OpenAI: netip.MustParseAddrPort("10.0.0.1:9000"), Models: []regions.PodModel{{Name: regions.AnyModel}}},
-			{ID: "b", HTTP: netip.MustParseAddrPort("10.0.0.2:8000"), Models: []regions.PodModel{{Name: "llama", Slots: 16}}},
+	err := sourceOf(t, "{type: file, file: "+path+"}").Run(ctx, func(got []core.Pod) {
+		want := []core.Pod{
+			{ID: "a", HTTP: netip.MustParseAddrPort("10.0.0.1:8000"), OpenAI: netip.MustParseAddrPort("10.0.0.1:9000"), Models: []core.PodModel{{Name: core.AnyModel}}},
+			{ID: "b", HTTP: netip.MustParseAddrPort("10.0.0.2:8000"), Models: []core.PodModel{{Name: "llama", Slots: 16}}},
 		}
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v, want %+v", got, want)
@@ -125,7 +125,7 @@ func TestKubernetesDiscovery(t *testing.T) {
 		"{type: kubernetes, inference_pool: llama}",
 		"{type: kubernetes, name: triton-llama, namespace: inference, family: ipv6, http_port: 8000, port_names: {grpc: rpc, openai: chat, metrics: prom}, models: [llama], slots: 4}",
 	} {
-		err := sourceOf(t, item).Run(t.Context(), func([]regions.Pod) { t.Error("found pods") })
+		err := sourceOf(t, item).Run(t.Context(), func([]core.Pod) { t.Error("found pods") })
 		if err == nil || !strings.Contains(err.Error(), "not running in Kubernetes") {
 			t.Errorf("%s: %v", item, err)
 		}

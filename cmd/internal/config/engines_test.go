@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config/podsfile"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
@@ -76,7 +76,7 @@ func TestStatedSettingsReachThePods(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var got []string
-	err = o.Sources[0].Run(ctx, func(pods []regions.Pod) {
+	err = o.Sources[0].Run(ctx, func(pods []core.Pod) {
 		for _, p := range pods {
 			got = append(got, fmt.Sprintf("%s %s %s=%s %s", p.Engine, p.Path, p.OwnName, p.ServeAs, p.Models[0].Name))
 		}

@@ -14,9 +14,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo/geotest"
 	"github.com/rhumb-lb/rhumb/internal/certificates/certseries"
 	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // served is an agent configuration with placeholders for its certificates and keys file.
@@ -227,7 +227,7 @@ director: {dns: {listen: ["127.0.0.1:53"]}, geo: %s}
 		if err != nil {
 			t.Fatal(err)
 		}
-		for addr, want := range map[string]regions.CellID{"11.0.0.1": "DE-BY", "11.1.0.1": "DE", "12.0.0.1": "US-CA"} {
+		for addr, want := range map[string]core.CellID{"11.0.0.1": "DE-BY", "11.1.0.1": "DE", "12.0.0.1": "US-CA"} {
 			if got := o.Geo.Locate(netip.MustParseAddr(addr)).Cell; got != want {
 				t.Errorf("%s is in %s, want %s", addr, got, want)
 			}

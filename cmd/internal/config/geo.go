@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // maxGeoFiles is the maximum number of GeoIP databases. The limit bounds memory use, because all of them
@@ -19,14 +19,14 @@ const maxGeoFiles = 8
 // seconds. Successive versions of a configuration share it. It is not safe for concurrent use.
 type geoCache struct {
 	digests [][sha256.Size]byte // SHA-256 hashes of the files' contents
-	states  []regions.CellID
+	states  []core.CellID
 	built   *geo.Map
 }
 
 // load returns the GeoIP map built from the given database files. states lists the country subdivisions,
 // such as US-CA, that become cells of their own. load builds a new map only if the files' contents or the
 // states have changed.
-func (c *geoCache) load(paths []string, states []regions.CellID) (*geo.Map, error) {
+func (c *geoCache) load(paths []string, states []core.CellID) (*geo.Map, error) {
 	var files []geo.File
 	var digests [][sha256.Size]byte
 	for _, path := range paths {
@@ -124,14 +124,14 @@ func (c *Config) geoMap() (*geo.Map, error) {
 
 // subdivider returns the function that builds the map of the GeoIP databases for other subdivisions, or nil without such
 // databases. It has its own cache, because a director calls it at any time.
-func (c *Config) subdivider() func([]regions.CellID) (*geo.Map, error) {
+func (c *Config) subdivider() func([]core.CellID) (*geo.Map, error) {
 	_, paths := c.Director.Geo.paths()
 	if len(paths) == 0 {
 		return nil
 	}
 	var mu sync.Mutex
 	var cache geoCache
-	return func(states []regions.CellID) (*geo.Map, error) {
+	return func(states []core.CellID) (*geo.Map, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		return cache.load(paths, states)

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 )
@@ -41,9 +41,9 @@ func (i *Issuer) options() issuer.Issuer {
 	o := issuer.Issuer{Name: i.Name, URL: i.URL, Audience: i.Audience, Audiences: i.Audiences, KeysURL: i.JWKSURL, SubjectClaim: i.SubjectClaim}
 	for _, g := range i.Grants {
 		key := keyring.Key{Team: g.Team, Geographies: g.Geographies, Providers: g.Providers, Rate: g.Rate, Burst: g.Burst, Limits: g.Limits.Quota()}
-		key.Class, _ = regions.ParseClass(g.Priority) // normal if empty; the checker rejects other values
-		key.Models = strict.Names[regions.ModelName](g.Models)
-		key.Regions = strict.Names[regions.ID](g.Regions)
+		key.Class, _ = core.ParseClass(g.Priority) // normal if empty; the checker rejects other values
+		key.Models = strict.Names[core.ModelName](g.Models)
+		key.Regions = strict.Names[core.RegionID](g.Regions)
 		o.Grants = append(o.Grants, issuer.Grant{Claim: g.Claim, Value: g.Value, Key: key})
 	}
 	return o
@@ -52,14 +52,14 @@ func (i *Issuer) options() issuer.Issuer {
 // Options returns the route in the form that the gateway applies.
 func (r *Route) Options() names.Route {
 	o := names.Route{
-		Name: regions.ModelName(r.Name), Host: r.Host, SplitBy: splitUnits[r.SplitBy], SameModel: r.SameModel,
-		Fallback: regions.ModelName(r.Fallback), FallbackWait: cmp.Or(r.FallbackWait, defaultFallbackWait),
+		Name: core.ModelName(r.Name), Host: r.Host, SplitBy: splitUnits[r.SplitBy], SameModel: r.SameModel,
+		Fallback: core.ModelName(r.Fallback), FallbackWait: cmp.Or(r.FallbackWait, defaultFallbackWait),
 	}
 	for _, t := range r.Split {
-		o.Targets = append(o.Targets, names.Target{Model: regions.ModelName(t.Model), Version: t.Version, Weight: t.Weight})
+		o.Targets = append(o.Targets, names.Target{Model: core.ModelName(t.Model), Version: t.Version, Weight: t.Weight})
 	}
 	if len(r.Split) == 0 {
-		o.Targets = []names.Target{{Model: regions.ModelName(cmp.Or(r.Model, r.Name)), Weight: 1}}
+		o.Targets = []names.Target{{Model: core.ModelName(cmp.Or(r.Model, r.Name)), Weight: 1}}
 	}
 	return o
 }

@@ -14,16 +14,16 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery/kube"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
@@ -40,16 +40,16 @@ func (a *Agent) CountsFile() string {
 // logger, registry and version. c.Agent must not be nil.
 func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 	a, o := c.Agent, agent.DefaultOptions()
-	o.Region, o.Standalone = regions.ID(a.Region), c.loaded.standalone
+	o.Region, o.Standalone = core.RegionID(a.Region), c.loaded.standalone
 	err := c.applyMembership(&o, now)
 	if err != nil {
 		return o, err
 	}
 	o.Gossip.Name = a.Region + "/" + a.Name
 	o.Gossip.ChangesFile = c.changesFile(a.StateFile, o.Gossip.Name)
-	waits := map[regions.ModelName]time.Duration{}
+	waits := map[core.ModelName]time.Duration{}
 	for i, m := range a.Models {
-		affinity, err := regions.ParseAffinity(m.Affinity)
+		affinity, err := core.ParseAffinity(m.Affinity)
 		if err != nil {
 			return o, fmt.Errorf("%s.affinity: %w", index("agent.models", i), err)
 		}
@@ -60,22 +60,22 @@ func (c *Config) AgentOptions(now time.Time) (agent.Options, error) {
 			}
 		}
 		if m.QueueWait > 0 {
-			waits[regions.ModelName(m.Name)] = m.QueueWait
-			fullName := regions.ModelName(m.Name + engine.Named(engine.Ollama).DefaultTag)
+			waits[core.ModelName(m.Name)] = m.QueueWait
+			fullName := core.ModelName(m.Name + engine.Named(engine.Ollama).DefaultTag)
 			waits[fullName] = cmp.Or(waits[fullName], m.QueueWait)
 		}
 		o.Models = append(o.Models, agent.Model{
-			Name: regions.ModelName(m.Name), Host: m.Host, Balance: m.Balance, Affinity: affinity, Route: route,
-			Base: regions.ModelName(m.Base), TrustVersion: m.Resume == "on", Slots: m.Slots, WorkerSlots: m.WorkerSlots,
+			Name: core.ModelName(m.Name), Host: m.Host, Balance: m.Balance, Affinity: affinity, Route: route,
+			Base: core.ModelName(m.Base), TrustVersion: m.Resume == "on", Slots: m.Slots, WorkerSlots: m.WorkerSlots,
 			NewestFirst: m.QueueOrder == "newest", CacheOverflow: m.CacheOverflow, CacheTokens: int64(m.CacheTokens),
 		})
 	}
 	for _, name := range a.ExpectedModels {
 		if !a.lists(name) {
-			o.Models = append(o.Models, agent.Model{Name: regions.ModelName(name)})
+			o.Models = append(o.Models, agent.Model{Name: core.ModelName(name)})
 		}
 	}
-	o.OnlyModels, o.ExtraPaths = strict.Names[regions.ModelName](a.OnlyModels), a.ExtraPaths
+	o.OnlyModels, o.ExtraPaths = strict.Names[core.ModelName](a.OnlyModels), a.ExtraPaths
 	if err := a.setSources(&o); err != nil {
 		return o, err
 	}
@@ -161,7 +161,7 @@ func (l Limits) apply(o *agent.Options) {
 	o.Limits.Total, o.Limits.ClientStall, o.Limits.Idle = l.TotalTimeout, l.WriteTimeout, l.StreamIdleTimeout
 	o.Limits.Rest, o.Limits.KeepAlive, o.Limits.PodGrace = l.ResumeWait, l.StreamKeepAlive, l.PodGrace
 	o.Head = gateway.HeadLimits{Size: int(l.Header), Time: l.HeaderTimeout, Idle: l.IdleTimeout, Streams: l.HTTP2Streams, Window: int(l.HTTP2Window)}
-	o.LowShare = regions.Permille(math.Round(l.LowShare * float64(regions.Whole)))
+	o.LowShare = core.Permille(math.Round(l.LowShare * float64(core.Whole)))
 	o.Grace = l.DrainTimeout
 	o.Connections = guard.Limits{Connections: l.Connections, PerClient: l.ConnectionsPerClient, Age: l.ConnectionAge, Memory: int64(l.Memory)}
 	o.Connections.Unread = int64(l.HTTP2Buffer)
@@ -184,7 +184,7 @@ func (Location) Named(code string) (values map[string]string, what, remedy strin
 }
 
 // cloudRegion returns the location of a cloud region, city or country, or a problem and its remedy.
-func cloudRegion(code string) (at regions.Location, what, remedy string) {
+func cloudRegion(code string) (at core.Location, what, remedy string) {
 	at, err := places.Lookup(code)
 	if err == nil {
 		return at, "", ""
@@ -200,16 +200,16 @@ func cloudRegion(code string) (at regions.Location, what, remedy string) {
 }
 
 // microdegrees converts coordinates in degrees to a Location, which holds millionths of a degree.
-func microdegrees(lat, lon float64) regions.Location {
-	return regions.Location{Lat: int32(math.Round(lat * 1e6)), Lon: int32(math.Round(lon * 1e6))}
+func microdegrees(lat, lon float64) core.Location {
+	return core.Location{Lat: int32(math.Round(lat * 1e6)), Lon: int32(math.Round(lon * 1e6))}
 }
 
 // endpoints parses the region's endpoints and checks that cert allows them.
-func (a *Agent) endpoints(cert *fleet.Cert) ([]regions.Endpoint, error) {
-	var out []regions.Endpoint
+func (a *Agent) endpoints(cert *fleet.Cert) ([]core.Endpoint, error) {
+	var out []core.Endpoint
 	for i, e := range a.Endpoints {
 		at := index("agent.endpoints", i)
-		parsed, err := regions.ParseEndpoint(e.URL, e.Addresses...)
+		parsed, err := core.ParseEndpoint(e.URL, e.Addresses...)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", at, err)
 		}
@@ -250,9 +250,9 @@ func (d Discovery) source() (discovery.Source, error) {
 	case "kubernetes":
 		return d.kubernetes(podsfile.Models(d.Models, d.Slots))
 	}
-	var pods []regions.Pod
+	var pods []core.Pod
 	for i, p := range d.Pods {
-		pod := regions.Pod{ID: regions.PodID(p.Name), Models: podsfile.Models(p.Models, p.Slots)}
+		pod := core.Pod{ID: core.PodID(p.Name), Models: podsfile.Models(p.Models, p.Slots)}
 		var err error
 		p.addresses().Parse(&pod, func(key, what, remedy string) { err = fmt.Errorf("%s.%s: %s; %s", index("pods", i), key, what, remedy) })
 		if err != nil {
@@ -263,7 +263,7 @@ func (d Discovery) source() (discovery.Source, error) {
 	return discovery.NewStatic(pods)
 }
 
-func (d Discovery) dns(models []regions.PodModel) (discovery.Source, error) {
+func (d Discovery) dns(models []core.PodModel) (discovery.Source, error) {
 	o := discovery.DefaultDNSOptions(d.Name)
 	o.SRV, o.HTTPPort = d.usesSRV(), uint16(d.httpPort())
 	o.GRPCPort, o.OpenAIPort, o.MetricsPort = uint16(d.GRPCPort), uint16(d.OpenAIPort), uint16(d.MetricsPort)
@@ -271,7 +271,7 @@ func (d Discovery) dns(models []regions.PodModel) (discovery.Source, error) {
 	return discovery.NewDNS(o)
 }
 
-func (d Discovery) kubernetes(models []regions.PodModel) (discovery.Source, error) {
+func (d Discovery) kubernetes(models []core.PodModel) (discovery.Source, error) {
 	o := kube.DefaultOptions(d.Name)
 	o.InferencePool = d.InferencePool
 	o.Namespace, o.Family, o.Models = d.Namespace, d.family(), models

@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
 	"github.com/rhumb-lb/rhumb/dnsserver/rrl"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func (r Rate) options() rrl.Options {
@@ -192,7 +192,7 @@ func (z *Zone) keys() (*dnssec.Keys, error) {
 }
 
 // states returns the country subdivisions that policies list.
-func (z *Zone) states() []regions.CellID { return zonerules.States(zoneRules(z, nil)) }
+func (z *Zone) states() []core.CellID { return zonerules.States(zoneRules(z, nil)) }
 
 func (z *Zone) policies() []policy.Policy {
 	out := make([]policy.Policy, len(z.Policies))
@@ -211,5 +211,5 @@ func (p *Policy) policy() policy.Policy {
 }
 
 func (to Choice) choice() policy.Choice {
-	return policy.Choice{Region: regions.ID(to.Region), Policy: to.Policy, Weight: to.Weight, Bias: to.Bias, Price: regions.Micros(to.Price.Microseconds()), Places: to.Places}
+	return policy.Choice{Region: core.RegionID(to.Region), Policy: to.Policy, Weight: to.Weight, Bias: to.Bias, Price: core.Micros(to.Price.Microseconds()), Places: to.Places}
 }

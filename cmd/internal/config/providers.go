@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 )
 
@@ -122,7 +122,7 @@ func (c *checker) providersOfKeys(path string, keys []keyring.Key) {
 // settings returns the provider's options that need no file.
 func (p *Provider) settings() provider.Config {
 	o := provider.Config{
-		Name: p.Name, URL: p.URL, Header: p.Header, Models: map[regions.ModelName]string{},
+		Name: p.Name, URL: p.URL, Header: p.Header, Models: map[core.ModelName]string{},
 		Geographies: p.Geographies, Concurrency: p.Concurrency, TokensPerDay: p.TokensPerDay,
 		Preset: p.Preset, Drop: p.Drop, Rename: map[string]string{},
 	}
@@ -130,9 +130,9 @@ func (p *Provider) settings() provider.Config {
 		o.Rename[field.Name] = field.As
 	}
 	for _, m := range p.Models {
-		o.Models[regions.ModelName(m.Name)] = cmp.Or(m.As, m.Name)
+		o.Models[core.ModelName(m.Name)] = cmp.Or(m.As, m.Name)
 		if m.SameModel {
-			o.SameModels = append(o.SameModels, regions.ModelName(m.Name))
+			o.SameModels = append(o.SameModels, core.ModelName(m.Name))
 		}
 	}
 	return o

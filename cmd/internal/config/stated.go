@@ -8,15 +8,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
 // This file handles what an operator states about all pods of a source: engine, path and serve_as.
 
 // parseStated returns a pod with a path and an engine, by the rules for a backend's URL. Either may be empty.
-func parseStated(path, engine string) (regions.Pod, error) {
+func parseStated(path, engine string) (core.Pod, error) {
 	u := url.URL{Scheme: "http", Host: "pod", Path: path}
 	if engine != "" {
 		u.Fragment = "engine=" + url.QueryEscape(engine)
@@ -56,11 +56,11 @@ func (d Discovery) withStated(s discovery.Source) (discovery.Source, error) {
 
 type statedSource struct {
 	discovery.Source
-	stated regions.Pod
+	stated core.Pod
 }
 
-func (s *statedSource) Run(ctx context.Context, emit func([]regions.Pod)) error {
-	return s.Source.Run(ctx, func(pods []regions.Pod) {
+func (s *statedSource) Run(ctx context.Context, emit func([]core.Pod)) error {
+	return s.Source.Run(ctx, func(pods []core.Pod) {
 		for i := range pods {
 			p := &pods[i]
 			p.Engine, p.Path = cmp.Or(p.Engine, s.stated.Engine), cmp.Or(p.Path, s.stated.Path)

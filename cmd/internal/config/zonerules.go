@@ -4,8 +4,8 @@ import (
 	"reflect"
 
 	"github.com/rhumb-lb/rhumb/director/zonerules"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // ZoneRules is the section zone of a policy file. Its lists are those of a director's configuration.
@@ -33,8 +33,8 @@ func zoneRules(z *Zone, networks []Override) (rules []zonerules.Rule) {
 	}
 	for _, n := range z.Names {
 		rules = append(rules, zonerules.Name{
-			Label: n.Name, Model: regions.ModelName(n.Model), Policy: n.Policy, Places: n.Answers,
-			Only: strict.Names[regions.ID](n.Only), Geographies: n.Geographies, CNAMEs: n.CNAMEs,
+			Label: n.Name, Model: core.ModelName(n.Model), Policy: n.Policy, Places: n.Answers,
+			Only: strict.Names[core.RegionID](n.Only), Geographies: n.Geographies, CNAMEs: n.CNAMEs,
 		})
 	}
 	for _, o := range networks {

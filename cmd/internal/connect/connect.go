@@ -26,7 +26,7 @@ import (
 
 	"golang.org/x/net/http/httpproxy"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -72,7 +72,7 @@ type Proxy struct {
 	opts      Options
 	proxy     *proxy.Proxy
 	directors *http.Client
-	routes    *cache[regions.ModelName, *route]
+	routes    *cache[core.ModelName, *route]
 	terms     *cache[termsKey, terms]
 	known     regionSet
 
@@ -108,7 +108,7 @@ func New(o Options) *Proxy {
 	}
 	p := &Proxy{opts: o}
 	p.ctx, p.stop = context.WithCancel(context.Background())
-	p.routes = newCache[regions.ModelName, *route](p.spawn)
+	p.routes = newCache[core.ModelName, *route](p.spawn)
 	p.terms = newCache[termsKey, terms](p.spawn)
 	p.directors = p.newClient(p.dialDirector)
 	to := proxy.Options{
@@ -153,7 +153,7 @@ func (p *Proxy) Close() {
 func (p *Proxy) BodyLimits() client.Limits { return p.proxy.BodyLimits() }
 
 // Forward implements [gateway.Forwarder].
-func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
 	t := &trip{proxy: p, model: req.Model, credential: credentialOf(r), hasBody: r.ContentLength != 0}
 	var listed bool
 	if t.route, listed, t.routeErr = p.routeFor(r.Context(), req.Model, place.RouteWait); t.routeErr == nil {
@@ -165,11 +165,11 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, req regions.Requ
 		refusal.write(w, r, req.Frontend)
 		return
 	}
-	if req.Frontend == regions.GRPC && req.Streams && t.needsTerms() {
+	if req.Frontend == core.GRPC && req.Streams && t.needsTerms() {
 		opened := *t
 		r.Body = &boundStream{r.Body, func() error { return opened.checkUnchanged(r.Context()) }}
 	}
-	if req.Frontend == regions.GRPC && req.Streams && t.terms.route.Profile.Name == "" {
+	if req.Frontend == core.GRPC && req.Streams && t.terms.route.Profile.Name == "" {
 		req.Replayable = false // only a profile shows that the stream is stateless
 	}
 	if !listed {

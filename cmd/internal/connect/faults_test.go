@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func (g *rig) completeAs(prompt string, streamed bool) reply {
@@ -44,7 +44,7 @@ func TestLaterAttemptNoticesASilentRegion(t *testing.T) {
 				client.Go(func() { r = g.completeAs("hello", streamed) })
 				<-time.After(time.Second)
 				fail(a)
-				regionstest.Eventually(g, time.Minute, b.isBusy, "the second region runs the request")
+				rhumbtest.Eventually(g, time.Minute, b.isBusy, "the second region runs the request")
 				<-time.After(time.Second)
 				b.drop()
 				silenced := time.Now()

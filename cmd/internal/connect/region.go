@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
@@ -32,9 +32,9 @@ var errSuspect = errors.New("a connection to it failed")
 
 // region is what is known about one region.
 type region struct {
-	id          regions.ID
+	id          core.RegionID
 	proxy       *Proxy
-	endpoint    atomic.Pointer[regions.Endpoint]
+	endpoint    atomic.Pointer[core.Endpoint]
 	geographies atomic.Pointer[[]string] // nil until a route has listed the region
 	checks      *http.Client
 	heard       atomic.Int64 // when a byte was last read, or the first running request began; see clock
@@ -55,14 +55,14 @@ var epoch = time.Now()
 // clock returns the time in a form that can be stored atomically.
 func clock() int64 { return int64(time.Since(epoch)) }
 
-func (p *Proxy) newRegion(id regions.ID) *region {
+func (p *Proxy) newRegion(id core.RegionID) *region {
 	r := &region{id: id, proxy: p, conns: map[*regionConn]struct{}{}, wake: make(chan struct{}, 1)}
 	r.checks = p.newClient(r.dial)
 	return r
 }
 
 // within reports whether a restriction allows the region.
-func (r *region) within(residency regions.Residency) bool {
+func (r *region) within(residency core.Residency) bool {
 	labels := r.geographies.Load()
 	return residency == "" || labels != nil && residency.Allows(r.id, *labels)
 }
@@ -195,14 +195,14 @@ func (r *region) lease() place.SpillLease {
 	return r
 }
 
-func (r *region) Region() regions.ID { return r.id }
+func (r *region) Region() core.RegionID { return r.id }
 
 func (*region) Uploaded(time.Time) {}
 
-func (r *region) Endpoint() regions.Endpoint { return *r.endpoint.Load() }
+func (r *region) Endpoint() core.Endpoint { return *r.endpoint.Load() }
 
-func (r *region) Done(_ time.Time, out regions.Outcome) {
-	if out.End == regions.EndPodLost {
+func (r *region) Done(_ time.Time, out core.Outcome) {
+	if out.End == core.EndPodLost {
 		r.suspect()
 	}
 	r.mu.Lock()
@@ -214,16 +214,16 @@ func (r *region) Done(_ time.Time, out regions.Outcome) {
 type regionSet struct {
 	mu   sync.RWMutex
 	list []*region // only appended to, so that readers need no copy
-	byID map[regions.ID]*region
+	byID map[core.RegionID]*region
 	// byHost also has the hosts that a region had earlier, for requests that were routed before the change.
 	byHost map[string]*region
 }
 
-func (s *regionSet) set(id regions.ID, endpoint regions.Endpoint, create func(regions.ID) *region) error {
+func (s *regionSet) set(id core.RegionID, endpoint core.Endpoint, create func(core.RegionID) *region) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.byID == nil {
-		s.byID, s.byHost = map[regions.ID]*region{}, map[string]*region{}
+		s.byID, s.byHost = map[core.RegionID]*region{}, map[string]*region{}
 	}
 	host := endpoint.HostPort()
 	if max(len(s.byID), len(s.byHost)) >= maxRegions && (s.byID[id] == nil || s.byHost[host] == nil) {
@@ -238,7 +238,7 @@ func (s *regionSet) set(id regions.ID, endpoint regions.Endpoint, create func(re
 	return nil
 }
 
-func (s *regionSet) get(id regions.ID) *region {
+func (s *regionSet) get(id core.RegionID) *region {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.byID[id]

@@ -21,15 +21,15 @@ import (
 	"golang.org/x/net/http/httpproxy"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 const (
@@ -66,7 +66,7 @@ func withRig(t *testing.T, f func(g *rig)) {
 		g := &rig{T: t, network: &network{listeners: map[string]*listener{}}, keys: map[string]string{}}
 		pepper := make([]byte, keyring.HashSize)
 		var keys []keyring.Key
-		for _, k := range []keyring.Key{{ID: "any"}, {ID: "bound", Regions: []regions.ID{"b"}}, {ID: "slow", Rate: 0.01, Burst: 1}} {
+		for _, k := range []keyring.Key{{ID: "any"}, {ID: "bound", Regions: []core.RegionID{"b"}}, {ID: "slow", Rate: 0.01, Burst: 1}} {
 			token, made, err := keyring.Make(pepper, k)
 			g.must(err)
 			g.keys[k.ID], keys = token, append(keys, made)
@@ -114,7 +114,7 @@ func (g *rig) region(id string, edits ...func(*tritontest.Options, *agent.Option
 	profile, err := resume.NewProfile("vllm")
 	g.must(err)
 	o := agent.DefaultOptions()
-	o.Standalone, o.Region, o.Listen, o.Admin.Listen = true, regions.ID(id), []string{l.Addr().String()}, ""
+	o.Standalone, o.Region, o.Listen, o.Admin.Listen = true, core.RegionID(id), []string{l.Addr().String()}, ""
 	o.ListenStream = func(context.Context, string, string) (net.Listener, error) { return l, nil }
 	o.Dial, o.Linger, o.Grace, o.Keys = g.network.dial, 0, time.Second, g.ring
 	o.Models = []agent.Model{{Name: "llama", Route: proxy.Route{Profile: profile}}}
@@ -124,14 +124,14 @@ func (g *rig) region(id string, edits ...func(*tritontest.Options, *agent.Option
 	pod := tritontest.New(po)
 	g.must(pod.Start(g.Context()))
 	g.Cleanup(pod.Close)
-	spec := regions.Pod{
+	spec := core.Pod{
 		ID: "pod", HTTP: netip.MustParseAddrPort(pod.Addr()), GRPC: netip.MustParseAddrPort(pod.GRPCAddr()),
 		OpenAI: netip.MustParseAddrPort(pod.OpenAIAddr()),
 	}
 	for _, m := range po.Models {
-		spec.Models = append(spec.Models, regions.PodModel{Name: regions.ModelName(m.Name), Slots: m.Slots})
+		spec.Models = append(spec.Models, core.PodModel{Name: core.ModelName(m.Name), Slots: m.Slots})
 	}
-	source, err := discovery.NewStatic([]regions.Pod{spec})
+	source, err := discovery.NewStatic([]core.Pod{spec})
 	g.must(err)
 	o.Sources = []discovery.Source{source}
 	a, err := agent.New(o)
@@ -213,7 +213,7 @@ func (g *rig) post(key, path, body string) (r reply) {
 		err = nil
 	}
 	if r.status == http.StatusOK {
-		err = regionstest.CheckEnd(r.body, err)
+		err = rhumbtest.CheckEnd(r.body, err)
 	}
 	if err != nil {
 		g.Errorf("%s: %v after %q", path, err, r.body)

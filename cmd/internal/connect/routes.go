@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -28,29 +28,29 @@ const (
 
 // route lists the regions that serve a model, best first and drained ones last. It is immutable.
 type route struct {
-	ranked []regions.ID
+	ranked []core.RegionID
 	// residency is the restriction of the route's name. The default route also has those of single models.
-	residency   regions.Residency
-	boundModels map[regions.ModelName]regions.Residency
+	residency   core.Residency
+	boundModels map[core.ModelName]core.Residency
 }
 
 // routeResponse is the part of a director's response at /v1/route that is used.
 type routeResponse struct {
-	TTL         int64                                   `json:"ttl"`
-	Geography   regions.Residency                       `json:"geography"`
-	BoundModels map[regions.ModelName]regions.Residency `json:"bound_models"`
-	Only        string                                  `json:"only"`
-	ModelsOnly  map[regions.ModelName]string            `json:"models_only"`
+	TTL         int64                             `json:"ttl"`
+	Geography   core.Residency                    `json:"geography"`
+	BoundModels map[core.ModelName]core.Residency `json:"bound_models"`
+	Only        string                            `json:"only"`
+	ModelsOnly  map[core.ModelName]string         `json:"models_only"`
 	Endpoints   []struct {
-		Region      regions.ID   `json:"region"`
-		URL         string       `json:"url"`
-		Addresses   []netip.Addr `json:"addresses"`
-		Geographies []string     `json:"geographies"`
+		Region      core.RegionID `json:"region"`
+		URL         string        `json:"url"`
+		Addresses   []netip.Addr  `json:"addresses"`
+		Geographies []string      `json:"geographies"`
 	} `json:"endpoints"`
 }
 
 // Start fetches the fleet's default route, and returns its regions.
-func (p *Proxy) Start(ctx context.Context) ([]regions.ID, error) {
+func (p *Proxy) Start(ctx context.Context) ([]core.RegionID, error) {
 	r, err := p.cachedRoute(ctx, "")
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func (p *Proxy) Start(ctx context.Context) ([]regions.ID, error) {
 // routeFor returns a model's route, in which case listed is true. If the directors have given none, it returns the
 // fleet's default route, whose regions spill the request over or refuse it. It gives the directors only the time wait,
 // unless the fleet has geographies: the model may have been bound to one since the default route was fetched.
-func (p *Proxy) routeFor(ctx context.Context, model regions.ModelName, wait time.Duration) (r *route, listed bool, err error) {
+func (p *Proxy) routeFor(ctx context.Context, model core.ModelName, wait time.Duration) (r *route, listed bool, err error) {
 	if model != "" && len(model) <= maxModelName {
 		limited, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
@@ -76,7 +76,7 @@ func (p *Proxy) routeFor(ctx context.Context, model regions.ModelName, wait time
 	return r, false, err
 }
 
-func (p *Proxy) cachedRoute(ctx context.Context, model regions.ModelName) (*route, error) {
+func (p *Proxy) cachedRoute(ctx context.Context, model core.ModelName) (*route, error) {
 	return p.routes.get(ctx, model, anyAge, func(ctx context.Context) (*route, time.Duration, error) {
 		r, lifetime, err := p.fetchRoute(ctx, model)
 		if err != nil {
@@ -86,7 +86,7 @@ func (p *Proxy) cachedRoute(ctx context.Context, model regions.ModelName) (*rout
 	})
 }
 
-func (p *Proxy) fetchRoute(ctx context.Context, model regions.ModelName) (*route, time.Duration, error) {
+func (p *Proxy) fetchRoute(ctx context.Context, model core.ModelName) (*route, time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.opts.RegionTimeout)
 	defer cancel()
 	u := p.opts.URL.JoinPath("v1", "route")
@@ -115,14 +115,14 @@ func (p *Proxy) fetchRoute(ctx context.Context, model regions.ModelName) (*route
 // adopt records the endpoints of a ranking and returns its route. It skips regions that cannot be used, because the
 // others still serve.
 func (p *Proxy) adopt(ranking *routeResponse) (*route, error) {
-	r := &route{residency: ranking.Geography.And(regions.FromOnly(ranking.Only)), boundModels: map[regions.ModelName]regions.Residency{}}
+	r := &route{residency: ranking.Geography.And(core.FromOnly(ranking.Only)), boundModels: map[core.ModelName]core.Residency{}}
 	maps.Copy(r.boundModels, ranking.BoundModels)
 	for model, only := range ranking.ModelsOnly {
-		r.boundModels[model] = r.boundModels[model].And(regions.FromOnly(only))
+		r.boundModels[model] = r.boundModels[model].And(core.FromOnly(only))
 	}
 	var skipped error
 	for _, e := range ranking.Endpoints {
-		endpoint, err := regions.ParseEndpoint(e.URL, e.Addresses...)
+		endpoint, err := core.ParseEndpoint(e.URL, e.Addresses...)
 		if err == nil && p.opts.URL.Scheme == "https" && endpoint.Scheme != "https" {
 			err = fmt.Errorf("%s would get API keys without TLS", e.URL)
 		}

@@ -15,9 +15,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
-	"github.com/rhumb-lb/rhumb/regions/formats/shape"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/formats/shape"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
@@ -35,12 +35,12 @@ var credentialHeaders = [...]string{"Authorization", "X-Api-Key"}
 // terms is what must be known before a request is sent: a prompt must not travel to a region that its key may not
 // use, and a request to Triton must ask for token counts from the start. The zero value restricts nothing.
 type terms struct {
-	only      []regions.ID
-	residency regions.Residency
+	only      []core.RegionID
+	residency core.Residency
 	route     proxy.Route
 }
 
-func (t terms) allows(id regions.ID) bool { return len(t.only) == 0 || slices.Contains(t.only, id) }
+func (t terms) allows(id core.RegionID) bool { return len(t.only) == 0 || slices.Contains(t.only, id) }
 
 func (t terms) admits(r *region) bool { return t.allows(r.id) && r.within(t.residency) }
 
@@ -85,7 +85,7 @@ type keyError struct{ response shape.Error }
 
 func (e keyError) Error() string { return e.response.Text }
 
-func (e keyError) write(w http.ResponseWriter, r *http.Request, f regions.Frontend) {
+func (e keyError) write(w http.ResponseWriter, r *http.Request, f core.Frontend) {
 	w.Header().Set("WWW-Authenticate", "Bearer")
 	e.response.WriteFor(w, f, r)
 }
@@ -104,7 +104,7 @@ func (t *trip) fetchTerms(ctx context.Context) (terms, time.Duration, error) {
 	return terms{}, 0, fmt.Errorf("no region says where this API key is served: %w", failures)
 }
 
-func (t *trip) askForTerms(ctx context.Context, id regions.ID) (terms, error) {
+func (t *trip) askForTerms(ctx context.Context, id core.RegionID) (terms, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*t.proxy.opts.RegionTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, termsPath+"?"+url.Values{"model": {string(t.model)}}.Encode(), http.NoBody)
@@ -113,14 +113,14 @@ func (t *trip) askForTerms(ctx context.Context, id regions.ID) (terms, error) {
 	}
 	r.Header = t.credential
 	w := &recording{header: http.Header{}}
-	t.proxy.proxy.Relay(w, r, regions.Request{Aside: true, Replayable: true, Only: []regions.ID{id}}, t)
+	t.proxy.proxy.Relay(w, r, core.Request{Aside: true, Replayable: true, Only: []core.RegionID{id}}, t)
 	var response struct {
-		Regions   []regions.ID      `json:"regions"`
-		Geography regions.Residency `json:"geography"`
-		Profile   string            `json:"profile"`
-		NoReplay  bool              `json:"no_replay"`
-		NoResume  bool              `json:"no_resume"`
-		Error     string            `json:"error"`
+		Regions   []core.RegionID `json:"regions"`
+		Geography core.Residency  `json:"geography"`
+		Profile   string          `json:"profile"`
+		NoReplay  bool            `json:"no_replay"`
+		NoResume  bool            `json:"no_resume"`
+		Error     string          `json:"error"`
 	}
 	switch err := json.Unmarshal(w.body.Bytes(), &response); {
 	case w.status == http.StatusUnauthorized, w.status == http.StatusForbidden:

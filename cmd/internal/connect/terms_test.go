@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 )
 
 const privatePrompt = `{"model":"llama","prompt":"private"}`

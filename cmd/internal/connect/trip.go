@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -17,26 +17,26 @@ import (
 // trip supplies the regions for one request. It implements [proxy.Fleet].
 type trip struct {
 	proxy      *Proxy
-	model      regions.ModelName
+	model      core.ModelName
 	credential http.Header
 	hasBody    bool
 	route      *route // may be nil if routeErr is set
 	routeErr   error  // of the route or the terms
 	terms      terms
-	termsKey   termsKey          // zero until the first lookup
-	bound      regions.Residency // of the request and the route
-	hurried    bool              // do not wait for a region to return
-	asksTerms  bool              // the request is the lookup of terms
+	termsKey   termsKey       // zero until the first lookup
+	bound      core.Residency // of the request and the route
+	hurried    bool           // do not wait for a region to return
+	asksTerms  bool           // the request is the lookup of terms
 }
 
 // residency returns the restriction of the request, the route and the key.
-func (t *trip) residency() regions.Residency { return t.bound.And(t.terms.residency) }
+func (t *trip) residency() core.Residency { return t.bound.And(t.terms.residency) }
 
 // Route implements proxy.Fleet.
 func (t *trip) Route() proxy.Route { return t.terms.route }
 
 // Regions implements proxy.Fleet.
-func (t *trip) Regions() []regions.ID {
+func (t *trip) Regions() []core.RegionID {
 	if t.route == nil {
 		return nil
 	}
@@ -44,20 +44,20 @@ func (t *trip) Regions() []regions.ID {
 }
 
 // candidates returns the regions of [trip.ranked] that the request's residency allows.
-func (t *trip) candidates(only []regions.ID) []regions.ID {
+func (t *trip) candidates(only []core.RegionID) []core.RegionID {
 	if t.asksTerms {
 		// A region without geographies may not know a key that is bound to some.
-		return moveToEnd(t.ranked(only), func(id regions.ID) bool { return !t.proxy.known.get(id).hasGeographies() })
+		return moveToEnd(t.ranked(only), func(id core.RegionID) bool { return !t.proxy.known.get(id).hasGeographies() })
 	}
 	if t.residency() == "" {
 		return t.ranked(only)
 	}
-	return slices.DeleteFunc(slices.Clone(t.ranked(only)), func(id regions.ID) bool { return !t.proxy.known.get(id).within(t.residency()) })
+	return slices.DeleteFunc(slices.Clone(t.ranked(only)), func(id core.RegionID) bool { return !t.proxy.known.get(id).within(t.residency()) })
 }
 
 // moveToEnd returns a copy of ranked in which the regions that match come last.
-func moveToEnd(ranked []regions.ID, matches func(regions.ID) bool) []regions.ID {
-	var first, last []regions.ID
+func moveToEnd(ranked []core.RegionID, matches func(core.RegionID) bool) []core.RegionID {
+	var first, last []core.RegionID
 	for _, id := range ranked {
 		if matches(id) {
 			last = append(last, id)
@@ -75,11 +75,11 @@ func (r *region) hasGeographies() bool {
 
 // ranked returns the regions of the route, or those among only if that is not empty. These come last if they have
 // left the route, because they may still serve.
-func (t *trip) ranked(only []regions.ID) []regions.ID {
+func (t *trip) ranked(only []core.RegionID) []core.RegionID {
 	if len(only) == 0 {
 		return t.route.ranked
 	}
-	ranked := slices.DeleteFunc(slices.Clone(t.route.ranked), func(id regions.ID) bool { return !slices.Contains(only, id) })
+	ranked := slices.DeleteFunc(slices.Clone(t.route.ranked), func(id core.RegionID) bool { return !slices.Contains(only, id) })
 	for _, id := range only {
 		if !slices.Contains(ranked, id) && t.proxy.known.get(id) != nil {
 			ranked = append(ranked, id)
@@ -88,13 +88,13 @@ func (t *trip) ranked(only []regions.ID) []regions.ID {
 	return ranked
 }
 
-func (t *trip) isDown(id regions.ID) bool { return t.proxy.known.get(id).isDown() }
+func (t *trip) isDown(id core.RegionID) bool { return t.proxy.known.get(id).isDown() }
 
 // pollEvery is how often a waiting request looks for a region that has returned.
 const pollEvery = 50 * time.Millisecond
 
 // Lease implements proxy.Fleet.
-func (t *trip) Lease(ctx context.Context, req regions.Request, wait bool) (place.SpillLease, error) {
+func (t *trip) Lease(ctx context.Context, req core.Request, wait bool) (place.SpillLease, error) {
 	if t.routeErr == nil && t.needsTerms() { // the key's restrictions may have changed while a stream ran
 		current, err := t.currentTerms(ctx)
 		if err != nil {
@@ -133,7 +133,7 @@ func (t *trip) Lease(ctx context.Context, req regions.Request, wait bool) (place
 }
 
 // explain returns the error for a request that none of candidates can take.
-func (t *trip) explain(candidates, only []regions.ID) error {
+func (t *trip) explain(candidates, only []core.RegionID) error {
 	if len(candidates) == 0 && t.residency() != "" {
 		return fmt.Errorf("the route for model %q has no allowed region in %s", t.model, t.residency().Describe())
 	}
@@ -153,7 +153,9 @@ func (t *trip) explain(candidates, only []regions.ID) error {
 }
 
 // Lost implements proxy.Fleet.
-func (t *trip) Lost(ctx context.Context, id regions.ID) bool { return t.proxy.known.get(id).lost(ctx) }
+func (t *trip) Lost(ctx context.Context, id core.RegionID) bool {
+	return t.proxy.known.get(id).lost(ctx)
+}
 
 // HostedTransport implements proxy.Fleet.
 func (*trip) HostedTransport() http.RoundTripper { return nil }

@@ -31,7 +31,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions/transport/sock"
+	"github.com/rhumb-lb/rhumb/internal/transport/sock"
 )
 
 // daemon is an agent or a director with options O.

@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// layers lists the top-level folders from the bottom up. A package may import its own folder and those before it.
+var layers = []string{"dnsserver", "internal", "deploy", "gossip", "director", "regions", "simulations", "cmd"}
+
 // pure lists the packages that perform no I/O and start no goroutines.
 // Subpackages are not included.
 var pure = []string{
@@ -50,15 +53,15 @@ var pure = []string{
 	"internal/sizing/regionloss",
 	"internal/sizing/requirements",
 	"internal/status/overload",
-	"regions",
+	"internal/core",
 	"regions/agent/scale",
 	"regions/caches/cachesize",
 	"regions/caches/conversations",
 	"regions/caches/prefix",
 	"regions/engines/modelconfig",
 	"regions/engines/variants",
-	"regions/formats/peek",
-	"regions/formats/sse",
+	"internal/formats/peek",
+	"internal/formats/sse",
 	"regions/placement/place",
 	"regions/placement/retry",
 	"regions/placement/spill",
@@ -120,27 +123,27 @@ func brokenRule(from, imported string) string {
 	to, local := strings.CutPrefix(imported, Module+"/")
 	host, _, _ := strings.Cut(imported, "/")
 	switch {
-	case from == "regions" && strings.Contains(host, "."):
-		return "package regions imports only the standard library"
+	case from == "internal/core" && strings.Contains(host, "."):
+		return "package core imports only the standard library"
 	case slices.Contains(pure, from) && slices.Contains(impure, imported) && typesOnly[from] != imported:
 		return "pure packages perform no I/O"
 	case slices.Contains(commandLine, imported) && from != "cmd/rhumb":
 		return "only cmd/rhumb knows the command line, so that a server can call every rule"
 	case !local:
 		return ""
-	case within(from, "dnsserver") && !within(to, "dnsserver"):
-		return "dnsserver imports no other tree"
-	case within(from, "gossip") && within(to, "director"):
-		return "gossip never imports director"
-	case (within(from, "gossip") || within(from, "internal")) && strings.HasPrefix(to, "regions/"):
-		return "gossip and the shared code import only the shared types of regions"
-	case within(from, "regions/agent") && within(to, "director/node"),
-		within(from, "director/node") && within(to, "regions/agent"):
-		return "the two daemons never import each other"
-	case within(to, "simulations") && !within(from, "simulations") && !within(from, "cmd"):
-		return "only cmd imports simulations"
+	case layerOf(from) < 0:
+		return "its top-level folder is not in the list of layers"
+	case layerOf(to) > layerOf(from):
+		return "a top-level folder imports only those before it: " + strings.Join(layers, ", ")
+	case within(from, "regions") && within(to, "director/node"):
+		return "the agent does not import the director's daemon"
 	}
 	return ""
+}
+
+// layerOf returns the index in layers of a package's top-level folder, or -1.
+func layerOf(path string) int {
+	return slices.IndexFunc(layers, func(tree string) bool { return within(path, tree) })
 }
 
 // within reports whether path is tree or a package below it.

@@ -15,7 +15,7 @@ import (
 
 var (
 	// otherCode matches a file whose package runs other code under the race detector, as the users of sock do.
-	otherCode = regexp.MustCompile(`(?m)^//go:build .*\brace\b|/regions/transport/sock"$`)
+	otherCode = regexp.MustCompile(`(?m)^//go:build .*\brace\b|/internal/transport/sock"$`)
 	// otherAssertions matches a file whose tests may check something else under the race detector.
 	otherAssertions = regexp.MustCompile(`\.(Raced|AllocsPerRun|ReadMemStats)\b`)
 )

@@ -53,7 +53,7 @@ func TestOnlyCoveredTestsAreLeftOut(t *testing.T) {
 		"fewer seeds":      {"func TestAB() { if virtualtime.Raced {} }", passed, skipA},
 		"allocations":      {"func TestAB() { testing.AllocsPerRun() }", passed, skipA},
 		"build constraint": {"//go:build linux && !race\n", passed, ""},
-		"user of sock":     {`import "` + modulePrefix + `regions/transport/sock"`, passed, ""},
+		"user of sock":     {`import "` + modulePrefix + `internal/transport/sock"`, passed, ""},
 		"failed run":       {"", []event{{Action: "fail"}}, ""},
 		"interrupted run":  {"", nil, ""},
 	} {

@@ -14,7 +14,7 @@ import (
 	"github.com/maxmind/mmdbwriter/mmdbtype"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // States builds a City-format database from a map of CIDRs to subdivisions such as "DE-BY".
@@ -66,7 +66,7 @@ func City(seed uint64, networks, samples int) (data []byte, units []netip.Prefix
 	if err != nil {
 		return nil, nil, err
 	}
-	cells := slices.DeleteFunc(earth.Cells(), func(c regions.Cell) bool { return !c.Known || len(c.ID) != 2 })
+	cells := slices.DeleteFunc(earth.Cells(), func(c core.Cell) bool { return !c.Known || len(c.ID) != 2 })
 	var people int64
 	for _, c := range cells {
 		people += c.Weight
@@ -93,7 +93,7 @@ func City(seed uint64, networks, samples int) (data []byte, units []netip.Prefix
 			return nil, nil, fmt.Errorf("add %s to a GeoIP database: %w", network, err)
 		}
 		if i >= networks-samples {
-			units = append(units, regions.Unit(network.Addr()))
+			units = append(units, core.Unit(network.Addr()))
 		}
 	}
 	data, err = written(tree)
@@ -101,7 +101,7 @@ func City(seed uint64, networks, samples int) (data []byte, units []netip.Prefix
 }
 
 // record returns a record within a few hundred kilometres of home. Longitude selects one of three continents.
-func record(home regions.Cell, random *rand.Rand) mmdbtype.Map {
+func record(home core.Cell, random *rand.Rand) mmdbtype.Map {
 	lat := float64(home.Location.Lat)/1e6 + random.Float64()*4 - 2
 	lon := float64(home.Location.Lon)/1e6 + random.Float64()*4 - 2
 	continent := "AS"

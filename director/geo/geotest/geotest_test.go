@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // TestCity checks that a generated database loads and that its samples cover many cells.
@@ -18,12 +18,12 @@ func TestCity(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	seen := map[regions.CellID]int{}
+	seen := map[core.CellID]int{}
 	for _, unit := range units {
 		seen[m.Locate(unit.Addr()).Cell]++
 	}
-	if len(units) != 500 || len(seen) < 50 || seen[regions.UnknownCell] > 0 {
-		t.Errorf("%d samples in %d cells, %d in none", len(units), len(seen), seen[regions.UnknownCell])
+	if len(units) != 500 || len(seen) < 50 || seen[core.UnknownCell] > 0 {
+		t.Errorf("%d samples in %d cells, %d in none", len(units), len(seen), seen[core.UnknownCell])
 	}
 	again, _, err := City(1, 2000, 500)
 	if err != nil || !bytes.Equal(data, again) {

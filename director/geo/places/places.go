@@ -18,8 +18,8 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 //go:embed data/cloud-regions.csv
@@ -34,7 +34,7 @@ type Place struct {
 	Code string
 	// Name is a cloud region's city. It is empty for other places.
 	Name     string
-	Location regions.Location
+	Location core.Location
 	// People is the population; 0 for a cloud region.
 	People int64
 }
@@ -55,13 +55,13 @@ func World() ([]Place, error) { return readCountries() }
 
 // Lookup resolves a cloud region ("aws/eu-west-1" or "eu-west-1"), a city ("Dublin" or "IE/Dublin"), a country ("IE", its population centroid) or
 // "latitude,longitude" in degrees ("53.35,-6.26").
-func Lookup(at string) (regions.Location, error) {
+func Lookup(at string) (core.Location, error) {
 	if lat, lon, ok := strings.Cut(at, ","); ok {
 		return degrees(at, lat, lon)
 	}
 	all, err := byCode()
 	if err != nil {
-		return regions.Location{}, err
+		return core.Location{}, err
 	}
 	if p, ok := all[at]; ok {
 		return p.Location, nil
@@ -70,7 +70,7 @@ func Lookup(at string) (regions.Location, error) {
 	for _, byName := range []func() (map[string][]Place, error){cloudsByName, citiesByName} {
 		named, err := byName()
 		if err != nil {
-			return regions.Location{}, err
+			return core.Location{}, err
 		}
 		if found := named[plain(at)]; len(found) > 0 {
 			return agree(at, found)
@@ -80,7 +80,7 @@ func Lookup(at string) (regions.Location, error) {
 	if code := Suggest(at); code != "" {
 		remedy = "did you mean " + code + "?"
 	}
-	return regions.Location{}, fmt.Errorf("unknown location %q; %s", at, remedy)
+	return core.Location{}, fmt.Errorf("unknown location %q; %s", at, remedy)
 }
 
 // otherNames holds English and former names of large cities that no rule of spelling leads to.
@@ -138,12 +138,12 @@ func plain(name string) string {
 }
 
 // agree returns the location of places with one name, which must be within about 100 km of each other.
-func agree(at string, found []Place) (regions.Location, error) {
+func agree(at string, found []Place) (core.Location, error) {
 	const degree = 1e6
 	first := found[0]
 	for _, p := range found {
 		if math.Hypot(float64(p.Location.Lat-first.Location.Lat), float64(p.Location.Lon-first.Location.Lon)) > degree {
-			return regions.Location{}, fmt.Errorf("the location %q is ambiguous; write %s or %s", at, first.label(), p.label())
+			return core.Location{}, fmt.Errorf("the location %q is ambiguous; write %s or %s", at, first.label(), p.label())
 		}
 	}
 	return first.Location, nil
@@ -151,14 +151,14 @@ func agree(at string, found []Place) (regions.Location, error) {
 
 func (p Place) label() string { return strings.TrimSuffix(p.Code+" ("+p.Name+")", " ()") }
 
-func degrees(at, lat, lon string) (regions.Location, error) {
+func degrees(at, lat, lon string) (core.Location, error) {
 	y, errY := strconv.ParseFloat(strings.TrimSpace(lat), 64)
 	x, errX := strconv.ParseFloat(strings.TrimSpace(lon), 64)
 	// The negated comparison also rejects NaN.
 	if errY != nil || errX != nil || !(math.Abs(y) <= 90 && math.Abs(x) <= 180) {
-		return regions.Location{}, fmt.Errorf("invalid coordinates %q; write latitude (-90 to 90) and longitude (-180 to 180) in degrees, like \"53.35,-6.26\"", at)
+		return core.Location{}, fmt.Errorf("invalid coordinates %q; write latitude (-90 to 90) and longitude (-180 to 180) in degrees, like \"53.35,-6.26\"", at)
 	}
-	return regions.Location{Lat: int32(math.Round(y * 1e6)), Lon: int32(math.Round(x * 1e6))}, nil
+	return core.Location{Lat: int32(math.Round(y * 1e6)), Lon: int32(math.Round(x * 1e6))}, nil
 }
 
 func index() (map[string]Place, error) {

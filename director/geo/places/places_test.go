@@ -8,18 +8,18 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestLookup(t *testing.T) {
 	for _, c := range []struct {
 		at   string
-		want regions.Location
+		want core.Location
 		err  string
 	}{
-		{at: "aws/eu-west-1", want: regions.Location{Lat: 53_349_800, Lon: -6_260_300}},
-		{at: "53.35,-6.26", want: regions.Location{Lat: 53_350_000, Lon: -6_260_000}},
-		{at: "-90, 180", want: regions.Location{Lat: -90_000_000, Lon: 180_000_000}},
+		{at: "aws/eu-west-1", want: core.Location{Lat: 53_349_800, Lon: -6_260_300}},
+		{at: "53.35,-6.26", want: core.Location{Lat: 53_350_000, Lon: -6_260_000}},
+		{at: "-90, 180", want: core.Location{Lat: -90_000_000, Lon: 180_000_000}},
 		{at: "aws/eu-west-9", err: "unknown location"},
 		{at: "", err: "unknown location"},
 		{at: "ie", err: "unknown location"},

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -95,17 +95,17 @@ func (h *history) record(began, now time.Time, r Result, siblingOK bool) {
 
 // endpointKey identifies an endpoint of a region.
 type endpointKey struct {
-	region       regions.ID
+	region       core.RegionID
 	scheme, host string
 	port         uint16
 }
 
-func keyOf(region regions.ID, e *regions.Endpoint) endpointKey {
+func keyOf(region core.RegionID, e *core.Endpoint) endpointKey {
 	return endpointKey{region, e.Scheme, e.Host, e.Port}
 }
 
-func (k endpointKey) endpoint() regions.Endpoint {
-	return regions.Endpoint{Scheme: k.scheme, Host: k.host, Port: k.port}
+func (k endpointKey) endpoint() core.Endpoint {
+	return core.Endpoint{Scheme: k.scheme, Host: k.host, Port: k.port}
 }
 
 // addressKey identifies an address of an endpoint.
@@ -131,7 +131,7 @@ func familyOf(a netip.Addr) int {
 type family struct {
 	reached, passing bool // by the latest check of any address
 	everReached      bool
-	region           regions.ID // any region that has an address of the family
+	region           core.RegionID // any region that has an address of the family
 	severalRegions   bool
 }
 
@@ -165,7 +165,7 @@ func (s *health) unreachableFamily(a netip.Addr, h *history) bool {
 //
 // An address is withdrawn only if an alternative has passed a check since the address began to fail. When all
 // addresses fail together none is withdrawn, and the region's health decides, with its fail-open rules.
-func (s *health) state(region regions.ID, endpoints []regions.Endpoint, i int, a netip.Addr) State {
+func (s *health) state(region core.RegionID, endpoints []core.Endpoint, i int, a netip.Addr) State {
 	h := s.of[addressKey{keyOf(region, &endpoints[i]), a}]
 	switch {
 	case h == nil || h.failed > 0 && s.unreachableFamily(a, h):
@@ -202,8 +202,8 @@ func (s *health) state(region regions.ID, endpoints []regions.Endpoint, i int, a
 
 // served returns a region's endpoints without their withdrawn addresses. It keeps the first endpoint in place, and
 // drops any other that has no address. It does not modify its argument.
-func (s *health) served(region regions.ID, endpoints []regions.Endpoint) []regions.Endpoint {
-	out := make([]regions.Endpoint, 0, len(endpoints))
+func (s *health) served(region core.RegionID, endpoints []core.Endpoint) []core.Endpoint {
+	out := make([]core.Endpoint, 0, len(endpoints))
 	for i, e := range endpoints {
 		withdrawn := func(a netip.Addr) bool { return s.state(region, endpoints, i, a) == Down }
 		if slices.ContainsFunc(e.Addrs, withdrawn) {
@@ -232,7 +232,7 @@ type Summary struct {
 	NoRoute bool
 }
 
-func (s *health) summary(region regions.ID, e *regions.Endpoint) Summary {
+func (s *health) summary(region core.RegionID, e *core.Endpoint) Summary {
 	sum := Summary{NoRoute: len(e.Addrs) > 0}
 	for _, a := range e.Addrs {
 		h := s.of[addressKey{keyOf(region, e), a}]

@@ -19,19 +19,19 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Options configures a [Monitor]. All fields but Remembered are required.
 type Options struct {
 	// Snapshot returns the statuses as the agents published them.
-	Snapshot func() regions.Snapshot
+	Snapshot func() core.Snapshot
 	// Grant returns the permissions, including the allowed addresses, in the certificate that signed an agent's status.
 	// It returns nil if the certificate is unknown.
-	Grant func(regions.AgentID) *fleet.Grant
+	Grant func(core.AgentID) *fleet.Grant
 	// Check checks one address of an endpoint. It must limit its own duration.
-	Check    func(ctx context.Context, e regions.Endpoint, a netip.Addr) Result
+	Check    func(ctx context.Context, e core.Endpoint, a netip.Addr) Result
 	Resolver Resolver
 	// Remembered is the result of [Monitor.Resolved] before a restart.
 	Remembered map[string][]netip.Addr
@@ -53,11 +53,11 @@ type Monitor struct {
 	names  map[string]*name
 	needed map[string]bool // the names that a live status without a lasting drain lists
 	// each region's first endpoint, with all addresses that its certificate allows
-	first    map[regions.ID]regions.Endpoint
+	first    map[core.RegionID]core.Endpoint
 	granted  map[endpointKey][]netip.Addr // the last granted addresses of each name-only endpoint
-	list     map[regions.ID][]Address
-	reported map[addressKey]State // as last logged and exported
-	turn     map[regions.ID]int   // counts the calls of Next, to rotate through a region's addresses
+	list     map[core.RegionID][]Address
+	reported map[addressKey]State  // as last logged and exported
+	turn     map[core.RegionID]int // counts the calls of Next, to rotate through a region's addresses
 }
 
 // Address is the state of one address of an endpoint.
@@ -72,7 +72,7 @@ type Address struct {
 func New(o Options) *Monitor {
 	m := &Monitor{
 		opts: o, metrics: newMetrics(o.Registry), wake: make(chan struct{}, 1),
-		health: health{of: map[addressKey]*history{}}, names: map[string]*name{}, turn: map[regions.ID]int{},
+		health: health{of: map[addressKey]*history{}}, names: map[string]*name{}, turn: map[core.RegionID]int{},
 		granted: map[endpointKey][]netip.Addr{},
 	}
 	for host, addrs := range o.Remembered {
@@ -106,12 +106,12 @@ func (m *Monitor) Run(ctx context.Context) error {
 
 // schedule brings the tracked names and addresses in line with s, and returns the checks and lookups that are due.
 // It covers every live agent's endpoints, because a region's agents disagree while they are being reloaded.
-func (m *Monitor) schedule(s regions.Snapshot, now time.Time) (checks []addressKey, lookups []string) {
+func (m *Monitor) schedule(s core.Snapshot, now time.Time) (checks []addressKey, lookups []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.health.summarize()
 	m.needed = map[string]bool{}
-	m.first, m.list = map[regions.ID]regions.Endpoint{}, map[regions.ID][]Address{}
+	m.first, m.list = map[core.RegionID]core.Endpoint{}, map[core.RegionID][]Address{}
 	states, failing := map[addressKey]State{}, map[string]bool{}
 	for _, r := range liveReports(s) {
 		region, endpoints := r.Status.Region, m.resolveLocked(r.Status)
@@ -155,15 +155,15 @@ func (m *Monitor) schedule(s regions.Snapshot, now time.Time) (checks []addressK
 }
 
 // liveReports returns the reports of the agents that count toward their regions, newest first.
-func liveReports(s regions.Snapshot) []regions.Report {
-	live := map[regions.AgentID]bool{}
+func liveReports(s core.Snapshot) []core.Report {
+	live := map[core.AgentID]bool{}
 	for _, r := range s.Regions() {
 		for _, agent := range s.Agents(r.ID, r.Heard) {
 			live[agent] = true
 		}
 	}
-	out := slices.DeleteFunc(slices.Clone(s.Reports), func(r regions.Report) bool { return !live[r.Status.Agent] })
-	slices.SortStableFunc(out, func(a, b regions.Report) int { return b.Heard.Compare(a.Heard) })
+	out := slices.DeleteFunc(slices.Clone(s.Reports), func(r core.Report) bool { return !live[r.Status.Agent] })
+	slices.SortStableFunc(out, func(a, b core.Report) int { return b.Heard.Compare(a.Heard) })
 	return out
 }
 
@@ -238,14 +238,14 @@ func (m *Monitor) forgetLocked(states map[addressKey]State, now time.Time) {
 	maps.DeleteFunc(m.health.of, func(k addressKey, _ *history) bool { return states[k] == "" || states[k] == Refused })
 	maps.DeleteFunc(m.names, func(_ string, n *name) bool { return !n.busy && now.Sub(n.used) > keepUnused })
 	maps.DeleteFunc(m.granted, func(k endpointKey, _ []netip.Addr) bool { return m.names[k.host] == nil })
-	maps.DeleteFunc(m.turn, func(id regions.ID, _ int) bool { return m.list[id] == nil })
+	maps.DeleteFunc(m.turn, func(id core.RegionID, _ int) bool { return m.list[id] == nil })
 }
 
 // resolveLocked returns a status's endpoints. For those that have only a host name, it fills in the looked-up addresses
 // that the region's certificate allows. If the certificate allows none of the name's current addresses, the last
 // allowed ones are kept, as after a failed lookup.
-func (m *Monitor) resolveLocked(s *regions.Status) []regions.Endpoint {
-	nameOnly := func(e regions.Endpoint) bool { return len(e.Addrs) == 0 }
+func (m *Monitor) resolveLocked(s *core.Status) []core.Endpoint {
+	nameOnly := func(e core.Endpoint) bool { return len(e.Addrs) == 0 }
 	if !slices.ContainsFunc(s.Endpoints, nameOnly) {
 		return s.Endpoints
 	}
@@ -275,7 +275,7 @@ func (m *Monitor) check(ctx context.Context, k addressKey) {
 
 // Passed records that a probe of an address got status 200, which counts as a successful check. Failed probes do not
 // count, because [Summary] is added to them.
-func (m *Monitor) Passed(region regions.ID, e regions.Endpoint, a netip.Addr, began time.Time) {
+func (m *Monitor) Passed(region core.RegionID, e core.Endpoint, a netip.Addr, began time.Time) {
 	if m.record(addressKey{keyOf(region, &e), a}, began, Result{Status: http.StatusOK, Reached: true}) {
 		m.opts.Changed()
 	}
@@ -329,10 +329,10 @@ func (m *Monitor) follow(ctx context.Context, host string) {
 }
 
 // Apply returns s with the addresses to serve: names are resolved, and withdrawn addresses are removed.
-func (m *Monitor) Apply(s regions.Snapshot) regions.Snapshot {
+func (m *Monitor) Apply(s core.Snapshot) core.Snapshot {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var reports []regions.Report // nil until one differs
+	var reports []core.Report // nil until one differs
 	for i, r := range s.Reports {
 		for _, e := range r.Status.Endpoints {
 			if len(e.Addrs) == 0 && m.names[e.Host] == nil {
@@ -341,7 +341,7 @@ func (m *Monitor) Apply(s regions.Snapshot) regions.Snapshot {
 			}
 		}
 		served := m.health.served(r.Status.Region, m.resolveLocked(r.Status))
-		if slices.EqualFunc(served, r.Status.Endpoints, func(a, b regions.Endpoint) bool { return slices.Equal(a.Addrs, b.Addrs) }) {
+		if slices.EqualFunc(served, r.Status.Endpoints, func(a, b core.Endpoint) bool { return slices.Equal(a.Addrs, b.Addrs) }) {
 			continue
 		}
 		if reports == nil {
@@ -353,13 +353,13 @@ func (m *Monitor) Apply(s regions.Snapshot) regions.Snapshot {
 	if reports == nil {
 		return s
 	}
-	return regions.NewSnapshot(reports)
+	return core.NewSnapshot(reports)
 }
 
 // Next returns the address at which to probe a region's first endpoint, e. It rotates through the addresses whose
 // last check did not fail, or through all if there are none, so that one dead address cannot fail the region. The
 // result is invalid if the endpoint has no address.
-func (m *Monitor) Next(region regions.ID, e regions.Endpoint) netip.Addr {
+func (m *Monitor) Next(region core.RegionID, e core.Endpoint) netip.Addr {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	all := e.Addrs
@@ -380,7 +380,7 @@ func (m *Monitor) Next(region regions.ID, e regions.Endpoint) netip.Addr {
 }
 
 // Summary returns the evidence from the checks of a region's first endpoint.
-func (m *Monitor) Summary(region regions.ID) Summary {
+func (m *Monitor) Summary(region core.RegionID) Summary {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	first := m.first[region]
@@ -388,7 +388,7 @@ func (m *Monitor) Summary(region regions.ID) Summary {
 }
 
 // List returns the state of each of a region's addresses. The caller must not modify the result.
-func (m *Monitor) List(region regions.ID) []Address {
+func (m *Monitor) List(region core.RegionID) []Address {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.list[region]

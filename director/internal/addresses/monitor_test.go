@@ -21,9 +21,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/resolver"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -51,15 +51,15 @@ func parse(all ...string) (out []netip.Addr) {
 	return out
 }
 
-func endpoint(host string, addrs ...string) regions.Endpoint {
-	return regions.Endpoint{Scheme: "https", Host: host, Port: 443, Addrs: parse(addrs...)}
+func endpoint(host string, addrs ...string) core.Endpoint {
+	return core.Endpoint{Scheme: "https", Host: host, Port: 443, Addrs: parse(addrs...)}
 }
 
 // rig runs a monitor in virtual time, against a fake network and name server.
 type rig struct {
 	*Monitor
 	t        *testing.T
-	snapshot regions.Snapshot
+	snapshot core.Snapshot
 	grant    fleet.Grant
 
 	mu              sync.Mutex
@@ -71,20 +71,20 @@ type rig struct {
 }
 
 // newRig describes the regions "eu" and, if it has endpoints, "us". The grant is that of eu's endpoints.
-func newRig(t *testing.T, eu []regions.Endpoint, us ...regions.Endpoint) *rig {
-	reports := []regions.Report{{Status: &regions.Status{Agent: "eu/a", Region: "eu", Endpoints: eu}}}
+func newRig(t *testing.T, eu []core.Endpoint, us ...core.Endpoint) *rig {
+	reports := []core.Report{{Status: &core.Status{Agent: "eu/a", Region: "eu", Endpoints: eu}}}
 	if len(us) > 0 {
-		reports = append(reports, regions.Report{Status: &regions.Status{Agent: "us/a", Region: "us", Endpoints: us}})
+		reports = append(reports, core.Report{Status: &core.Status{Agent: "us/a", Region: "us", Endpoints: us}})
 	}
 	return &rig{
-		t: t, snapshot: regions.NewSnapshot(reports), grant: fleet.Grant{Endpoints: eu},
+		t: t, snapshot: core.NewSnapshot(reports), grant: fleet.Grant{Endpoints: eu},
 		results: map[string]Result{}, lookupErrs: map[resolver.Type]error{},
 	}
 }
 
 func (r *rig) start(remembered map[string][]netip.Addr) *rig {
 	r.Monitor = New(Options{
-		Snapshot: func() regions.Snapshot { return r.snapshot }, Grant: func(regions.AgentID) *fleet.Grant { return &r.grant },
+		Snapshot: func() core.Snapshot { return r.snapshot }, Grant: func(core.AgentID) *fleet.Grant { return &r.grant },
 		Check: r.respond, Resolver: r, Remembered: remembered, Changed: func() {},
 		Now: time.Now, Log: slog.New(slog.NewTextHandler(r, nil)), Registry: prometheus.NewRegistry(),
 	})
@@ -103,7 +103,7 @@ func (r *rig) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-func (r *rig) respond(ctx context.Context, _ regions.Endpoint, a netip.Addr) Result {
+func (r *rig) respond(ctx context.Context, _ core.Endpoint, a netip.Addr) Result {
 	result := ok
 	r.locked(func() {
 		r.checks++
@@ -147,7 +147,7 @@ func advance(d time.Duration) {
 	synctest.Wait()
 }
 
-func (r *rig) served() []regions.Endpoint { return r.Apply(r.snapshot).Regions()[0].Endpoints }
+func (r *rig) served() []core.Endpoint { return r.Apply(r.snapshot).Regions()[0].Endpoints }
 
 // expect advances time, then checks the addresses served for eu.
 func (r *rig) expect(after time.Duration, want ...string) {
@@ -167,7 +167,7 @@ func TestDeadAddressIsWithdrawn(t *testing.T) {
 	for _, failure := range []Result{refused, silent, noRoute, badGateway, notFound} {
 		for phase := time.Millisecond; phase < time.Second; phase += 125 * time.Millisecond {
 			virtualtime.Test(t, func(t *testing.T) {
-				r := newRig(t, []regions.Endpoint{endpoint("eu.test", a1, a2, b1, b2)}).start(nil)
+				r := newRig(t, []core.Endpoint{endpoint("eu.test", a1, a2, b1, b2)}).start(nil)
 				r.expect(3*time.Second+phase, a1, a2, b1, b2)
 				r.set(failure, a1, b2)
 				r.expect(2700*time.Millisecond, a2, b1)
@@ -189,7 +189,7 @@ func TestDeadAddressIsWithdrawn(t *testing.T) {
 
 func TestWithdrawalIsReported(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		r := newRig(t, []regions.Endpoint{endpoint(a1, a1, a2)})
+		r := newRig(t, []core.Endpoint{endpoint(a1, a1, a2)})
 		r.set(refused, a1)
 		r.start(nil).expect(time.Minute, a2)
 		if got := r.served()[0].Host; got != a2 {
@@ -215,10 +215,10 @@ func TestWithdrawalIsReported(t *testing.T) {
 
 // TestFailOpen covers the failures that must not withdraw an address, and their nearest counterparts that must.
 func TestFailOpen(t *testing.T) {
-	dual := []regions.Endpoint{endpoint("eu.test", a1, b1)}
-	us := []regions.Endpoint{endpoint("us.test", a3, b2)}
+	dual := []core.Endpoint{endpoint("eu.test", a1, b1)}
+	us := []core.Endpoint{endpoint("us.test", a3, b2)}
 	for name, c := range map[string]struct {
-		eu, us    []regions.Endpoint
+		eu, us    []core.Endpoint
 		fromStart bool
 		failure   Result
 		dead      []string
@@ -240,10 +240,10 @@ func TestFailOpen(t *testing.T) {
 			eu: dual, us: us, failure: refused, dead: []string{a1, b1}, want: []string{a1, b1}, summary: Summary{Failures: 1, Stopped: true},
 		},
 		"IPv6-only region without a route": {
-			eu: []regions.Endpoint{endpoint("eu.test", b1)}, us: us, failure: noRoute, dead: []string{b1, b2}, want: []string{b1}, summary: Summary{NoRoute: true},
+			eu: []core.Endpoint{endpoint("eu.test", b1)}, us: us, failure: noRoute, dead: []string{b1, b2}, want: []string{b1}, summary: Summary{NoRoute: true},
 		},
 		"second endpoint dies": {
-			eu: []regions.Endpoint{endpoint("eu.test", a1), endpoint("spare.test", a2)}, failure: refused, dead: []string{a2}, want: []string{a1},
+			eu: []core.Endpoint{endpoint("eu.test", a1), endpoint("spare.test", a2)}, failure: refused, dead: []string{a2}, want: []string{a1},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -269,7 +269,7 @@ func TestFailOpen(t *testing.T) {
 // TestLastWorkingAddressStays checks that an address that died earlier does not return when the last one fails.
 func TestLastWorkingAddressStays(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		r := newRig(t, []regions.Endpoint{endpoint("eu.test", a1, a2)})
+		r := newRig(t, []core.Endpoint{endpoint("eu.test", a1, a2)})
 		r.set(refused, a1)
 		r.start(nil).expect(3*time.Second, a2)
 		r.set(refused, a2)
@@ -279,7 +279,7 @@ func TestLastWorkingAddressStays(t *testing.T) {
 
 func TestAnAddressThatHasJustPassedIsNotCalledFailing(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		r := newRig(t, []regions.Endpoint{endpoint("eu.test", a1)})
+		r := newRig(t, []core.Endpoint{endpoint("eu.test", a1)})
 		r.set(refused, a1)
 		r.start(nil).expect(time.Minute, a1)
 		r.set(ok, a1)
@@ -301,7 +301,7 @@ func TestAnAddressThatHasJustPassedIsNotCalledFailing(t *testing.T) {
 
 func TestNameIsFollowed(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		r := newRig(t, []regions.Endpoint{endpoint("lb.test")})
+		r := newRig(t, []core.Endpoint{endpoint("lb.test")})
 		r.setRecords(a2, a1, a1, b1, "0.0.0.0", "169.254.0.1", "224.0.0.1")
 		r.start(nil).expect(time.Millisecond, a1, a2, b1)
 
@@ -336,7 +336,7 @@ func TestNameIsFollowed(t *testing.T) {
 			t.Errorf("warnings %q", got)
 		}
 
-		restarted := newRig(t, []regions.Endpoint{endpoint("lb.test")}).start(r.Resolved())
+		restarted := newRig(t, []core.Endpoint{endpoint("lb.test")}).start(r.Resolved())
 		restarted.expect(time.Hour/10, a1)
 	})
 }
@@ -346,14 +346,14 @@ func TestNameIsLimitedToGrant(t *testing.T) {
 		grant fleet.Grant
 		want  []string
 	}{
-		"name":       {fleet.Grant{Endpoints: []regions.Endpoint{endpoint("lb.test")}}, []string{a1, a2, a3}},
-		"address":    {fleet.Grant{Endpoints: []regions.Endpoint{endpoint("lb.test", a2)}}, []string{a2}},
-		"block":      {fleet.Grant{Endpoints: []regions.Endpoint{endpoint("lb.test")}, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}, []string{a1, a2}},
-		"other name": {fleet.Grant{Endpoints: []regions.Endpoint{endpoint("other.test")}}, nil},
+		"name":       {fleet.Grant{Endpoints: []core.Endpoint{endpoint("lb.test")}}, []string{a1, a2, a3}},
+		"address":    {fleet.Grant{Endpoints: []core.Endpoint{endpoint("lb.test", a2)}}, []string{a2}},
+		"block":      {fleet.Grant{Endpoints: []core.Endpoint{endpoint("lb.test")}, Prefixes: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}, []string{a1, a2}},
+		"other name": {fleet.Grant{Endpoints: []core.Endpoint{endpoint("other.test")}}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
-				r := newRig(t, []regions.Endpoint{endpoint("lb.test")})
+				r := newRig(t, []core.Endpoint{endpoint("lb.test")})
 				r.grant = c.grant
 				r.setRecords(a1, a2, a3)
 				r.start(nil).expect(100*time.Millisecond, c.want...)
@@ -380,7 +380,7 @@ func TestLargeName(t *testing.T) {
 		for i := 1; i <= 40; i++ {
 			v4, v6 = append(v4, fmt.Sprint("192.0.2.", i)), append(v6, fmt.Sprint("2001:db8::", i))
 		}
-		r := newRig(t, []regions.Endpoint{endpoint("lb.test")})
+		r := newRig(t, []core.Endpoint{endpoint("lb.test")})
 		r.setRecords(append(v6, v4...)...)
 		r.set(refused, v4[0])
 		r.start(nil).expect(3*time.Second, append(v4[1:5:5], v6[:4]...)...)
@@ -393,7 +393,7 @@ func TestLargeName(t *testing.T) {
 func TestNameOfADrainedRegionMayDisappear(t *testing.T) {
 	for isDrained, want := range map[bool]int{false: 1, true: 0} {
 		virtualtime.Test(t, func(t *testing.T) {
-			r := newRig(t, []regions.Endpoint{endpoint("lb.test")})
+			r := newRig(t, []core.Endpoint{endpoint("lb.test")})
 			r.snapshot.Reports[0].Status.LastingDrain = isDrained
 			r.setRecords(a1)
 			r.start(nil).expect(time.Millisecond, a1)

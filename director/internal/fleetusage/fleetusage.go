@@ -19,8 +19,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/internal/polling"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -33,7 +33,7 @@ const (
 // Agent is an agent that is, or recently was, a member of the fleet.
 type Agent struct {
 	Name   string
-	Region regions.ID
+	Region core.RegionID
 	Lost   bool // it has stopped responding without leaving the fleet
 	// The remaining fields come from its latest status.
 	Epoch             uint64
@@ -47,7 +47,7 @@ type Options struct {
 	Directors func() []string
 	// Regions returns the regions that the director knows of, and whether it has had time to hear from all. After a
 	// restart, it may know a region long before that region's agents.
-	Regions func() (known []regions.ID, synced bool)
+	Regions func() (known []core.RegionID, synced bool)
 	// Dial opens an authenticated connection to a member.
 	Dial func(ctx context.Context, member string) (net.Conn, error)
 	// Saved receives the result of each regular attempt to save the store.
@@ -65,17 +65,17 @@ type Collector struct {
 	queries singleflight.Group // by URL
 
 	mu      sync.Mutex
-	members map[string]progress // by name
-	heard   map[regions.ID]bool // the regions of which an agent has been read
-	polled  time.Time           // when the latest complete poll began
-	done    chan struct{}       // closed when the poll that begins next has ended
+	members map[string]progress    // by name
+	heard   map[core.RegionID]bool // the regions of which an agent has been read
+	polled  time.Time              // when the latest complete poll began
+	done    chan struct{}          // closed when the poll that begins next has ended
 }
 
 // New returns a collector that fills the given store. It reads nothing until [Collector.Run].
 func New(store *totals.Store, o Options) *Collector {
 	return &Collector{
 		opts: o, store: store, conns: polling.New(o.Dial), wake: make(chan struct{}, 1), done: make(chan struct{}),
-		members: map[string]progress{}, heard: map[regions.ID]bool{},
+		members: map[string]progress{}, heard: map[core.RegionID]bool{},
 	}
 }
 

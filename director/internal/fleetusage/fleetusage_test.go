@@ -13,8 +13,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -144,7 +144,7 @@ func TestOldRecordsWithoutTheirLedgerAreNamedAsAGap(t *testing.T) {
 
 func TestRestartedDirectorWarnsUntilItKnowsTheAgents(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		for want, known := range map[string][]regions.ID{"has not heard from all agents": nil, "region eu is missing": {"eu"}} {
+		for want, known := range map[string][]core.RegionID{"has not heard from all agents": nil, "region eu is missing": {"eu"}} {
 			c, _ := fakeFleet(nil, known...)
 			c.poll(t.Context())
 			q, _ := usage.ParseQuery(nil, time.Now())

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Keys returns the API keys, with their last use in any region.
@@ -43,7 +43,7 @@ func (c *Collector) readKeys(ctx context.Context, f usage.Filter) keylist.List {
 	if err := cmp.Or(raw.err, json.Unmarshal(raw.body, &list)); err != nil {
 		list.Warnings = []string{fmt.Sprintf("cannot read the keys of agent %s: %v; use `rhumb keys list`", agent.Name, err)}
 	}
-	list.RegionRules = map[regions.ID]names.Rules{}
+	list.RegionRules = map[core.RegionID]names.Rules{}
 	for _, c := range counts {
 		if rules, has := c.body.RegionRules[c.from.Region]; has { // an agent speaks only for its own region
 			list.RegionRules[c.from.Region] = rules

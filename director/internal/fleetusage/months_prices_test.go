@@ -6,7 +6,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // rightPrice is what the models with a wrong or late price should have cost from the start.
@@ -15,7 +15,7 @@ var rightPrice = budget.Price{Input: 7e6, Cached: 1e6, Output: 21e6}
 // mistakes is the operator's part of TestTwoMonths.
 type mistakes struct {
 	book    budget.Book
-	heard   map[regions.ID]budget.Book // a region that is cut off keeps its old one
+	heard   map[core.RegionID]budget.Book // a region that is cut off keeps its old one
 	items   []budget.Item
 	since   time.Time // of the last item's mistake; zero once it is corrected
 	rounder budget.Rounder
@@ -32,7 +32,7 @@ func (m *months) errOrCorrect() {
 		m.since = time.Time{}
 		return
 	}
-	item := budget.Item{Model: regions.ModelName(fmt.Sprint("model-", len(m.items)))}
+	item := budget.Item{Model: core.ModelName(fmt.Sprint("model-", len(m.items)))}
 	m.items = append(m.items, item)
 	m.since = m.time
 	if len(m.items)%2 == 0 {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 var seeds = flag.Uint64("seeds", 1, "number of seeds for TestTwoMonths")
@@ -42,7 +42,7 @@ type months struct {
 
 func (m *months) run() {
 	m.book.Prices = map[budget.Item]budget.Price{}
-	m.heard = map[regions.ID]budget.Book{}
+	m.heard = map[core.RegionID]budget.Book{}
 	m.pod, m.machine, m.retiring = m.start("eu/first", ""), m.start("us/machine", m.t.TempDir()), m.start("ap/a", "")
 	m.live("2026-11-01", "2026-11-30", m.rollOut, m.rollOut, m.rollOutWithDirector, m.restartMachine, m.replaceDirector, m.partition,
 		func() { m.retire(m.retiring) }, func() { m.price = 35 }, m.repriceInRestarts, m.repriceInRestarts, m.repriceInRestarts, m.repriceInRestarts)

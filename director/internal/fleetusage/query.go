@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // maxReply bounds the bytes of an agent's response to a query. A list of 10,000 pods has about 2 MB.
@@ -44,7 +44,7 @@ func query[T any](ctx context.Context, c *Collector, path string, f usage.Filter
 		"limit": {strconv.Itoa(f.Limit)}, "minutes": {strconv.Itoa(f.Minutes)}, "adapters": {strconv.FormatBool(f.Adapters)},
 		"since": {f.Since.Format(time.RFC3339)}, "files": {strconv.FormatBool(f.Files)},
 	}.Encode()
-	isAsked := func(id regions.ID) bool { return f.Region == "" || f.Region == string(id) }
+	isAsked := func(id core.RegionID) bool { return f.Region == "" || f.Region == string(id) }
 	shared, _, _ := c.queries.Do(target, func() (any, error) {
 		agents := slices.DeleteFunc(c.opts.Agents(), func(a Agent) bool { return !isAsked(a.Region) })
 		return c.getFromAll(context.WithoutCancel(ctx), agents, target), nil

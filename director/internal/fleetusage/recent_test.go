@@ -19,8 +19,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Responses of fake agents other than a value to encode.
@@ -31,7 +31,7 @@ type (
 
 // fakeFleet returns a collector whose agents, named REGION/NAME, each give one response to any request. It counts
 // those requests.
-func fakeFleet(responses map[string]any, known ...regions.ID) (*Collector, *atomic.Int64) {
+func fakeFleet(responses map[string]any, known ...core.RegionID) (*Collector, *atomic.Int64) {
 	requests := new(atomic.Int64)
 	respond := func(conn net.Conn, response any) {
 		defer conn.Close()
@@ -62,11 +62,11 @@ func fakeFleet(responses map[string]any, known ...regions.ID) (*Collector, *atom
 	return New(totals.New("", time.Now), Options{
 		Directors: func() []string { return nil }, Saved: func(error) {},
 		Now:     time.Now,
-		Regions: func() ([]regions.ID, bool) { return known, true },
+		Regions: func() ([]core.RegionID, bool) { return known, true },
 		Agents: func() (all []Agent) {
 			for name, response := range responses {
 				region, _, _ := strings.Cut(name, "/")
-				all = append(all, Agent{Name: name, Region: regions.ID(region), Lost: response == nil})
+				all = append(all, Agent{Name: name, Region: core.RegionID(region), Lost: response == nil})
 			}
 			slices.SortFunc(all, func(a, b Agent) int { return strings.Compare(a.Name, b.Name) })
 			return all

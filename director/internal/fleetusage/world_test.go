@@ -18,7 +18,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // world is a fleet of real stores and collectors, whose clock, membership and network a test controls. It runs in a
@@ -29,7 +29,7 @@ type world struct {
 	epoch     uint64
 	agents    []*testAgent
 	directors []*testDirector
-	cutOff    regions.ID
+	cutOff    core.RegionID
 	served    []usage.Row
 }
 
@@ -90,7 +90,7 @@ func (w *world) startDirector(d *testDirector) {
 			}
 			return names
 		},
-		Regions: func() (known []regions.ID, synced bool) {
+		Regions: func() (known []core.RegionID, synced bool) {
 			for _, a := range w.agents {
 				known = append(known, a.Region)
 			}
@@ -134,7 +134,7 @@ func (w *world) start(name, dir string) *testAgent {
 	w.pass(time.Second)
 	w.epoch++
 	region, _, _ := strings.Cut(name, "/")
-	a := &testAgent{Agent: Agent{Name: name, Region: regions.ID(region), Epoch: w.epoch}, dir: dir, store: totals.New("", w.now)}
+	a := &testAgent{Agent: Agent{Name: name, Region: core.RegionID(region), Epoch: w.epoch}, dir: dir, store: totals.New("", w.now)}
 	if dir != "" {
 		var err error
 		a.store, _, err = totals.Recover(totals.Series(a.file()), w.now, slog.New(slog.DiscardHandler))

@@ -9,19 +9,19 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/preflight"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Trial is a fleet under new overrides.
 type Trial struct {
-	Targets   []regions.ID    // the regions that they drain or weight
+	Targets   []core.RegionID // the regions that they drain or weight
 	After     *director.Table // the plan with them
 	Hosts     []director.Host
-	ZoneModel regions.ModelName // the model for which the zone's own name stands
+	ZoneModel core.ModelName // the model for which the zone's own name stands
 	Names     *names.Table
-	HasPods   func(regions.ID, regions.ModelName) bool
+	HasPods   func(core.RegionID, core.ModelName) bool
 }
 
 // Check returns the last copies, and those of the overrides' strains that would harm clients.
@@ -67,7 +67,7 @@ func (t *Trial) confinedHosts() (out []string) {
 }
 
 // confines reports whether a host's clients of a model have no healthy region but the targets.
-func (t *Trial) confines(host string, model regions.ModelName) (hasTarget bool) {
+func (t *Trial) confines(host string, model core.ModelName) (hasTarget bool) {
 	s := t.After.At(host).Services[model]
 	if s == nil {
 		return false
@@ -103,17 +103,17 @@ func (t *Trial) holders(e *names.Entry) (drained, open []names.Holder) {
 }
 
 // forwardsToLastCopy reports whether a region that gets a model's clients passes their requests to a drained region.
-func (t *Trial) forwardsToLastCopy(region regions.ID, model regions.ModelName) bool {
-	serves := func(target regions.ID) bool { return t.HasPods(target, model) }
+func (t *Trial) forwardsToLastCopy(region core.RegionID, model core.ModelName) bool {
+	serves := func(target core.RegionID) bool { return t.HasPods(target, model) }
 	return !t.HasPods(region, model) && slices.ContainsFunc(t.Targets, serves)
 }
 
 // obstacles says why other regions could not forward requests to a last copy.
-func (t *Trial) obstacles(e *names.Entry, holder regions.ID) (out []string) {
+func (t *Trial) obstacles(e *names.Entry, holder core.RegionID) (out []string) {
 	if t.After.Place(holder).Verdict.Confidence == 0 {
 		out = append(out, fmt.Sprintf("%s has a last copy, but is unreachable; see `rhumb status`", holder))
 	}
-	known := t.Names.Holders(&regions.Request{Model: e.Name}, names.NewScope(nil, "", nil))
+	known := t.Names.Holders(&core.Request{Model: e.Name}, names.NewScope(nil, "", nil))
 	for _, p := range t.After.Regions {
 		takesPart := isOpen(p) || p.ID == holder
 		if takesPart && !known.IsAble(p.ID) && !known.IsUnable(p.ID) {

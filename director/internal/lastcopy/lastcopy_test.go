@@ -12,10 +12,10 @@ import (
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // site is a region with ten slots for each model.
@@ -26,15 +26,15 @@ type site struct {
 	isUndescribed, isDrained, hasNoPod bool
 }
 
-func (s *site) status(id regions.ID) *regions.Status {
-	out := &regions.Status{
-		Agent: regions.AgentID(id + "/a"), Region: id, Epoch: 1, Version: 1, Geographies: s.geographies, Draining: s.isDrained,
-		Endpoints: []regions.Endpoint{{Scheme: "http", Host: string(id) + ".test", Port: 80, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}},
+func (s *site) status(id core.RegionID) *core.Status {
+	out := &core.Status{
+		Agent: core.AgentID(id + "/a"), Region: id, Epoch: 1, Version: 1, Geographies: s.geographies, Draining: s.isDrained,
+		Endpoints: []core.Endpoint{{Scheme: "http", Host: string(id) + ".test", Port: 80, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}},
 	}
 	for _, m := range s.models {
-		entry := regions.ModelStatus{Name: m.Name, Slots: regions.Slots(10), InFlight: s.load, Pods: regions.PodCounts{Ready: 1}}
+		entry := core.ModelStatus{Name: m.Name, Slots: core.Slots(10), InFlight: s.load, Pods: core.PodCounts{Ready: 1}}
 		if s.hasNoPod {
-			entry = regions.ModelStatus{Name: m.Name}
+			entry = core.ModelStatus{Name: m.Name}
 		}
 		out.Models = append(out.Models, entry)
 	}
@@ -45,18 +45,18 @@ func (s *site) status(id regions.ID) *regions.Status {
 func try(do override.Do, eu, us site, hosts ...director.Host) *adminapi.GameDay {
 	now := time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 	in := director.Inputs{
-		Snapshot: regions.NewSnapshot([]regions.Report{{Heard: now, Status: eu.status("eu")}, {Heard: now, Status: us.status("us")}}),
-		Cells:    []regions.Cell{{ID: "GB", Known: true, Weight: 1}, {ID: regions.UnknownCell}}, Hosts: hosts,
+		Snapshot: core.NewSnapshot([]core.Report{{Heard: now, Status: eu.status("eu")}, {Heard: now, Status: us.status("us")}}),
+		Cells:    []core.Cell{{ID: "GB", Known: true, Weight: 1}, {ID: core.UnknownCell}}, Hosts: hosts,
 	}
 	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), nil)
 	after, strains := preflight.NewBaseline(in, now).Try(override.Override{Do: do, Region: "us", At: override.Next(now, 0), Expires: now.Add(time.Hour)})
 	trial := Trial{
-		Targets: []regions.ID{"us"}, After: after, Hosts: hosts,
+		Targets: []core.RegionID{"us"}, After: after, Hosts: hosts,
 		Names: names.Build(names.Sources{Agents: []names.Source{
 			{Region: "eu", Listing: &listing.Listing{Models: eu.models}, Described: !eu.isUndescribed},
 			{Region: "us", Listing: &listing.Listing{Models: us.models}, Described: !us.isUndescribed},
 		}}, now),
-		HasPods: func(id regions.ID, m regions.ModelName) bool { return roster.HasPods(nil, in.Snapshot.Region(id), m) },
+		HasPods: func(id core.RegionID, m core.ModelName) bool { return roster.HasPods(nil, in.Snapshot.Region(id), m) },
 	}
 	return trial.Check(strains)
 }
@@ -84,7 +84,7 @@ func TestFindsLastCopies(t *testing.T) {
 		{plain, site{models: []listing.Model{{Name: "chat", Contexts: []int64{8192}}}}, nil, "chat with a context of 8192 tokens"},
 		{site{models: []listing.Model{{Name: "chat"}}, isUndescribed: true}, plain, nil, ""},
 		{plain, site{models: chat, geographies: []string{"usa"}}, []director.Host{{Label: "here", Geographies: []string{"usa"}}}, "chat in the geography usa"},
-		{plain, plain, []director.Host{{Label: "here", Model: "chat", Only: []regions.ID{"us"}}}, "chat at the host here"},
+		{plain, plain, []director.Host{{Label: "here", Model: "chat", Only: []core.RegionID{"us"}}}, "chat at the host here"},
 	} {
 		got := try(override.Drain, c.eu, c.us, c.hosts...)
 		var copies []string

@@ -3,12 +3,12 @@ package overview
 import (
 	"maps"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Aliases maps each name that only stands for another model's pods to that model. A name is no alias if any
 // agent serves it as a model.
-func Aliases(s regions.Snapshot) map[string]string {
+func Aliases(s core.Snapshot) map[string]string {
 	marked, isModel := map[string]string{}, map[string]bool{}
 	for _, r := range s.Reports {
 		for _, m := range r.Status.Models {

@@ -6,14 +6,14 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestAliases(t *testing.T) {
-	type models = []regions.ModelStatus
-	llama := regions.ModelStatus{Name: "llama", PoolID: 1}
-	marked := regions.ModelStatus{Name: "chat", PoolID: 1, AliasOf: "llama"}
+	type models = []core.ModelStatus
+	llama := core.ModelStatus{Name: "llama", PoolID: 1}
+	marked := core.ModelStatus{Name: "chat", PoolID: 1, AliasOf: "llama"}
 	for name, c := range map[string]struct {
 		eu, us models
 		want   string
@@ -26,7 +26,7 @@ func TestAliases(t *testing.T) {
 		"a retired target":    {models{marked}, nil, ""},
 		"a cycle":             {models{marked, {Name: "llama", AliasOf: "chat"}}, nil, ""},
 	} {
-		got := Aliases(regions.NewSnapshot([]regions.Report{report("eu", 0, c.eu...), report("us", 0, c.us...)}))
+		got := Aliases(core.NewSnapshot([]core.Report{report("eu", 0, c.eu...), report("us", 0, c.us...)}))
 		if got["chat"] != c.want || got["llama"] != "" {
 			t.Errorf("%s: got %v, want chat to stand for %q", name, got, c.want)
 		}
@@ -39,7 +39,7 @@ func TestAliasHasNoFindingsOrEvents(t *testing.T) {
 	for _, pods := range []int{1, 0} {
 		chat := pool("chat", pods, 0)
 		chat.AliasOf = "llama"
-		in.Snapshot = regions.NewSnapshot([]regions.Report{report("eu", 0, chat, pool("llama", pods, 0))})
+		in.Snapshot = core.NewSnapshot([]core.Report{report("eu", 0, chat, pool("llama", pods, 0))})
 		l.Sampled(in.Snapshot, noon)
 	}
 	table := plan(in)

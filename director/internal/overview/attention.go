@@ -14,12 +14,12 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -67,7 +67,7 @@ func (f *findings) add(k Kind, severity adminapi.Severity, of scope, title strin
 
 // Attention returns what needs an operator's attention, most harmful first. o is an otherwise complete overview of the
 // plan t, which was made for cells. others are findings from elsewhere in the director.
-func Attention(o *adminapi.Overview, t *director.Table, cells []regions.Cell, others []adminapi.Finding) []adminapi.Finding {
+func Attention(o *adminapi.Overview, t *director.Table, cells []core.Cell, others []adminapi.Finding) []adminapi.Finding {
 	f := findings{}
 	if age := o.Time.Sub(o.Planned); age > maxPlanAge {
 		f.add(planStale, adminapi.Critical, scope{since: o.Planned}, fmt.Sprintf("The plan is %s old", age.Round(time.Second)),
@@ -96,8 +96,8 @@ func (f *findings) withoutAliases(o *adminapi.Overview) findings {
 	return slices.DeleteFunc(*f, func(x adminapi.Finding) bool { return o.Aliases[x.Model] != "" })
 }
 
-func (f *findings) addRegion(o *adminapi.Overview, t *director.Table, cells []regions.Cell, r *adminapi.Region) {
-	p := t.Place(regions.ID(r.ID))
+func (f *findings) addRegion(o *adminapi.Overview, t *director.Table, cells []core.Cell, r *adminapi.Region) {
+	p := t.Place(core.RegionID(r.ID))
 	if p == nil {
 		return // the region reported after the plan was made
 	}
@@ -136,7 +136,7 @@ func (f *findings) addRegion(o *adminapi.Overview, t *director.Table, cells []re
 
 func (f *findings) addReadyRegion(of scope, r *adminapi.Region, v *director.Verdict) {
 	switch {
-	case v.Confidence < regions.Whole:
+	case v.Confidence < core.Whole:
 		f.add(regionDegraded, adminapi.Warning, of, fmt.Sprintf("Only %s of the capacity of %s is used", percent(r.Confidence), mark.Name(r.ID)), sentence(r.Reason))
 	case v.Aside > 0:
 		f.add(recovering, adminapi.Info, of, mark.Name(r.ID)+" has recovered", "It gets its clients back gradually, in case it fails again.")
@@ -169,7 +169,7 @@ func (f *findings) addPool(o *adminapi.Overview, region string, m *adminapi.Mode
 		return
 	case m.Wait >= longWait:
 		add(poolOverloaded, adminapi.Warning, "is overloaded", describeQueue(m), describeFlood(o, poolKey{m.Name, region}))
-	case m.Failing >= float64(evict.SilentShare)/float64(regions.Whole):
+	case m.Failing >= float64(evict.SilentShare)/float64(core.Whole):
 		add(poolSlow, adminapi.Info, "is silent", "Its pods hold requests and send nothing. They are busy, or have stalled.")
 	case m.HeldDown > 0:
 		add(recovering, adminapi.Info, "is held down", fmt.Sprintf("Its pods have crashed %d times. It gets its clients back gradually.", m.Crashes))
@@ -206,7 +206,7 @@ func (f *findings) addErrors(o *adminapi.Overview, region string, m *adminapi.Mo
 }
 
 func (f *findings) addModel(o *adminapi.Overview, m *adminapi.Traffic, t *director.Table) {
-	of, s := scope{model: m.Model, rate: m.Rate}, t.Services[regions.ModelName(m.Model)]
+	of, s := scope{model: m.Model, rate: m.Rate}, t.Services[core.ModelName(m.Model)]
 	name := mark.Name(m.Model)
 	retire := "If it was removed on purpose, " + mark.Name("rhumb retire model "+m.Model) + " also removes its DNS name."
 	switch {
@@ -221,7 +221,7 @@ func (f *findings) addModel(o *adminapi.Overview, m *adminapi.Traffic, t *direct
 	case s == nil:
 	case !isReachable(t, s):
 		f.add(modelUnreachable, adminapi.Critical, of, "No region with "+name+" answers this director", "Clients are still sent to them, and may not get through either.")
-	case !slices.ContainsFunc(s.Supply, func(x director.Supply) bool { return x.Tier <= director.Shaky && x.Failing < regions.Whole }):
+	case !slices.ContainsFunc(s.Supply, func(x director.Supply) bool { return x.Tier <= director.Shaky && x.Failing < core.Whole }):
 		f.add(modelFailing, adminapi.Critical, of, name+" is failing in every region", "Clients are routed as usual, since rerouting cannot help.")
 	case m.Load-lowQueued(o, m.Model) > m.Capacity:
 		remedy := "Add pods; rerouting cannot help."
@@ -295,7 +295,7 @@ func Hosts(t *director.Table, view *roster.View, hosts []director.Host) []admina
 		planned := view.Plan(h.Model)
 		of, own, fleet := scope{model: string(h.Model)}, t.At(h.Label).Services[planned], t.Services[planned]
 		switch {
-		case fleet == nil && h.Model != regions.Apex:
+		case fleet == nil && h.Model != core.Apex:
 			f.add(ZoneMistake, adminapi.Warning, of, fmt.Sprintf("Host %s names the model %s, which no region has", mark.Name(h.Label), mark.Name(h.Model)), "Its lookups fail.")
 		case fleet != nil && own != nil && isUnavailable(own) && !isUnavailable(fleet):
 			f.add(hostUnavailable, adminapi.Critical, of, "No allowed region can serve the host "+mark.Name(h.Label),
@@ -391,14 +391,14 @@ func describeMoves(o *adminapi.Overview, region, model string) string {
 
 // describeNeighbors says where the clients of the cell nearest to r are sent for its first model. A large fleet needs
 // this in place of describeMoves, because many of its regions are not the nearest region of any cell.
-func describeNeighbors(t *director.Table, cells []regions.Cell, r *adminapi.Region) string {
+func describeNeighbors(t *director.Table, cells []core.Cell, r *adminapi.Region) string {
 	if len(r.Models) == 0 {
 		return ""
 	}
-	m, at := regions.ModelName(r.Models[0].Name), slices.IndexFunc(t.Regions, func(p director.Place) bool { return string(p.ID) == r.ID })
+	m, at := core.ModelName(r.Models[0].Name), slices.IndexFunc(t.Regions, func(p director.Place) bool { return string(p.ID) == r.ID })
 	t = t.At(t.Ruling("", m))
 	var nearest director.Split
-	least := regions.Micros(math.MaxInt64)
+	least := core.Micros(math.MaxInt64)
 	for _, c := range cells {
 		if split, served := t.Split(m, c.ID); served && c.Known && t.Away(m, c.ID)[at] < least {
 			nearest, least = split, t.Away(m, c.ID)[at]

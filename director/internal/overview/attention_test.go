@@ -11,7 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // titles returns the findings of a plan whose regions are described by all.
@@ -62,7 +62,7 @@ func TestProblemsBelowALostRegion(t *testing.T) {
 		"hosts": {
 			change: func(in *director.Inputs) {
 				in.Overrides = append(in.Overrides, drain("ap"))
-				in.Hosts = []director.Host{{Label: "asia", Model: "llama", Only: []regions.ID{"ap"}}, {Label: "typo", Model: "lama"}, {Label: "eu", Only: []regions.ID{"eu"}}}
+				in.Hosts = []director.Host{{Label: "asia", Model: "llama", Only: []core.RegionID{"ap"}}, {Label: "typo", Model: "lama"}, {Label: "eu", Only: []core.RegionID{"eu"}}}
 			},
 			regions: []adminapi.Region{healthy},
 			want:    []string{"critical: No allowed region can serve the host `asia`", "warning: Host `typo` names the model `lama`, which no region has"},
@@ -83,11 +83,11 @@ func TestRemovedModel(t *testing.T) {
 	for perSecond, want := range map[int]string{0: "info: No region lists `llama`", 5: "critical: No region lists `llama`, which clients were using"} {
 		var r Recorder
 		for second := range 10 {
-			sample(&r, second, 1, map[regions.ID]int{"eu": perSecond * second})
+			sample(&r, second, 1, map[core.RegionID]int{"eu": perSecond * second})
 		}
 		in := fleet(10)
 		_, in.Control = director.Plan(*in, noon)
-		in.Snapshot = regions.NewSnapshot([]regions.Report{report("us", -60), report("eu", 0, pool("mistral", 2, 1)), report("ap", 100)})
+		in.Snapshot = core.NewSnapshot([]core.Report{report("us", -60), report("eu", 0, pool("mistral", 2, 1)), report("ap", 100)})
 		r.Sample(in.Snapshot, noon.Add(24*time.Hour))
 		if got := titles(in, &r, adminapi.Region{ID: "elsewhere"}); !slices.Equal(got, []string{want}) {
 			t.Errorf("got %q, want %q", got, want)
@@ -129,26 +129,26 @@ func TestEveryKindHasARunbookEntry(t *testing.T) {
 
 func TestOldFiguresAreNotShownAsCurrent(t *testing.T) {
 	var r Recorder
-	annotate := func(second int, s regions.Snapshot) []adminapi.Region {
+	annotate := func(second int, s core.Snapshot) []adminapi.Region {
 		all := []adminapi.Region{withLlama("eu", adminapi.Model{TTFT: 3000}), withLlama("us", adminapi.Model{TTFT: 100})}
 		r.Annotate(all, s, noon.Add(time.Duration(second)*time.Second))
 		return all
 	}
-	var s regions.Snapshot
+	var s core.Snapshot
 	for second := range 40 {
 		eu, us := report("eu", 0, pool("llama", 1, 0)), report("us", 0, pool("llama", 1, 0))
 		eu.Heard = noon.Add(time.Duration(second) * time.Second)
 		us.Heard = eu.Heard
 		eu.Status.Models[0].TTFT, eu.Status.Models[0].Arrivals = 3e6, uint64(second)
-		us.Status.Models[0].TTFT, us.Status.Models[0].Arrivals = regions.Micros(1e5+second), uint64(second)
-		s = regions.NewSnapshot([]regions.Report{eu, us})
+		us.Status.Models[0].TTFT, us.Status.Models[0].Arrivals = core.Micros(1e5+second), uint64(second)
+		s = core.NewSnapshot([]core.Report{eu, us})
 		r.Sample(s, eu.Heard)
 	}
 	if all := annotate(39, s); all[0].Models[0].TTFT != 0 || all[1].Models[0].TTFT != 100 || all[0].Share != 0.5 {
 		t.Errorf("with a time to first token that has not changed: %+v", all)
 	}
 	s.Reports[1].Heard = noon.Add(42 * time.Second)
-	if all := annotate(42, regions.NewSnapshot(s.Reports)); !all[0].Stale || all[0].Share != 0 || all[1].Stale || all[1].Share != 1 {
+	if all := annotate(42, core.NewSnapshot(s.Reports)); !all[0].Stale || all[0].Share != 0 || all[1].Stale || all[1].Share != 1 {
 		t.Errorf("three seconds after the last status of eu: %+v", all)
 	}
 }

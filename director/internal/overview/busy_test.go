@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 	"github.com/rhumb-lb/rhumb/internal/status/overload"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func keyWith(id string, running, queued int) overload.Key {
@@ -120,7 +120,7 @@ func TestClientTTFTIncludesTheQueue(t *testing.T) {
 	for want, reports := range map[float64][]overload.Report{9300: nil, 4000: {measured(1000, 1), measured(5000, 3)}} {
 		var r Recorder
 		r.SetWaits(reports)
-		s := regions.NewSnapshot([]regions.Report{report("eu", 0, regions.ModelStatus{Name: "llama", TTFT: 300_000, Wait: 9_000_000})})
+		s := core.NewSnapshot([]core.Report{report("eu", 0, core.ModelStatus{Name: "llama", TTFT: 300_000, Wait: 9_000_000})})
 		r.Sample(s, noon)
 		all := []adminapi.Region{{ID: "eu", Models: []adminapi.Model{{Name: "llama", TTFT: 300, Wait: 9000}}}}
 		r.Annotate(all, s, noon)

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/settingsfile"
 	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 
 // Caches describes a model's prefix caches. It returns nil if they are another model's, or if their size is unknown and
 // the model shows no sign of generating text.
-func Caches(m *regions.ModelStatus) *adminapi.Caches {
+func Caches(m *core.ModelStatus) *adminapi.Caches {
 	switch {
 	case m.Follows != "", m.AliasOf != "":
 		return nil
@@ -42,7 +42,7 @@ func Caches(m *regions.ModelStatus) *adminapi.Caches {
 }
 
 // cacheFill returns the share of a model's caches that contexts need, or 0 if that is unknown.
-func cacheFill(m *regions.ModelStatus) float64 {
+func cacheFill(m *core.ModelStatus) float64 {
 	if m.CacheTokens == 0 {
 		return 0
 	}

@@ -7,36 +7,36 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // snapshotOfAgents returns a region with one agent for each status.
-func snapshotOfAgents(now time.Time, agents ...regions.ModelStatus) regions.Snapshot {
-	var reports []regions.Report
+func snapshotOfAgents(now time.Time, agents ...core.ModelStatus) core.Snapshot {
+	var reports []core.Report
 	for i := range agents {
-		reports = append(reports, regions.Report{Status: &regions.Status{Region: "eu", Models: agents[i : i+1]}, Heard: now})
+		reports = append(reports, core.Report{Status: &core.Status{Region: "eu", Models: agents[i : i+1]}, Heard: now})
 	}
-	return regions.NewSnapshot(reports)
+	return core.NewSnapshot(reports)
 }
 
 func TestCachesOfARegion(t *testing.T) {
-	full := regions.ModelStatus{CacheTokens: 100, ContextTokens: 130, HeldBack: 2, HoldsBack: true}
+	full := core.ModelStatus{CacheTokens: 100, ContextTokens: 130, HeldBack: 2, HoldsBack: true}
 	for name, c := range map[string]struct {
-		agents []regions.ModelStatus
+		agents []core.ModelStatus
 		want   *adminapi.Caches
 	}{
 		"two agents": {
-			[]regions.ModelStatus{full, full},
+			[]core.ModelStatus{full, full},
 			&adminapi.Caches{SizeKnown: true, CacheTokens: 100, ContextTokens: 130, Fill: new(1.3), HeldBack: 4, HoldsBack: true},
 		},
 		"an agent without figures": {
-			[]regions.ModelStatus{{Slots: 1}, full},
+			[]core.ModelStatus{{Slots: 1}, full},
 			&adminapi.Caches{SizeKnown: true, CacheTokens: 100, ContextTokens: 130, Fill: new(1.3), HeldBack: 2},
 		},
-		"idle":       {[]regions.ModelStatus{{CacheTokens: 100}}, &adminapi.Caches{SizeKnown: true, CacheTokens: 100, Fill: new(0.0)}},
-		"no size":    {[]regions.ModelStatus{{CacheQueries: 9}}, &adminapi.Caches{}},
-		"embeddings": {[]regions.ModelStatus{{InFlight: 3, HasKV: true}}, nil},
-		"an adapter": {[]regions.ModelStatus{{CacheTokens: 100, Follows: "base"}}, nil},
+		"idle":       {[]core.ModelStatus{{CacheTokens: 100}}, &adminapi.Caches{SizeKnown: true, CacheTokens: 100, Fill: new(0.0)}},
+		"no size":    {[]core.ModelStatus{{CacheQueries: 9}}, &adminapi.Caches{}},
+		"embeddings": {[]core.ModelStatus{{InFlight: 3, HasKV: true}}, nil},
+		"an adapter": {[]core.ModelStatus{{CacheTokens: 100, Follows: "base"}}, nil},
 	} {
 		if got := Caches(&snapshotOfAgents(noon, c.agents...).Region("eu").Models[0]); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
@@ -69,7 +69,7 @@ func TestOverflowFinding(t *testing.T) {
 	} {
 		for second := range step.seconds {
 			now = now.Add(time.Second)
-			m := regions.ModelStatus{Name: "llama", CacheTokens: 100, ContextTokens: step.percent, HoldsBack: step.holdsBack}
+			m := core.ModelStatus{Name: "llama", CacheTokens: 100, ContextTokens: step.percent, HoldsBack: step.holdsBack}
 			s := snapshotOfAgents(now, m)
 			all := []adminapi.Region{withLlama("eu", adminapi.Model{Pods: 4, Caches: Caches(&m)})}
 			r.Sample(s, now)

@@ -2,7 +2,7 @@ package overview
 
 import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // counts holds the requests that arrived at a region's gateways, and those of them that were rejected or failed. A request that
@@ -12,7 +12,7 @@ type counts struct {
 	spilledIn, spilledInErrors float64 // the parts that are counted elsewhere
 }
 
-func countsOf(m *regions.ModelStatus) counts {
+func countsOf(m *core.ModelStatus) counts {
 	return counts{float64(m.Arrivals), float64(m.Failures), float64(m.SpilledIn), float64(m.SpilledInFailures)}
 }
 

@@ -5,20 +5,20 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Clients send 10 requests a second to eu, which passes 6 on to us. One of those fails in both regions' counts.
 func TestASpilledRequestCountsOnce(t *testing.T) {
 	var r Recorder
-	var s regions.Snapshot
+	var s core.Snapshot
 	var now time.Time
 	for second := range uint64(60) {
 		now = noon.Add(time.Duration(second) * time.Second)
-		eu := report("eu", 0, regions.ModelStatus{Name: "llama", Arrivals: 10 * second, Failures: second})
-		us := report("us", 0, regions.ModelStatus{Name: "llama", Arrivals: 6 * second, SpilledIn: 6 * second, Failures: second, SpilledInFailures: second})
+		eu := report("eu", 0, core.ModelStatus{Name: "llama", Arrivals: 10 * second, Failures: second})
+		us := report("us", 0, core.ModelStatus{Name: "llama", Arrivals: 6 * second, SpilledIn: 6 * second, Failures: second, SpilledInFailures: second})
 		eu.Heard, us.Heard = now, now
-		s = regions.NewSnapshot([]regions.Report{eu, us})
+		s = core.NewSnapshot([]core.Report{eu, us})
 		r.Sample(s, now)
 	}
 	all := []adminapi.Region{{ID: "eu", Models: []adminapi.Model{{Name: "llama"}}}, {ID: "us", Models: []adminapi.Model{{Name: "llama"}}}}
@@ -39,17 +39,17 @@ func TestASpilledRequestCountsOnce(t *testing.T) {
 // Two agents of ap, which lacks llama, each get 5 requests a second for it. All fail, and 3 wait at each.
 func TestRequestsCountInARegionWithoutTheirModel(t *testing.T) {
 	var r Recorder
-	var s regions.Snapshot
+	var s core.Snapshot
 	var now time.Time
 	for second := range uint64(60) {
 		now = noon.Add(time.Duration(second) * time.Second)
-		reports := []regions.Report{report("eu", 0, regions.ModelStatus{Name: "llama"})}
+		reports := []core.Report{report("eu", 0, core.ModelStatus{Name: "llama"})}
 		reports[0].Heard = now
-		for _, agent := range []regions.AgentID{"ap/a", "ap/b"} {
-			forwarded := []regions.ModelStatus{{Name: "llama", Queued: 3, Arrivals: 5 * second, Failures: 5 * second}}
-			reports = append(reports, regions.Report{Heard: now, Status: &regions.Status{Agent: agent, Region: "ap", Forwarded: forwarded}})
+		for _, agent := range []core.AgentID{"ap/a", "ap/b"} {
+			forwarded := []core.ModelStatus{{Name: "llama", Queued: 3, Arrivals: 5 * second, Failures: 5 * second}}
+			reports = append(reports, core.Report{Heard: now, Status: &core.Status{Agent: agent, Region: "ap", Forwarded: forwarded}})
 		}
-		s = regions.NewSnapshot(reports)
+		s = core.NewSnapshot(reports)
 		r.Sample(s, now)
 	}
 	all := []adminapi.Region{{ID: "ap"}, {ID: "eu", Models: []adminapi.Model{{Name: "llama"}}}}

@@ -11,8 +11,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -106,13 +106,13 @@ func (l *Log) overridesLocked(active []override.Override, now time.Time) {
 }
 
 // Sampled records the changes of pod counts where there are no plans.
-func (l *Log) Sampled(s regions.Snapshot, now time.Time) {
+func (l *Log) Sampled(s core.Snapshot, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.podsLocked(s, Aliases(s), now)
 }
 
-func (l *Log) podsLocked(s regions.Snapshot, aliases map[string]string, now time.Time) {
+func (l *Log) podsLocked(s core.Snapshot, aliases map[string]string, now time.Time) {
 	pods := make(map[seriesKey]int, len(l.pods))
 	for _, r := range s.Regions() {
 		for _, m := range r.Models {
@@ -152,7 +152,7 @@ func (l *Log) serviceLocked(t *director.Table, aliases map[string]string) {
 			key := seriesKey{t.Regions[i].ID, m}
 			e := adminapi.Event{Time: t.Made, Kind: "region", Severity: adminapi.Info, Region: string(t.Regions[i].ID)}
 			switch {
-			case have.Failing == regions.Whole:
+			case have.Failing == core.Whole:
 				current[key] = failing
 				e.Severity, e.Detail = adminapi.Warning, "Its pods fail or stall requests."
 			case have.Slowdown > 0:

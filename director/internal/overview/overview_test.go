@@ -17,35 +17,35 @@ import (
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
 // pool returns a model with pods of 10 slots each.
-func pool(name regions.ModelName, pods int, load uint32) regions.ModelStatus {
-	return regions.ModelStatus{Name: name, Slots: regions.Slots(10 * pods), InFlight: load, Pods: regions.PodCounts{Ready: uint16(pods)}}
+func pool(name core.ModelName, pods int, load uint32) core.ModelStatus {
+	return core.ModelStatus{Name: name, Slots: core.Slots(10 * pods), InFlight: load, Pods: core.PodCounts{Ready: uint16(pods)}}
 }
 
 // report returns a region's status at noon. The region is on the equator.
-func report(id regions.ID, lon int32, models ...regions.ModelStatus) regions.Report {
-	return regions.Report{Heard: noon, Status: &regions.Status{
-		Agent: regions.AgentID(id + "/a"), Region: id, Epoch: 1, Location: regions.Location{Lon: lon * 1e6}, Models: models,
-		Endpoints: []regions.Endpoint{{Scheme: "http", Host: string(id) + ".test", Port: 80, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}},
+func report(id core.RegionID, lon int32, models ...core.ModelStatus) core.Report {
+	return core.Report{Heard: noon, Status: &core.Status{
+		Agent: core.AgentID(id + "/a"), Region: id, Epoch: 1, Location: core.Location{Lon: lon * 1e6}, Models: models,
+		Endpoints: []core.Endpoint{{Scheme: "http", Host: string(id) + ".test", Port: 80, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}},
 	}}
 }
 
 // fleet returns three regions of 100 slots for llama, each with the given load and an equal share of the clients. The
 // region eu is nearer to us than to ap, and is the only one with mistral.
 func fleet(load uint32) *director.Inputs {
-	in := &director.Inputs{TTL: 20 * time.Second, Snapshot: regions.NewSnapshot([]regions.Report{
+	in := &director.Inputs{TTL: 20 * time.Second, Snapshot: core.NewSnapshot([]core.Report{
 		report("us", -60, pool("llama", 10, load)), report("eu", 0, pool("llama", 10, load), pool("mistral", 2, 15)), report("ap", 100, pool("llama", 10, load)),
 	})}
 	for _, r := range in.Snapshot.Regions() {
-		in.Cells = append(in.Cells, regions.Cell{ID: regions.CellID(strings.ToUpper(string(r.ID))), Location: r.Location, Known: true, Weight: 1})
+		in.Cells = append(in.Cells, core.Cell{ID: core.CellID(strings.ToUpper(string(r.ID))), Location: r.Location, Known: true, Weight: 1})
 	}
-	in.Cells = append(in.Cells, regions.Cell{ID: regions.UnknownCell})
+	in.Cells = append(in.Cells, core.Cell{ID: core.UnknownCell})
 	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), nil)
 	return in
 }
@@ -56,21 +56,21 @@ func plan(in *director.Inputs) *director.Table {
 	return t
 }
 
-func lose(in *director.Inputs, id regions.ID) *director.Inputs {
+func lose(in *director.Inputs, id core.RegionID) *director.Inputs {
 	reports := slices.Clone(in.Snapshot.Reports)
-	reports[slices.IndexFunc(reports, func(r regions.Report) bool { return r.Status.Region == id })].Heard = noon.Add(-10 * time.Second)
-	in.Snapshot, in.Probes = regions.NewSnapshot(reports), append(in.Probes, director.Probe{Region: id, Failed: 9, Ever: true})
+	reports[slices.IndexFunc(reports, func(r core.Report) bool { return r.Status.Region == id })].Heard = noon.Add(-10 * time.Second)
+	in.Snapshot, in.Probes = core.NewSnapshot(reports), append(in.Probes, director.Probe{Region: id, Failed: 9, Ever: true})
 	return in
 }
 
-func drain(id regions.ID) override.Override {
+func drain(id core.RegionID) override.Override {
 	return override.Override{Do: override.Drain, Region: id, Owner: "alice", Reason: "upgrade", At: override.Next(noon.Add(-time.Minute), 0), Expires: noon.Add(time.Hour)}
 }
 
 // Clients on a private network have no location. Their requests must not hide where the plan sends the others.
 func TestFlowsWithoutLocatedClients(t *testing.T) {
 	in := fleet(50)
-	in.Demand.Cells = map[regions.ModelName]map[regions.CellID]int64{"llama": {regions.UnknownCell: 5}}
+	in.Demand.Cells = map[core.ModelName]map[core.CellID]int64{"llama": {core.UnknownCell: 5}}
 	if got := Traffic(plan(in), in, nil)[0]; !got.Estimated || len(got.Flows) != 3 {
 		t.Errorf("estimated %t, flows %+v; want an estimated flow for each cell", got.Estimated, got.Flows)
 	}
@@ -88,9 +88,9 @@ func TestMovesInALargeFleet(t *testing.T) {
 	in := fleet(10)
 	reports := append(slices.Clone(in.Snapshot.Reports), report("eu2", 0, pool("llama", 10, 10)))
 	for i := range int32(30) {
-		reports = append(reports, report(regions.ID(fmt.Sprint("far", i)), 140+i, pool("llama", 10, 0)))
+		reports = append(reports, report(core.RegionID(fmt.Sprint("far", i)), 140+i, pool("llama", 10, 0)))
 	}
-	in.Snapshot = regions.NewSnapshot(reports)
+	in.Snapshot = core.NewSnapshot(reports)
 	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), nil)
 	if got := Traffic(plan(in), in, nil)[0].Moves; len(got) != 0 {
 		t.Errorf("a healthy fleet has the moves %+v", got)
@@ -123,7 +123,7 @@ func TestWhatIfMatchesADrainAndALoss(t *testing.T) {
 
 func TestResilience(t *testing.T) {
 	restricted := fleet(9)
-	restricted.Hosts = []director.Host{{Label: "private", Model: "llama", Only: []regions.ID{"ap"}}}
+	restricted.Hosts = []director.Host{{Label: "private", Model: "llama", Only: []core.RegionID{"ap"}}}
 	for name, test := range map[string]struct {
 		in    *director.Inputs
 		model string
@@ -162,7 +162,7 @@ func TestAddedPodsSuffice(t *testing.T) {
 				r.Status.Models[0] = pool("llama", 10+pods, 79)
 			}
 		}
-		in.Snapshot = regions.NewSnapshot(in.Snapshot.Reports)
+		in.Snapshot = core.NewSnapshot(in.Snapshot.Reports)
 		if got := llamaIn(WhatIf(in, fastPods, noon, "eu")).Loss; got.Survives != (pods == advice.AddPods) {
 			t.Errorf("with %d more pods in %q: %+v", pods, advice.AddIn, got)
 		}
@@ -210,7 +210,7 @@ func TestGuessedCapacityPromisesNothing(t *testing.T) {
 // TestLostRegionWithoutItsOwnCell checks that a finding names a destination even if no cell is nearest to the region.
 func TestLostRegionWithoutItsOwnCell(t *testing.T) {
 	in := lose(fleet(10), "eu")
-	in.Cells = slices.DeleteFunc(in.Cells, func(c regions.Cell) bool { return c.ID == "EU" })
+	in.Cells = slices.DeleteFunc(in.Cells, func(c core.Cell) bool { return c.ID == "EU" })
 	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), nil)
 	table := plan(in)
 	o := &adminapi.Overview{Regions: []adminapi.Region{{ID: "eu", Models: []adminapi.Model{{Name: "llama"}}}}}
@@ -221,23 +221,23 @@ func TestLostRegionWithoutItsOwnCell(t *testing.T) {
 }
 
 // sample records one second in which each agent reports the given request counter.
-func sample(r *Recorder, second int, epoch uint64, arrivals map[regions.ID]int) regions.Snapshot {
-	var reports []regions.Report
+func sample(r *Recorder, second int, epoch uint64, arrivals map[core.RegionID]int) core.Snapshot {
+	var reports []core.Report
 	for id, n := range arrivals {
 		x := report(id, 0, pool("llama", 1, 4))
 		x.Heard, x.Status.Epoch = noon.Add(time.Duration(second)*time.Second), epoch
 		x.Status.Models[0].Arrivals, x.Status.Models[0].Failures = uint64(n), uint64(n/10)
-		x.Status.Spills = []regions.Spill{{Model: "llama", To: "ap", InFlight: 2}}
+		x.Status.Spills = []core.Spill{{Model: "llama", To: "ap", InFlight: 2}}
 		reports = append(reports, x)
 	}
-	s := regions.NewSnapshot(reports)
+	s := core.NewSnapshot(reports)
 	r.Sample(s, noon.Add(time.Duration(second)*time.Second))
 	return s
 }
 
 func TestRatesSurviveRestartsAndSilence(t *testing.T) {
 	var r Recorder
-	check := func(when string, s regions.Snapshot, second int, rate, share float64, spills int) {
+	check := func(when string, s core.Snapshot, second int, rate, share float64, spills int) {
 		t.Helper()
 		all := []adminapi.Region{{ID: "eu", Models: []adminapi.Model{{Name: "llama"}}}}
 		r.Annotate(all, s, noon.Add(time.Duration(second)*time.Second))
@@ -245,19 +245,19 @@ func TestRatesSurviveRestartsAndSilence(t *testing.T) {
 			t.Errorf("%s: %+v; want rate %v and share %v", when, all[0], rate, share)
 		}
 	}
-	var s regions.Snapshot
+	var s core.Snapshot
 	for i := range 4 {
-		s = sample(&r, i, 1, map[regions.ID]int{"eu": 5000 + 30*i, "us": 10 * i})
+		s = sample(&r, i, 1, map[core.RegionID]int{"eu": 5000 + 30*i, "us": 10 * i})
 	}
 	check("steady", s, 3, 30, 0.75, 1)
 	for i := range 2 {
-		s = sample(&r, 4+i, 2, map[regions.ID]int{"eu": 30 * i, "us": 10 * i})
+		s = sample(&r, 4+i, 2, map[core.RegionID]int{"eu": 30 * i, "us": 10 * i})
 	}
 	check("after a restart", s, 5, 30, 0.75, 1)
 	r.Sample(s, noon.Add(time.Minute))
 	check("stale", s, 60, 0, 0, 0)
 	for i := range 2 {
-		s = sample(&r, 61+i, 2, map[regions.ID]int{"eu": 90_000 + 30*i})
+		s = sample(&r, 61+i, 2, map[core.RegionID]int{"eu": 90_000 + 30*i})
 	}
 	check("after a partition", s, 62, 30, 1, 1)
 }
@@ -265,18 +265,18 @@ func TestRatesSurviveRestartsAndSilence(t *testing.T) {
 // A region with many models lists one only while it has requests, so its first count already shows a request.
 func TestModelThatAppearsWithRequestsIsInUse(t *testing.T) {
 	for name, c := range map[string]struct {
-		before map[regions.ID]int
+		before map[core.RegionID]int
 		now    int
 		inUse  bool
 	}{
 		"appears with a request": {nil, 1, true},
 		"appears idle":           {nil, 0, false},
-		"listed, and idle":       {map[regions.ID]int{"eu": 0}, 0, false},
+		"listed, and idle":       {map[core.RegionID]int{"eu": 0}, 0, false},
 	} {
 		var r Recorder
 		sample(&r, 0, 1, c.before)
-		sample(&r, 1, 1, map[regions.ID]int{"eu": c.now})
-		sample(&r, 2, 1, map[regions.ID]int{"eu": c.now})
+		sample(&r, 1, 1, map[core.RegionID]int{"eu": c.now})
+		sample(&r, 2, 1, map[core.RegionID]int{"eu": c.now})
 		var want time.Time
 		if c.inUse {
 			want = noon.Add(time.Second)
@@ -291,16 +291,16 @@ func TestHistoryIsBounded(t *testing.T) {
 	var r Recorder
 	const end = 2 * 3600
 	for i := 0; i <= end; i += 5 {
-		sample(&r, i, 1, map[regions.ID]int{"eu": 20 * i})
+		sample(&r, i, 1, map[core.RegionID]int{"eu": 20 * i})
 	}
 	points := r.History("eu", "llama", noon.Add(end*time.Second)).Points
 	if last := points[len(points)-1]; len(points) != historyPoints || len(r.series[seriesKey{"eu", "llama"}]) != historyPoints ||
 		!last.Time.Equal(noon.Add(end*time.Second)) || last.InFlight != 4 || last.KV != nil || math.Abs(float64(last.Rate)-20) > 0.01 {
 		t.Errorf("%d points, ending with %+v", len(points), last)
 	}
-	many := map[regions.ID]int{}
+	many := map[core.RegionID]int{}
 	for i := range maxSeries + 10 {
-		many[regions.ID(fmt.Sprint("r", i))] = 0
+		many[core.RegionID(fmt.Sprint("r", i))] = 0
 	}
 	if sample(&r, end+1, 1, many); len(r.series) != maxSeries {
 		t.Errorf("%d series", len(r.series))
@@ -313,10 +313,10 @@ func TestHistoryIsBounded(t *testing.T) {
 func TestHistoryOfAllRegions(t *testing.T) {
 	var r Recorder
 	for i := range 20 {
-		sample(&r, i, 1, map[regions.ID]int{"eu": 20 * i, "us": 10 * i})
+		sample(&r, i, 1, map[core.RegionID]int{"eu": 20 * i, "us": 10 * i})
 	}
 	want := adminapi.Point{Time: noon.Add(historyStep), InFlight: 8, Rate: 30, Errors: 3}
-	for _, model := range []regions.ModelName{All, "llama"} {
+	for _, model := range []core.ModelName{All, "llama"} {
 		if got := r.History(All, model, noon.Add(time.Minute)).Points; len(got) != 2 || got[1] != want {
 			t.Errorf("%s: got %+v, want two points that end with %+v", model, got, want)
 		}
@@ -381,13 +381,13 @@ func BenchmarkLargeFleet(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	var reports []regions.Report
+	var reports []core.Report
 	for i := range 100 {
-		r := report(regions.ID(fmt.Sprint("r", i)), 0, pool("a", 10, 50), pool("b", 10, 50), pool("c", 10, 50), pool("d", 10, 50), pool("e", 10, 50))
+		r := report(core.RegionID(fmt.Sprint("r", i)), 0, pool("a", 10, 50), pool("b", 10, 50), pool("c", 10, 50), pool("d", 10, 50), pool("e", 10, 50))
 		r.Status.Location = cells[2*i].Location
 		reports = append(reports, r)
 	}
-	in := &director.Inputs{TTL: 20 * time.Second, Snapshot: regions.NewSnapshot(reports), Cells: cells}
+	in := &director.Inputs{TTL: 20 * time.Second, Snapshot: core.NewSnapshot(reports), Cells: cells}
 	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), nil)
 	table := plan(in)
 	run := func(name string, f func()) {

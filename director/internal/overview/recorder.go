@@ -19,7 +19,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -42,20 +42,20 @@ const (
 )
 
 type seriesKey struct {
-	region regions.ID
-	model  regions.ModelName
+	region core.RegionID
+	model  core.ModelName
 }
 
 // counterKey identifies an agent's counters for one model. They restart from zero with each epoch.
 type counterKey struct {
-	agent regions.AgentID
+	agent core.AgentID
 	epoch uint64
-	model regions.ModelName
+	model core.ModelName
 }
 
 // reading is a reported time to first token, and when it last changed.
 type reading struct {
-	ttft    regions.Micros
+	ttft    core.Micros
 	changed time.Time
 }
 
@@ -79,17 +79,17 @@ type Recorder struct {
 	series  map[seriesKey][]period // oldest first; never empty
 	ttfts   map[seriesKey]reading
 	waits   map[seriesKey]waits
-	uses    map[regions.ModelName]use
+	uses    map[core.ModelName]use
 
 	overflows map[seriesKey]overflow
 }
 
 // Sample records the latest statuses. Call it about once a second.
-func (r *Recorder) Sample(s regions.Snapshot, now time.Time) {
+func (r *Recorder) Sample(s core.Snapshot, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.series == nil {
-		r.series, r.uses, r.sampled = map[seriesKey][]period{}, map[regions.ModelName]use{}, now
+		r.series, r.uses, r.sampled = map[seriesKey][]period{}, map[core.ModelName]use{}, now
 	}
 	added := r.increasesLocked(s, now)
 	r.recordUseLocked(s, added, now)
@@ -127,7 +127,7 @@ func (r *Recorder) Sample(s regions.Snapshot, now time.Time) {
 
 // increasesLocked returns how much the counters grew since the previous sample. It compares each agent with itself,
 // because a region's sum jumps when one of its agents starts or stops.
-func (r *Recorder) increasesLocked(s regions.Snapshot, now time.Time) map[seriesKey]counts {
+func (r *Recorder) increasesLocked(s core.Snapshot, now time.Time) map[seriesKey]counts {
 	added, seen := map[seriesKey]counts{}, make(map[counterKey]counts, len(r.seen))
 	for _, report := range s.Reports {
 		if report.Age(now) > maxStatusAge {
@@ -150,7 +150,7 @@ func isExpired(p period, now time.Time) bool {
 	return now.Sub(time.Unix(p.start, 0)) >= historyPoints*historyStep
 }
 
-func (r *Recorder) recordLocked(key seriesKey, m *regions.ModelStatus, perSecond counts, now time.Time) {
+func (r *Recorder) recordLocked(key seriesKey, m *core.ModelStatus, perSecond counts, now time.Time) {
 	all, start := r.series[key], now.Truncate(historyStep).Unix()
 	if all == nil && len(r.series) == maxSeries {
 		return
@@ -178,7 +178,7 @@ func (r *Recorder) recordLocked(key seriesKey, m *regions.ModelStatus, perSecond
 	p.clientErrors += float32(perSecond.clientErrors())
 	if m.HasKV {
 		p.kvSamples++
-		p.kv += float32(m.KV) / float32(regions.Whole)
+		p.kv += float32(m.KV) / float32(core.Whole)
 	}
 }
 
@@ -186,7 +186,7 @@ func (r *Recorder) recordLocked(key seriesKey, m *regions.ModelStatus, perSecond
 const All = "*"
 
 // sumLocked adds up the clients' requests for a model in all regions. It leaves out slots, because models may share them.
-func (r *Recorder) sumLocked(model regions.ModelName) []period {
+func (r *Recorder) sumLocked(model core.ModelName) []period {
 	sums := map[int64]period{}
 	for key, series := range r.series {
 		if model != All && model != key.model {
@@ -204,7 +204,7 @@ func (r *Recorder) sumLocked(model regions.ModelName) []period {
 }
 
 // History returns the last hour of a model in a region, or in [All].
-func (r *Recorder) History(region regions.ID, model regions.ModelName, now time.Time) adminapi.History {
+func (r *Recorder) History(region core.RegionID, model core.ModelName, now time.Time) adminapi.History {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := adminapi.History{Step: float64(historyStep.Milliseconds()), Points: []adminapi.Point{}}
@@ -231,11 +231,11 @@ func (r *Recorder) History(region regions.ID, model regions.ModelName, now time.
 
 // Annotate sets the forwarded models, request rates, traffic shares and spillover counts of all. It marks stale regions and
 // overflowing caches, and removes times to first token that are not recent.
-func (r *Recorder) Annotate(all []adminapi.Region, s regions.Snapshot, now time.Time) {
+func (r *Recorder) Annotate(all []adminapi.Region, s core.Snapshot, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	total, byModel := 0.0, map[regions.ModelName]float64{}
-	stale := map[regions.ID]bool{}
+	total, byModel := 0.0, map[core.ModelName]float64{}
+	stale := map[core.RegionID]bool{}
 	for _, region := range s.Regions() {
 		stale[region.ID] = now.Sub(region.Heard) >= director.StaleAfter
 	}
@@ -248,12 +248,12 @@ func (r *Recorder) Annotate(all []adminapi.Region, s regions.Snapshot, now time.
 	spills := sumSpills(s, now)
 	for i := range all {
 		region, requests := &all[i], 0.0
-		if region.Stale = stale[regions.ID(region.ID)]; region.Stale {
+		if region.Stale = stale[core.RegionID(region.ID)]; region.Stale {
 			continue
 		}
-		region.Forwarded = describeForwarded(s.Region(regions.ID(region.ID)))
+		region.Forwarded = describeForwarded(s.Region(core.RegionID(region.ID)))
 		for _, m := range requestedModels(region) {
-			key := seriesKey{regions.ID(region.ID), regions.ModelName(m.Name)}
+			key := seriesKey{core.RegionID(region.ID), core.ModelName(m.Name)}
 			x := r.rates[key].perSecond()
 			requests += x.clientRequests()
 			m.Rate, m.Errors, m.Spills = round(x.requests), round(x.errors), spills[key]
@@ -277,7 +277,7 @@ func (r *Recorder) Annotate(all []adminapi.Region, s regions.Snapshot, now time.
 }
 
 // describeForwarded lists the models that a region, which may be nil, only forwards.
-func describeForwarded(r *regions.Region) (out []adminapi.Model) {
+func describeForwarded(r *core.Region) (out []adminapi.Model) {
 	if r == nil {
 		return nil
 	}
@@ -298,7 +298,7 @@ func requestedModels(r *adminapi.Region) (all []*adminapi.Model) {
 }
 
 // sumSpills adds up the spillover counts of each region's agents.
-func sumSpills(s regions.Snapshot, now time.Time) map[seriesKey][]adminapi.Spill {
+func sumSpills(s core.Snapshot, now time.Time) map[seriesKey][]adminapi.Spill {
 	out := map[seriesKey][]adminapi.Spill{}
 	for _, report := range s.Reports {
 		if report.Age(now) > maxStatusAge {
@@ -316,7 +316,7 @@ func sumSpills(s regions.Snapshot, now time.Time) map[seriesKey][]adminapi.Spill
 	return out
 }
 
-func slots(m regions.MilliSlots) float64 { return float64(m) / 1000 }
+func slots(m core.MilliSlots) float64 { return float64(m) / 1000 }
 
 // round keeps four decimal places, which keeps the JSON short.
 func round(x float64) float64 { return math.Round(x*1e4) / 1e4 }

@@ -7,12 +7,12 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/mind"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-func taking(took regions.Micros) regions.Speed {
+func taking(took core.Micros) core.Speed {
 	p := took.Duration()
-	return regions.Speed{Paces: [...]time.Duration{p, p, p, p}, Took: took}
+	return core.Speed{Paces: [...]time.Duration{p, p, p, p}, Took: took}
 }
 
 func TestFailingAndSlowRegionsAreReported(t *testing.T) {
@@ -22,12 +22,12 @@ func TestFailingAndSlowRegionsAreReported(t *testing.T) {
 		llama.StartSpeed = taking(100_000)
 		switch r.Status.Region {
 		case "eu":
-			llama.Failing, r.Status.Models[1].Failing = regions.Whole, regions.Whole
+			llama.Failing, r.Status.Models[1].Failing = core.Whole, core.Whole
 		case "ap":
 			llama.StartSpeed = taking(700_000)
 		}
 	}
-	in.Snapshot = regions.NewSnapshot(in.Snapshot.Reports)
+	in.Snapshot = core.NewSnapshot(in.Snapshot.Reports)
 	table := plan(in)
 	o := &adminapi.Overview{Regions: []adminapi.Region{
 		{ID: "ap", Models: []adminapi.Model{{Name: "llama", Pods: 1, Slowdown: 600}}},

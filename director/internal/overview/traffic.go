@@ -6,8 +6,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // The number of flows listed per model. A map cannot show more than maxFlows legibly. Fleets with many models get
@@ -26,7 +26,7 @@ func Traffic(t *director.Table, in *director.Inputs, all []adminapi.Region) []ad
 	out := Loads(t, in, all)
 	for i := range out {
 		x := &out[i]
-		x.Flows, x.Moves, x.Estimated = flows(t, in, regions.ModelName(x.Model), enough)
+		x.Flows, x.Moves, x.Estimated = flows(t, in, core.ModelName(x.Model), enough)
 	}
 	return out
 }
@@ -47,13 +47,13 @@ func Loads(t *director.Table, in *director.Inputs, all []adminapi.Region) []admi
 	for _, m := range t.Models() {
 		s := t.Services[m]
 		x := adminapi.Traffic{Model: string(m), Unavailable: isUnavailable(s), Rate: round(rates[string(m)]), Regions: Supplies(t, s)}
-		var capacity regions.MilliSlots
+		var capacity core.MilliSlots
 		for i := range s.Supply {
 			capacity += usableCapacity(s, i)
 		}
 		x.Capacity, x.Load = slots(capacity), loads[x.Model]
 		x.Errors = round(errors[x.Model])
-		x.Unlisted = !slices.ContainsFunc(in.Snapshot.Regions(), func(r regions.Region) bool { return r.Model(m) != nil })
+		x.Unlisted = !slices.ContainsFunc(in.Snapshot.Regions(), func(r core.Region) bool { return r.Model(m) != nil })
 		out = append(out, x)
 	}
 	return out
@@ -79,7 +79,7 @@ func isUnavailable(s *director.Service) bool {
 
 // usableCapacity returns the capacity of region i if the plan may send clients there, and otherwise 0. Regions that are
 // leaving or unreachable are used only if none is ready.
-func usableCapacity(s *director.Service, i int) regions.MilliSlots {
+func usableCapacity(s *director.Service, i int) core.MilliSlots {
 	have := s.Supply[i]
 	isFit := func(x director.Supply) bool { return x.Tier == director.Fit }
 	if isFit(have) || have.Tier == director.Shaky && !slices.ContainsFunc(s.Supply, isFit) {
@@ -90,7 +90,7 @@ func usableCapacity(s *director.Service, i int) regions.MilliSlots {
 
 // cellShares returns each cell's fraction of a model's recent requests, indexed like in.Cells. If no recent request
 // came from a known location, or there are fewer than fewest, it returns the cells' fractions of the population, and estimated is set.
-func cellShares(in *director.Inputs, m regions.ModelName, fewest float64) (shares []float64, estimated bool) {
+func cellShares(in *director.Inputs, m core.ModelName, fewest float64) (shares []float64, estimated bool) {
 	var requests, people float64
 	estimated = true
 	for _, c := range in.Cells {
@@ -112,7 +112,7 @@ func cellShares(in *director.Inputs, m regions.ModelName, fewest float64) (share
 }
 
 // Places returns the largest known locations of a model's recent clients.
-func Places(in *director.Inputs, m regions.ModelName) (out []peaks.Place) {
+func Places(in *director.Inputs, m core.ModelName) (out []peaks.Place) {
 	const most = 16
 	shares, estimated := cellShares(in, m, 0)
 	for i, c := range in.Cells {
@@ -127,7 +127,7 @@ func Places(in *director.Inputs, m regions.ModelName) (out []peaks.Place) {
 // flows returns where a plan sends a model's clients, and which of them it sends past their nearest region. It follows
 // the rules of the model's primary host, and skips clients of unknown location. While a region is out, it estimates them
 // unless at least fewest requests are counted.
-func flows(t *director.Table, in *director.Inputs, m regions.ModelName, fewest float64) (all []adminapi.Flow, moves []adminapi.Move, estimated bool) {
+func flows(t *director.Table, in *director.Inputs, m core.ModelName, fewest float64) (all []adminapi.Flow, moves []adminapi.Move, estimated bool) {
 	limit := min(maxFlows, max(minFlows, allFlows/len(t.Services)))
 	t = t.At(t.Ruling("", m))
 	s := t.Services[m]
@@ -175,7 +175,7 @@ func flows(t *director.Table, in *director.Inputs, m regions.ModelName, fewest f
 
 // nearestRegions returns the regions that have the service and the lowest RTT, whatever their state. A split's failover
 // order cannot be used for this, because in a large fleet it omits the regions that are out of service.
-func nearestRegions(s *director.Service, rtt []regions.Micros) (out []int) {
+func nearestRegions(s *director.Service, rtt []core.Micros) (out []int) {
 	for i, have := range s.Supply {
 		switch {
 		case have.Tier == director.Absent:

@@ -6,8 +6,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -25,7 +25,7 @@ func Unlocated(t *director.Table, demand *director.Demand) []adminapi.Finding {
 	var unknown, all float64
 	for _, cells := range demand.Cells {
 		for cell, n := range cells {
-			if all += float64(n); cell == regions.UnknownCell {
+			if all += float64(n); cell == core.UnknownCell {
 				unknown += float64(n)
 			}
 		}

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestManyUnlocatedClientsAreReported(t *testing.T) {
@@ -18,8 +18,8 @@ func TestManyUnlocatedClientsAreReported(t *testing.T) {
 		"an operator's checks": {10, 0, 60, ""},
 		"regions in one city":  {90, 10, 0, ""},
 	} {
-		table := &director.Table{Regions: []director.Place{{ID: "a"}, {ID: "b", Location: regions.Location{Lon: c.degreesApart * 1e6}}}}
-		demand := &director.Demand{Cells: map[regions.ModelName]map[regions.CellID]int64{"llama": {regions.UnknownCell: c.unknown, "DE": c.known}}}
+		table := &director.Table{Regions: []director.Place{{ID: "a"}, {ID: "b", Location: core.Location{Lon: c.degreesApart * 1e6}}}}
+		demand := &director.Demand{Cells: map[core.ModelName]map[core.CellID]int64{"llama": {core.UnknownCell: c.unknown, "DE": c.known}}}
 		got := ""
 		for _, f := range Unlocated(table, demand) {
 			got += f.Title

@@ -7,7 +7,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -27,8 +27,8 @@ type use struct {
 }
 
 // recordUseLocked adds the requests of one sample.
-func (r *Recorder) recordUseLocked(s regions.Snapshot, added map[seriesKey]counts, now time.Time) {
-	maps.DeleteFunc(r.uses, func(_ regions.ModelName, u use) bool { return now.Sub(u.listed) > director.KnownFor })
+func (r *Recorder) recordUseLocked(s core.Snapshot, added map[seriesKey]counts, now time.Time) {
+	maps.DeleteFunc(r.uses, func(_ core.ModelName, u use) bool { return now.Sub(u.listed) > director.KnownFor })
 	for _, region := range s.Regions() {
 		for i := range region.Models {
 			name := region.Models[i].Name
@@ -50,7 +50,7 @@ func (r *Recorder) recordUseLocked(s regions.Snapshot, added map[seriesKey]count
 }
 
 // LastRequest returns when a request for a model last arrived in any region, or the zero time if none was seen.
-func (r *Recorder) LastRequest(m regions.ModelName) time.Time {
+func (r *Recorder) LastRequest(m core.ModelName) time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.uses[m].requested
@@ -61,6 +61,6 @@ func (r *Recorder) MarkMissed(all []adminapi.Traffic) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range all {
-		all[i].Missed = all[i].Unlisted && r.uses[regions.ModelName(all[i].Model)].count >= inUseCount
+		all[i].Missed = all[i].Unlisted && r.uses[core.ModelName(all[i].Model)].count >= inUseCount
 	}
 }

@@ -1,8 +1,8 @@
 package overview
 
 import (
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/overload"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // waits sums the times to first token of a region's agents, in milliseconds.
@@ -13,7 +13,7 @@ func (r *Recorder) SetWaits(reports []overload.Report) {
 	all := map[seriesKey]waits{}
 	for _, report := range reports {
 		for _, m := range report.Models {
-			key, n := seriesKey{regions.ID(report.Region), regions.ModelName(m.Name)}, float64(m.Samples)
+			key, n := seriesKey{core.RegionID(report.Region), core.ModelName(m.Name)}, float64(m.Samples)
 			all[key] = waits{all[key].sum + n*m.TTFT, all[key].samples + n}
 		}
 	}

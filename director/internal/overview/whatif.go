@@ -10,8 +10,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/director/whatif"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // outage is a pair of plans, with and without one region.
@@ -35,7 +35,7 @@ func planOutage(base *preflight.Baseline, in *director.Inputs, loads whatif.Load
 
 // WhatIf returns the plan without a region, which must be in the snapshot. in are the inputs of the plan made at the
 // given time.
-func WhatIf(in *director.Inputs, loads whatif.Loads, planned time.Time, id regions.ID) adminapi.WhatIf {
+func WhatIf(in *director.Inputs, loads whatif.Loads, planned time.Time, id core.RegionID) adminapi.WhatIf {
 	base := preflight.NewBaseline(*in, planned)
 	o := planOutage(base, in, loads, slices.IndexFunc(base.Table.Regions, func(p director.Place) bool { return p.ID == id }))
 	out := adminapi.WhatIf{Region: string(id), Planned: planned, Strains: []string{}, Models: []adminapi.ModelWhatIf{}}
@@ -88,7 +88,7 @@ func Resilience(ctx context.Context, in *director.Inputs, loads whatif.Loads, pl
 }
 
 // shifts returns the planned load of each region that has the model, before and after the outage.
-func (o *outage) shifts(m regions.ModelName) []adminapi.Shift {
+func (o *outage) shifts(m core.ModelName) []adminapi.Shift {
 	s := o.after.Services[m]
 	before, after := preflight.Loads(o.before, o.before.Services[m]), preflight.Loads(o.after, s)
 	out := []adminapi.Shift{}
@@ -104,7 +104,7 @@ func (o *outage) shifts(m regions.ModelName) []adminapi.Shift {
 }
 
 // loss summarizes the outage for a model, and says how many pods would make up for it.
-func (o *outage) loss(m regions.ModelName, shifts []adminapi.Shift) adminapi.Loss {
+func (o *outage) loss(m core.ModelName, shifts []adminapi.Shift) adminapi.Loss {
 	id := o.before.Regions[o.region].ID
 	out := adminapi.Loss{Region: string(id), Unavailable: isUnavailable(o.after.Services[m]) || o.strandsHost(m)}
 	var lost float64
@@ -130,7 +130,7 @@ func (o *outage) loss(m regions.ModelName, shifts []adminapi.Shift) adminapi.Los
 }
 
 // strandsHost reports whether the outage leaves a host with routing rules without a region for the model.
-func (o *outage) strandsHost(m regions.ModelName) bool {
+func (o *outage) strandsHost(m core.ModelName) bool {
 	return slices.ContainsFunc(o.in.Hosts, func(h director.Host) bool {
 		before, after := o.before.At(h.Label).Services[m], o.after.At(h.Label).Services[m]
 		return before != nil && after != nil && !isUnavailable(before) && isUnavailable(after)

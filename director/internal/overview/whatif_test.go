@@ -10,9 +10,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/director/whatif"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // measured returns llama's load on three regions that each complete 100 requests a second.
@@ -30,9 +30,9 @@ var fastPods = measured(1, false)
 func guessed(in *director.Inputs) *director.Inputs {
 	for _, r := range in.Snapshot.Reports {
 		r.Status.Models[0].Unproven = true
-		r.Status.Models[0].Proven = regions.Slots(50)
+		r.Status.Models[0].Proven = core.Slots(50)
 	}
-	in.Snapshot = regions.NewSnapshot(in.Snapshot.Reports)
+	in.Snapshot = core.NewSnapshot(in.Snapshot.Reports)
 	return in
 }
 
@@ -40,7 +40,7 @@ func cached(in *director.Inputs) *director.Inputs {
 	for _, r := range in.Snapshot.Reports {
 		r.Status.Models[0].CacheTokens = 1000
 	}
-	in.Snapshot = regions.NewSnapshot(in.Snapshot.Reports)
+	in.Snapshot = core.NewSnapshot(in.Snapshot.Reports)
 	return in
 }
 
@@ -118,7 +118,7 @@ func TestVerdictsRestOnProof(t *testing.T) {
 		stranded    = "survives false, unproven false, add 0, drain refused false, alert false"
 	)
 	restricted := fleet(10)
-	restricted.Hosts = []director.Host{{Label: "west", Model: "llama", Only: []regions.ID{"eu", "us"}}}
+	restricted.Hosts = []director.Host{{Label: "west", Model: "llama", Only: []core.RegionID{"eu", "us"}}}
 	restricted.Demand.Hosts = map[string]int64{"west": 950_000}
 	for name, c := range map[string]struct {
 		in    *director.Inputs
@@ -157,7 +157,7 @@ func TestVerdictsRestOnProof(t *testing.T) {
 
 func TestSingleCopyOfUnknownUseIsUnproven(t *testing.T) {
 	loads := with(func(l *peaks.Load) { l.Unrecorded = []requirements.Use{{Name: "legal", Regions: []string{"us"}}} })
-	for region, remedy := range map[regions.ID]string{"us": whatif.HowToRecord, "ap": ""} {
+	for region, remedy := range map[core.RegionID]string{"us": whatif.HowToRecord, "ap": ""} {
 		whatIf := WhatIf(fleet(30), loads, noon, region)
 		if loss := whatIf.Models[0].Loss; loss.Unproven != remedy || loss.Survives != (remedy == "") || len(whatIf.Strains) > 0 {
 			t.Errorf("without %s: %+v", region, whatIf)

@@ -22,9 +22,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/internal/addresses"
 	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/probetimeout"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // LivePath is the path of address checks and of probes that need no status. Agents answer it themselves and without an
@@ -40,7 +40,7 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 // Client sends requests to the addresses of endpoints. It is safe for concurrent use.
 type Client struct {
 	// Broken is called at once when a server has closed a held connection without notice. Set it before the first request.
-	Broken func(regions.Endpoint)
+	Broken func(core.Endpoint)
 
 	dial  DialFunc
 	trust *tls.Config
@@ -57,8 +57,8 @@ type targetKey struct {
 
 // New returns a client. A nil trust uses the system's roots.
 func New(dial DialFunc, trust *tls.Config) *Client {
-	c := &Client{Broken: func(regions.Endpoint) {}, dial: dial, trust: cmp.Or(trust, &tls.Config{}), targets: map[targetKey]*target{}}
-	c.own.untested = make(chan regions.Endpoint, 1)
+	c := &Client{Broken: func(core.Endpoint) {}, dial: dial, trust: cmp.Or(trust, &tls.Config{}), targets: map[targetKey]*target{}}
+	c.own.untested = make(chan core.Endpoint, 1)
 	return c
 }
 
@@ -81,7 +81,7 @@ func (c *Client) forget(unusedFor time.Duration) {
 	maps.DeleteFunc(c.targets, func(_ targetKey, t *target) bool { return t.closeIfUnused(unusedFor) })
 }
 
-func (c *Client) target(at regions.Endpoint, addr netip.Addr) *target {
+func (c *Client) target(at core.Endpoint, addr netip.Addr) *target {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := targetKey{at.URL(), addr}
@@ -92,13 +92,13 @@ func (c *Client) target(at regions.Endpoint, addr netip.Addr) *target {
 }
 
 // Check implements [addresses.Options.Check].
-func (c *Client) Check(ctx context.Context, at regions.Endpoint, addr netip.Addr) addresses.Result {
+func (c *Client) Check(ctx context.Context, at core.Endpoint, addr netip.Addr) addresses.Result {
 	_, result := c.Get(ctx, at, addr, LivePath)
 	return result
 }
 
 // Get sends a GET request, with more time while this director is starved of CPU. It returns the body if the status is 200.
-func (c *Client) Get(ctx context.Context, at regions.Endpoint, addr netip.Addr, path string) ([]byte, addresses.Result) {
+func (c *Client) Get(ctx context.Context, at core.Endpoint, addr netip.Addr, path string) ([]byte, addresses.Result) {
 	ctx, cancel := probetimeout.WithTimeout(ctx, mind.ProbeTimeout)
 	defer cancel()
 	t := c.target(at, addr)
@@ -112,7 +112,7 @@ func (c *Client) Get(ctx context.Context, at regions.Endpoint, addr netip.Addr, 
 }
 
 // send uses the request's connection, or gives it a new one if it has none or the server has closed it.
-func (c *Client) send(ctx context.Context, t *target, r *request, at regions.Endpoint, addr netip.Addr, path string) ([]byte, addresses.Result) {
+func (c *Client) send(ctx context.Context, t *target, r *request, at core.Endpoint, addr netip.Addr, path string) ([]byte, addresses.Result) {
 	if r.conn != nil {
 		body, result := r.conn.get(ctx, at.URL()+path)
 		if result.Err == nil || ctx.Err() != nil {

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/hairpin"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // testReflectionEvery is how often a public address that has never responded is tried again.
@@ -19,15 +19,15 @@ const testReflectionEvery = 10 * time.Second
 // has reflected one request. From then on only the public path counts, because that is the one that clients take.
 type ownMachine struct {
 	nat      hairpin.NAT
-	untested chan regions.Endpoint // capacity 1
-	reflects sync.Map              // the ports for which it has
+	untested chan core.Endpoint // capacity 1
+	reflects sync.Map           // the ports for which it has
 }
 
 // SetNAT tells the client its machine's addresses. Call it before any other method.
 func (c *Client) SetNAT(nat hairpin.NAT) { c.own.nat = nat }
 
 // pathTo returns the NAT to bypass for an address, or the zero value.
-func (m *ownMachine) pathTo(at regions.Endpoint, addr netip.Addr) hairpin.NAT {
+func (m *ownMachine) pathTo(at core.Endpoint, addr netip.Addr) hairpin.NAT {
 	if !m.nat.Hides(addr) {
 		return hairpin.NAT{}
 	}
@@ -57,7 +57,7 @@ func (c *Client) testReflection(ctx context.Context) {
 }
 
 // respondsInPublic needs more than a connection, because some firewalls answer with their own web page.
-func (c *Client) respondsInPublic(ctx context.Context, at regions.Endpoint) bool {
+func (c *Client) respondsInPublic(ctx context.Context, at core.Endpoint) bool {
 	direct := New(c.dial, c.trust)
 	defer direct.forget(0)
 	return direct.Check(ctx, at, c.own.nat.Public).Status == http.StatusOK

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/hairpin"
 	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestOwnRegionBehindNAT(t *testing.T) {
@@ -43,7 +43,7 @@ func TestOwnRegionBehindNAT(t *testing.T) {
 			go func() { _ = client.Run(t.Context()) }()
 			passes := 0
 			for range 60 {
-				if client.Check(t.Context(), regions.Endpoint{Scheme: "http", Host: "us.test", Port: 80}, nat.Public).Status == http.StatusOK {
+				if client.Check(t.Context(), core.Endpoint{Scheme: "http", Host: "us.test", Port: 80}, nat.Public).Status == http.StatusOK {
 					passes++
 				}
 				<-time.After(time.Second)

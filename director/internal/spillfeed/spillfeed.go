@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -23,31 +23,31 @@ const (
 
 // Feed holds what one region has been sent.
 type Feed struct {
-	region regions.ID
+	region core.RegionID
 	agents []process
-	rows   map[regions.ModelName]*sentRow
+	rows   map[core.ModelName]*sentRow
 }
 
 // process identifies a run of an agent.
 type process struct {
-	agent regions.AgentID
+	agent core.AgentID
 	epoch uint64
 }
 
 type sentRow struct {
-	row    regions.SpillRow // without the table's hash, which changes with other models
-	active time.Time        // when it last changed or its model had load
+	row    core.SpillRow // without the table's hash, which changes with other models
+	active time.Time     // when it last changed or its model had load
 	sent   time.Time
 }
 
 // New returns the feed of a region that has been sent nothing.
-func New(region regions.ID) *Feed {
-	return &Feed{region: region, rows: map[regions.ModelName]*sentRow{}}
+func New(region core.RegionID) *Feed {
+	return &Feed{region: region, rows: map[core.ModelName]*sentRow{}}
 }
 
 // Due returns the rows to send in this round, given all of the region's. There is at least one if there are any, and an
 // agent takes it as a confirmation of the others. A model that has left the table gets a row without a lifetime.
-func (f *Feed) Due(now time.Time, rows []regions.SpillRow, t *director.Table, s regions.Snapshot) []regions.SpillRow {
+func (f *Feed) Due(now time.Time, rows []core.SpillRow, t *director.Table, s core.Snapshot) []core.SpillRow {
 	if len(rows) == 0 {
 		return nil // a director that is cut off leaves the agents to its peers
 	}
@@ -61,25 +61,25 @@ func (f *Feed) Due(now time.Time, rows []regions.SpillRow, t *director.Table, s 
 			f.rows[row.Model] = &sentRow{row: row, active: now}
 		}
 	}
-	maps.DeleteFunc(f.rows, func(_ regions.ModelName, r *sentRow) bool { return r.row.Lifetime == 0 && r.settled(now) })
+	maps.DeleteFunc(f.rows, func(_ core.ModelName, r *sentRow) bool { return r.row.Lifetime == 0 && r.settled(now) })
 	return f.take(now, t.Hash)
 }
 
 func (r *sentRow) settled(now time.Time) bool { return now.Sub(r.active) >= settleTime }
 
 // withdrawals returns a row without a lifetime for each model that was sent and is not among rows.
-func (f *Feed) withdrawals(rows []regions.SpillRow) (out []regions.SpillRow) {
+func (f *Feed) withdrawals(rows []core.SpillRow) (out []core.SpillRow) {
 	for name := range f.rows {
-		_, listed := slices.BinarySearchFunc(rows, name, func(r regions.SpillRow, name regions.ModelName) int { return cmp.Compare(r.Model, name) })
+		_, listed := slices.BinarySearchFunc(rows, name, func(r core.SpillRow, name core.ModelName) int { return cmp.Compare(r.Model, name) })
 		if !listed {
-			out = append(out, regions.SpillRow{Source: f.region, Model: name})
+			out = append(out, core.SpillRow{Source: f.region, Model: name})
 		}
 	}
 	return out
 }
 
 // take returns the rows that have not settled, and this round's share of the others.
-func (f *Feed) take(now time.Time, table uint64) []regions.SpillRow {
+func (f *Feed) take(now time.Time, table uint64) []core.SpillRow {
 	var due, settled []*sentRow
 	for _, r := range f.rows {
 		if r.settled(now) {
@@ -90,12 +90,12 @@ func (f *Feed) take(now time.Time, table uint64) []regions.SpillRow {
 	}
 	slices.SortFunc(settled, func(a, b *sentRow) int { return cmp.Or(a.sent.Compare(b.sent), cmp.Compare(a.row.Model, b.row.Model)) })
 	due = append(due, settled[:(len(settled)+refreshRounds-1)/refreshRounds]...)
-	out := make([]regions.SpillRow, len(due))
+	out := make([]core.SpillRow, len(due))
 	for i, r := range due {
 		r.sent, out[i] = now, r.row
 		out[i].Table = table
 	}
-	slices.SortFunc(out, func(a, b regions.SpillRow) int { return cmp.Compare(a.Model, b.Model) })
+	slices.SortFunc(out, func(a, b core.SpillRow) int { return cmp.Compare(a.Model, b.Model) })
 	return out
 }
 
@@ -105,7 +105,7 @@ func hasLoad(s *director.Service) bool {
 }
 
 // agentsOf returns a region's live agents.
-func agentsOf(s regions.Snapshot, region regions.ID) (agents []process) {
+func agentsOf(s core.Snapshot, region core.RegionID) (agents []process) {
 	live := s.Agents(region, s.Region(region).Heard)
 	for _, r := range s.Reports {
 		if slices.Contains(live, r.Status.Agent) {

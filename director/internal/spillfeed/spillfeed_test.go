@@ -7,46 +7,46 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // rig is the feed of the region eu, which has one agent.
 type rig struct {
 	feed   *Feed
 	now    time.Time
-	rows   []regions.SpillRow
+	rows   []core.SpillRow
 	table  *director.Table
-	status regions.Status
+	status core.Status
 }
 
 // settled returns a rig whose rows have been sent for long enough.
 func settled(models int) *rig {
 	r := &rig{
 		feed: New("eu"), now: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC),
-		table:  &director.Table{Regions: []director.Place{{ID: "eu"}}, Services: map[regions.ModelName]*director.Service{}},
-		status: regions.Status{Agent: "eu/a", Region: "eu", Epoch: 1},
+		table:  &director.Table{Regions: []director.Place{{ID: "eu"}}, Services: map[core.ModelName]*director.Service{}},
+		status: core.Status{Agent: "eu/a", Region: "eu", Epoch: 1},
 	}
 	for i := range models {
-		name := regions.ModelName(fmt.Sprintf("m%03d", i))
-		r.rows = append(r.rows, regions.SpillRow{Source: "eu", Model: name, Lifetime: director.SpillLifetime})
+		name := core.ModelName(fmt.Sprintf("m%03d", i))
+		r.rows = append(r.rows, core.SpillRow{Source: "eu", Model: name, Lifetime: director.SpillLifetime})
 		r.table.Services[name] = &director.Service{Supply: []director.Supply{{Tier: director.Absent}}}
 	}
 	r.count(5)
 	return r
 }
 
-func (r *rig) round() []regions.SpillRow {
+func (r *rig) round() []core.SpillRow {
 	r.now = r.now.Add(director.SpillEvery)
 	r.table.Hash++
 	for i := range r.rows {
 		r.rows[i].Table = r.table.Hash
 	}
-	return r.feed.Due(r.now, r.rows, r.table, regions.NewSnapshot([]regions.Report{{Status: &r.status, Heard: r.now}}))
+	return r.feed.Due(r.now, r.rows, r.table, core.NewSnapshot([]core.Report{{Status: &r.status, Heard: r.now}}))
 }
 
 // count returns how often each row is sent in the next rounds.
-func (r *rig) count(rounds int) map[regions.ModelName]int {
-	out := map[regions.ModelName]int{}
+func (r *rig) count(rounds int) map[core.ModelName]int {
+	out := map[core.ModelName]int{}
 	for range rounds {
 		for _, row := range r.round() {
 			out[row.Model]++
@@ -73,7 +73,7 @@ func TestRowsThatMatterAreSentInEveryRound(t *testing.T) {
 		change func(*rig)
 		rounds int
 	}{
-		"changed":   {func(r *rig) { r.rows[50].Leave = regions.Whole }, 5},
+		"changed":   {func(r *rig) { r.rows[50].Leave = core.Whole }, 5},
 		"loaded":    {func(r *rig) { r.table.Services["m050"].Supply[0] = director.Supply{Now: 1000} }, 60},
 		"restarted": {func(r *rig) { r.status.Epoch++ }, 5},
 	} {
@@ -88,7 +88,7 @@ func TestRowsThatMatterAreSentInEveryRound(t *testing.T) {
 func TestVanishedModelIsWithdrawn(t *testing.T) {
 	r := settled(2)
 	r.rows = r.rows[:1]
-	if !slices.ContainsFunc(r.round(), func(row regions.SpillRow) bool { return row.Model == "m001" && row.Lifetime == 0 }) {
+	if !slices.ContainsFunc(r.round(), func(row core.SpillRow) bool { return row.Model == "m001" && row.Lifetime == 0 }) {
 		t.Error("the row is not withdrawn")
 	}
 	if r.count(4); r.count(60)["m001"] > 0 {

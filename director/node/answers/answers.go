@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/dnsserver"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // maxRegions is the number of targets in an answer: the selected region and two fallbacks. A third fallback would be
@@ -28,7 +28,7 @@ const RegionLabel = "region"
 // Key identifies a service: a model and, optionally, the host whose rules apply.
 type Key struct {
 	Host   string
-	Model  regions.ModelName
+	Model  core.ModelName
 	Places int // maximum regions per A or AAAA answer; 0 means 1
 }
 
@@ -36,10 +36,10 @@ type Key struct {
 type Table struct {
 	plan          *director.Table
 	geo           *geo.Map
-	cells         []uint16         // GeoIP cell index to plan cell index
-	resolverCells []uint16         // like cells, for resolvers that send no client subnet
-	ids           []regions.CellID // by plan cell index
-	places        []regionEntry    // by plan region index
+	cells         []uint16      // GeoIP cell index to plan cell index
+	resolverCells []uint16      // like cells, for resolvers that send no client subnet
+	ids           []core.CellID // by plan cell index
+	places        []regionEntry // by plan region index
 	services      map[Key]*Service
 	cache         *answerCache
 }
@@ -47,8 +47,8 @@ type Table struct {
 // regionEntry holds a region's addresses. Its number is never reused and changes when the endpoints do.
 type regionEntry struct {
 	number    uint32
-	id        regions.ID
-	endpoints []regions.Endpoint
+	id        core.RegionID
+	endpoints []core.Endpoint
 	addrs     [2][]netip.Addr // of the first endpoint, by family
 }
 
@@ -79,7 +79,7 @@ func Make(before *Table, plan *director.Table, geoMap *geo.Map, keys []Key) *Tab
 	}
 	t := &Table{plan: plan, geo: geoMap, services: make(map[Key]*Service, len(keys)), cache: before.cache}
 	numbered := geoMap.Numbered()
-	t.cells, t.ids = make([]uint16, len(numbered)), make([]regions.CellID, len(numbered))
+	t.cells, t.ids = make([]uint16, len(numbered)), make([]core.CellID, len(numbered))
 	t.resolverCells = make([]uint16, len(numbered))
 	for i, c := range numbered {
 		cell, _ := plan.Cell(c.ID)
@@ -110,7 +110,7 @@ func Make(before *Table, plan *director.Table, geoMap *geo.Map, keys []Key) *Tab
 
 // entryFor returns a region's existing entry if it is unchanged, or a new one.
 func (t *Table) entryFor(p *director.Place) regionEntry {
-	same := func(a, b regions.Endpoint) bool {
+	same := func(a, b core.Endpoint) bool {
 		return a.Scheme == b.Scheme && a.Host == b.Host && a.Port == b.Port && slices.Equal(a.Addrs, b.Addrs)
 	}
 	for _, old := range t.places {
@@ -199,7 +199,7 @@ func (s *Service) pinned(c Client) (region, second uint16, scope int, applied bo
 	where := s.table.geo.Locate(c.Addr)
 	where.Turn = c.Turn
 	drawn, _ := director.Draw(s.plan, s.key.Model, where)
-	find := func(id regions.ID) uint16 { // [director.None] for an empty ID
+	find := func(id core.RegionID) uint16 { // [director.None] for an empty ID
 		return uint16(slices.IndexFunc(s.table.places, func(p regionEntry) bool { return p.id == id }))
 	}
 	return find(drawn.Region), find(drawn.Beside), drawn.Scope().Bits(), drawn.Led()
@@ -328,7 +328,7 @@ func (s *Service) appendExtras(all []netip.Addr, family int, c *cacheKey) []neti
 }
 
 // Asked reports and resets the query counts per service and cell.
-func (t *Table) Asked(report func(key Key, cell regions.CellID, times int64)) {
+func (t *Table) Asked(report func(key Key, cell core.CellID, times int64)) {
 	for key, s := range t.services {
 		s.queries.drain(func(cell int, times int64) { report(key, t.ids[cell], times) })
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/rhumb-lb/rhumb/director/latency"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // epoch is when the plans of these tests are made.
@@ -27,34 +27,34 @@ type fleet struct {
 	tb    testing.TB
 	earth *geo.Map
 	in    director.Inputs
-	all   []regions.Report
+	all   []core.Report
 }
 
 func newFleet(tb testing.TB, earth *geo.Map, count, models int) *fleet {
 	tb.Helper()
 	f := &fleet{tb: tb, earth: earth, in: director.Inputs{Cells: earth.Cells(), TTL: 20 * time.Second, Hold: director.DefaultHold}}
 	places := slices.Clone(f.in.Cells)
-	slices.SortStableFunc(places, func(a, b regions.Cell) int { return int(b.Weight/1000 - a.Weight/1000) })
+	slices.SortStableFunc(places, func(a, b core.Cell) int { return int(b.Weight/1000 - a.Weight/1000) })
 	for i := range count {
-		s := &regions.Status{
-			Agent: regions.AgentID(fmt.Sprintf("r%02d/a", i)), Region: regions.ID(fmt.Sprintf("r%02d", i)), Epoch: 1, Version: 1,
+		s := &core.Status{
+			Agent: core.AgentID(fmt.Sprintf("r%02d/a", i)), Region: core.RegionID(fmt.Sprintf("r%02d", i)), Epoch: 1, Version: 1,
 			Location:  places[i%len(places)].Location,
-			Endpoints: []regions.Endpoint{{Scheme: "https", Host: fmt.Sprintf("r%02d.example.com", i), Port: 443, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(i + 1)})}}},
+			Endpoints: []core.Endpoint{{Scheme: "https", Host: fmt.Sprintf("r%02d.example.com", i), Port: 443, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(i + 1)})}}},
 		}
 		for m := range models {
-			s.Models = append(s.Models, regions.ModelStatus{
-				Name: regions.ModelName(fmt.Sprintf("m%04d", m)), Slots: 80, Pods: regions.PodCounts{Ready: 10}, InFlight: uint32((i + m) % 2 * 75), Queued: uint32((i + m) % 2 * 45),
+			s.Models = append(s.Models, core.ModelStatus{
+				Name: core.ModelName(fmt.Sprintf("m%04d", m)), Slots: 80, Pods: core.PodCounts{Ready: 10}, InFlight: uint32((i + m) % 2 * 75), Queued: uint32((i + m) % 2 * 45),
 			})
 		}
-		f.all = append(f.all, regions.Report{Heard: epoch, Status: s})
+		f.all = append(f.all, core.Report{Heard: epoch, Status: s})
 	}
 	return f
 }
 
 // reaches returns measurements equal to each country's best estimate, with exploration enabled.
-func (f *fleet) reaches(away *latency.Matrix, s regions.Snapshot) (out []regions.Reach) {
+func (f *fleet) reaches(away *latency.Matrix, s core.Snapshot) (out []core.Reach) {
 	for _, c := range f.in.Cells {
-		best := regions.Reach{Cell: c.ID, Blocks: 512, Scouts: true, Tried: true}
+		best := core.Reach{Cell: c.ID, Blocks: 512, Scouts: true, Tried: true}
 		for _, p := range latency.Places(s) {
 			if rtt, _ := away.RTT(c, p.ID, p.Location); c.Known && (best.RTT == 0 || rtt < best.RTT) {
 				best.Region, best.RTT = p.ID, rtt
@@ -66,7 +66,7 @@ func (f *fleet) reaches(away *latency.Matrix, s regions.Snapshot) (out []regions
 }
 
 // plan computes a table; change may modify a copy of the first region's status.
-func (f *fleet) plan(change func(*regions.Status)) *director.Table {
+func (f *fleet) plan(change func(*core.Status)) *director.Table {
 	all := slices.Clone(f.all)
 	if change != nil {
 		s := *all[0].Status
@@ -75,7 +75,7 @@ func (f *fleet) plan(change func(*regions.Status)) *director.Table {
 		all[0].Status = &s
 	}
 	in := f.in
-	in.Snapshot = regions.NewSnapshot(all)
+	in.Snapshot = core.NewSnapshot(all)
 	away := latency.Estimates(in.Cells, latency.Places(in.Snapshot), nil)
 	away.Reached(f.reaches(away, in.Snapshot))
 	in.Latency = away
@@ -97,15 +97,15 @@ func earth(tb testing.TB) *geo.Map {
 func TestAnswersMatchDecide(t *testing.T) {
 	slowtest.SkipSlow(t, "it computes at length in one goroutine")
 	f, random := newFleet(t, earth(t), 7, 2), rand.New(rand.NewPCG(1, 2))
-	f.in.Hosts = []director.Host{{Label: "eu", Model: "m0000", Only: []regions.ID{"r02", "r03"}}}
-	keys := []Key{{Model: "m0000"}, {Model: "m0001"}, {Host: "eu", Model: "m0000"}, {Model: regions.Apex}, {Model: "none"}}
+	f.in.Hosts = []director.Host{{Label: "eu", Model: "m0000", Only: []core.RegionID{"r02", "r03"}}}
+	keys := []Key{{Model: "m0000"}, {Model: "m0001"}, {Host: "eu", Model: "m0000"}, {Model: core.Apex}, {Model: "none"}}
 	pin := override.Override{
 		Do: override.Pin, Clients: netip.MustParsePrefix("64.0.0.0/4"), Region: "r05", Owner: "a", Reason: "b",
 		At: override.Stamp(epoch.UnixNano()), Expires: epoch.Add(time.Hour),
 	}
 	for _, r := range f.all {
-		for range len(regions.NetworkTags{}) {
-			r.Status.Models[1].Conversing.Add(regions.NetworkTag(random.Uint32()))
+		for range len(core.NetworkTags{}) {
+			r.Status.Models[1].Conversing.Add(core.NetworkTag(random.Uint32()))
 		}
 	}
 	for _, words := range [][]override.Override{nil, {pin}, nil} {
@@ -113,7 +113,7 @@ func TestAnswersMatchDecide(t *testing.T) {
 		if idle {
 			for _, r := range f.all {
 				for m := range r.Status.Models {
-					r.Status.Models[m].InFlight, r.Status.Models[m].Queued, r.Status.Models[m].Slots = 0, 0, regions.Slots(80)
+					r.Status.Models[m].InFlight, r.Status.Models[m].Queued, r.Status.Models[m].Slots = 0, 0, core.Slots(80)
 				}
 			}
 		}
@@ -185,7 +185,7 @@ func TestAnswersMatchDecide(t *testing.T) {
 // TestAnswersIncludeFallbacks checks that A and AAAA answers list the selected region and up to three eligible fallbacks.
 func TestAnswersIncludeFallbacks(t *testing.T) {
 	f, random := newFleet(t, earth(t), 12, 1), rand.New(rand.NewPCG(1, 2))
-	f.in.Hosts = []director.Host{{Label: "eu", Model: "m0000", Only: []regions.ID{"r02", "r04", "r05"}}}
+	f.in.Hosts = []director.Host{{Label: "eu", Model: "m0000", Only: []core.RegionID{"r02", "r04", "r05"}}}
 	for i := range f.all {
 		addrs := &f.all[i].Status.Endpoints[0].Addrs
 		*addrs = append(*addrs, netip.AddrFrom4([4]byte{198, 51, 100, byte(i + 1)}), netip.AddrFrom16([16]byte{0x20, 1, 0xd, 0xb8, 15: byte(i + 1)}))
@@ -199,7 +199,7 @@ func TestAnswersIncludeFallbacks(t *testing.T) {
 	pin := words(override.Override{Do: override.Pin, Clients: netip.MustParsePrefix("64.0.0.0/4"), Region: "r04"})
 	f.in.Overrides = []override.Override{pin, words(override.Override{Do: override.Weight, Region: "r10", Weight: 500})}
 	// Every second region is overloaded.
-	well := []regions.ID{"r00", "r02", "r04"}
+	well := []core.RegionID{"r00", "r02", "r04"}
 	plan := f.plan(nil)
 	keys := []Key{{Model: "m0000"}, {Model: "m0000", Places: 1}, {Model: "m0000", Places: 2}, {Model: "m0000", Places: MostPlaces}, {Host: "eu", Model: "m0000", Places: 3}}
 	table, most := Make(nil, plan, f.earth, keys), map[Key]int{}
@@ -312,7 +312,7 @@ func TestUnchangedAnswersAreReused(t *testing.T) {
 	f := newFleet(t, earth(t), 7, 1)
 	key := Key{Model: "m0000"}
 	before := Make(nil, f.plan(nil), f.earth, []Key{key})
-	samples := f.earth.Samples(func(regions.CellID) int { return 1 }, 0)
+	samples := f.earth.Samples(func(core.CellID) int { return 1 }, 0)
 	region := f.all[0].Status.Endpoints[0].Addrs[0]
 	kept := func(table *Table) (n int) {
 		for cell, unit := range samples {
@@ -331,7 +331,7 @@ func TestUnchangedAnswersAreReused(t *testing.T) {
 	if n := kept(Make(before, f.plan(nil), f.earth, []Key{key})); n != len(samples) {
 		t.Errorf("%d of %d cells have their answer of before, when nothing changed", n, len(samples))
 	}
-	moved := f.plan(func(s *regions.Status) { s.Endpoints[0].Port = 8443 })
+	moved := f.plan(func(s *core.Status) { s.Endpoints[0].Port = 8443 })
 	if n := kept(Make(before, moved, f.earth, []Key{key})); n == 0 || n == len(samples) {
 		t.Errorf("%d of %d cells have their answer of before, when one region moved", n, len(samples))
 	}
@@ -353,7 +353,7 @@ func TestCounts(t *testing.T) {
 	}
 	var sum int64
 	take := func(from *Table) {
-		from.Asked(func(got Key, cell regions.CellID, times int64) {
+		from.Asked(func(got Key, cell core.CellID, times int64) {
 			if got != key || cell != "GB" || times <= 0 {
 				t.Errorf("%d times %v from %s", times, got, cell)
 			}

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // large is a fleet of 30 regions with a thousand names, and 2,500 cells.
@@ -17,7 +17,7 @@ func large(b *testing.B) (*fleet, []Key) {
 	for i := range 2500 - len(m.Cells()) {
 		own = append(own, geo.Override{
 			Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{100, byte(i >> 8), byte(i), 0}), 24), Weight: 1000,
-			Location: regions.Location{Lat: int32(i%120-60) * 1_000_000, Lon: int32(i%350-175) * 1_000_000},
+			Location: core.Location{Lat: int32(i%120-60) * 1_000_000, Lon: int32(i%350-175) * 1_000_000},
 		})
 	}
 	m, err := m.WithOverrides(own)
@@ -34,7 +34,7 @@ func large(b *testing.B) (*fleet, []Key) {
 // BenchmarkMake makes the answers of a plan, from nothing and after a region has moved.
 func BenchmarkMake(b *testing.B) {
 	f, keys := large(b)
-	one, other := f.plan(nil), f.plan(func(s *regions.Status) { s.Endpoints[0].Port = 8443 })
+	one, other := f.plan(nil), f.plan(func(s *core.Status) { s.Endpoints[0].Port = 8443 })
 	for name, before := range map[string]*Table{"first": nil, "next": Make(nil, other, f.earth, keys)} {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Limits on restored state, well above the size of any real fleet.
@@ -39,10 +39,10 @@ func (s *State) check() error {
 			len(s.Gossip.Records)+len(s.Gossip.Marks)+len(s.Gossip.Certs), maxRecords)
 	}
 	for _, n := range s.Names {
-		if n.Label == "" || n.Label != regions.ModelName(n.Label).Label() || n.Model == regions.Apex {
+		if n.Label == "" || n.Label != core.ModelName(n.Label).Label() || n.Model == core.Apex {
 			return fmt.Errorf("invalid label %q for model %q", n.Label, n.Model)
 		}
-		if why := regions.ReservedLabel(n.Label); why != "" {
+		if why := core.ReservedLabel(n.Label); why != "" {
 			return fmt.Errorf("label %q of model %q is reserved for %s", n.Label, n.Model, why)
 		}
 	}
@@ -65,9 +65,9 @@ func checkControl(c *director.Control) error {
 		if err := v.Region.Validate(); err != nil {
 			return fmt.Errorf("invalid region name in the saved health state: %w", err)
 		}
-		if v.State > director.Lost || v.Confidence < 0 || v.Confidence > regions.Whole {
+		if v.State > director.Lost || v.Confidence < 0 || v.Confidence > core.Whole {
 			return fmt.Errorf("invalid health of region %s: state %d with confidence %d; want a state of at most %d "+
-				"and a confidence of 0 to %d", v.Region, v.State, v.Confidence, director.Lost, regions.Whole)
+				"and a confidence of 0 to %d", v.Region, v.State, v.Confidence, director.Lost, core.Whole)
 		}
 	}
 	for _, k := range c.Known {

@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/credit"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // State is everything a director needs to resume after a restart.
@@ -47,6 +47,6 @@ type Owner struct {
 
 // Name maps a DNS label to a model.
 type Name struct {
-	Label string            `json:"Label"`
-	Model regions.ModelName `json:"Model"`
+	Label string         `json:"Label"`
+	Model core.ModelName `json:"Model"`
 }

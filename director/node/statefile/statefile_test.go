@@ -18,8 +18,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/gossip"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // writeFor in the environment makes this test's binary save states to that file
@@ -55,7 +55,7 @@ func state(k uint64) State {
 		Shared: director.Shared{
 			Plan: 7, By: "ns2",
 			Known:  []director.Known{{Region: "eu-west", Model: "Llama", Listed: start}},
-			Common: []regions.ModelName{"Llama"},
+			Common: []core.ModelName{"Llama"},
 		},
 	}
 	return s
@@ -260,7 +260,7 @@ func TestHungDiskDoesNotBlockKeeper(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state")
 	failures := 0
 	k := NewKeeper(path, state(1).Owner, start, slog.New(slog.DiscardHandler), func() { failures++ })
-	regionstest.HangWrites(t, &k.disk, path+".new")
+	rhumbtest.HangWrites(t, &k.disk, path+".new")
 	k.Keep(state(1))
 	if err := k.Save(7); err != nil || k.State().Epoch != 7 || failures != 2 {
 		t.Errorf("got %v, epoch %d and %d failed writes; want no error, 7 and 2", err, k.State().Epoch, failures)

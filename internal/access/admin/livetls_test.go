@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // serial performs a handshake and returns the server certificate's serial
@@ -28,11 +28,11 @@ func serial(t *testing.T, l *LiveTLS) (int64, string) {
 }
 
 func TestNewHandshakesTakeTheNewCertificate(t *testing.T) {
-	l := NewLiveTLS(regionstest.Certificate(t, 1))
+	l := NewLiveTLS(rhumbtest.Certificate(t, 1))
 	if n, proto := serial(t, l); n != 1 || proto != "h2" {
 		t.Errorf("certificate %d, protocol %q", n, proto)
 	}
-	renewed := regionstest.Certificate(t, 2)
+	renewed := rhumbtest.Certificate(t, 2)
 	if err := l.Allows(renewed); err != nil {
 		t.Fatal(err)
 	}

@@ -3,14 +3,14 @@ package admin
 import (
 	"net/http"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/localname"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // tokens holds the accepted bearer tokens.
 type tokens struct {
-	full      *regions.Token
-	readOnly  *regions.Token // may be nil
+	full      *core.Token
+	readOnly  *core.Token // may be nil
 	generated bool
 }
 
@@ -19,7 +19,7 @@ func newTokens(o Options) *tokens {
 	if o.Token == "" {
 		return nil
 	}
-	return &tokens{full: regions.NewToken(o.Token), readOnly: regions.NewToken(o.ReadToken), generated: o.Generated}
+	return &tokens{full: core.NewToken(o.Token), readOnly: core.NewToken(o.ReadToken), generated: o.Generated}
 }
 
 // isFull reports whether r carries the admin token. t may be nil.

@@ -23,7 +23,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -75,10 +75,10 @@ type Key struct {
 	// Previous is the secret from before the last rotation, if that has a grace period.
 	Previous Secret `json:"Previous"`
 	// Models lists the models that the key may use. Empty means all.
-	Models []regions.ModelName `json:"Models"`
+	Models []core.ModelName `json:"Models"`
 	// Regions lists the regions that may serve the key, for example for data residency. Empty
 	// means all.
-	Regions []regions.ID `json:"Regions"`
+	Regions []core.RegionID `json:"Regions"`
 	// Geographies restricts the key to regions that have one of these labels. Empty means all.
 	Geographies []string `json:"Geographies"`
 	// Providers names the hosted providers that may serve the key when the fleet cannot. Empty means none.
@@ -97,7 +97,7 @@ type Key struct {
 	UserLimits quota.Limits `json:"UserLimits,omitzero"`
 	// Class is the queue priority of the key's requests. A request may ask for a lower priority,
 	// but not for a higher one.
-	Class regions.Class `json:"Class"`
+	Class core.Class `json:"Class"`
 	// Expires is the time from which the key is refused. The zero value means never.
 	Expires time.Time `json:"Expires"`
 	// Disabled suspends the key. A release without this setting cannot read such a key, and so refuses it too.
@@ -113,17 +113,17 @@ func (k *Key) SetDisabled(disabled bool) {
 }
 
 // Allows reports whether the key may use a model. A nil key may use all.
-func (k *Key) Allows(m regions.ModelName) bool {
+func (k *Key) Allows(m core.ModelName) bool {
 	return k == nil || len(k.Models) == 0 || slices.Contains(k.Models, m)
 }
 
 // Within reports whether a region may serve the key's requests.
-func (k *Key) Within(r regions.ID) bool {
+func (k *Key) Within(r core.RegionID) bool {
 	return k == nil || len(k.Regions) == 0 || slices.Contains(k.Regions, r)
 }
 
 // Bound returns the regions to which the key is restricted, if any.
-func (k *Key) Bound() []regions.ID {
+func (k *Key) Bound() []core.RegionID {
 	if k == nil {
 		return nil
 	}
@@ -131,11 +131,11 @@ func (k *Key) Bound() []regions.ID {
 }
 
 // Residency returns the key's restriction to geographies, if any.
-func (k *Key) Residency() regions.Residency {
+func (k *Key) Residency() core.Residency {
 	if k == nil {
 		return ""
 	}
-	return regions.InAnyOf(k.Geographies)
+	return core.InAnyOf(k.Geographies)
 }
 
 // Ring is an immutable set of keys.
@@ -186,9 +186,9 @@ func (k *Key) Validate() (setting string, err error) {
 		return "sha256", errors.New("this is the hash of an empty token; check the command that computed it")
 	case k.Hash == [HashSize]byte{}:
 		return "hash", errors.New("the key has no hash; copy the entry that `rhumb keygen key` prints")
-	case slices.ContainsFunc(k.Regions, func(r regions.ID) bool { return r.Validate() != nil }):
+	case slices.ContainsFunc(k.Regions, func(r core.RegionID) bool { return r.Validate() != nil }):
 		return "regions", fmt.Errorf("%v contains an invalid region name; use the names in the regions' certificates", k.Regions)
-	case slices.ContainsFunc(k.Providers, func(name string) bool { return regions.ID(name).Validate() != nil }):
+	case slices.ContainsFunc(k.Providers, func(name string) bool { return core.RegionID(name).Validate() != nil }):
 		return "providers", fmt.Errorf("%q contains an invalid name; use the names in agent.providers", k.Providers)
 	case len(k.Providers) > 0 && len(k.Regions) > 0:
 		return "providers", errors.New("a key that is bound to regions cannot use a provider; bind it to geographies instead")
@@ -196,12 +196,12 @@ func (k *Key) Validate() (setting string, err error) {
 		return "rate", fmt.Errorf("rate %v is out of range; write 0 (no limit) to %d requests per second", k.Rate, int(maxRate))
 	case k.Burst < 0 || k.Burst > maxRate:
 		return "burst", fmt.Errorf("burst %d is out of range; write 0 (a second's worth) to %d requests", k.Burst, int(maxRate))
-	case k.Class < regions.ClassLow || k.Class > regions.ClassHigh:
+	case k.Class < core.ClassLow || k.Class > core.ClassHigh:
 		return "priority", fmt.Errorf("priority %d is out of range; use low, normal or high", k.Class)
 	case k.Burst > 0 && k.Rate == 0:
 		return "burst", errors.New("a burst without a rate has no effect; give it a rate")
 	}
-	if err := regions.CheckGeographies(k.Geographies); err != nil {
+	if err := core.CheckGeographies(k.Geographies); err != nil {
 		return "geographies", err
 	}
 	if k.Team != "" {

@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 var pepper = []byte("0123456789abcdef0123456789abcdef")
@@ -29,7 +29,7 @@ func newTokenAndRing(t testing.TB, k Key) (string, *Ring) {
 }
 
 func TestCheck(t *testing.T) {
-	token, r := newTokenAndRing(t, Key{ID: "team-a", Models: []regions.ModelName{"llama"}})
+	token, r := newTokenAndRing(t, Key{ID: "team-a", Models: []core.ModelName{"llama"}})
 	k, ok := r.Check(token)
 	if !ok || k.ID != "team-a" || !k.Allows("llama") || k.Allows("mistral") {
 		t.Fatalf("%v, %v", k, ok)

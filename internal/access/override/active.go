@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Standing is the set of overrides active at one time.
@@ -138,13 +138,13 @@ func (s *Standing) find(is func(*Override) bool) *Override {
 
 // Drained returns the override that drains a region. It returns nil if there is
 // none, or if a gradual drain has not reached zero yet.
-func (s *Standing) Drained(id regions.ID) *Override {
+func (s *Standing) Drained(id core.RegionID) *Override {
 	return s.find(func(o *Override) bool { return o.Do == Drain && o.Region == id && o.Weight == 0 })
 }
 
 // Weighed returns the override that gives a region its lowest weight, or nil. A
 // drain that is ramping down counts as a weight.
-func (s *Standing) Weighed(id regions.ID) *Override {
+func (s *Standing) Weighed(id core.RegionID) *Override {
 	var least *Override
 	for i := range s.Holds {
 		o := &s.Holds[i]
@@ -157,7 +157,7 @@ func (s *Standing) Weighed(id regions.ID) *Override {
 }
 
 // Pinned returns the override that pins a model, or nil.
-func (s *Standing) Pinned(m regions.ModelName) *Override {
+func (s *Standing) Pinned(m core.ModelName) *Override {
 	return s.find(func(o *Override) bool { return o.Do == Pin && o.Model != "" && o.Model == m })
 }
 

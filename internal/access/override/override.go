@@ -15,7 +15,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Do is the action of an override.
@@ -71,11 +71,11 @@ func (s *Stamp) UnmarshalText(b []byte) error {
 type Override struct {
 	Do Do `json:"do"`
 	// Region is the region to drain, weight or pin to.
-	Region regions.ID `json:"region,omitempty"`
+	Region core.RegionID `json:"region,omitempty"`
 	// A pin sets either Clients or Model.
-	Clients netip.Prefix      `json:"clients,omitzero"`
-	Model   regions.ModelName `json:"model,omitempty"`
-	Weight  regions.Permille  `json:"weight_permille,omitempty"` // for the Weight action; otherwise 0
+	Clients netip.Prefix   `json:"clients,omitzero"`
+	Model   core.ModelName `json:"model,omitempty"`
+	Weight  core.Permille  `json:"weight_permille,omitempty"` // for the Weight action; otherwise 0
 	// Over is the duration over which a drain ramps new clients down to zero.
 	Over time.Duration `json:"over,omitzero"`
 	// Within is the time after which a drain wants the region's pods to be idle. Agents move streams to other regions
@@ -185,12 +185,12 @@ func (o *Override) Deadline() time.Time {
 
 // ramp returns the region's remaining weight during a gradual drain, or 0 once
 // fully drained.
-func (o *Override) ramp(now time.Time) regions.Permille {
+func (o *Override) ramp(now time.Time) core.Permille {
 	left := o.At.Time().Add(o.Over).Sub(now)
 	if o.Over <= 0 || left <= 0 {
 		return 0
 	}
-	return max(1, regions.Permille(int64(regions.Whole)*int64(min(left, o.Over))/int64(o.Over)))
+	return max(1, core.Permille(int64(core.Whole)*int64(min(left, o.Over))/int64(o.Over)))
 }
 
 // By formats the owner and reason for routing explanations.
@@ -202,7 +202,7 @@ func (o *Override) Validate() error {
 		return err
 	}
 	switch {
-	case o.Do == Weight && !o.Lifts && (o.Weight < 0 || o.Weight >= regions.Whole):
+	case o.Do == Weight && !o.Lifts && (o.Weight < 0 || o.Weight >= core.Whole):
 		return fmt.Errorf("invalid weight %g%%: use 0%% to 99%%, or 100%% to remove the override", float64(o.Weight)/10)
 	case o.Over != 0 && (o.Do != Drain || o.Lifts || o.Over < 0 || o.Over > Longest):
 		return fmt.Errorf("invalid ramp duration %v: it must be 0 to 31 days, and only a new drain can have one", o.Over)
@@ -260,8 +260,8 @@ func (o *Override) checkSubject() error {
 
 // checkClients requires a canonical prefix no longer than /24 or /48.
 func checkClients(p netip.Prefix) error {
-	if p.Bits() > regions.Unit(p.Addr()).Bits() {
-		return fmt.Errorf("client prefix %s is too long: resolvers send at most a /%d for IPv4 or a /%d for IPv6", p, regions.UnitBits4, regions.UnitBits6)
+	if p.Bits() > core.Unit(p.Addr()).Bits() {
+		return fmt.Errorf("client prefix %s is too long: resolvers send at most a /%d for IPv4 or a /%d for IPv6", p, core.UnitBits4, core.UnitBits6)
 	}
 	if p != p.Masked() || p.Addr().Is4In6() {
 		return fmt.Errorf("client prefix %s is not in canonical form: use %s", p, netip.PrefixFrom(p.Addr().Unmap(), p.Bits()).Masked())

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // noon is when these tests begin.
@@ -150,7 +150,7 @@ func TestValidate(t *testing.T) {
 		{Override{Do: Drain, Region: "eu", Model: "llama"}, "applies to a region"},
 		{Override{Do: Freeze, Region: "eu"}, "whole plan"},
 		{Override{Do: Pin, Region: "eu"}, "either a client prefix or a model"},
-		{change(half, func(o *Override) { o.Weight = regions.Whole }), "100% to remove"},
+		{change(half, func(o *Override) { o.Weight = core.Whole }), "100% to remove"},
 		{change(drain, func(o *Override) { o.Reason = "" }), "reason"},
 		{change(drain, func(o *Override) { o.Reason = "a\nb" }), "line"},
 		{change(drain, func(o *Override) { o.Reason = strings.Repeat("x", 201) }), "limit is 200"},
@@ -191,12 +191,12 @@ func TestPinScopes(t *testing.T) {
 		var overrides []Override
 		for k := range g.IntN(6) {
 			p := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(g.IntN(4)), byte(g.IntN(8)), 0}), 12+g.IntN(13)).Masked()
-			overrides = append(overrides, newOverride("a", k+1, 0, Override{Do: Pin, Clients: p, Region: regions.ID(fmt.Sprintf("r%d", k))}))
+			overrides = append(overrides, newOverride("a", k+1, 0, Override{Do: Pin, Clients: p, Region: core.RegionID(fmt.Sprintf("r%d", k))}))
 		}
 		s := Stand(overrides, noon)
 		pins := s.Clients()
 		of := func(a netip.Addr) (string, netip.Prefix) {
-			pin, same := PinOf(pins, regions.Unit(a), wide)
+			pin, same := PinOf(pins, core.Unit(a), wide)
 			if pin == nil {
 				return "", same
 			}

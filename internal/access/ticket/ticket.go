@@ -28,7 +28,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Param is the query parameter that holds a ticket.
@@ -66,7 +66,7 @@ var (
 
 // Scope is the request that a ticket is valid for.
 type Scope struct {
-	Region regions.ID
+	Region core.RegionID
 	Method string
 	// Path is percent-decoded, because clients may re-encode a Location.
 	Path string

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Terms holds what a report needs to know of the prices.
@@ -15,7 +15,7 @@ type Terms struct {
 	Corrections Corrections `json:"corrections,omitempty"`
 	HasPrices   bool        `json:"has_prices,omitempty"`
 	// Free lists the models that are priced at 0, in order. Without a basis, their usage looks as if it had no price.
-	Free []regions.ModelName `json:"free,omitempty"`
+	Free []core.ModelName `json:"free,omitempty"`
 }
 
 // TermsOf returns a book's terms.
@@ -30,7 +30,7 @@ func TermsOf(b *Book) Terms {
 	return t
 }
 
-func (t Terms) isFree(model regions.ModelName) bool {
+func (t Terms) isFree(model core.ModelName) bool {
 	return slices.Contains(t.Free, model) || slices.Contains(t.Free, withoutTag(model))
 }
 
@@ -87,7 +87,7 @@ func (b *Bill) Add(row *usage.Row, lot *usage.Lot) Repricing {
 	b.prepare(row, lot)
 	r := Repricing{Cost: row.Cost, IsPriced: lot.Found}
 	if !lot.IsRecorded() {
-		r.IsPriced = row.Cost > 0 || b.terms.isFree(regions.ModelName(row.Model))
+		r.IsPriced = row.Cost > 0 || b.terms.isFree(core.ModelName(row.Model))
 	}
 	for i, s := range b.steps {
 		if s.obstacle == "" {

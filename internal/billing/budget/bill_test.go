@@ -9,19 +9,19 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestWhichUsageACorrectionCovers(t *testing.T) {
 	correction := func(number int64, item string, price usage.Money) Correction {
 		return Correction{
 			Number: number, Item: ParseItem(item), Price: Price{Input: price * Unit}, Since: "2026-12-10", Made: "2026-12-20",
-			Models: []regions.ModelName{ParseItem(item).Model},
+			Models: []core.ModelName{ParseItem(item).Model},
 		}
 	}
 	route := correction(4, "chat", 9)
-	route.Targets = []regions.ModelName{"target"}
-	terms := Terms{HasPrices: true, Free: []regions.ModelName{"free"}}
+	route.Targets = []core.ModelName{"target"}
+	terms := Terms{HasPrices: true, Free: []core.ModelName{"free"}}
 	terms.Corrections = terms.Corrections.With(route, correction(1, "llama", 2), correction(2, "llama", 3), correction(3, "llama via acme", 7))
 	for name, c := range map[string]struct {
 		model, sought, first, last string

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // CorrectionKind is the kind of change whose record is a [Correction]. Its name is [Correction.Name].
@@ -27,8 +27,8 @@ type Correction struct {
 	Made  string `json:"Made"`
 	// Usage without a basis is known only by its model. Models lists the ones that have the item's price, and Targets
 	// those that have it only if the client names a route.
-	Models  []regions.ModelName `json:"Models,omitempty"`
-	Targets []regions.ModelName `json:"Targets,omitempty"`
+	Models  []core.ModelName `json:"Models,omitempty"`
+	Targets []core.ModelName `json:"Targets,omitempty"`
 }
 
 // Name returns the name of the correction's change.
@@ -120,7 +120,7 @@ func (all Corrections) stepsFor(lot *usage.Lot) (steps []step) {
 
 // stepsWithoutBasis is like stepsFor for a row of release 0.5.0 or earlier.
 func (all Corrections) stepsWithoutBasis(steps []step, lot *usage.Lot, row *usage.Row) []step {
-	model := regions.ModelName(row.Model)
+	model := core.ModelName(row.Model)
 	for i := range all {
 		c := &all[i]
 		isTarget := slices.Contains(c.Targets, model)

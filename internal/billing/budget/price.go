@@ -10,7 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Unit is one whole unit of the currency.
@@ -25,8 +25,8 @@ const (
 
 // Item is what a price is for: a model, or a model at one hosted provider.
 type Item struct {
-	Model    regions.ModelName `json:"Model"`
-	Provider string            `json:"Provider"`
+	Model    core.ModelName `json:"Model"`
+	Provider string         `json:"Provider"`
 }
 
 const providerSeparator = " via "
@@ -42,13 +42,13 @@ func (i Item) String() string {
 // ParseItem reverses [Item.String].
 func ParseItem(name string) Item {
 	model, provider, _ := strings.Cut(name, providerSeparator)
-	return Item{regions.ModelName(model), provider}
+	return Item{core.ModelName(model), provider}
 }
 
 // Validate returns an error of the form "problem; remedy".
 func (i Item) Validate() error {
 	switch {
-	case i.Provider != "" && regions.ID(i.Provider).Validate() != nil:
+	case i.Provider != "" && core.RegionID(i.Provider).Validate() != nil:
 		return fmt.Errorf("%q is not a valid provider name; use a name in agent.providers", i.Provider)
 	case i.Model == "" || ParseItem(i.String()) != i:
 		return fmt.Errorf("%q is not a valid model name; use a name that /v1/models lists", i.Model)

@@ -5,12 +5,12 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Sought appends the items whose prices can apply to a model with the given names, in order and without repetitions. At a
 // provider, that provider's come first. A name with Ollama's default tag also has the price of the name without it.
-func Sought(items []Item, provider string, names ...regions.ModelName) []Item {
+func Sought(items []Item, provider string, names ...core.ModelName) []Item {
 	for _, at := range [...]string{provider, ""} {
 		for _, name := range names {
 			for _, item := range [...]Item{{name, at}, {withoutTag(name), at}} {
@@ -23,8 +23,8 @@ func Sought(items []Item, provider string, names ...regions.ModelName) []Item {
 	return items
 }
 
-func withoutTag(name regions.ModelName) regions.ModelName {
-	return regions.ModelName(strings.TrimSuffix(string(name), ":latest"))
+func withoutTag(name core.ModelName) core.ModelName {
+	return core.ModelName(strings.TrimSuffix(string(name), ":latest"))
 }
 
 // UsualSought is a capacity for the result of [Sought] that nearly always avoids an allocation.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // PreviewPath is where the admin API serves a [Preview]. The parameter correction is a [budget.Correction] in JSON.
@@ -21,7 +21,7 @@ type Preview struct {
 	// Obstacle is set if the totals are too coarse for the correction.
 	Obstacle string `json:"obstacle,omitempty"`
 	// OlderModels lists the models with usage that release 0.5.0 or earlier has recorded.
-	OlderModels []regions.ModelName `json:"older_models,omitempty"`
+	OlderModels []core.ModelName `json:"older_models,omitempty"`
 	// Warnings name the usage that may be missing.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -42,12 +42,12 @@ func PreviewOf(store *Store, c budget.Correction, now time.Time, members ...stri
 	terms.Corrections = terms.Corrections.With(c)
 	corrected := budget.NewBill(terms)
 	changes := map[[2]string]*CostChange{}
-	older := map[regions.ModelName]bool{}
+	older := map[core.ModelName]bool{}
 	p := Preview{Changes: []CostChange{}}
 	p.Warnings = store.Scan(usage.Query{Since: c.Since, Until: now.UTC().Format(time.DateOnly)}, members, func(row *usage.Row, lot *usage.Lot) {
 		tokens := row.Input + row.Output
-		if !lot.IsRecorded() && tokens > 0 && !older[regions.ModelName(row.Model)] {
-			older[regions.ModelName(strings.Clone(row.Model))] = true
+		if !lot.IsRecorded() && tokens > 0 && !older[core.ModelName(row.Model)] {
+			older[core.ModelName(strings.Clone(row.Model))] = true
 		}
 		before := present.Add(row, lot)
 		after := corrected.Add(row, lot)

@@ -6,7 +6,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Listing is what an agent knows of its models. It does not change with load or health.
@@ -15,16 +15,16 @@ type Listing struct {
 	// Engines holds the names of the pods' engines, including those without a model.
 	Engines []string `json:"engines,omitempty"`
 	// Removed holds the latest models that were taken off servers which go on running.
-	Removed []regions.ModelName `json:"removed,omitempty"`
+	Removed []core.ModelName `json:"removed,omitempty"`
 }
 
 // Model describes a model or a LoRA adapter on all pods of a region.
 type Model struct {
-	Name regions.ModelName `json:"name"`
+	Name core.ModelName `json:"name"`
 	// Short is the other name by which its engine's clients know it.
-	Short regions.ModelName `json:"short,omitempty"`
+	Short core.ModelName `json:"short,omitempty"`
 	// Base is the model whose slots an adapter uses.
-	Base regions.ModelName `json:"base,omitempty"`
+	Base core.ModelName `json:"base,omitempty"`
 	// APIs holds the names of the pods' ports and engines. It is empty unless a pod is known to have the model.
 	APIs []string `json:"apis,omitempty"`
 	// HadPods means that a configured model has lost its pods. Its name must not come to mean another model meanwhile.

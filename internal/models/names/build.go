@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -20,7 +20,7 @@ const (
 
 // Source is the listing of one agent.
 type Source struct {
-	Region regions.ID
+	Region core.RegionID
 	*listing.Listing
 	// Described is unset while the agent's own listing is missing, as when it is too large to publish. This one then has only
 	// names and base models.
@@ -31,11 +31,11 @@ type Source struct {
 type Sources struct {
 	Agents []Source // sorted by region
 	// Retired holds the models that operators have retired. They and their adapters are left out.
-	Retired []regions.ModelName
+	Retired []core.ModelName
 	// Previous is the table before this change. If it is set, Serves must report whether a region has pods in rotation
 	// for a model.
 	Previous *Table
-	Serves   func(regions.ID, regions.ModelName) bool
+	Serves   func(core.RegionID, core.ModelName) bool
 }
 
 // departure records that a model has left a region with its pods.
@@ -50,13 +50,13 @@ func departureOf(h Holder, now time.Time) departure {
 }
 
 // Of returns the table of one region that has the given models.
-func Of(region regions.ID, models ...listing.Model) *Table {
+func Of(region core.RegionID, models ...listing.Model) *Table {
 	return Build(Sources{Agents: []Source{{region, &listing.Listing{Models: models}, true}}}, time.Time{})
 }
 
 // Build returns a table without routes.
 func Build(s Sources, now time.Time) *Table {
-	t := &Table{agents: s.Agents, retired: s.Retired, entries: map[regions.ModelName]*Entry{}, removed: map[regions.ModelName]time.Time{}}
+	t := &Table{agents: s.Agents, retired: s.Retired, entries: map[core.ModelName]*Entry{}, removed: map[core.ModelName]time.Time{}}
 	for _, agent := range s.Agents {
 		if agent.Described && !slices.Contains(t.described, agent.Region) {
 			t.described = append(t.described, agent.Region)
@@ -72,7 +72,7 @@ func Build(s Sources, now time.Time) *Table {
 		t.rememberAwaited(&s, now)
 	}
 	t.assignSpellings(now)
-	maps.DeleteFunc(t.removed, func(name regions.ModelName, at time.Time) bool {
+	maps.DeleteFunc(t.removed, func(name core.ModelName, at time.Time) bool {
 		return t.entries[name] != nil || now.Sub(at) >= rememberFor || len(t.removed) > maxRemembered
 	})
 	if len(s.Agents) > 1 {
@@ -173,7 +173,7 @@ func (e *Entry) presence() presence {
 
 // assignSpellings makes each short name mean its model, unless it fits two models, or pods have a model of that name.
 func (t *Table) assignSpellings(now time.Time) {
-	rivals := map[regions.ModelName][]*Entry{}
+	rivals := map[core.ModelName][]*Entry{}
 	for _, e := range t.ordered {
 		if e.short != "" && e.short != e.Name {
 			rivals[e.short] = append(rivals[e.short], e)
@@ -190,7 +190,7 @@ func (t *Table) assignSpellings(now time.Time) {
 			t.removed[short] = now
 		case !isAmbiguous && exact != onPods && exact <= best.presence():
 			t.entries[short] = best
-			best.Spellings = []regions.ModelName{short}
+			best.Spellings = []core.ModelName{short}
 		}
 	}
 	t.ordered = slices.DeleteFunc(t.ordered, func(e *Entry) bool { return t.entries[e.Name] != e })

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // rebuildEvery is the longest that a table is kept, so that what it remembers expires.
@@ -16,9 +16,9 @@ const rebuildEvery = time.Hour
 
 // View is what a member knows of the fleet.
 type View struct {
-	Snapshot regions.Snapshot
+	Snapshot core.Snapshot
 	Rosters  *roster.Index
-	Retired  []regions.ModelName
+	Retired  []core.ModelName
 	// Own is an agent's own listing, which replaces what gossip says of its region. It is zero for a director.
 	Own Source
 }
@@ -28,7 +28,7 @@ type Tracker struct {
 	table    *Table
 	built    time.Time
 	view     View
-	reported map[regions.ID][]regions.ModelName
+	reported map[core.RegionID][]core.ModelName
 }
 
 // Update returns the table for a view. It is the same object while no name changes.
@@ -44,8 +44,8 @@ func (k *Tracker) Update(v View, now time.Time) *Table {
 }
 
 // reportedNames returns the models in the statuses of the regions that have sent no listing.
-func (v *View) reportedNames() map[regions.ID][]regions.ModelName {
-	reported := map[regions.ID][]regions.ModelName{}
+func (v *View) reportedNames() map[core.RegionID][]core.ModelName {
+	reported := map[core.RegionID][]core.ModelName{}
 	for _, r := range v.Snapshot.Regions() {
 		if r.ID == v.Own.Region || len(roster.ListingsOf(v.Rosters, r.ID)) > 0 {
 			continue
@@ -60,7 +60,7 @@ func (v *View) reportedNames() map[regions.ID][]regions.ModelName {
 }
 
 // agents returns all listings, sorted by region, so that all members build the same table.
-func (v *View) agents(reported map[regions.ID][]regions.ModelName) (all []Source) {
+func (v *View) agents(reported map[core.RegionID][]core.ModelName) (all []Source) {
 	if v.Own.Listing != nil {
 		all = append(all, v.Own)
 	}
@@ -79,7 +79,7 @@ func (v *View) agents(reported map[regions.ID][]regions.ModelName) (all []Source
 }
 
 // deriveListing returns the names in a region's status and roster.
-func (v *View) deriveListing(region regions.ID, reported []regions.ModelName) *listing.Listing {
+func (v *View) deriveListing(region core.RegionID, reported []core.ModelName) *listing.Listing {
 	l := &listing.Listing{}
 	for _, name := range reported {
 		l.Models = append(l.Models, listing.Model{Name: name})
@@ -95,6 +95,6 @@ func (v *View) deriveListing(region regions.ID, reported []regions.ModelName) *l
 	return l
 }
 
-func (v *View) serves(region regions.ID, model regions.ModelName) bool {
+func (v *View) serves(region core.RegionID, model core.ModelName) bool {
 	return roster.HasPods(v.Rosters, v.Snapshot.Region(region), model)
 }

@@ -4,19 +4,19 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Scope reports whether a request may be served in a region.
-type Scope = func(regions.ID) bool
+type Scope = func(core.RegionID) bool
 
 // NewScope returns the regions that a residency allows, among the given ones unless there are none.
-func NewScope(only []regions.ID, residency regions.Residency, geographies func(regions.ID) []string) Scope {
+func NewScope(only []core.RegionID, residency core.Residency, geographies func(core.RegionID) []string) Scope {
 	if len(only) == 0 && residency == "" {
-		return func(regions.ID) bool { return true }
+		return func(core.RegionID) bool { return true }
 	}
-	return func(region regions.ID) bool {
+	return func(region core.RegionID) bool {
 		isListed := len(only) == 0 || slices.Contains(only, region)
 		return isListed && residency.Allows(region, geographies(region))
 	}
@@ -49,11 +49,11 @@ func without(holders []Holder, isExcluded func(Holder) bool) []Holder {
 // able nor unable, and no region is for the zero value.
 type Holders struct {
 	matching  []Holder
-	described []regions.ID // sorted
+	described []core.RegionID // sorted
 }
 
 // Holders returns the holders of a request within a scope, or the zero value for a model that the table lacks.
-func (t *Table) Holders(req *regions.Request, scope Scope) Holders {
+func (t *Table) Holders(req *core.Request, scope Scope) Holders {
 	if t.Model(cmp.Or(req.Adapter, req.Model)) == nil {
 		return Holders{} // directors may have heard of it first
 	}
@@ -61,13 +61,13 @@ func (t *Table) Holders(req *regions.Request, scope Scope) Holders {
 }
 
 // IsAble reports whether a region can serve the request, and would queue it.
-func (h Holders) IsAble(region regions.ID) bool {
+func (h Holders) IsAble(region core.RegionID) bool {
 	_, matches := findHolder(h.matching, region)
 	return matches && h.isDescribed(region)
 }
 
 // IsUnable reports whether a region is known to be unable to serve the request.
-func (h Holders) IsUnable(region regions.ID) bool {
+func (h Holders) IsUnable(region core.RegionID) bool {
 	_, matches := findHolder(h.matching, region)
 	return !matches && h.isDescribed(region)
 }
@@ -78,20 +78,20 @@ func (h Holders) AnyAble() bool {
 }
 
 // Regions returns the able regions, and those without a listing that name the model, in order.
-func (h Holders) Regions() (all []regions.ID) {
+func (h Holders) Regions() (all []core.RegionID) {
 	for _, holder := range h.matching {
 		all = append(all, holder.Region)
 	}
 	return all
 }
 
-func (h Holders) isDescribed(region regions.ID) bool {
+func (h Holders) isDescribed(region core.RegionID) bool {
 	_, found := slices.BinarySearch(h.described, region)
 	return found
 }
 
 // holdersOf returns the holders that have the request's API and version.
-func (t *Table) holdersOf(req *regions.Request, scope Scope) []Holder {
+func (t *Table) holdersOf(req *core.Request, scope Scope) []Holder {
 	holders := t.Model(cmp.Or(req.Adapter, req.Model)).holdersIn(scope)
 	holders = narrow(holders, apiOf(req), func(h Holder) []string { return h.APIs })
 	if req.Version != 0 {
@@ -100,10 +100,10 @@ func (t *Table) holdersOf(req *regions.Request, scope Scope) []Holder {
 	return holders
 }
 
-func apiOf(req *regions.Request) string { return cmp.Or(req.Engine, req.Frontend.String()) }
+func apiOf(req *core.Request) string { return cmp.Or(req.Engine, req.Frontend.String()) }
 
 // Lacks reports whether a region is known to lack the request's API or version. If all regions do, it is still a holder.
-func (h Holders) Lacks(region regions.ID, req *regions.Request) bool {
+func (h Holders) Lacks(region core.RegionID, req *core.Request) bool {
 	return slices.ContainsFunc(h.matching, func(h Holder) bool {
 		return h.Region == region && (lacks(h, apiOf(req), h.APIs) || req.Version != 0 && lacks(h, req.Version, h.Versions))
 	})
@@ -125,7 +125,7 @@ func narrow[T comparable](holders []Holder, wanted T, offered func(Holder) []T) 
 }
 
 // Larger returns the regions with a pod that may hold a request which was too long for all pods of another region.
-func (t *Table) Larger(req *regions.Request, scope Scope, than regions.ID) (larger []regions.ID) {
+func (t *Table) Larger(req *core.Request, scope Scope, than core.RegionID) (larger []core.RegionID) {
 	refused := []int64{listing.Unknown}
 	if m := t.Model(cmp.Or(req.Adapter, req.Model)).In(than); m != nil && len(m.Contexts) > 0 {
 		refused = m.Contexts
@@ -145,7 +145,7 @@ func (t *Table) Larger(req *regions.Request, scope Scope, than regions.ID) (larg
 }
 
 // RegionsWith returns the regions of a scope in which a pod runs an engine, in order.
-func (t *Table) RegionsWith(engine string, scope Scope) (found []regions.ID) {
+func (t *Table) RegionsWith(engine string, scope Scope) (found []core.RegionID) {
 	for _, agent := range t.agents {
 		if slices.Contains(agent.Engines, engine) && scope(agent.Region) {
 			found = append(found, agent.Region)

@@ -8,19 +8,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
-func onPod(name, short, base regions.ModelName) listing.Model {
-	return listing.Model{Name: name, Short: short, Base: base, APIs: []string{regions.HTTP.String()}}
+func onPod(name, short, base core.ModelName) listing.Model {
+	return listing.Model{Name: name, Short: short, Base: base, APIs: []string{core.HTTP.String()}}
 }
 
-func agentIn(region regions.ID, models ...listing.Model) Source {
+func agentIn(region core.RegionID, models ...listing.Model) Source {
 	return Source{region, &listing.Listing{Models: models}, true}
 }
 
-func route(name regions.ModelName, targets ...regions.ModelName) Route {
+func route(name core.ModelName, targets ...core.ModelName) Route {
 	r := Route{Name: name}
 	for _, model := range targets {
 		r.Targets = append(r.Targets, Target{Model: model, Weight: 1})
@@ -28,12 +28,12 @@ func route(name regions.ModelName, targets ...regions.ModelName) Route {
 	return r
 }
 
-func anywhere(regions.ID) bool { return true }
+func anywhere(core.RegionID) bool { return true }
 
 func TestSpellingsAcrossRegions(t *testing.T) {
 	for what, c := range map[string]struct {
 		other listing.Model
-		want  regions.ModelName
+		want  core.ModelName
 	}{
 		"a replica":            {onPod("a:sql", "sql", "a"), "a:sql"},
 		"a model of that name": {onPod("sql", "", ""), "sql"},
@@ -53,7 +53,7 @@ func TestSpellingsWidenNoKey(t *testing.T) {
 	models := Of("eu", onPod("old:latest", "old", ""), onPod("new:latest", "new", ""))
 	for _, c := range []struct {
 		route        Route
-		lists, sends regions.ModelName
+		lists, sends core.ModelName
 		want         string
 	}{
 		{route("chat", "old"), "old:latest", "chat", "old:latest"},
@@ -69,7 +69,7 @@ func TestSpellingsWidenNoKey(t *testing.T) {
 		{Route{Name: "n", Targets: route("", "new:latest").Targets, Synonym: true}, "n", "new:latest", "new:latest"},
 	} {
 		table := models.WithRoutes([]Route{c.route})
-		rights := table.RightsOf(func(name regions.ModelName) bool { return name == c.lists })
+		rights := table.RightsOf(func(name core.ModelName) bool { return name == c.lists })
 		var served []string
 		applied := cmp.Or(rights.Route(c.sends), new(route("", table.Canonical(c.sends))))
 		for _, target := range applied.Targets {
@@ -82,7 +82,7 @@ func TestSpellingsWidenNoKey(t *testing.T) {
 		}
 	}
 	aliased := models.WithRoutes([]Route{route("old", "new")})
-	if aliased.RightsOf(func(name regions.ModelName) bool { return name == "old" }).Reaches("old:latest") {
+	if aliased.RightsOf(func(name core.ModelName) bool { return name == "old" }).Reaches("old:latest") {
 		t.Error("a key for an alias reaches the model that the alias hides")
 	}
 }
@@ -100,13 +100,13 @@ func TestEachSpellingKeepsItsOwnRoute(t *testing.T) {
 
 func TestModelThatHasLeft(t *testing.T) {
 	before := Of("us", onPod("m:latest", "m", ""), onPod("sql", "", "m:latest"))
-	next := func(previous *Table, after time.Duration, removed, retired []regions.ModelName) *Table {
+	next := func(previous *Table, after time.Duration, removed, retired []core.ModelName) *Table {
 		return Build(Sources{
 			Agents: []Source{{"us", &listing.Listing{Removed: removed}, true}}, Retired: retired,
-			Previous: previous, Serves: func(regions.ID, regions.ModelName) bool { return false },
+			Previous: previous, Serves: func(core.RegionID, core.ModelName) bool { return false },
 		}, epoch.Add(after))
 	}
-	gone, model := next(before, 0, nil, nil), []regions.ModelName{"m:latest"}
+	gone, model := next(before, 0, nil, nil), []core.ModelName{"m:latest"}
 	for what, c := range map[string]struct {
 		table        *Table
 		has, removed bool
@@ -118,7 +118,7 @@ func TestModelThatHasLeft(t *testing.T) {
 		"before a restart":   {next(next(before, 0, model, nil), time.Hour, nil, nil), false, true},
 		"and is now retired": {next(gone, 0, nil, model), false, true},
 	} {
-		for _, name := range []regions.ModelName{"m:latest", "m", "sql"} {
+		for _, name := range []core.ModelName{"m:latest", "m", "sql"} {
 			if c.table.Has(name) != c.has || c.table.WasRemoved(name) != c.removed {
 				t.Errorf("%s has left %s: known %t, removed %t", name, what, c.table.Has(name), c.table.WasRemoved(name))
 			}
@@ -135,17 +135,17 @@ func TestHolders(t *testing.T) {
 		{Region: "old", Listing: agentIn("", listing.Model{Name: "m"}).Listing}, agentIn("us", copyWith(2, 1000)),
 	}}, epoch)
 	for version, want := range map[int64]string{0: "[empty eu old us] [none]", 2: "[empty old us] [eu none]", 3: "[empty eu old us] [none]"} {
-		holders := table.Holders(&regions.Request{Model: "m", Version: version}, anywhere)
-		unable := slices.DeleteFunc([]regions.ID{"empty", "eu", "none", "old", "us"}, func(id regions.ID) bool { return !holders.IsUnable(id) })
+		holders := table.Holders(&core.Request{Model: "m", Version: version}, anywhere)
+		unable := slices.DeleteFunc([]core.RegionID{"empty", "eu", "none", "old", "us"}, func(id core.RegionID) bool { return !holders.IsUnable(id) })
 		if got := fmt.Sprint(holders.Regions(), unable); got != want {
 			t.Errorf("version %d: got %s, want %s", version, got, want)
 		}
 	}
-	if able := table.Holders(&regions.Request{Model: "m", Version: 2}, func(id regions.ID) bool { return id == "eu" }).Regions(); fmt.Sprint(able) != "[eu]" {
+	if able := table.Holders(&core.Request{Model: "m", Version: 2}, func(id core.RegionID) bool { return id == "eu" }).Regions(); fmt.Sprint(able) != "[eu]" {
 		t.Errorf("a bound request may use %v", able)
 	}
-	for than, want := range map[regions.ID]string{"eu": "[us]", "us": "[]", "old": "[eu us]"} {
-		if got := fmt.Sprint(table.Larger(&regions.Request{Model: "m"}, anywhere, than)); got != want {
+	for than, want := range map[core.RegionID]string{"eu": "[us]", "us": "[]", "old": "[eu us]"} {
+		if got := fmt.Sprint(table.Larger(&core.Request{Model: "m"}, anywhere, than)); got != want {
 			t.Errorf("larger than %s: got %s, want %s", than, got, want)
 		}
 	}
@@ -153,7 +153,7 @@ func TestHolders(t *testing.T) {
 
 func TestAmbiguousShortNameIsNotWaitedFor(t *testing.T) {
 	first, second := onPod("a:sql", "sql", "a"), onPod("b:sql", "sql", "b")
-	serves := func(regions.ID, regions.ModelName) bool { return true }
+	serves := func(core.RegionID, core.ModelName) bool { return true }
 	beforeListings := Of("eu", listing.Model{Name: "sql"})
 	both := Build(Sources{Agents: []Source{agentIn("eu", first), agentIn("us", second)}, Previous: beforeListings, Serves: serves}, epoch)
 	if !both.WasRemoved("sql") {

@@ -4,12 +4,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // IsOutOfReach reports whether the fleet has a model, but no region that the restrictions allow has it or expects it back.
 // It returns false in case of doubt. The restrictions are as for [NewScope].
-func (t *Table) IsOutOfReach(model regions.ModelName, only []regions.ID, residency regions.Residency, geographies func(regions.ID) []string) bool {
+func (t *Table) IsOutOfReach(model core.ModelName, only []core.RegionID, residency core.Residency, geographies func(core.RegionID) []string) bool {
 	if len(only) == 0 && residency == "" {
 		return false
 	}
@@ -25,7 +25,7 @@ func (t *Table) IsOutOfReach(model regions.ModelName, only []regions.ID, residen
 	return !slices.ContainsFunc(e.awaited, mayReturn) && !slices.ContainsFunc(t.agents, mayHaveMore) && !slices.ContainsFunc(only, t.isUnheard)
 }
 
-func (t *Table) isUnheard(region regions.ID) bool {
+func (t *Table) isUnheard(region core.RegionID) bool {
 	return !slices.ContainsFunc(t.agents, func(agent Source) bool { return agent.Region == region })
 }
 

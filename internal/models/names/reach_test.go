@@ -4,18 +4,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestOutOfReach(t *testing.T) {
 	big, tuned := onPod("big", "", ""), onPod("tuned", "", "big")
 	has, lacks, us := agentIn("eu", big), agentIn("eu"), agentIn("us", big, tuned)
-	unloaded := Source{"eu", &listing.Listing{Removed: []regions.ModelName{"big"}}, true}
+	unloaded := Source{"eu", &listing.Listing{Removed: []core.ModelName{"big"}}, true}
 	for name, c := range map[string]struct {
 		history [][]Source
 		apart   time.Duration
-		model   regions.ModelName
+		model   core.ModelName
 		want    bool
 	}{
 		"never there":            {[][]Source{{lacks, us}}, 0, "big", true},
@@ -33,15 +33,15 @@ func TestOutOfReach(t *testing.T) {
 		now := time.Unix(0, 0)
 		for _, agents := range c.history {
 			now = now.Add(c.apart)
-			table = Build(Sources{Agents: agents, Previous: table, Serves: func(regions.ID, regions.ModelName) bool { return false }}, now)
+			table = Build(Sources{Agents: agents, Previous: table, Serves: func(core.RegionID, core.ModelName) bool { return false }}, now)
 		}
-		geographies := func(region regions.ID) []string {
+		geographies := func(region core.RegionID) []string {
 			if table.isUnheard(region) {
 				return nil
 			}
 			return []string{"in-" + string(region)}
 		}
-		byRegion := table.IsOutOfReach(c.model, []regions.ID{"eu"}, "", geographies)
+		byRegion := table.IsOutOfReach(c.model, []core.RegionID{"eu"}, "", geographies)
 		byGeography := table.IsOutOfReach(c.model, nil, "in-eu", geographies)
 		if byRegion != c.want || byGeography != c.want || table.IsOutOfReach(c.model, nil, "", geographies) {
 			t.Errorf("%s: got %v by region and %v by geography, want %v", name, byRegion, byGeography, c.want)

@@ -3,7 +3,7 @@ package names
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Rights says what one API key may use.
@@ -16,17 +16,17 @@ type Rights struct {
 func (t *Table) RightsOf(lists Allows) Rights { return Rights{t, lists} }
 
 // Model reports whether the key lists a model under any spelling. A spelling that is an alias stands for other models.
-func (r Rights) Model(model regions.ModelName) bool {
+func (r Rights) Model(model core.ModelName) bool {
 	if r.lists(model) {
 		return true
 	}
 	e := r.table.Model(model)
-	return e != nil && slices.ContainsFunc(e.Spellings, func(name regions.ModelName) bool { return r.lists(name) && !r.table.IsAlias(name) })
+	return e != nil && slices.ContainsFunc(e.Spellings, func(name core.ModelName) bool { return r.lists(name) && !r.table.IsAlias(name) })
 }
 
 // Via returns the argument for the methods of a route. Only the operator's own spelling of an alias grants its targets.
 func (r Rights) Via(route *Route) Allows {
-	return func(name regions.ModelName) bool {
+	return func(name core.ModelName) bool {
 		if name != route.Name || route.Leads(name) {
 			return r.Model(name)
 		}
@@ -36,7 +36,7 @@ func (r Rights) Via(route *Route) Allows {
 
 // Route returns the route that applies to the key's requests for a name, or nil. A key that may not use the route of
 // another spelling keeps the model.
-func (r Rights) Route(name regions.ModelName) *Route {
+func (r Rights) Route(name core.ModelName) *Route {
 	route := r.table.routes[name]
 	if route == nil || route.Name == name || r.hasTarget(route) {
 		return route
@@ -49,7 +49,7 @@ func (r Rights) hasTarget(route *Route) bool {
 }
 
 // MaySend reports whether the key may send a name, which is that of a model or a route.
-func (r Rights) MaySend(name regions.ModelName) bool {
+func (r Rights) MaySend(name core.ModelName) bool {
 	if route := r.Route(name); route != nil {
 		return r.hasTarget(route)
 	}
@@ -57,7 +57,7 @@ func (r Rights) MaySend(name regions.ModelName) bool {
 }
 
 // Reaches reports whether a model may serve the key, either directly or through a route.
-func (r Rights) Reaches(model regions.ModelName) bool {
+func (r Rights) Reaches(model core.ModelName) bool {
 	if r.Model(model) {
 		return true
 	}
@@ -70,9 +70,9 @@ func (r Rights) Reaches(model regions.ModelName) bool {
 }
 
 // Names returns the names under which the given models serve the key: first their own, then the others in sorted order.
-func (r Rights) Names(models []regions.ModelName) []regions.ModelName {
-	var own, others []regions.ModelName
-	served := make(map[regions.ModelName]bool, len(models))
+func (r Rights) Names(models []core.ModelName) []core.ModelName {
+	var own, others []core.ModelName
+	served := make(map[core.ModelName]bool, len(models))
 	for _, model := range models {
 		if served[model] {
 			continue
@@ -100,7 +100,7 @@ func (r Rights) Names(models []regions.ModelName) []regions.ModelName {
 }
 
 // Spelling returns, of the names that mean the same to the key as the given one, the first that it lists, or else the first.
-func (r Rights) Spelling(name regions.ModelName) regions.ModelName {
-	same := slices.DeleteFunc(r.table.SpellingsOf(name), func(other regions.ModelName) bool { return r.Route(other) != r.Route(name) })
+func (r Rights) Spelling(name core.ModelName) core.ModelName {
+	same := slices.DeleteFunc(r.table.SpellingsOf(name), func(other core.ModelName) bool { return r.Route(other) != r.Route(name) })
 	return same[max(0, slices.IndexFunc(same, r.lists))]
 }

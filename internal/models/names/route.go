@@ -11,7 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // This file decides which model serves a request that names an alias, a weighted split or a
@@ -19,15 +19,15 @@ import (
 
 // Rules are the settings agent.routes and agent.only_models of one region.
 type Rules struct {
-	Routes     []Route             `json:"routes,omitempty"`
-	OnlyModels []regions.ModelName `json:"only_models,omitempty"`
+	Routes     []Route          `json:"routes,omitempty"`
+	OnlyModels []core.ModelName `json:"only_models,omitempty"`
 }
 
 // Route maps the name that clients send to the models that serve it. Those models are the engines' own:
 // a route never leads to another route.
 type Route struct {
 	// Name is the name that clients send. It may also be the name of a model.
-	Name regions.ModelName `json:"Name"`
+	Name core.ModelName `json:"Name"`
 	// Host is the route's DNS label. If it is empty, the label is derived from Name.
 	Host string `json:"Host"`
 	// Targets share the requests in proportion to their weights.
@@ -35,7 +35,7 @@ type Route struct {
 	// SplitBy selects which requests stay on the same target.
 	SplitBy Unit `json:"SplitBy"`
 	// Fallback, if not empty, serves the requests that the chosen target cannot take.
-	Fallback regions.ModelName `json:"Fallback"`
+	Fallback core.ModelName `json:"Fallback"`
 	// FallbackWait is how long a request may wait for a slot of the chosen target before it goes to
 	// Fallback. Zero leaves the queue timeout unchanged.
 	FallbackWait time.Duration `json:"FallbackWait"`
@@ -47,7 +47,7 @@ type Route struct {
 
 // Target is a model that serves a share of a route's requests.
 type Target struct {
-	Model regions.ModelName `json:"Model"`
+	Model core.ModelName `json:"Model"`
 	// Version is a Triton model version. Zero leaves the choice to the client or to Triton.
 	Version int `json:"Version"`
 	// Weight is the target's relative share. A target of weight zero gets no new requests, but still
@@ -66,7 +66,7 @@ const (
 )
 
 // Allows reports whether the caller's key lists a model or a route.
-type Allows func(regions.ModelName) bool
+type Allows func(core.ModelName) bool
 
 // Validate returns an error of the form "problem; remedy" if the route is unusable.
 func (r *Route) Validate() error {
@@ -95,14 +95,14 @@ func (r *Route) Validate() error {
 func (t Target) Same(other Target) bool { return t.Model == other.Model && t.Version == other.Version }
 
 // Leads reports whether model is one of the route's targets.
-func (r *Route) Leads(model regions.ModelName) bool {
+func (r *Route) Leads(model core.ModelName) bool {
 	return slices.ContainsFunc(r.Targets, func(t Target) bool { return t.Model == model })
 }
 
 // Permits reports whether a key may be served by one of the route's targets. The key must list either
 // the target or the route. If the route is named after one of its own targets, listing that name grants
 // only that model, so that adding a split to a model never widens an existing key.
-func (r *Route) Permits(allows Allows, target regions.ModelName) bool {
+func (r *Route) Permits(allows Allows, target core.ModelName) bool {
 	return allows(target) || allows(r.Name) && !r.Leads(r.Name)
 }
 
@@ -150,7 +150,7 @@ func (r *Route) Only(passes func(Target) bool) *Route {
 
 // ForEmbeddings returns the part of the route whose vectors all come from one model, or nil if that would be an arbitrary
 // choice. own is the canonical form of the route's name: a client that names a target means that one.
-func (r *Route) ForEmbeddings(own regions.ModelName) *Route {
+func (r *Route) ForEmbeddings(own core.ModelName) *Route {
 	if r.SameModel {
 		return r
 	}
@@ -188,10 +188,10 @@ func (r *Route) Find(allows Allows, matches func(Target) bool) (Target, bool) {
 }
 
 // Routes holds routes by name. It must not be modified once it is in use.
-type Routes map[regions.ModelName]*Route
+type Routes map[core.ModelName]*Route
 
 // WithModels returns the sorted union of models and the targets and fallbacks of all routes.
-func (t Routes) WithModels(models []regions.ModelName) []regions.ModelName {
+func (t Routes) WithModels(models []core.ModelName) []core.ModelName {
 	all := slices.Clone(models)
 	for _, r := range t {
 		for _, target := range r.Targets {

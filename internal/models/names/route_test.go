@@ -4,10 +4,10 @@ import (
 	"math"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-func anyModel(regions.ModelName) bool { return true }
+func anyModel(core.ModelName) bool { return true }
 
 func TestChooseFollowsWeightsAndMovesFewUnits(t *testing.T) {
 	before := Route{Name: "chat", Targets: []Target{{"a", 0, 70}, {"b", 1, 20}, {"b", 2, 10}, {"c", 0, 0}}}

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // WithRoutes returns a table with the same models and the given routes. A route under one spelling of a model applies to
@@ -31,7 +31,7 @@ func (t *Table) WithRoutes(routes []Route) *Table {
 
 // addSynonyms adds the spellings that another program gives its gateway as routes.
 func (t *Table) addSynonyms(routes []Route) {
-	added := map[regions.ModelName]*Entry{}
+	added := map[core.ModelName]*Entry{}
 	for _, r := range routes {
 		if !r.Synonym {
 			continue
@@ -69,27 +69,27 @@ func (t *Table) resolveTargets(r Route) *Route {
 func (t *Table) Routes() Routes { return t.routes }
 
 // IsAlias reports whether the operator has given exactly this name to a route that leads only to other models.
-func (t *Table) IsAlias(name regions.ModelName) bool {
+func (t *Table) IsAlias(name core.ModelName) bool {
 	r := t.routes[name]
 	return r != nil && r.Name == name && !r.Leads(t.Canonical(name))
 }
 
 // PriceOf returns the price of a model in the fleet, or at a provider.
-func (t *Table) PriceOf(book *budget.Book, provider string, model, asked regions.ModelName) (budget.Price, bool) {
+func (t *Table) PriceOf(book *budget.Book, provider string, model, asked core.ModelName) (budget.Price, bool) {
 	item, found := budget.Find(book, t.Sought(make([]budget.Item, 0, budget.UsualSought), provider, model, asked))
 	return book.Prices[item], found
 }
 
 // Sought appends the items whose prices can apply to a model, in order. An adapter inherits the price of its base, and any
 // model that of the name by which the client has asked for it.
-func (t *Table) Sought(items []budget.Item, provider string, model, asked regions.ModelName) []budget.Item {
+func (t *Table) Sought(items []budget.Item, provider string, model, asked core.ModelName) []budget.Item {
 	own := cmp.Or(t.entries[model], &Entry{Name: model})
 	route := cmp.Or(t.entries[asked], &Entry{})
 	return budget.Sought(items, provider, own.Name, own.short, own.Base, asked, route.Name, route.short)
 }
 
 // Has reports whether a name is that of a model, or of a route to one.
-func (t *Table) Has(name regions.ModelName) bool {
+func (t *Table) Has(name core.ModelName) bool {
 	leadsToModel := func(target Target) bool { return t.entries[target.Model] != nil }
 	if r := t.routes[name]; r != nil {
 		return slices.ContainsFunc(r.Targets, leadsToModel) || t.entries[r.Fallback] != nil

@@ -4,20 +4,20 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-// ParseServeAs parses the setting serve_as: NAME or OWN=NAME. See [regions.Pod.ServeAs].
-func ParseServeAs(text string) (own, served regions.ModelName, err error) {
+// ParseServeAs parses the setting serve_as: NAME or OWN=NAME. See [core.Pod.ServeAs].
+func ParseServeAs(text string) (own, served core.ModelName, err error) {
 	before, after, hasOwn := strings.Cut(text, "=")
 	if !hasOwn {
 		after = before
 	}
-	if !regions.ModelName(before).Valid() || !regions.ModelName(after).Valid() {
+	if !core.ModelName(before).Valid() || !core.ModelName(after).Valid() {
 		return "", "", errors.New("serve_as must be a model name, or the pod's own name and that name, like ensemble=llama")
 	}
 	if hasOwn {
-		own = regions.ModelName(before)
+		own = core.ModelName(before)
 	}
-	return own, regions.ModelName(after), nil
+	return own, core.ModelName(after), nil
 }

@@ -3,8 +3,8 @@ package names
 import (
 	"cmp"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Path is where the admin API of directors and agents serves [Table.Summaries].
@@ -12,10 +12,10 @@ const Path = "/api/v1/names"
 
 // Summary is an [Entry] in the admin API.
 type Summary struct {
-	Name      regions.ModelName   `json:"name"`
-	Spellings []regions.ModelName `json:"spellings,omitempty"`
-	Base      regions.ModelName   `json:"base,omitempty"`
-	Regions   []regions.ID        `json:"regions,omitempty"` // empty while its pods are gone
+	Name      core.ModelName   `json:"name"`
+	Spellings []core.ModelName `json:"spellings,omitempty"`
+	Base      core.ModelName   `json:"base,omitempty"`
+	Regions   []core.RegionID  `json:"regions,omitempty"` // empty while its pods are gone
 }
 
 // Summaries describes all models and adapters.

@@ -21,23 +21,23 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Entry is a model or an adapter. All its spellings share one.
 type Entry struct {
 	// Name is the spelling that pods, plans and bills use.
-	Name regions.ModelName
+	Name core.ModelName
 	// Spellings are the other names that mean it.
-	Spellings []regions.ModelName
+	Spellings []core.ModelName
 	// Holders are the regions that list it, in order. It has none while its pods are gone.
 	Holders []Holder
 
 	// Base is an adapter's base model.
-	Base regions.ModelName
+	Base core.ModelName
 
-	short    regions.ModelName // whether or not that is among the spellings
+	short    core.ModelName // whether or not that is among the spellings
 	departed []departure
 	// awaited holds the regions that it has left with its pods, whether or not others still list it.
 	awaited []departure
@@ -45,16 +45,16 @@ type Entry struct {
 
 // Holder is a region that lists a model.
 type Holder struct {
-	Region regions.ID
+	Region core.RegionID
 	*listing.Model
 }
 
-func findHolder(sorted []Holder, region regions.ID) (at int, found bool) {
-	return slices.BinarySearchFunc(sorted, region, func(h Holder, id regions.ID) int { return cmp.Compare(h.Region, id) })
+func findHolder(sorted []Holder, region core.RegionID) (at int, found bool) {
+	return slices.BinarySearchFunc(sorted, region, func(h Holder, id core.RegionID) int { return cmp.Compare(h.Region, id) })
 }
 
 // In returns a region's description of the entry, or nil. The entry may be nil.
-func (e *Entry) In(region regions.ID) *listing.Model {
+func (e *Entry) In(region core.RegionID) *listing.Model {
 	if e == nil {
 		return nil
 	}
@@ -66,21 +66,21 @@ func (e *Entry) In(region regions.ID) *listing.Model {
 
 // Table holds all names. It is immutable. The zero value is empty.
 type Table struct {
-	entries   map[regions.ModelName]*Entry // by each spelling
+	entries   map[core.ModelName]*Entry // by each spelling
 	ordered   []*Entry
-	removed   map[regions.ModelName]time.Time
-	retired   []regions.ModelName
+	removed   map[core.ModelName]time.Time
+	retired   []core.ModelName
 	agents    []Source
-	described []regions.ID // see [Source.Described]
+	described []core.RegionID // see [Source.Described]
 
 	routes Routes // by each spelling, with resolved targets
 }
 
 // Resolve returns the model that a name spells, or nil. It ignores routes.
-func (t *Table) Resolve(name regions.ModelName) *Entry { return t.entries[name] }
+func (t *Table) Resolve(name core.ModelName) *Entry { return t.entries[name] }
 
 // Model is like [Table.Resolve] for a name that has been resolved.
-func (t *Table) Model(name regions.ModelName) *Entry {
+func (t *Table) Model(name core.ModelName) *Entry {
 	if e := t.entries[name]; e != nil && e.Name == name {
 		return e
 	}
@@ -88,7 +88,7 @@ func (t *Table) Model(name regions.ModelName) *Entry {
 }
 
 // Canonical returns [Entry.Name] for a spelling, and any other name unchanged.
-func (t *Table) Canonical(name regions.ModelName) regions.ModelName {
+func (t *Table) Canonical(name core.ModelName) core.ModelName {
 	if e := t.entries[name]; e != nil {
 		return e.Name
 	}
@@ -96,15 +96,15 @@ func (t *Table) Canonical(name regions.ModelName) regions.ModelName {
 }
 
 // SpellingsOf returns all names that mean the same as name, beginning with the canonical one.
-func (t *Table) SpellingsOf(name regions.ModelName) []regions.ModelName {
+func (t *Table) SpellingsOf(name core.ModelName) []core.ModelName {
 	if e := t.entries[name]; e != nil {
-		return append([]regions.ModelName{e.Name}, e.Spellings...)
+		return append([]core.ModelName{e.Name}, e.Spellings...)
 	}
-	return []regions.ModelName{name}
+	return []core.ModelName{name}
 }
 
 // BaseOf returns an adapter's base model, and "" for any other name.
-func (t *Table) BaseOf(name regions.ModelName) regions.ModelName {
+func (t *Table) BaseOf(name core.ModelName) core.ModelName {
 	if e := t.entries[name]; e != nil {
 		return e.Base
 	}
@@ -117,6 +117,6 @@ func (t *Table) Entries() []*Entry { return t.ordered }
 
 // WasRemoved reports whether a model is retired, or its last copy was recently taken off its servers. A short name
 // that fits two models counts as removed too.
-func (t *Table) WasRemoved(name regions.ModelName) bool {
+func (t *Table) WasRemoved(name core.ModelName) bool {
 	return !t.removed[name].IsZero() || slices.Contains(t.retired, name)
 }

@@ -6,26 +6,26 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // HasOtherWeights reports whether the region there may answer a request for a model with weights that the region here does not
 // have. It goes by the weights that the engines name, or else by the fingerprints in fleet. Unknown weights count as the same.
-func (t *Table) HasOtherWeights(model regions.ModelName, here, there regions.ID, fleet regions.Snapshot) bool {
+func (t *Table) HasOtherWeights(model core.ModelName, here, there core.RegionID, fleet core.Snapshot) bool {
 	model = cmp.Or(t.BaseOf(model), model)
 	e := t.Model(model)
 	if own, other := e.weightsIn(here), e.weightsIn(there); len(own) > 0 && len(other) > 0 {
 		return !listing.Covers(own, other)
 	}
-	var unknown regions.Fingerprint
+	var unknown core.Fingerprint
 	own := fingerprintIn(fleet, here, model)
 	other := fingerprintIn(fleet, there, model)
 	return own != unknown && other != unknown && own != other
 }
 
-func (e *Entry) weightsIn(region regions.ID) []listing.Weights {
+func (e *Entry) weightsIn(region core.RegionID) []listing.Weights {
 	if m := e.In(region); m != nil {
 		return m.Weights
 	}
@@ -33,33 +33,33 @@ func (e *Entry) weightsIn(region regions.ID) []listing.Weights {
 }
 
 // fingerprintIn returns the fingerprint that all of a region's pods have for a model, or zero.
-func fingerprintIn(fleet regions.Snapshot, id regions.ID, model regions.ModelName) regions.Fingerprint {
+func fingerprintIn(fleet core.Snapshot, id core.RegionID, model core.ModelName) core.Fingerprint {
 	if region := fleet.Region(id); region != nil {
 		if m := region.Model(model); m != nil {
 			return m.Fingerprint
 		}
 	}
-	return regions.Fingerprint{}
+	return core.Fingerprint{}
 }
 
 // DifferingWeights returns a warning for each model whose pods report different weights.
-func (t *Table) DifferingWeights(fleet regions.Snapshot) (warnings []string) {
+func (t *Table) DifferingWeights(fleet core.Snapshot) (warnings []string) {
 	for _, e := range t.Entries() {
 		if e.Base != "" {
 			continue
 		}
-		var groups [][]regions.ID // of regions with the same weights
+		var groups [][]core.RegionID // of regions with the same weights
 		isMixed := false
 		for _, h := range e.Holders {
-			if len(h.Weights) == 0 && fingerprintIn(fleet, h.Region, e.Name) == (regions.Fingerprint{}) {
+			if len(h.Weights) == 0 && fingerprintIn(fleet, h.Region, e.Name) == (core.Fingerprint{}) {
 				continue
 			}
 			isMixed = isMixed || len(h.Weights) > 1
-			at := slices.IndexFunc(groups, func(group []regions.ID) bool {
+			at := slices.IndexFunc(groups, func(group []core.RegionID) bool {
 				return !t.HasOtherWeights(e.Name, h.Region, group[0], fleet) && !t.HasOtherWeights(e.Name, group[0], h.Region, fleet)
 			})
 			if at < 0 {
-				groups = append(groups, []regions.ID{h.Region})
+				groups = append(groups, []core.RegionID{h.Region})
 			} else {
 				groups[at] = append(groups[at], h.Region)
 			}
@@ -71,7 +71,7 @@ func (t *Table) DifferingWeights(fleet regions.Snapshot) (warnings []string) {
 	return warnings
 }
 
-func (e *Entry) describeWeights(groups [][]regions.ID, fleet regions.Snapshot) string {
+func (e *Entry) describeWeights(groups [][]core.RegionID, fleet core.Snapshot) string {
 	parts := make([]string, len(groups))
 	for i, group := range groups {
 		var texts []string

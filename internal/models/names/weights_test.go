@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestOtherWeights(t *testing.T) {
@@ -30,20 +30,20 @@ func TestOtherWeights(t *testing.T) {
 		"unknown":            {pods{"/llama", 1}, pods{"", 0}, false, ""},
 	} {
 		var sources Sources
-		var reports []regions.Report
+		var reports []core.Report
 		for i, have := range []pods{c.eu, c.us} {
-			region := []regions.ID{"eu", "us"}[i]
+			region := []core.RegionID{"eu", "us"}[i]
 			m := onPod("llama", "", "")
 			for path := range strings.FieldsSeq(have.paths) {
 				m.Weights = append(m.Weights, listing.Weights{Path: path})
 			}
 			sources.Agents = append(sources.Agents, agentIn(region, m, onPod("tuned", "", "llama")))
-			status := regions.ModelStatus{Name: "llama", Fingerprint: regions.Fingerprint{ConfigHash: have.fingerprint}}
-			reports = append(reports, regions.Report{Status: &regions.Status{Agent: regions.AgentID(region + "/a"), Region: region, Models: []regions.ModelStatus{status}}})
+			status := core.ModelStatus{Name: "llama", Fingerprint: core.Fingerprint{ConfigHash: have.fingerprint}}
+			reports = append(reports, core.Report{Status: &core.Status{Agent: core.AgentID(region + "/a"), Region: region, Models: []core.ModelStatus{status}}})
 		}
 		table := Build(sources, time.Unix(0, 0))
-		fleet := regions.NewSnapshot(reports)
-		for _, model := range []regions.ModelName{"llama", "tuned"} {
+		fleet := core.NewSnapshot(reports)
+		for _, model := range []core.ModelName{"llama", "tuned"} {
 			if got := table.HasOtherWeights(model, "eu", "us", fleet); got != c.isOther {
 				t.Errorf("%s: %s has other weights: %v", name, model, got)
 			}

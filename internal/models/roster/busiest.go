@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -19,7 +19,7 @@ const (
 
 // busiest selects up to fewModels of the models in use. A free place is taken at once. The zero value is ready to use.
 type busiest struct {
-	used   map[regions.ModelName]use
+	used   map[core.ModelName]use
 	ranked time.Time
 }
 
@@ -39,9 +39,9 @@ func (u *use) weight() uint64 {
 }
 
 // update takes a sample of the models.
-func (b *busiest) update(now time.Time, models []regions.ModelStatus) {
-	used := make(map[regions.ModelName]use, len(b.used))
-	var active []regions.ModelName
+func (b *busiest) update(now time.Time, models []core.ModelStatus) {
+	used := make(map[core.ModelName]use, len(b.used))
+	var active []core.ModelName
 	for i := range models {
 		m := &models[i]
 		u, load := b.used[m.Name], uint64(m.InFlight)+uint64(m.Queued)
@@ -63,9 +63,9 @@ func (b *busiest) update(now time.Time, models []regions.ModelStatus) {
 }
 
 // choose selects among the active models.
-func (b *busiest) choose(now time.Time, active []regions.ModelName) {
+func (b *busiest) choose(now time.Time, active []core.ModelName) {
 	due := now.Sub(b.ranked) >= rankEvery
-	slices.SortStableFunc(active, func(first, second regions.ModelName) int {
+	slices.SortStableFunc(active, func(first, second core.ModelName) int {
 		x, y := b.used[first], b.used[second]
 		byWeight, bySelection := cmp.Compare(y.weight(), x.weight()), compareBools(y.selected, x.selected)
 		if due {
@@ -96,10 +96,10 @@ func compareBools(a, b bool) int {
 	}
 }
 
-func (b *busiest) has(name regions.ModelName) bool { return b.used[name].selected }
+func (b *busiest) has(name core.ModelName) bool { return b.used[name].selected }
 
 // IsCrowded reports whether a region with these entries may have followers that are in use.
-func IsCrowded(entries []regions.ModelStatus) bool {
+func IsCrowded(entries []core.ModelStatus) bool {
 	used := 0
 	for i := range entries {
 		if entries[i].Arrivals > 0 {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // ExcessRemedy tells an operator what to do about an [Excess].
@@ -38,7 +38,7 @@ func (e Excess) Err() error {
 }
 
 // Summary returns the first few names and the number of the others, for a message.
-func Summary(names []regions.ModelName) string {
+func Summary(names []core.ModelName) string {
 	var first []string
 	for _, name := range names[:min(len(names), shownNames)] {
 		first = append(first, string(name))

@@ -4,9 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -22,23 +21,23 @@ const (
 // Names are what an agent serves.
 type Names struct {
 	// Models are the entries of the models and aliases, sorted by name.
-	Models []regions.ModelStatus
+	Models []core.ModelStatus
 	// Adapters are the LoRA adapters. Their leaders are among Models or LeadingAdapters.
 	Adapters        []Group
-	LeadingAdapters []regions.ModelStatus
+	LeadingAdapters []core.ModelStatus
 	// Withdrawn are the retired models. Each gets an entry without pods if there is room, so that directors can tell
 	// where it would return.
-	Withdrawn []regions.ModelName
+	Withdrawn []core.ModelName
 	// Listing describes the models and adapters. It must be the same object while they do not change, and may be nil.
 	Listing *listing.Listing
 }
 
 // Folded is how an agent publishes its names.
 type Folded struct {
-	Entries []regions.ModelStatus // sorted by name
-	Roster  *Roster               // nil without followers and a listing
+	Entries []core.ModelStatus // sorted by name
+	Roster  *Roster            // nil without followers and a listing
 	// LeftOut are the names that the fleet cannot learn of. Err is the cause if the roster cannot be encoded.
-	LeftOut []regions.ModelName
+	LeftOut []core.ModelName
 	Err     error
 	// ListingErr is why the roster lacks the listing.
 	ListingErr error
@@ -68,15 +67,15 @@ func (f *Folder) Fold(now time.Time, n Names) Folded {
 			}
 		}
 	}
-	var leaders []regions.ModelStatus
+	var leaders []core.ModelStatus
 	for _, g := range groups {
 		if m := FindEntry(n.Models, g.Leader); m != nil {
 			leaders = append(leaders, *m)
 		}
 	}
-	var withdrawn []regions.ModelStatus
+	var withdrawn []core.ModelStatus
 	for _, name := range n.Withdrawn {
-		withdrawn = append(withdrawn, regions.ModelStatus{Name: name, SlotsSource: regions.SlotsConfigured})
+		withdrawn = append(withdrawn, core.ModelStatus{Name: name, SlotsSource: core.SlotsConfigured})
 	}
 	out := Folded{Entries: fit(leaders, n.LeadingAdapters, own, withdrawn)}
 	f.encode(groups, n.Listing)
@@ -93,7 +92,7 @@ type condition struct {
 
 // groupModels makes each model follow the first one with the same pods and health. With too many sets of pods for
 // their leaders to have entries, only health counts.
-func groupModels(models []regions.ModelStatus) []Group {
+func groupModels(models []core.ModelStatus) []Group {
 	pools := map[uint64]bool{}
 	for i := range models {
 		pools[models[i].PoolID] = true
@@ -117,13 +116,13 @@ func groupModels(models []regions.ModelStatus) []Group {
 }
 
 // fit returns the first distinct entries of the lists that a status has room for, sorted by name.
-func fit(lists ...[]regions.ModelStatus) (out []regions.ModelStatus) {
-	taken, size := map[regions.ModelName]bool{}, 0
+func fit(lists ...[]core.ModelStatus) (out []core.ModelStatus) {
+	taken, size := map[core.ModelName]bool{}, 0
 	for _, list := range lists {
 		for i := range list {
 			m := &list[i]
 			more := entryBytes + len(m.Name) + len(m.Host)
-			if !taken[m.Name] && len(out) < wire.MaxModels && size+more <= maxEntryBytes {
+			if !taken[m.Name] && len(out) < core.MaxModels && size+more <= maxEntryBytes {
 				out, taken[m.Name], size = append(out, *m), true, size+more
 			}
 		}
@@ -143,7 +142,7 @@ func (f *Folder) encode(groups []Group, models *listing.Listing) {
 	*f = Folder{busiest: f.busiest, groups: groups, listing: models}
 	followed := slices.DeleteFunc(slices.Clone(groups), func(g Group) bool { return len(g.Followers) == 0 })
 	if models != nil {
-		f.roster, f.listingErr = New(append(followed, Group{Leader: regions.AnyModel, Listing: models}))
+		f.roster, f.listingErr = New(append(followed, Group{Leader: core.AnyModel, Listing: models}))
 	}
 	if f.roster == nil && len(followed) > 0 {
 		f.roster, f.err = New(followed)
@@ -151,7 +150,7 @@ func (f *Folder) encode(groups []Group, models *listing.Listing) {
 }
 
 // leftOut returns the names that have neither an entry nor a leader with one.
-func leftOut(groups []Group, folded *Folded) (names []regions.ModelName) {
+func leftOut(groups []Group, folded *Folded) (names []core.ModelName) {
 	for _, g := range groups {
 		led := FindEntry(folded.Entries, g.Leader) != nil
 		if led && folded.Err == nil {

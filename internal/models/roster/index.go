@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -22,16 +22,16 @@ const (
 
 // Holder is a region that serves a follower.
 type Holder struct {
-	Region  regions.ID
-	Leader  regions.ModelName
+	Region  core.RegionID
+	Leader  core.ModelName
 	Adapter bool
 }
 
 // class holds the followers that the same regions serve, with the same leaders. They can share a plan.
 type class struct {
-	holders []Holder            // sorted by region
-	names   []regions.ModelName // sorted
-	with    map[Holder]*class   // the classes with one more holder; used while the index is built
+	holders []Holder          // sorted by region
+	names   []core.ModelName  // sorted
+	with    map[Holder]*class // the classes with one more holder; used while the index is built
 }
 
 // extended returns the class that has one more holder.
@@ -46,8 +46,8 @@ func (c *class) extended(h Holder) *class {
 }
 
 // holder returns the class's holder in a region.
-func (c *class) holder(region regions.ID) (Holder, bool) {
-	at, ok := slices.BinarySearchFunc(c.holders, region, func(h Holder, id regions.ID) int { return cmp.Compare(h.Region, id) })
+func (c *class) holder(region core.RegionID) (Holder, bool) {
+	at, ok := slices.BinarySearchFunc(c.holders, region, func(h Holder, id core.RegionID) int { return cmp.Compare(h.Region, id) })
 	if !ok {
 		return Holder{}, false
 	}
@@ -63,25 +63,25 @@ type member struct {
 
 // seat is a model in a region.
 type seat struct {
-	region regions.ID
-	model  regions.ModelName
+	region core.RegionID
+	model  core.ModelName
 }
 
 // Index lists the followers of all regions. It is immutable. A nil Index is empty.
 type Index struct {
-	members      map[regions.ModelName]member
-	names        []regions.ModelName // that regions list, sorted
-	classes      []*class            // largest first
-	fingerprints map[seat]regions.Fingerprint
-	listings     map[regions.ID][]*listing.Listing
-	leftOut      []regions.ModelName
+	members      map[core.ModelName]member
+	names        []core.ModelName // that regions list, sorted
+	classes      []*class         // largest first
+	fingerprints map[seat]core.Fingerprint
+	listings     map[core.RegionID][]*listing.Listing
+	leftOut      []core.ModelName
 	expires      time.Time // when the first departed name is to be forgotten; zero without any
 }
 
 // newIndex builds an index from each region's rosters. It remembers the names that only the previous index has.
-func newIndex(held map[regions.ID][]*Roster, before *Index, now time.Time) *Index {
-	x := &Index{members: map[regions.ModelName]member{}, fingerprints: map[seat]regions.Fingerprint{}}
-	x.listings = map[regions.ID][]*listing.Listing{}
+func newIndex(held map[core.RegionID][]*Roster, before *Index, now time.Time) *Index {
+	x := &Index{members: map[core.ModelName]member{}, fingerprints: map[seat]core.Fingerprint{}}
+	x.listings = map[core.RegionID][]*listing.Listing{}
 	none := &class{}
 	for _, region := range slices.Sorted(maps.Keys(held)) {
 		for _, r := range held[region] {
@@ -123,7 +123,7 @@ func (x *Index) add(none *class, h Holder, followers []Follower) {
 			continue
 		}
 		x.members[f.Name] = member{class: c.extended(h), host: cmp.Or(m.host, f.Host)}
-		if f.Fingerprint != (regions.Fingerprint{}) {
+		if f.Fingerprint != (core.Fingerprint{}) {
 			x.fingerprints[seat{h.Region, f.Name}] = f.Fingerprint
 		}
 	}
@@ -131,14 +131,14 @@ func (x *Index) add(none *class, h Holder, followers []Follower) {
 
 // rememberDeparted copies the names that no region lists any more, as far as there is room. The latest come first.
 func (x *Index) rememberDeparted(before *Index, now time.Time) {
-	var names []regions.ModelName
-	departed := func(name regions.ModelName) time.Time { return cmp.Or(before.members[name].departed, now) }
+	var names []core.ModelName
+	departed := func(name core.ModelName) time.Time { return cmp.Or(before.members[name].departed, now) }
 	for name := range before.members {
 		if _, listed := x.members[name]; !listed && now.Sub(departed(name)) < departedFor {
 			names = append(names, name)
 		}
 	}
-	slices.SortFunc(names, func(a, b regions.ModelName) int { return cmp.Or(departed(b).Compare(departed(a)), cmp.Compare(a, b)) })
+	slices.SortFunc(names, func(a, b core.ModelName) int { return cmp.Or(departed(b).Compare(departed(a)), cmp.Compare(a, b)) })
 	for _, name := range names[:min(len(names), MaxFleetNames-len(x.members))] {
 		m := before.members[name]
 		if m.departed.IsZero() {
@@ -152,7 +152,7 @@ func (x *Index) expired(now time.Time) bool {
 	return x != nil && !x.expires.IsZero() && !now.Before(x.expires)
 }
 
-func (x *Index) member(name regions.ModelName) (member, bool) {
+func (x *Index) member(name core.ModelName) (member, bool) {
 	if x == nil {
 		return member{}, false
 	}
@@ -161,13 +161,13 @@ func (x *Index) member(name regions.ModelName) (member, bool) {
 }
 
 // Knows reports whether a region lists a name as a follower, or recently did.
-func (x *Index) Knows(name regions.ModelName) bool {
+func (x *Index) Knows(name core.ModelName) bool {
 	_, ok := x.member(name)
 	return ok
 }
 
 // Holders returns the regions that list a name as a follower, in order. The result must not be modified.
-func (x *Index) Holders(name regions.ModelName) []Holder {
+func (x *Index) Holders(name core.ModelName) []Holder {
 	if m, ok := x.member(name); ok && m.departed.IsZero() {
 		return m.class.holders
 	}
@@ -175,7 +175,7 @@ func (x *Index) Holders(name regions.ModelName) []Holder {
 }
 
 // HolderIn returns how a region serves a name, or false if it does not list the name as a follower.
-func (x *Index) HolderIn(region regions.ID, name regions.ModelName) (Holder, bool) {
+func (x *Index) HolderIn(region core.RegionID, name core.ModelName) (Holder, bool) {
 	if m, ok := x.member(name); ok && m.departed.IsZero() {
 		return m.class.holder(region)
 	}
@@ -183,8 +183,8 @@ func (x *Index) HolderIn(region regions.ID, name regions.ModelName) (Holder, boo
 }
 
 // All yields the followers in order, each with its configured DNS label.
-func (x *Index) All() iter.Seq2[regions.ModelName, string] {
-	return func(yield func(regions.ModelName, string) bool) {
+func (x *Index) All() iter.Seq2[core.ModelName, string] {
+	return func(yield func(core.ModelName, string) bool) {
 		if x == nil {
 			return
 		}
@@ -197,7 +197,7 @@ func (x *Index) All() iter.Seq2[regions.ModelName, string] {
 }
 
 // LeftOut returns the followers beyond [MaxFleetNames].
-func (x *Index) LeftOut() []regions.ModelName {
+func (x *Index) LeftOut() []core.ModelName {
 	if x == nil {
 		return nil
 	}
@@ -206,7 +206,7 @@ func (x *Index) LeftOut() []regions.ModelName {
 
 // Entry returns the entry for a name among those of a region or one of its agents. For a follower, it derives one from
 // the leader's. It returns nil if there is neither.
-func (x *Index) Entry(region regions.ID, entries []regions.ModelStatus, name regions.ModelName) *regions.ModelStatus {
+func (x *Index) Entry(region core.RegionID, entries []core.ModelStatus, name core.ModelName) *core.ModelStatus {
 	if own := FindEntry(entries, name); own != nil {
 		return own
 	}
@@ -217,7 +217,7 @@ func (x *Index) Entry(region regions.ID, entries []regions.ModelStatus, name reg
 }
 
 // HasPods reports whether a region, which may be nil, has pods in rotation for a model or a follower.
-func HasPods(x *Index, r *regions.Region, name regions.ModelName) bool {
+func HasPods(x *Index, r *core.Region, name core.ModelName) bool {
 	if r == nil {
 		return false
 	}
@@ -226,12 +226,12 @@ func HasPods(x *Index, r *regions.Region, name regions.ModelName) bool {
 }
 
 // derive returns a follower's entry, or nil if its leader has none. It reports no requests, so that none count twice.
-func (x *Index) derive(h Holder, entries []regions.ModelStatus, name regions.ModelName) *regions.ModelStatus {
+func (x *Index) derive(h Holder, entries []core.ModelStatus, name core.ModelName) *core.ModelStatus {
 	leader := FindEntry(entries, h.Leader)
 	if leader == nil {
 		return nil
 	}
-	m := &regions.ModelStatus{
+	m := &core.ModelStatus{
 		Name: name, Host: x.members[name].host, Follows: h.Leader, Fingerprint: x.fingerprints[seat{h.Region, name}],
 		PoolID: leader.PoolID, Pods: leader.Pods, Slots: leader.Slots, SlotsSource: leader.SlotsSource, Failing: leader.Failing,
 		Portable: leader.Portable, Anchor: leader.Anchor, Conversing: leader.Conversing,
@@ -247,7 +247,7 @@ func (x *Index) derive(h Holder, entries []regions.ModelStatus, name regions.Mod
 }
 
 // Expand returns a region's entries together with those of all its followers, sorted by name.
-func (x *Index) Expand(r *regions.Region) []regions.ModelStatus {
+func (x *Index) Expand(r *core.Region) []core.ModelStatus {
 	out := slices.Clone(r.Models)
 	for name := range x.All() {
 		if m := x.Entry(r.ID, r.Models, name); m != nil && FindEntry(r.Models, name) == nil {

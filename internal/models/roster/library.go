@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // maxPerRegion bounds the rosters kept for one region. Its agents watch the same pods, so they normally have one.
@@ -13,22 +13,22 @@ const maxPerRegion = 8
 
 // Want is a roster that a status refers to, and that this member lacks.
 type Want struct {
-	ID     regions.RosterID
-	Agent  regions.AgentID
-	Region regions.ID
+	ID     core.RosterID
+	Agent  core.AgentID
+	Region core.RegionID
 }
 
 // Library holds the rosters of all regions. The zero value is ready to use. It is not safe for concurrent use.
 type Library struct {
-	held  map[regions.ID][]*Roster
-	added map[regions.RosterID]*Roster // since the last Sync
+	held  map[core.RegionID][]*Roster
+	added map[core.RosterID]*Roster // since the last Sync
 	index *Index
 }
 
 // Sync selects the rosters that the live agents of each region refer to, and returns those that are missing. Until a
 // region's rosters are complete, its previous ones apply.
-func (l *Library) Sync(s regions.Snapshot, now time.Time) (wanted []Want) {
-	held := map[regions.ID][]*Roster{}
+func (l *Library) Sync(s core.Snapshot, now time.Time) (wanted []Want) {
+	held := map[core.RegionID][]*Roster{}
 	for region, all := range references(s) {
 		complete := true
 		for _, w := range all {
@@ -51,14 +51,14 @@ func (l *Library) Sync(s regions.Snapshot, now time.Time) (wanted []Want) {
 }
 
 // references returns the distinct rosters of each region's live agents, in a fixed order.
-func references(s regions.Snapshot) map[regions.ID][]Want {
-	out := map[regions.ID][]Want{}
-	live := map[regions.ID][]regions.AgentID{}
+func references(s core.Snapshot) map[core.RegionID][]Want {
+	out := map[core.RegionID][]Want{}
+	live := map[core.RegionID][]core.AgentID{}
 	for _, r := range s.Reports {
 		w := Want{r.Status.Roster, r.Status.Agent, r.Status.Region}
 		all := out[w.Region]
 		known := slices.ContainsFunc(all, func(other Want) bool { return other.ID == w.ID })
-		if w.ID == (regions.RosterID{}) || known || len(all) == maxPerRegion {
+		if w.ID == (core.RosterID{}) || known || len(all) == maxPerRegion {
 			continue
 		}
 		if live[w.Region] == nil {
@@ -86,13 +86,13 @@ func appendMissing(to, from []*Roster) []*Roster {
 // Add offers a roster to the next Sync, which keeps it only if a status refers to it.
 func (l *Library) Add(r *Roster) {
 	if l.added == nil {
-		l.added = map[regions.RosterID]*Roster{}
+		l.added = map[core.RosterID]*Roster{}
 	}
 	l.added[r.ID] = r
 }
 
 // Find returns the roster with an ID, or nil.
-func (l *Library) Find(id regions.RosterID) *Roster {
+func (l *Library) Find(id core.RosterID) *Roster {
 	for _, all := range l.held {
 		for _, r := range all {
 			if r.ID == id {

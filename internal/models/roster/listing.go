@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // ListingsOf returns the listings of a region's agents. There are none until their rosters have arrived.
-func ListingsOf(x *Index, region regions.ID) []*listing.Listing {
+func ListingsOf(x *Index, region core.RegionID) []*listing.Listing {
 	if x == nil {
 		return nil
 	}

@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestFollowersOutrankTheListing(t *testing.T) {
 	served := Names{
-		Models:   []regions.ModelStatus{{Name: "llama"}},
+		Models:   []core.ModelStatus{{Name: "llama"}},
 		Adapters: []Group{{Leader: "llama", Adapters: true, Followers: []Follower{{Name: "sql"}}}},
 	}
 	var folder Folder
@@ -23,7 +23,7 @@ func TestFollowersOutrankTheListing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		index := newIndex(map[regions.ID][]*Roster{"eu": {received}}, nil, time.Time{})
+		index := newIndex(map[core.RegionID][]*Roster{"eu": {received}}, nil, time.Time{})
 		arrived := reflect.DeepEqual(ListingsOf(index, "eu"), []*listing.Listing{served.Listing})
 		if !index.Knows("sql") || arrived != fits || (folded.ListingErr == nil) != fits {
 			t.Errorf("%d bytes: adapter known %t, listing arrived %t, error %v", len(root), index.Knows("sql"), arrived, folded.ListingErr)

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -29,15 +29,15 @@ const (
 
 // Follower is a name that shares the status of another.
 type Follower struct {
-	Name regions.ModelName `json:"name"`
-	Host string            `json:"host,omitempty"` // configured DNS label
+	Name core.ModelName `json:"name"`
+	Host string         `json:"host,omitempty"` // configured DNS label
 	// Fingerprint is unset for an adapter, which has that of its base model.
-	Fingerprint regions.Fingerprint `json:"fingerprint,omitzero"`
+	Fingerprint core.Fingerprint `json:"fingerprint,omitzero"`
 }
 
 // Group holds followers of one leader.
 type Group struct {
-	Leader regions.ModelName `json:"leader"`
+	Leader core.ModelName `json:"leader"`
 	// Adapters is set if the followers use the leader's slots. Otherwise they are idle models in the leader's condition.
 	Adapters  bool       `json:"adapters,omitempty"`
 	Followers []Follower `json:"followers"`
@@ -47,7 +47,7 @@ type Group struct {
 
 // Roster lists an agent's followers. It is immutable.
 type Roster struct {
-	ID      regions.RosterID
+	ID      core.RosterID
 	Encoded []byte // the groups as JSON, compressed with DEFLATE
 	Groups  []Group
 }
@@ -69,7 +69,7 @@ func New(groups []Group) (*Roster, error) {
 }
 
 // IDOf returns the ID of an encoded roster.
-func IDOf(encoded []byte) (id regions.RosterID) {
+func IDOf(encoded []byte) (id core.RosterID) {
 	sum := sha256.Sum256(encoded)
 	copy(id[:], sum[:])
 	return id
@@ -107,7 +107,7 @@ func check(groups []Group) error {
 			if err := checkName(f.Name); err != nil {
 				return err
 			}
-			if f.Host != "" && regions.ID(f.Host).Validate() != nil {
+			if f.Host != "" && core.RegionID(f.Host).Validate() != nil {
 				return fmt.Errorf("model %q: host %q is not a lower-case DNS label", f.Name, f.Host)
 			}
 		}
@@ -115,7 +115,7 @@ func check(groups []Group) error {
 	return nil
 }
 
-func checkName(name regions.ModelName) error {
+func checkName(name core.ModelName) error {
 	if name == "" || len(name) > maxName {
 		return fmt.Errorf("model name of %d bytes, want 1 to %d", len(name), maxName)
 	}

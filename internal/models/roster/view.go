@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // maxStandIns bounds the plans that are made for classes. The followers of smaller classes get the plan of a leader,
@@ -17,24 +17,24 @@ const maxStandIns = 64
 // name, for which [Project] adds entries to the snapshot.
 type View struct {
 	index *Index
-	own   map[regions.ModelName]bool // followers with a plan of their own
-	plans map[*class]regions.ModelName
+	own   map[core.ModelName]bool // followers with a plan of their own
+	plans map[*class]core.ModelName
 }
 
 // Project returns the snapshot to plan with, and the view that belongs to it. The names in apart share no plan, because
 // rules or overrides apply to them alone. Those in known keep their plans.
-func Project(s regions.Snapshot, x *Index, apart, known []regions.ModelName) (regions.Snapshot, *View) {
+func Project(s core.Snapshot, x *Index, apart, known []core.ModelName) (core.Snapshot, *View) {
 	if x == nil || len(x.members) == 0 {
 		return s, nil
 	}
-	v := &View{index: x, own: map[regions.ModelName]bool{}, plans: map[*class]regions.ModelName{}}
-	listers := map[regions.ModelName]int{} // regions with an entry
+	v := &View{index: x, own: map[core.ModelName]bool{}, plans: map[*class]core.ModelName{}}
+	listers := map[core.ModelName]int{} // regions with an entry
 	for _, r := range s.Regions() {
 		for i := range r.Models {
 			listers[r.Models[i].Name]++
 		}
 	}
-	var added []regions.ModelName
+	var added []core.ModelName
 	for _, name := range slices.Concat(slices.Collect(maps.Keys(listers)), apart, known) {
 		m, follows := x.members[name]
 		if !follows || v.own[name] {
@@ -49,7 +49,7 @@ func Project(s regions.Snapshot, x *Index, apart, known []regions.ModelName) (re
 		if len(v.plans) == maxStandIns {
 			break
 		}
-		first := slices.IndexFunc(c.names, func(name regions.ModelName) bool { return !v.own[name] })
+		first := slices.IndexFunc(c.names, func(name core.ModelName) bool { return !v.own[name] })
 		base := c.holders[0].Leader
 		sharesBase := c.isEverywhere(s, listers[base]) && !slices.Contains(apart, base) && !x.Knows(base)
 		if first >= 0 && !sharesBase {
@@ -61,7 +61,7 @@ func Project(s regions.Snapshot, x *Index, apart, known []regions.ModelName) (re
 }
 
 // isEverywhere reports whether a class consists of adapters of one base model, in all regions that list the model.
-func (c *class) isEverywhere(s regions.Snapshot, listers int) bool {
+func (c *class) isEverywhere(s core.Snapshot, listers int) bool {
 	return len(c.holders) == listers && !slices.ContainsFunc(c.holders, func(h Holder) bool {
 		r := s.Region(h.Region)
 		return !h.Adapter || h.Leader != c.holders[0].Leader || r == nil || FindEntry(r.Models, h.Leader) == nil
@@ -69,7 +69,7 @@ func (c *class) isEverywhere(s regions.Snapshot, listers int) bool {
 }
 
 // withEntries returns a snapshot in which the given followers have entries.
-func (x *Index) withEntries(s regions.Snapshot, names []regions.ModelName) regions.Snapshot {
+func (x *Index) withEntries(s core.Snapshot, names []core.ModelName) core.Snapshot {
 	if len(names) == 0 {
 		return s
 	}
@@ -90,11 +90,11 @@ func (x *Index) withEntries(s regions.Snapshot, names []regions.ModelName) regio
 		SortEntries(status.Models)
 		reports[i].Status = &status
 	}
-	return regions.NewSnapshot(reports)
+	return core.NewSnapshot(reports)
 }
 
 // Plan returns the name whose plan applies to a name.
-func (v *View) Plan(name regions.ModelName) regions.ModelName {
+func (v *View) Plan(name core.ModelName) core.ModelName {
 	if !v.Shares(name) {
 		return name
 	}
@@ -106,7 +106,7 @@ func (v *View) Plan(name regions.ModelName) regions.ModelName {
 }
 
 // Shares reports whether a name is a follower without a plan of its own. A stand-in's plan is that of its class.
-func (v *View) Shares(name regions.ModelName) bool { return v.Index().Knows(name) && !v.own[name] }
+func (v *View) Shares(name core.ModelName) bool { return v.Index().Knows(name) && !v.own[name] }
 
 // Index returns the followers.
 func (v *View) Index() *Index {
@@ -125,7 +125,7 @@ func (v *View) Equal(other *View) bool {
 }
 
 // Sharers returns the other names that regions list, and that have the plan of a name.
-func (v *View) Sharers(name regions.ModelName) (out []regions.ModelName) {
+func (v *View) Sharers(name core.ModelName) (out []core.ModelName) {
 	for other := range v.Index().All() {
 		if other != name && v.Plan(other) == name {
 			out = append(out, other)

@@ -5,23 +5,23 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // report returns the report of a region with the model llama, and its roster.
-func report(t *testing.T, region regions.ID, groups ...Group) (regions.Report, *Roster) {
+func report(t *testing.T, region core.RegionID, groups ...Group) (core.Report, *Roster) {
 	t.Helper()
 	r, err := New(groups)
 	if err != nil {
 		t.Fatal(err)
 	}
-	status := &regions.Status{Agent: regions.AgentID(region + "/a"), Region: region, Models: []regions.ModelStatus{model("llama")}, Roster: r.ID}
-	return regions.Report{Status: status, Heard: start}, r
+	status := &core.Status{Agent: core.AgentID(region + "/a"), Region: region, Models: []core.ModelStatus{model("llama")}, Roster: r.ID}
+	return core.Report{Status: status, Heard: start}, r
 }
 
-func snapshotOf(reports ...regions.Report) regions.Snapshot { return regions.NewSnapshot(reports) }
+func snapshotOf(reports ...core.Report) core.Snapshot { return core.NewSnapshot(reports) }
 
-func indexOf(s regions.Snapshot, rosters ...*Roster) *Index {
+func indexOf(s core.Snapshot, rosters ...*Roster) *Index {
 	var l Library
 	for _, r := range rosters {
 		l.Add(r)
@@ -37,24 +37,24 @@ func TestProject(t *testing.T) {
 	x := indexOf(s, euRoster, usRoster)
 	for _, c := range []struct {
 		what         string
-		apart, known []regions.ModelName
+		apart, known []core.ModelName
 		eu, us       string
-		plans        map[regions.ModelName]regions.ModelName
+		plans        map[core.ModelName]core.ModelName
 	}{
 		{
 			what: "adapters share plans",
 			eu:   "eu00000 llama", us: "llama",
-			plans: map[regions.ModelName]regions.ModelName{"all00007": "llama", "eu00007": "eu00000", "llama": "llama", "other": "other"},
+			plans: map[core.ModelName]core.ModelName{"all00007": "llama", "eu00007": "eu00000", "llama": "llama", "other": "other"},
 		},
 		{
-			what: "a rule for one adapter applies to no other", apart: []regions.ModelName{"eu00000"}, known: []regions.ModelName{"all00007"},
+			what: "a rule for one adapter applies to no other", apart: []core.ModelName{"eu00000"}, known: []core.ModelName{"all00007"},
 			eu: "all00007 eu00000 eu00001 llama", us: "all00007 llama",
-			plans: map[regions.ModelName]regions.ModelName{"eu00000": "eu00000", "eu00007": "eu00001", "all00007": "all00007", "all00008": "llama"},
+			plans: map[core.ModelName]core.ModelName{"eu00000": "eu00000", "eu00007": "eu00001", "all00007": "all00007", "all00008": "llama"},
 		},
 		{
-			what: "a rule for the base model applies to no adapter", apart: []regions.ModelName{"llama"},
+			what: "a rule for the base model applies to no adapter", apart: []core.ModelName{"llama"},
 			eu: "all00000 eu00000 llama", us: "all00000 llama",
-			plans: map[regions.ModelName]regions.ModelName{"all00007": "all00000"},
+			plans: map[core.ModelName]core.ModelName{"all00007": "all00000"},
 		},
 	} {
 		planned, view := Project(s, x, c.apart, c.known)
@@ -73,9 +73,9 @@ func TestProject(t *testing.T) {
 }
 
 func TestAnEntryAnywhereGivesAPlanEverywhere(t *testing.T) {
-	eu, r := report(t, "eu", Group{Leader: "llama", Followers: []Follower{{Name: "m", Fingerprint: regions.Fingerprint{Version: 3}}}})
+	eu, r := report(t, "eu", Group{Leader: "llama", Followers: []Follower{{Name: "m", Fingerprint: core.Fingerprint{Version: 3}}}})
 	eu.Status.Models[0].InFlight = 5
-	us := regions.Report{Status: &regions.Status{Agent: "us/a", Region: "us", Models: []regions.ModelStatus{model("m")}}}
+	us := core.Report{Status: &core.Status{Agent: "us/a", Region: "us", Models: []core.ModelStatus{model("m")}}}
 	s := snapshotOf(eu, us)
 	planned, view := Project(s, indexOf(s, r), nil, nil)
 	m := planned.Region("eu").Model("m")
@@ -86,7 +86,7 @@ func TestAnEntryAnywhereGivesAPlanEverywhere(t *testing.T) {
 
 func TestPlansAreBounded(t *testing.T) {
 	const count = 10 // regions, and bits of a name's number that say which of them have it
-	var reports []regions.Report
+	var reports []core.Report
 	var rosters []*Roster
 	for bit := range count {
 		g := Group{Leader: "llama", Adapters: true}
@@ -95,12 +95,12 @@ func TestPlansAreBounded(t *testing.T) {
 				g.Followers = append(g.Followers, Follower{Name: numbered("a", i)})
 			}
 		}
-		rep, r := report(t, regions.ID(fmt.Sprint("r", bit)), g)
+		rep, r := report(t, core.RegionID(fmt.Sprint("r", bit)), g)
 		reports, rosters = append(reports, rep), append(rosters, r)
 	}
 	s := snapshotOf(reports...)
 	_, view := Project(s, indexOf(s, rosters...), nil, nil)
-	plans := map[regions.ModelName]bool{}
+	plans := map[core.ModelName]bool{}
 	for name := range view.Index().All() {
 		plans[view.Plan(name)] = true
 	}
@@ -110,9 +110,9 @@ func TestPlansAreBounded(t *testing.T) {
 }
 
 func TestNamesBeyondTheFleetLimitAreReported(t *testing.T) {
-	var reports []regions.Report
+	var reports []core.Report
 	var rosters []*Roster
-	for _, region := range []regions.ID{"a", "b", "c"} {
+	for _, region := range []core.RegionID{"a", "b", "c"} {
 		rep, r := report(t, region, adapters("llama", string(region), 11_000))
 		reports, rosters = append(reports, rep), append(rosters, r)
 	}
@@ -137,7 +137,7 @@ func TestLibraryOverTime(t *testing.T) {
 	}
 
 	l.Add(secondRoster)
-	replaced := regions.Report{Status: &regions.Status{Agent: "eu/old", Region: "eu", Roster: regions.RosterID{1}}, Heard: start.Add(-time.Minute)}
+	replaced := core.Report{Status: &core.Status{Agent: "eu/old", Region: "eu", Roster: core.RosterID{1}}, Heard: start.Add(-time.Minute)}
 	s := snapshotOf(second, replaced)
 	if wanted := l.Sync(s, start); len(wanted) > 0 {
 		t.Errorf("wants %v", wanted)

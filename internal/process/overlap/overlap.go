@@ -8,7 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Gateway is an agent outside any fleet. Its methods are safe for concurrent use.
@@ -39,7 +39,7 @@ type Gateway interface {
 // Activity is what keeps a gateway from stopping.
 type Activity struct {
 	Requests, Connections int
-	Loads                 []regions.PodLoad
+	Loads                 []core.PodLoad
 	// Limit is how long a shutdown waits for them.
 	Limit time.Duration
 }
@@ -51,15 +51,15 @@ type Update struct {
 	// Counts holds the counts for limits, by ledger. Merging them twice changes nothing.
 	Counts map[string]Counts `json:"counts"`
 	// Serving is the number of pods that take requests, for each model that has any.
-	Serving map[regions.ModelName]int `json:"serving"`
+	Serving map[core.ModelName]int `json:"serving"`
 	// CacheChanges says where prompts were sent since the last update. Like CachePart, it is decoded separately, so that damage
 	// cannot fail a restart.
 	CacheChanges json.RawMessage `json:"cache_changes,omitempty"`
 
 	// Only the old process sends these.
-	Loads     []regions.PodLoad `json:"loads,omitempty"`
-	Records   []usage.Record    `json:"records,omitempty"`
-	CachePart json.RawMessage   `json:"cache_part,omitempty"`
+	Loads     []core.PodLoad  `json:"loads,omitempty"`
+	Records   []usage.Record  `json:"records,omitempty"`
+	CachePart json.RawMessage `json:"cache_part,omitempty"`
 }
 
 // Counts is the news of one [quota.Ledger].

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -31,7 +31,7 @@ const (
 // value is ready to use, and it is safe for concurrent use.
 type Budgets struct {
 	mu     sync.Mutex
-	models map[regions.ModelName]*budget
+	models map[core.ModelName]*budget
 }
 
 type budget struct {
@@ -40,11 +40,11 @@ type budget struct {
 	lastWin time.Time
 }
 
-func (b *Budgets) with(model regions.ModelName, use func(*budget)) {
+func (b *Budgets) with(model core.ModelName, use func(*budget)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.models == nil {
-		b.models = map[regions.ModelName]*budget{}
+		b.models = map[core.ModelName]*budget{}
 	}
 	if b.models[model] == nil {
 		b.models[model] = &budget{balance: stake / 2}
@@ -53,17 +53,17 @@ func (b *Budgets) with(model regions.ModelName, use func(*budget)) {
 }
 
 // Earn records time for which the model's requests have run.
-func (b *Budgets) Earn(model regions.ModelName, work time.Duration) {
+func (b *Budgets) Earn(model core.ModelName, work time.Duration) {
 	b.with(model, func(m *budget) { m.balance = min(m.balance+work/workPerWaste, maxSaved) })
 }
 
 // Begin records that a copy has a slot, until [Budgets.End].
-func (b *Budgets) Begin(model regions.ModelName) {
+func (b *Budgets) Begin(model core.ModelName) {
 	b.with(model, func(m *budget) { m.running++ })
 }
 
 // End records that a copy has delivered first, if won is set, or has ended otherwise.
-func (b *Budgets) End(now time.Time, model regions.ModelName, won bool) {
+func (b *Budgets) End(now time.Time, model core.ModelName, won bool) {
 	b.with(model, func(m *budget) {
 		m.running--
 		if won {
@@ -73,12 +73,12 @@ func (b *Budgets) End(now time.Time, model regions.ModelName, won bool) {
 }
 
 // Waste charges the time for which needless copies have run.
-func (b *Budgets) Waste(model regions.ModelName, ran time.Duration) {
+func (b *Budgets) Waste(model core.ModelName, ran time.Duration) {
 	b.with(model, func(m *budget) { m.balance -= ran })
 }
 
 // Credit returns the state of the model's budget.
-func (b *Budgets) Credit(now time.Time, model regions.ModelName) Credit {
+func (b *Budgets) Credit(now time.Time, model core.ModelName) Credit {
 	credit := Ample
 	b.with(model, func(m *budget) {
 		switch {
@@ -92,8 +92,8 @@ func (b *Budgets) Credit(now time.Time, model regions.ModelName) Credit {
 }
 
 // Forget frees the unused budgets of removed models.
-func (b *Budgets) Forget(isRemoved func(regions.ModelName) bool) {
+func (b *Budgets) Forget(isRemoved func(core.ModelName) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	maps.DeleteFunc(b.models, func(name regions.ModelName, m *budget) bool { return isRemoved(name) && m.running == 0 })
+	maps.DeleteFunc(b.models, func(name core.ModelName, m *budget) bool { return isRemoved(name) && m.running == 0 })
 }

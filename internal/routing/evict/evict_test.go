@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestDecide(t *testing.T) {
@@ -68,22 +68,22 @@ func TestDecide(t *testing.T) {
 }
 
 func TestPeerHealth(t *testing.T) {
-	ready := regions.PodCounts{Ready: 1}
+	ready := core.PodCounts{Ready: 1}
 	for name, c := range map[string]struct {
-		agents []regions.ModelStatus
+		agents []core.ModelStatus
 		want   Health
 	}{
 		"no report":            {nil, Working},
-		"pods work":            {[]regions.ModelStatus{{Pods: ready}}, Working},
-		"pods drain":           {[]regions.ModelStatus{{Pods: regions.PodCounts{Draining: 1}}}, Working},
-		"pods are silent":      {[]regions.ModelStatus{{Pods: ready, Failing: SilentShare}}, Silent},
-		"no pod answers":       {[]regions.ModelStatus{{Pods: regions.PodCounts{Gone: 1}}}, Unanswering},
-		"one agent has no pod": {[]regions.ModelStatus{{}, {Pods: ready}}, Working},
+		"pods work":            {[]core.ModelStatus{{Pods: ready}}, Working},
+		"pods drain":           {[]core.ModelStatus{{Pods: core.PodCounts{Draining: 1}}}, Working},
+		"pods are silent":      {[]core.ModelStatus{{Pods: ready, Failing: SilentShare}}, Silent},
+		"no pod answers":       {[]core.ModelStatus{{Pods: core.PodCounts{Gone: 1}}}, Unanswering},
+		"one agent has no pod": {[]core.ModelStatus{{}, {Pods: ready}}, Working},
 	} {
-		var fleet regions.Snapshot
+		var fleet core.Snapshot
 		for _, m := range c.agents {
 			m.Name = "llama"
-			fleet.Reports = append(fleet.Reports, regions.Report{Status: &regions.Status{Region: "there", Models: []regions.ModelStatus{m}}})
+			fleet.Reports = append(fleet.Reports, core.Report{Status: &core.Status{Region: "there", Models: []core.ModelStatus{m}}})
 		}
 		if got := PeerHealth(fleet, "there", "llama"); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)

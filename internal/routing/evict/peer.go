@@ -1,13 +1,13 @@
 package evict
 
-import "github.com/rhumb-lb/rhumb/regions"
+import "github.com/rhumb-lb/rhumb/internal/core"
 
-// SilentShare is the value of [regions.ModelStatus.Failing] while a model's pods are silent. Directors of every release
+// SilentShare is the value of [core.ModelStatus.Failing] while a model's pods are silent. Directors of every release
 // then send its clients elsewhere, but do not report it as failing.
-const SilentShare = regions.Whole - 1
+const SilentShare = core.Whole - 1
 
 // PeerHealth returns the health of a model in another region, which is the best that any of its agents reports.
-func PeerHealth(fleet regions.Snapshot, region regions.ID, model regions.ModelName) Health {
+func PeerHealth(fleet core.Snapshot, region core.RegionID, model core.ModelName) Health {
 	best, reported := Unanswering, false
 	for _, r := range fleet.Reports {
 		if r.Status.Region != region {

@@ -3,7 +3,7 @@ package soonest
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Request describes the request to place.
@@ -26,7 +26,7 @@ type Request struct {
 
 // Region describes the home region or a target, as the request would find it.
 type Region struct {
-	ID regions.ID
+	ID core.RegionID
 	// RTT is the round trip to the region, and Upload the further time that the request's body would take.
 	RTT, Upload time.Duration
 
@@ -35,7 +35,7 @@ type Region struct {
 	// Service is how long a request holds its slot on average, or 0 if that is unknown.
 	Service time.Duration
 	// Speed is that of the pods, whatever their load.
-	Speed regions.Speed
+	Speed core.Speed
 	// Pods counts the pods in rotation, and Requests the requests that they have or will get. Sent is how many of those
 	// the home region has sent, less those that it has from there. Cold is how many it has sent with long prompts that were new there.
 	Pods, Requests, Sent, Cold float64

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const ms = time.Millisecond
@@ -72,9 +72,9 @@ func (s *scene) setBusyDocument() {
 
 // setPaces gives the time that each region's pods take for the same work.
 func (s *scene) setPaces(home, target int) {
-	speed := func(t int) regions.Speed {
+	speed := func(t int) core.Speed {
 		pace := time.Duration(t) * ms
-		return regions.Speed{Paces: [4]time.Duration{pace, pace, pace, pace}, Took: 1}
+		return core.Speed{Paces: [4]time.Duration{pace, pace, pace, pace}, Took: 1}
 	}
 	s.home.Speed, s.target.Speed = speed(home), speed(target)
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // While the caches are short of room, a text that many requests share is kept in as few regions as its demand needs: its keepers.
@@ -52,7 +52,7 @@ type Text struct {
 
 // Keepers chooses the keepers of one model's texts at one gateway. The zero value is ready to use.
 type Keepers struct {
-	surplus map[regions.ID]float64 // the requests that each region has got beyond its share
+	surplus map[core.RegionID]float64 // the requests that each region has got beyond its share
 }
 
 // Mark sets the field Keeps of the text's keepers, unless it needs all regions. isNew means that the request has not been counted yet.
@@ -94,7 +94,7 @@ func (k *Keepers) claim(text uint64, region *Region) float64 {
 
 func (k *Keepers) count(among []*Region, keepers int) {
 	if k.surplus == nil {
-		k.surplus = map[regions.ID]float64{}
+		k.surplus = map[core.RegionID]float64{}
 	}
 	var room float64
 	for _, r := range among {

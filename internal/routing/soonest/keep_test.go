@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func threeRegions() []Region {
@@ -15,7 +15,7 @@ func threeRegions() []Region {
 }
 
 // keepersOf returns the sorted keepers of a text, as the gateway of the first region sees them.
-func keepersOf(k *Keepers, text Text, fleet []Region, isNew bool) (ids []regions.ID) {
+func keepersOf(k *Keepers, text Text, fleet []Region, isNew bool) (ids []core.RegionID) {
 	fleet = slices.Clone(fleet)
 	k.Mark(text, &fleet[0], fleet[1:], isNew)
 	for _, r := range fleet {
@@ -32,7 +32,7 @@ func TestGatewaysAgreeOnKeepersAndALossMovesOnlyItsTexts(t *testing.T) {
 	fleet[0].Pods = 8
 	reversed := slices.Clone(fleet)
 	slices.Reverse(reversed)
-	kept := map[regions.ID]int{}
+	kept := map[core.RegionID]int{}
 	for key := range uint64(4000) {
 		text := Text{Key: key}
 		keeper := keepersOf(new(Keepers), text, fleet, false)
@@ -71,7 +71,7 @@ func TestAFewTextsAreDividedByTheFreeRoom(t *testing.T) {
 	fleet := threeRegions()
 	fleet[1].Free, fleet[2].Free = 0.5, 0.5
 	for seed := range uint64(20) {
-		r, k, got := rand.New(rand.NewPCG(seed, 0)), new(Keepers), map[regions.ID]float64{}
+		r, k, got := rand.New(rand.NewPCG(seed, 0)), new(Keepers), map[core.RegionID]float64{}
 		for i := range 1500 {
 			if keeper := keepersOf(k, Text{Key: 100*seed + r.Uint64N(30)}, fleet, true); i >= 500 {
 				got[keeper[0]] += 0.001

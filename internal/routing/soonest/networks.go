@@ -3,25 +3,25 @@ package soonest
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // forgottenTurns is the faded count of turns at which a network's conversations have ended: five minutes after a single turn.
 const forgottenTurns = 1.0 / 1024
 
 // conversingNetworks tracks the first few client networks that hold conversations. Unused entries have no tag.
-type conversingNetworks [len(regions.NetworkTags{})]network
+type conversingNetworks [len(core.NetworkTags{})]network
 
 // network counts a network's turns and requests, and the requests of all networks since its first turn.
 type network struct {
-	tag                  regions.NetworkTag
+	tag                  core.NetworkTag
 	turns, requests, all float64
 	// share is its part of all requests as of its latest one. A network that was too busy to stay must not seem quiet once it has moved.
 	share float64
 }
 
 func (c *conversingNetworks) count(sample Sample) {
-	find := func(tag regions.NetworkTag) int {
+	find := func(tag core.NetworkTag) int {
 		return slices.IndexFunc(c[:], func(n network) bool { return n.tag == tag })
 	}
 	if sample.ReliesOnCache && find(sample.Network) < 0 {
@@ -55,7 +55,7 @@ func (c *conversingNetworks) fade(kept float64) {
 
 // tags returns the networks that should stay in the region. They send at most half of its requests, so that directors can still
 // move the load.
-func (c *conversingNetworks) tags() (tags regions.NetworkTags) {
+func (c *conversingNetworks) tags() (tags core.NetworkTags) {
 	var held float64
 	for _, n := range c {
 		if n.tag != 0 && held+n.share <= 0.5 {

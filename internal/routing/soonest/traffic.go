@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -32,7 +32,7 @@ const (
 
 // Sample describes a request from one of the region's own clients.
 type Sample struct {
-	Network                   regions.NetworkTag
+	Network                   core.NetworkTag
 	IsPortable, ReliesOnCache bool
 }
 
@@ -67,7 +67,7 @@ func (t *Traffic) Count(sample Sample) {
 }
 
 // Describe sets the fields Portable, Anchor and Conversing of the model's status. Call it every few seconds or more often.
-func (t *Traffic) Describe(now time.Time, status *regions.ModelStatus) {
+func (t *Traffic) Describe(now time.Time, status *core.ModelStatus) {
 	if !t.faded.IsZero() {
 		kept := math.Exp2(-max(0, now.Sub(t.faded).Seconds()) / countHalfLife.Seconds())
 		t.all *= kept
@@ -86,13 +86,13 @@ func (t *Traffic) Describe(now time.Time, status *regions.ModelStatus) {
 		t.isFast = service < fastBelow || t.isFast && service < slowFrom
 	}
 	status.Portable = !t.isStuck && !t.isFast
-	status.Anchor = regions.Permille(math.Round(t.anchorSteps * anchorStep * float64(regions.Whole)))
+	status.Anchor = core.Permille(math.Round(t.anchorSteps * anchorStep * float64(core.Whole)))
 	status.Conversing = t.networks.tags()
 }
 
 // ExemptSessions clears the field Portable of each model whose balancing algorithm keeps sessions on their pods by a hash. Its
 // gateway does not recognize conversations, and would scatter a session's requests over the regions.
-func ExemptSessions(models []regions.ModelStatus, algorithmOf func(regions.ModelName) string) {
+func ExemptSessions(models []core.ModelStatus, algorithmOf func(core.ModelName) string) {
 	for i := range models {
 		if slices.Contains([]string{"hash", "ip-hash", "uri-hash"}, algorithmOf(models[i].Name)) {
 			models[i].Portable = false

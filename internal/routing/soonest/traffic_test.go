@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestPortabilityFollowsTheRequestsWithoutFlapping(t *testing.T) {
@@ -28,7 +28,7 @@ func TestPortabilityFollowsTheRequestsWithoutFlapping(t *testing.T) {
 		{"nearly fast again", 1, 0, 2200 * ms, false},
 		{"slow", 1, 0, 3 * time.Second, true},
 	} {
-		status := regions.ModelStatus{Residence: regions.MicrosOf(phase.service)}
+		status := core.ModelStatus{Residence: core.MicrosOf(phase.service)}
 		for range 300 {
 			now = now.Add(time.Second)
 			for i := range phase.portable + phase.stuck {
@@ -40,7 +40,7 @@ func TestPortabilityFollowsTheRequestsWithoutFlapping(t *testing.T) {
 			t.Errorf("%s: portable is %t", phase.name, status.Portable)
 		}
 	}
-	var status regions.ModelStatus
+	var status core.ModelStatus
 	traffic.Count(Sample{})
 	if traffic.Describe(now, &status); !status.Portable {
 		t.Error("one request has made the model stuck")
@@ -48,7 +48,7 @@ func TestPortabilityFollowsTheRequestsWithoutFlapping(t *testing.T) {
 }
 
 // feed counts ten requests a second for seven minutes, and returns the last status.
-func feed(traffic *Traffic, sample func(i int) Sample) (status regions.ModelStatus) {
+func feed(traffic *Traffic, sample func(i int) Sample) (status core.ModelStatus) {
 	for i := range 4200 {
 		traffic.Count(sample(i))
 		traffic.Describe(traffic.faded.Add(100*ms), &status)
@@ -61,7 +61,7 @@ func TestAnchorFollowsTheConversationsThatCanBeForwarded(t *testing.T) {
 	for _, phase := range []struct {
 		oneIn, history int // of the requests, and its bytes
 		stuckInTen     int
-		want           regions.Permille
+		want           core.Permille
 	}{{1, 2000, 0, 0}, {50, 50_000, 0, 100}, {4, 50_000, 0, 1000}, {4, 50_000, 4, 600}, {1, 50_000, 10, 0}, {12, 50_000, 0, 400}, {5000, 50_000, 0, 0}} {
 		status := feed(&traffic, func(i int) Sample {
 			elsewhere := Region{Continues: i%phase.oneIn == 0, Cached: phase.history}
@@ -95,11 +95,11 @@ func TestOnlyAFewConversingNetworksStay(t *testing.T) {
 		{"its conversation has ended", func(i int) (int, bool) { return i % 50, false }, 0},
 		{"one that sends most requests", func(i int) (int, bool) { return max(0, i%50-40), i%50 == 0 }, 0},
 		{"all of five", func(i int) (int, bool) { return i % 5, true }, 2},
-		{"all of 50", func(i int) (int, bool) { return i % 50, true }, len(regions.NetworkTags{})},
+		{"all of 50", func(i int) (int, bool) { return i % 50, true }, len(core.NetworkTags{})},
 	} {
 		status := feed(&traffic, func(i int) Sample {
 			network, isTurn := phase.sample(i)
-			return Sample{Network: regions.NetworkTag(1 + network), ReliesOnCache: isTurn}
+			return Sample{Network: core.NetworkTag(1 + network), ReliesOnCache: isTurn}
 		})
 		if got := status.Conversing.All(); len(got) != phase.want || phase.want == 1 && got[0] != 8 {
 			t.Errorf("%s: the networks %v stay, want %d of them", phase.name, got, phase.want)

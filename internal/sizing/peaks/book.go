@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/sizing/podspeed"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requestrecords"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -35,17 +35,17 @@ type Book struct {
 	mu       sync.Mutex
 	kept     stored
 	meter    meter
-	snapshot regions.Snapshot
+	snapshot core.Snapshot
 	names    *names.Table
 	gameDay  Period // the latest
 	isFull   bool   // a model was left out
 }
 
 type modelRecord struct {
-	Used    time.Time                  `json:"used"`
-	Shape   Shape                      `json:"shape"` // of the latest requests
-	Minutes []Peak                     `json:"days"`  // see thin
-	Pools   map[regions.ID]*poolRecord `json:"regions"`
+	Used    time.Time                     `json:"used"`
+	Shape   Shape                         `json:"shape"` // of the latest requests
+	Minutes []Peak                        `json:"days"`  // see thin
+	Pools   map[core.RegionID]*poolRecord `json:"regions"`
 
 	hasUnread bool
 	read      time.Time
@@ -64,7 +64,7 @@ type poolRecord struct {
 }
 
 // Sample records the statuses, and returns the models whose latest requests [Book.Learn] should now be given.
-func (b *Book) Sample(now time.Time, s regions.Snapshot) (due []regions.ModelName) {
+func (b *Book) Sample(now time.Time, s core.Snapshot) (due []core.ModelName) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.snapshot = s
@@ -76,7 +76,7 @@ func (b *Book) Sample(now time.Time, s regions.Snapshot) (due []regions.ModelNam
 		if b.kept.Models[name] == nil && !b.makeRoomLocked(now) {
 			continue
 		}
-		m := cmp.Or(b.kept.Models[name], &modelRecord{Pools: map[regions.ID]*poolRecord{}})
+		m := cmp.Or(b.kept.Models[name], &modelRecord{Pools: map[core.RegionID]*poolRecord{}})
 		m.Used = now
 		m.hasUnread = true
 		b.kept.Models[name] = m
@@ -86,7 +86,7 @@ func (b *Book) Sample(now time.Time, s regions.Snapshot) (due []regions.ModelNam
 			due = append(due, name)
 		}
 	}
-	slices.SortFunc(due, func(x, y regions.ModelName) int {
+	slices.SortFunc(due, func(x, y core.ModelName) int {
 		return cmp.Or(b.kept.Models[x].read.Compare(b.kept.Models[y].read), cmp.Compare(x, y))
 	})
 	return due[:min(len(due), readsPerStep)]
@@ -95,7 +95,7 @@ func (b *Book) Sample(now time.Time, s regions.Snapshot) (due []regions.ModelNam
 // pace tells whether a model's requests may have changed.
 type pace struct{ rate, serviceTime, batchWork float64 }
 
-func (b *Book) paceLocked(name regions.ModelName) pace {
+func (b *Book) paceLocked(name core.ModelName) pace {
 	p := pace{rate: b.meter.current(name)}
 	for _, r := range b.snapshot.Regions() {
 		if m := r.Model(name); m != nil {
@@ -114,7 +114,7 @@ func (b *Book) makeRoomLocked(now time.Time) bool {
 		return true
 	}
 	b.isFull = true
-	oldest := slices.MinFunc(slices.Collect(maps.Keys(all)), func(x, y regions.ModelName) int { return all[x].Used.Compare(all[y].Used) })
+	oldest := slices.MinFunc(slices.Collect(maps.Keys(all)), func(x, y core.ModelName) int { return all[x].Used.Compare(all[y].Used) })
 	if now.Sub(all[oldest].Used) > idleFor {
 		delete(all, oldest)
 	}
@@ -132,7 +132,7 @@ func (m *modelRecord) isDue(now time.Time, p pace) bool {
 }
 
 // Learn takes every region's latest records of a model that [Book.Sample] has just returned.
-func (b *Book) Learn(now time.Time, name regions.ModelName, latest []usage.Request) {
+func (b *Book) Learn(now time.Time, name core.ModelName, latest []usage.Request) {
 	latest = requestrecords.Inferences(latest, string(name))
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -153,7 +153,7 @@ func (b *Book) Learn(now time.Time, name regions.ModelName, latest []usage.Reque
 		m.keys = keysOf(now, recent, &m.Shape)
 	}
 	for _, p := range b.statedPoolsLocked(name) {
-		id := regions.ID(p.Region)
+		id := core.RegionID(p.Region)
 		record := cmp.Or(m.Pools[id], new(poolRecord))
 		m.Pools[id] = record
 		runs := p.Runs(latest, b.snapshot.Region(id).Model(name).InFlight)
@@ -168,7 +168,7 @@ func (b *Book) Learn(now time.Time, name regions.ModelName, latest []usage.Reque
 }
 
 // coversLocked reports whether there are records from each region that has a tenth of a model's requests.
-func (b *Book) coversLocked(name regions.ModelName, latest []usage.Request) bool {
+func (b *Book) coversLocked(name core.ModelName, latest []usage.Request) bool {
 	byRegion, total := b.meter.rates(name)
 	for region, rate := range byRegion {
 		if rate > total/10 && !slices.ContainsFunc(latest, func(r usage.Request) bool { return r.Region == string(region) }) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 var noon = time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)
@@ -16,19 +16,19 @@ var noon = time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)
 type rig struct {
 	*Book
 	now    time.Time
-	status regions.ModelStatus
+	status core.ModelStatus
 	answer int64
 	reads  int
 	flood  int // how many of each second's requests are from the key "flood"
 }
 
 func newRig() *rig {
-	return &rig{Book: new(Book), now: noon, answer: 1, status: regions.ModelStatus{Name: "m", Slots: regions.Slots(1), Pods: regions.PodCounts{Ready: 1}}}
+	return &rig{Book: new(Book), now: noon, answer: 1, status: core.ModelStatus{Name: "m", Slots: core.Slots(1), Pods: core.PodCounts{Ready: 1}}}
 }
 
-func (r *rig) sample(models ...regions.ModelStatus) []regions.ModelName {
+func (r *rig) sample(models ...core.ModelStatus) []core.ModelName {
 	r.now = r.now.Add(Step)
-	return r.Sample(r.now, regions.NewSnapshot([]regions.Report{{Heard: r.now, Status: &regions.Status{Agent: "a", Region: "eu", Models: models}}}))
+	return r.Sample(r.now, core.NewSnapshot([]core.Report{{Heard: r.now, Status: &core.Status{Agent: "a", Region: "eu", Models: models}}}))
 }
 
 // run lets so many requests a second complete, and join the queue.
@@ -52,7 +52,7 @@ func (r *rig) run(d time.Duration, completed, queued int) {
 			r.Learn(r.now, name, latest)
 			r.reads++
 		}
-		r.NotePeaks(r.now, func(regions.ModelName) []Place { return nil })
+		r.NotePeaks(r.now, func(core.ModelName) []Place { return nil })
 	}
 }
 
@@ -142,9 +142,9 @@ func TestAFullBookReplacesOnlyIdleModels(t *testing.T) {
 		r.run(2*time.Minute, 5, 0)
 		r.now = r.now.Add(idle)
 		for completions := range uint64(2) {
-			var many []regions.ModelStatus
+			var many []core.ModelStatus
 			for i := range maxModels {
-				many = append(many, regions.ModelStatus{Name: regions.ModelName(fmt.Sprint(i)), Completions: completions})
+				many = append(many, core.ModelStatus{Name: core.ModelName(fmt.Sprint(i)), Completions: completions})
 			}
 			r.sample(many...)
 		}
@@ -155,11 +155,11 @@ func TestAFullBookReplacesOnlyIdleModels(t *testing.T) {
 }
 
 func TestProvenSlots(t *testing.T) {
-	for want, m := range map[string]regions.ModelStatus{
-		"32 true":  {Slots: 32, SlotsSource: regions.SlotsConfigured},
-		"20 true":  {Slots: 32, SlotsSource: regions.SlotsLearned, Proven: 20},
-		"12 false": {Slots: 32, SlotsSource: regions.SlotsLearned, Proven: 12, Unproven: true},
-		"16 false": {Slots: 32, SlotsSource: regions.SlotsLearned}, // release 0.5.0
+	for want, m := range map[string]core.ModelStatus{
+		"32 true":  {Slots: 32, SlotsSource: core.SlotsConfigured},
+		"20 true":  {Slots: 32, SlotsSource: core.SlotsLearned, Proven: 20},
+		"12 false": {Slots: 32, SlotsSource: core.SlotsLearned, Proven: 12, Unproven: true},
+		"16 false": {Slots: 32, SlotsSource: core.SlotsLearned}, // release 0.5.0
 	} {
 		if slots, isLimit := ProvenSlots(&m); fmt.Sprint(int(slots), isLimit) != want {
 			t.Errorf("got %d %t, want %s", slots, isLimit, want)

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Lookback is how long a use or a peak counts for a [Load].
@@ -37,7 +37,7 @@ type Load struct {
 func (l Load) Highest() Load { return *cmp.Or(l.Peak, &l) }
 
 // Loads returns the load of every model, or nil until rates are known. An alias or adapter has that of its model.
-func (b *Book) Loads() map[regions.ModelName]Load {
+func (b *Book) Loads() map[core.ModelName]Load {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.meter.steps) == 0 {
@@ -51,13 +51,13 @@ func (b *Book) Loads() map[regions.ModelName]Load {
 	}
 	present := b.presentLocked()
 	recorded, mixes, _ := b.peaksLocked(since, Exclusion{})
-	usesOf := func(name regions.ModelName, minutes []requirements.Minute) []requirements.Use {
+	usesOf := func(name core.ModelName, minutes []requirements.Minute) []requirements.Use {
 		if len(rows[name]) == 0 {
 			return nil
 		}
 		return b.fleetLocked().Of(name, rows[name], minutes)
 	}
-	loadOf := func(name regions.ModelName) Load {
+	loadOf := func(name core.ModelName) Load {
 		record := cmp.Or(b.kept.Models[name], new(modelRecord))
 		now := find(present, name)
 		out := Load{
@@ -75,7 +75,7 @@ func (b *Book) Loads() map[regions.ModelName]Load {
 		}
 		return out
 	}
-	out := map[regions.ModelName]Load{}
+	out := map[core.ModelName]Load{}
 	for _, r := range b.snapshot.Regions() {
 		for i := range r.Models {
 			m := &r.Models[i]
@@ -90,7 +90,7 @@ func (b *Book) Loads() map[regions.ModelName]Load {
 }
 
 // find returns the named model among the sorted ones, or an empty one.
-func find(all []Model, name regions.ModelName) *Model {
+func find(all []Model, name core.ModelName) *Model {
 	if at, found := slices.BinarySearchFunc(all, string(name), func(m Model, name string) int { return cmp.Compare(m.Name, name) }); found {
 		return &all[at]
 	}
@@ -112,11 +112,11 @@ func (b *Book) presentLocked() (out []Model) {
 // presentPoolsLocked returns the pools of a present load, corrected by what they are seen to complete.
 func (b *Book) presentPoolsLocked(m *Model) []Pool {
 	const implausible = 1.3 // times the fitted throughput
-	name := regions.ModelName(m.Name)
+	name := core.ModelName(m.Name)
 	served, _ := b.meter.rates(name)
 	for i := range m.Pools {
 		p := &m.Pools[i]
-		region := b.snapshot.Region(regions.ID(p.Region))
+		region := b.snapshot.Region(core.RegionID(p.Region))
 		if region.Model(name).Queued == 0 && served[region.ID] > implausible*p.Throughput {
 			p.Throughput = served[region.ID]
 			p.Ceiling = 0
@@ -128,14 +128,14 @@ func (b *Book) presentPoolsLocked(m *Model) []Pool {
 }
 
 // statedPoolsLocked returns a model's pools as the agents describe them.
-func (b *Book) statedPoolsLocked(name regions.ModelName) []Pool {
+func (b *Book) statedPoolsLocked(name core.ModelName) []Pool {
 	out := []Pool{}
 	for _, r := range b.snapshot.Regions() {
 		if m := r.Model(name); m != nil && m.Pods.Taking() > 0 {
 			slots, isLimit := ProvenSlots(m)
 			pods := m.Pods.Taking()
 			out = append(out, Pool{
-				Region: string(r.ID), Pods: pods, Slots: max(1, float64(slots)/float64(regions.Slots(pods))),
+				Region: string(r.ID), Pods: pods, Slots: max(1, float64(slots)/float64(core.Slots(pods))),
 				Unproven: !isLimit, NextBatch: isLimit && m.Slots >= 2*slots, CacheTokens: float64(m.CacheTokens / uint64(pods)),
 				ProvenCache: float64(ProvenCache(m) / uint64(pods)), CacheUnproven: m.CacheUnproven,
 			})
@@ -145,11 +145,11 @@ func (b *Book) statedPoolsLocked(name regions.ModelName) []Pool {
 }
 
 // poolsLocked returns a model's pools with their speeds, as if it had them to itself.
-func (b *Book) poolsLocked(name regions.ModelName, shape Shape) []Pool {
+func (b *Book) poolsLocked(name core.ModelName, shape Shape) []Pool {
 	out := b.statedPoolsLocked(name)
 	for i := range out {
 		p := &out[i]
-		id := regions.ID(p.Region)
+		id := core.RegionID(p.Region)
 		p.Fit(&cmp.Or(b.kept.Models[name].Pools[id], new(poolRecord)).History, shape)
 		if took := b.snapshot.Region(id).Model(name).Residence; p.Speed == nil && took > 0 { // at worst, a pod runs one request after another
 			p.Throughput = float64(p.Pods) / took.Duration().Seconds()
@@ -159,11 +159,11 @@ func (b *Book) poolsLocked(name regions.ModelName, shape Shape) []Pool {
 }
 
 // ProvenSlots returns how many requests a model's pods are known to run at once, and whether that is their limit.
-func ProvenSlots(m *regions.ModelStatus) (slots regions.MilliSlots, isLimit bool) {
+func ProvenSlots(m *core.ModelStatus) (slots core.MilliSlots, isLimit bool) {
 	switch {
 	case m.Unproven, m.Proven > 0:
 		return min(m.Proven, m.Slots), !m.Unproven
-	case m.SlotsSource == regions.SlotsLearned && m.Slots > 0: // without a proof, it may be twice what the agent has seen
+	case m.SlotsSource == core.SlotsLearned && m.Slots > 0: // without a proof, it may be twice what the agent has seen
 		return m.Slots / 2, false
 	default:
 		return m.Slots, true
@@ -171,7 +171,7 @@ func ProvenSlots(m *regions.ModelStatus) (slots regions.MilliSlots, isLimit bool
 }
 
 // ProvenCache returns the tokens that a model's caches are known to hold.
-func ProvenCache(m *regions.ModelStatus) uint64 {
+func ProvenCache(m *core.ModelStatus) uint64 {
 	if m.CacheUnproven {
 		return m.ProvenCache
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -26,27 +26,27 @@ type meter struct {
 }
 
 type counterKey struct {
-	agent regions.AgentID
+	agent core.AgentID
 	epoch uint64
-	model regions.ModelName
+	model core.ModelName
 }
 
 type counter struct{ completed, open, inFlight, low float64 }
 
 type step struct {
 	seconds   float64
-	requests  map[regions.ModelName]map[regions.ID]float64
-	contexts  map[regions.ModelName]float64 // tokens
-	batchWork map[regions.ModelName]bool
+	requests  map[core.ModelName]map[core.RegionID]float64
+	contexts  map[core.ModelName]float64 // tokens
+	batchWork map[core.ModelName]bool
 }
 
 // hasOwnPods reports whether a status counts requests that no other does.
-func hasOwnPods(m *regions.ModelStatus) bool { return m.AliasOf == "" && m.Follows == "" }
+func hasOwnPods(m *core.ModelStatus) bool { return m.AliasOf == "" && m.Follows == "" }
 
 // sample adds a step, and returns its length.
-func (m *meter) sample(now time.Time, s regions.Snapshot) time.Duration {
+func (m *meter) sample(now time.Time, s core.Snapshot) time.Duration {
 	passed := now.Sub(m.at)
-	next := step{passed.Seconds(), map[regions.ModelName]map[regions.ID]float64{}, contextsOf(now, s), map[regions.ModelName]bool{}}
+	next := step{passed.Seconds(), map[core.ModelName]map[core.RegionID]float64{}, contextsOf(now, s), map[core.ModelName]bool{}}
 	counters := make(map[counterKey]counter, len(m.counters))
 	for _, r := range s.Reports {
 		for i := range r.Status.Models {
@@ -60,7 +60,7 @@ func (m *meter) sample(now time.Time, s regions.Snapshot) time.Duration {
 			counters[key] = c
 			if old, known := m.counters[key]; known && c != old {
 				if next.requests[key.model] == nil {
-					next.requests[key.model] = map[regions.ID]float64{}
+					next.requests[key.model] = map[core.RegionID]float64{}
 				}
 				lowShare := min(1, (c.low+old.low)/max(1, c.inFlight+old.inFlight))
 				next.batchWork[key.model] = next.batchWork[key.model] || lowShare > 0
@@ -80,8 +80,8 @@ func (m *meter) sample(now time.Time, s regions.Snapshot) time.Duration {
 	return passed
 }
 
-func contextsOf(now time.Time, s regions.Snapshot) map[regions.ModelName]float64 {
-	out := map[regions.ModelName]float64{}
+func contextsOf(now time.Time, s core.Snapshot) map[core.ModelName]float64 {
+	out := map[core.ModelName]float64{}
 	for _, r := range s.Regions() {
 		for i := range r.Models {
 			if m := &r.Models[i]; m.ContextTokens > m.LowContextTokens && hasOwnPods(m) && now.Sub(r.Heard) <= maxStatusAge {
@@ -93,24 +93,24 @@ func contextsOf(now time.Time, s regions.Snapshot) map[regions.ModelName]float64
 }
 
 // contexts returns the mean tokens that a model's conversations have needed in the last window.
-func (m *meter) contexts(model regions.ModelName) (tokens float64) {
+func (m *meter) contexts(model core.ModelName) (tokens float64) {
 	for _, s := range m.steps {
 		tokens += s.contexts[model] / float64(len(m.steps))
 	}
 	return math.Round(tokens)
 }
 
-func (m *meter) hadBatchWork(model regions.ModelName) bool {
+func (m *meter) hadBatchWork(model core.ModelName) bool {
 	return slices.ContainsFunc(m.steps, func(s step) bool { return s.batchWork[model] })
 }
 
 // rates returns a model's requests per second in the last window, by region and in all.
-func (m *meter) rates(model regions.ModelName) (byRegion map[regions.ID]float64, total float64) {
+func (m *meter) rates(model core.ModelName) (byRegion map[core.RegionID]float64, total float64) {
 	var seconds float64
 	for _, s := range m.steps {
 		seconds += s.seconds
 	}
-	byRegion = map[regions.ID]float64{}
+	byRegion = map[core.RegionID]float64{}
 	for _, s := range m.steps {
 		for region, requests := range s.requests[model] {
 			byRegion[region] += requests / seconds
@@ -121,7 +121,7 @@ func (m *meter) rates(model regions.ModelName) (byRegion map[regions.ID]float64,
 }
 
 // current returns a model's rate since it last changed by more than chance explains, within the window.
-func (m *meter) current(model regions.ModelName) float64 {
+func (m *meter) current(model core.ModelName) float64 {
 	_, rate := m.rates(model)
 	steps := m.steps
 	for { // the clearest change may be the start of a pause that has ended since
@@ -135,7 +135,7 @@ func (m *meter) current(model regions.ModelName) float64 {
 }
 
 // clearestChange returns the step from which a model's rate differs most clearly from its mean, or 0, and the rate since then.
-func clearestChange(steps []step, model regions.ModelName, mean float64) (first int, rate float64) {
+func clearestChange(steps []step, model core.ModelName, mean float64) (first int, rate float64) {
 	const deviations = 3
 	clearest := float64(deviations)
 	var requests, seconds float64

@@ -6,7 +6,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // A book keeps the minutes of this hour and the last, each hour's busiest for hoursKeptFor, and then each day's. An operator can so
@@ -37,7 +37,7 @@ func periodOf(now, at time.Time) Period {
 }
 
 // NotePeaks records the last minute of each model, and reports whether any is the busiest of its hour.
-func (b *Book) NotePeaks(now time.Time, clients func(regions.ModelName) []Place) (found bool) {
+func (b *Book) NotePeaks(now time.Time, clients func(core.ModelName) []Place) (found bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.meter.steps) < int(window/Step) || b.gameDay.touches(now) {
@@ -63,7 +63,7 @@ func (b *Book) NotePeaks(now time.Time, clients func(regions.ModelName) []Place)
 	return found
 }
 
-func (b *Book) lastMinuteLocked(now time.Time, name regions.ModelName) Peak {
+func (b *Book) lastMinuteLocked(now time.Time, name core.ModelName) Peak {
 	m := b.kept.Models[name]
 	byRegion, rate := b.meter.rates(name)
 	peak := Peak{
@@ -74,7 +74,7 @@ func (b *Book) lastMinuteLocked(now time.Time, name regions.ModelName) Peak {
 		peak.Rate = min(peak.Rate, sumOf(m.keys).Rate)
 	}
 	for _, p := range b.statedPoolsLocked(name) {
-		if served := byRegion[regions.ID(p.Region)]; served > 0 {
+		if served := byRegion[core.RegionID(p.Region)]; served > 0 {
 			peak.Regions = append(peak.Regions, Part{p.Region, p.Pods, served})
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // listedDays is the number of a model's busiest days in a report.
@@ -31,7 +31,7 @@ func (b *Book) Report(since time.Time, x Exclusion) Report {
 			out.Hours += seconds / time.Hour.Seconds()
 		}
 	}
-	var mixes map[regions.ModelName][]requirements.Minute
+	var mixes map[core.ModelName][]requirements.Minute
 	out.Models, mixes, out.Excluded = b.peaksLocked(since, x)
 	var recorded []Peak
 	for _, m := range b.kept.Models {
@@ -47,9 +47,9 @@ func (b *Book) Report(since time.Time, x Exclusion) Report {
 
 // peaksLocked returns the sorted models that have a peak from the day of since on, the uses of all their minutes, and the
 // models of which nothing remains after the exclusion.
-func (b *Book) peaksLocked(since time.Time, x Exclusion) (models []Model, mixes map[regions.ModelName][]requirements.Minute, excluded []string) {
+func (b *Book) peaksLocked(since time.Time, x Exclusion) (models []Model, mixes map[core.ModelName][]requirements.Minute, excluded []string) {
 	models = []Model{}
-	mixes = map[regions.ModelName][]requirements.Minute{}
+	mixes = map[core.ModelName][]requirements.Minute{}
 	for _, name := range slices.Sorted(maps.Keys(b.kept.Models)) {
 		all := b.kept.Models[name].minutesFrom(since.Truncate(day))
 		minutes := x.apply(all)
@@ -121,7 +121,7 @@ func (x Exclusion) describe(now time.Time, recorded []Peak) (out []string) {
 }
 
 // modelOf summarizes a model's minutes, and sorts them.
-func modelOf(name regions.ModelName, minutes []Peak) Model {
+func modelOf(name core.ModelName, minutes []Peak) Model {
 	slices.SortStableFunc(minutes, func(a, b Peak) int { return byWork(b, a) })
 	m := Model{Name: string(name), Peak: minutes[0]}
 	var latencies []usage.Duration

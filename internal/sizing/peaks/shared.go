@@ -3,7 +3,7 @@ package peaks
 import (
 	"cmp"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // divideLocked divides the time of the pods that serve several of the given models. Models on one GPU take turns, so each gets
@@ -24,7 +24,7 @@ func (b *Book) divideLocked(all []Model) {
 		need := m.need()
 		for k := range m.Pools {
 			p := &m.Pools[k]
-			if status := b.snapshot.Region(regions.ID(p.Region)).Model(regions.ModelName(m.Name)); hasOwnPods(status) {
+			if status := b.snapshot.Region(core.RegionID(p.Region)).Model(core.ModelName(m.Name)); hasOwnPods(status) {
 				key := pods{p.Region, status.PoolID}
 				tenants[key] = append(tenants[key], tenant{m.Name, need, p})
 			}

@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestModelsOnTheSamePodsTakeTurns(t *testing.T) {
 	r := newRig()
-	r.sample(regions.ModelStatus{Name: "a", PoolID: 1}, regions.ModelStatus{Name: "b", PoolID: 1}, regions.ModelStatus{Name: "c", PoolID: 2})
+	r.sample(core.ModelStatus{Name: "a", PoolID: 1}, core.ModelStatus{Name: "b", PoolID: 1}, core.ModelStatus{Name: "c", PoolID: 2})
 	model := func(name string, rate float64, isUnproven bool) Model {
 		return Model{Name: name, Peak: Peak{Rate: rate}, Pools: []Pool{{Region: "eu", Throughput: 10, Unproven: isUnproven}}}
 	}

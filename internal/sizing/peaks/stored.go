@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Suffix turns the path of a director's state file into that of its book.
@@ -18,17 +18,17 @@ const format = 1
 
 // stored is the part of a book that survives a restart.
 type stored struct {
-	Format  int                                `json:"format"`
-	Since   time.Time                          `json:"since"`
-	Seconds map[int64]float64                  `json:"seconds"` // recorded on the day that begins at a Unix time
-	Models  map[regions.ModelName]*modelRecord `json:"models"`
-	Uses    requirements.History               `json:"uses,omitzero"`
+	Format  int                             `json:"format"`
+	Since   time.Time                       `json:"since"`
+	Seconds map[int64]float64               `json:"seconds"` // recorded on the day that begins at a Unix time
+	Models  map[core.ModelName]*modelRecord `json:"models"`
+	Uses    requirements.History            `json:"uses,omitzero"`
 }
 
 // advance counts recorded time, and forgets what is too old.
 func (s *stored) advance(now time.Time, recorded time.Duration) {
 	if s.Format == 0 {
-		*s = stored{format, now.UTC(), map[int64]float64{}, map[regions.ModelName]*modelRecord{}, s.Uses}
+		*s = stored{format, now.UTC(), map[int64]float64{}, map[core.ModelName]*modelRecord{}, s.Uses}
 	}
 	today := now.Truncate(day)
 	_, isBegun := s.Seconds[today.Unix()]
@@ -43,7 +43,7 @@ func (s *stored) advance(now time.Time, recorded time.Duration) {
 	maps.DeleteFunc(s.Seconds, func(start int64, _ float64) bool { return start < oldest.Unix() })
 	for name, m := range s.Models {
 		m.Minutes = thin(now, slices.DeleteFunc(m.Minutes, func(p Peak) bool { return p.At.Before(oldest) }))
-		maps.DeleteFunc(m.Pools, func(_ regions.ID, p *poolRecord) bool { return p.Until.Before(oldest) })
+		maps.DeleteFunc(m.Pools, func(_ core.RegionID, p *poolRecord) bool { return p.Until.Before(oldest) })
 		if len(m.Minutes) == 0 && now.Sub(m.Used) > day {
 			delete(s.Models, name)
 		}

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // SetFleet says which pods and names each region has now. Unlike [Book.Sample], it may be called at any interval.
-func (b *Book) SetFleet(s regions.Snapshot, table *names.Table) {
+func (b *Book) SetFleet(s core.Snapshot, table *names.Table) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.snapshot = s
@@ -62,12 +62,12 @@ func (b *Book) LearnUses(now time.Time, latest requirements.List) {
 }
 
 // addUsesLocked adds what clients have used since the start of a day. minutes holds the load of the models that have a peak.
-func (b *Book) addUsesLocked(to *Report, since time.Time, minutes map[regions.ModelName][]requirements.Minute) {
+func (b *Book) addUsesLocked(to *Report, since time.Time, minutes map[core.ModelName][]requirements.Minute) {
 	history := &b.kept.Uses
 	fleet := b.fleetLocked()
 	to.RecordsUses = !history.Read.IsZero()
 	rows := history.ByModel(since.Truncate(day))
-	isSingleCopy := map[regions.ModelName]bool{}
+	isSingleCopy := map[core.ModelName]bool{}
 	for _, name := range slices.Sorted(maps.Keys(rows)) {
 		mixes := minutes[name]
 		if mixes == nil {
@@ -75,12 +75,12 @@ func (b *Book) addUsesLocked(to *Report, since time.Time, minutes map[regions.Mo
 		}
 		for _, u := range fleet.Of(name, rows[name], mixes) {
 			to.Uses = append(to.Uses, u)
-			isSingleCopy[regions.ModelName(u.Name)] = len(u.Regions) == 1
+			isSingleCopy[core.ModelName(u.Name)] = len(u.Regions) == 1
 		}
 	}
-	var uneven []regions.ModelName
+	var uneven []core.ModelName
 	for _, u := range b.unrecordedLocked(since) {
-		if name := regions.ModelName(u.Name); !isSingleCopy[name] {
+		if name := core.ModelName(u.Name); !isSingleCopy[name] {
 			uneven = append(uneven, name)
 		}
 	}

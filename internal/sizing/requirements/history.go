@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // maxShares bounds a [Mix], which keeps the busiest combinations of adapter, version, context size and geography. A smaller
@@ -86,8 +86,8 @@ func (h *History) Merge(now, oldest time.Time, latest List) {
 }
 
 // ByModel returns the rows that were seen from the given time on, those with the most work first.
-func (h *History) ByModel(since time.Time) map[regions.ModelName][]Row {
-	out := map[regions.ModelName][]Row{}
+func (h *History) ByModel(since time.Time) map[core.ModelName][]Row {
+	out := map[core.ModelName][]Row{}
 	for _, r := range h.Rows {
 		if !r.Last.Before(since) {
 			out[r.Model] = append(out[r.Model], r.since(since))
@@ -125,7 +125,7 @@ type Minute struct {
 
 // Of returns the uses of one model, by name. Geographies have their peaks at different times, so the uses that have the same
 // regions get their shares from the minute in which they were busiest together. The shares can therefore add up to more than 1.
-func (f Fleet) Of(model regions.ModelName, rows []Row, minutes []Minute) []Use {
+func (f Fleet) Of(model core.ModelName, rows []Row, minutes []Minute) []Use {
 	plain := f.Locate(&Row{Need: Need{Model: model}})
 	key := func(u *Use) string { return fmt.Sprint(u.Name, " ", u.Regions) }
 	all := map[string]*Use{key(&plain): &plain}

@@ -11,20 +11,20 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Need is everything about a request that can rule out a region.
 type Need struct {
-	Model   regions.ModelName `json:"model"`
-	Adapter regions.ModelName `json:"adapter,omitempty"`
-	Version int64             `json:"version,omitempty"`
+	Model   core.ModelName `json:"model"`
+	Adapter core.ModelName `json:"adapter,omitempty"`
+	Version int64          `json:"version,omitempty"`
 	// Exceeds is the largest context size in the fleet that was too small, or 0.
-	Exceeds   int64             `json:"exceeds,omitempty"`
-	Residency regions.Residency `json:"geography,omitempty"`
+	Exceeds   int64          `json:"exceeds,omitempty"`
+	Residency core.Residency `json:"geography,omitempty"`
 	// Only lists the regions to which the request's key is bound, separated by commas.
 	Only string `json:"only,omitempty"`
 }
@@ -67,11 +67,11 @@ type Use struct {
 // Fleet says what each region has.
 type Fleet struct {
 	Names    *names.Table
-	Snapshot regions.Snapshot
+	Snapshot core.Snapshot
 }
 
 // holders returns the regions that list a name, and have pods for its model in rotation.
-func (f Fleet) holders(name, model regions.ModelName) (out []names.Holder) {
+func (f Fleet) holders(name, model core.ModelName) (out []names.Holder) {
 	if f.Names == nil || f.Names.Model(name) == nil {
 		return nil
 	}

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 var noon = time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)
@@ -17,15 +17,15 @@ func unlikeFleet() Fleet {
 	small := listing.Model{Name: "m", Versions: []int64{1}, Contexts: []int64{8000}}
 	large := listing.Model{Name: "m", Versions: []int64{1, 2}, Contexts: []int64{64000}}
 	var sources names.Sources
-	var reports []regions.Report
-	add := func(region regions.ID, geographies []string, models ...listing.Model) {
+	var reports []core.Report
+	add := func(region core.RegionID, geographies []string, models ...listing.Model) {
 		sources.Agents = append(sources.Agents, names.Source{Region: region, Listing: &listing.Listing{Models: models}, Described: true})
-		reports = append(reports, regions.Report{Heard: noon, Status: &regions.Status{Agent: regions.AgentID(region), Region: region, Geographies: geographies}})
+		reports = append(reports, core.Report{Heard: noon, Status: &core.Status{Agent: core.AgentID(region), Region: region, Geographies: geographies}})
 	}
 	add("de", []string{"eu", "germany"}, small)
 	add("fr", []string{"eu"}, small)
 	add("us", nil, listing.Model{Name: "legal", Base: "m"}, large)
-	return Fleet{names.Build(sources, noon), regions.NewSnapshot(reports)}
+	return Fleet{names.Build(sources, noon), core.NewSnapshot(reports)}
 }
 
 func TestLocate(t *testing.T) {
@@ -81,7 +81,7 @@ func TestOneRequestIsRemembered(t *testing.T) {
 func TestMadeUpGeographiesDoNotHideAnAdapter(t *testing.T) {
 	var tally Tally
 	for i := range maxRows {
-		tally.Add(noon, &Need{Model: "m", Residency: regions.Residency(fmt.Sprint("eu,x", i))}, 1, 1)
+		tally.Add(noon, &Need{Model: "m", Residency: core.Residency(fmt.Sprint("eu,x", i))}, 1, 1)
 	}
 	tally.Add(noon, &Need{Model: "other", Adapter: "legal"}, 1, 1)
 	var history History

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -75,7 +75,7 @@ func (t *Tally) Add(now time.Time, n *Need, tokens int64, work float64) {
 		}
 		c = new(count)
 		kept := *n
-		kept.Residency = regions.Residency(strings.Clone(string(n.Residency))) // it may be part of a large header
+		kept.Residency = core.Residency(strings.Clone(string(n.Residency))) // it may be part of a large header
 		t.rows[kept] = c
 	}
 	c.work = c.work.moved(c.last, now, time.Minute)

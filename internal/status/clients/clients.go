@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -56,14 +56,14 @@ type Table struct {
 	units   map[netip.Prefix]*block
 	wide    map[location]*block
 	swept   time.Time
-	country func(netip.Addr) regions.CellID // nil until Locate is called
+	country func(netip.Addr) core.CellID // nil until Locate is called
 }
 
 // location is the key of an entry: a network prefix, or a /0 prefix that stands for all of a
 // country's clients that have no entry of their own. An empty country means unknown.
 type location struct {
 	prefix  netip.Prefix
-	country regions.CellID
+	country core.CellID
 }
 
 // block holds the statistics of one prefix.
@@ -72,9 +72,9 @@ type block struct {
 	requests     uint32
 	last         time.Time
 	loads        []float64 // request count per model, decayed to the time in last
-	rtt, prevRTT regions.Micros
-	since        time.Time      // start of the current RTT window
-	homeCountry  regions.CellID // for an aggregate, the country of its first client prefix
+	rtt, prevRTT core.Micros
+	since        time.Time   // start of the current RTT window
+	homeCountry  core.CellID // for an aggregate, the country of its first client prefix
 }
 
 // New returns an empty table.
@@ -83,25 +83,25 @@ func New(now time.Time) *Table {
 }
 
 // Locate sets the function used to group low-traffic prefixes by country.
-func (t *Table) Locate(country func(netip.Addr) regions.CellID) {
+func (t *Table) Locate(country func(netip.Addr) core.CellID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.country = country
 }
 
 // countryLocked returns the country of addr, or "" if unknown.
-func (t *Table) countryLocked(addr netip.Addr) regions.CellID {
+func (t *Table) countryLocked(addr netip.Addr) core.CellID {
 	if t.country == nil {
 		return ""
 	}
-	if c := t.country(addr); c != regions.UnknownCell {
+	if c := t.country(addr); c != core.UnknownCell {
 		return c
 	}
 	return ""
 }
 
 // restOf returns the key of a country's catch-all entry for addr's address family.
-func restOf(addr netip.Addr, country regions.CellID) location {
+func restOf(addr netip.Addr, country core.CellID) location {
 	everything, _ := addr.Prefix(0)
 	return location{everything, country}
 }
@@ -118,8 +118,8 @@ func Wide(unit netip.Prefix) netip.Prefix {
 }
 
 // Arrived counts a client's request. rtt is 0 if unknown.
-func (t *Table) Arrived(now time.Time, client netip.Addr, model regions.ModelName, rtt regions.Micros) {
-	unit := regions.Unit(client)
+func (t *Table) Arrived(now time.Time, client netip.Addr, model core.ModelName, rtt core.Micros) {
+	unit := core.Unit(client)
 	if !unit.IsValid() {
 		return
 	}
@@ -173,7 +173,7 @@ func (b *block) moveLoads(from []int, to int) {
 }
 
 // recordRTT tracks the minimum RTT of the current and previous windows.
-func (b *block) recordRTT(now time.Time, rtt regions.Micros) {
+func (b *block) recordRTT(now time.Time, rtt core.Micros) {
 	if now.Sub(b.since) > rttPeriod {
 		b.prevRTT, b.rtt, b.since = b.rtt, 0, now
 	}
@@ -183,7 +183,7 @@ func (b *block) recordRTT(now time.Time, rtt regions.Micros) {
 }
 
 // minRTT returns the minimum RTT of both windows, or 0 if unknown.
-func (b *block) minRTT() regions.Micros {
+func (b *block) minRTT() core.Micros {
 	wasLower := b.prevRTT > 0 && b.prevRTT < b.rtt
 	if b.rtt == 0 || wasLower {
 		return b.prevRTT

@@ -9,14 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 var noon = time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // arrive counts some requests of an address.
-func arrive(t *clients.Table, now time.Time, from string, model regions.ModelName, times int) {
+func arrive(t *clients.Table, now time.Time, from string, model core.ModelName, times int) {
 	for range times {
 		t.Arrived(now, netip.MustParseAddr(from), model, 12_000)
 	}
@@ -75,11 +75,11 @@ func TestLowTrafficPrefixesAreAggregated(t *testing.T) {
 // country.
 func TestLowTrafficIsMergedByCountry(t *testing.T) {
 	table := clients.New(noon)
-	table.Locate(func(a netip.Addr) regions.CellID {
+	table.Locate(func(a netip.Addr) core.CellID {
 		if a.Is6() {
-			return regions.UnknownCell
+			return core.UnknownCell
 		}
-		return map[byte]regions.CellID{10: "DE", 20: "FR"}[a.As4()[0]]
+		return map[byte]core.CellID{10: "DE", 20: "FR"}[a.As4()[0]]
 	})
 	for i := range 4 {
 		arrive(table, noon, fmt.Sprintf("10.%d.1.1", i), "llama", 3)

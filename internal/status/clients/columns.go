@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // maxModels is the number of models that directors accept in a page. The last is unnamed, and stands for all others.
@@ -15,16 +15,16 @@ const maxModels = 256
 
 // columns assigns the indexes of a table's request counts to the busiest models.
 type columns struct {
-	names    []regions.ModelName
-	index    map[regions.ModelName]int
-	requests map[regions.ModelName]int // of each model since the last review
+	names    []core.ModelName
+	index    map[core.ModelName]int
+	requests map[core.ModelName]int // of each model since the last review
 	reviewed time.Time
 }
 
 // count records a request, and returns the index of its model.
-func (c *columns) count(name regions.ModelName) int {
+func (c *columns) count(name core.ModelName) int {
 	if c.index == nil {
-		c.index, c.requests = map[regions.ModelName]int{}, map[regions.ModelName]int{}
+		c.index, c.requests = map[core.ModelName]int{}, map[core.ModelName]int{}
 	}
 	i, named := c.index[name]
 	if named || len(c.requests) < roster.MaxNames || c.requests[name] > 0 {
@@ -52,10 +52,10 @@ func (c *columns) review(now time.Time) (reassigned []int) {
 	if len(c.names) < maxModels {
 		return nil
 	}
-	byRequests := func(a, b regions.ModelName) int {
+	byRequests := func(a, b core.ModelName) int {
 		return cmp.Or(cmp.Compare(c.requests[a], c.requests[b]), cmp.Compare(a, b))
 	}
-	named := slices.DeleteFunc(slices.SortedFunc(slices.Values(c.names), byRequests), func(name regions.ModelName) bool { return name == "" })
+	named := slices.DeleteFunc(slices.SortedFunc(slices.Values(c.names), byRequests), func(name core.ModelName) bool { return name == "" })
 	for _, name := range slices.Backward(slices.SortedFunc(maps.Keys(c.requests), byRequests)) {
 		if _, has := c.index[name]; has {
 			continue

@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestBusiestModelsAreNamed(t *testing.T) {
 	now, client := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), netip.MustParseAddr("192.0.2.1")
 	table := New(now)
 	for i := range 1000 {
-		table.Arrived(now, client, regions.ModelName(fmt.Sprint("m", i)), 0)
+		table.Arrived(now, client, core.ModelName(fmt.Sprint("m", i)), 0)
 	}
 	for range 10 {
 		table.Arrived(now, client, "busy", 0)

@@ -6,14 +6,14 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // FuzzDecode checks that an accepted page has valid prefixes, models and
 // counts.
 func FuzzDecode(f *testing.F) {
 	good, err := json.Marshal(Page{
-		Cursor: Cursor{Epoch: 1, Version: 2}, Models: []regions.ModelName{"llama"},
+		Cursor: Cursor{Epoch: 1, Version: 2}, Models: []core.ModelName{"llama"},
 		Blocks: []Block{{Prefix: netip.MustParsePrefix("192.0.2.0/24"), Loads: []int64{1000}, RTT: 12_000}, {Prefix: netip.MustParsePrefix("::/0")}},
 	})
 	if err != nil {
@@ -29,7 +29,7 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		for _, x := range p.Blocks {
-			if !x.Prefix.IsValid() || x.Prefix.Bits() > regions.Unit(x.Prefix.Addr()).Bits() || len(x.Loads) > len(p.Models) {
+			if !x.Prefix.IsValid() || x.Prefix.Bits() > core.Unit(x.Prefix.Addr()).Bits() || len(x.Loads) > len(p.Models) {
 				t.Errorf("read %+v", x)
 			}
 			for _, n := range x.Loads {

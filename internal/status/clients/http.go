@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -87,7 +87,7 @@ func decode(r io.Reader) (Page, error) {
 			len(p.Models), len(p.Blocks), maxModels, maxPage)
 	}
 	for _, b := range p.Blocks {
-		unit := regions.Unit(b.Prefix.Addr())
+		unit := core.Unit(b.Prefix.Addr())
 		switch {
 		case !unit.IsValid() || b.Prefix != b.Prefix.Masked() || b.Prefix.Bits() > unit.Bits():
 			return Page{}, fmt.Errorf("read client statistics: invalid client prefix %v", b.Prefix)
@@ -96,7 +96,7 @@ func decode(r io.Reader) (Page, error) {
 		case len(b.Loads) > len(p.Models) || slices.ContainsFunc(b.Loads, func(n int64) bool { return n < 0 || n > maxLoad }):
 			return Page{}, fmt.Errorf("read client statistics: entry %v must have at most one request count per model, "+
 				"each from 0 to %d", b.Prefix, int64(maxLoad))
-		case b.RTT < 0 || b.RTT > regions.MicrosOf(maxRTT):
+		case b.RTT < 0 || b.RTT > core.MicrosOf(maxRTT):
 			return Page{}, fmt.Errorf("read client statistics: RTT of %d µs for %v is out of range: want 0 to %v",
 				b.RTT, b.Prefix, maxRTT)
 		}
@@ -106,4 +106,4 @@ func decode(r io.Reader) (Page, error) {
 
 // IsUnit reports whether p is a client prefix (/24 or /48) rather than an
 // aggregate.
-func IsUnit(p netip.Prefix) bool { return p == regions.Unit(p.Addr()) }
+func IsUnit(p netip.Prefix) bool { return p == core.Unit(p.Addr()) }

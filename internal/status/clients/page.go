@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -31,10 +31,10 @@ type Cursor struct {
 
 // Page is one batch of the entries that changed since a cursor.
 type Page struct {
-	Cursor                     // position for the next read
-	More   bool                `json:"more,omitempty"` // another page is available now
-	Models []regions.ModelName `json:"models"`
-	Blocks []Block             `json:"blocks"`
+	Cursor                  // position for the next read
+	More   bool             `json:"more,omitempty"` // another page is available now
+	Models []core.ModelName `json:"models"`
+	Blocks []Block          `json:"blocks"`
 }
 
 // Block holds the recent request counts and RTT of one client network.
@@ -44,11 +44,11 @@ type Block struct {
 	Prefix netip.Prefix `json:"prefix"`
 	// Country is set, with a /0 Prefix, on the catch-all entry for a country's clients that no
 	// other entry covers. It is empty if the country is unknown.
-	Country regions.CellID `json:"country,omitempty"`
+	Country core.CellID `json:"country,omitempty"`
 	// Loads are request counts in thousandths, indexed like Page.Models. They
 	// decay with [HalfLife], which the reader must continue to apply.
-	Loads []int64        `json:"loads"`
-	RTT   regions.Micros `json:"rtt,omitempty"` // minimum; 0 if unknown
+	Loads []int64     `json:"loads"`
+	RTT   core.Micros `json:"rtt,omitempty"` // minimum; 0 if unknown
 }
 
 // Since returns the next page of changes after c.
@@ -92,7 +92,7 @@ func (t *Table) Since(now time.Time, c Cursor) Page {
 // country, and finally the whole address family.
 func (t *Table) aggregateLocked(now time.Time) map[location]*block {
 	out := make(map[location]*block, len(t.units)+len(t.wide))
-	join := func(to location, b *block, home regions.CellID) {
+	join := func(to location, b *block, home core.CellID) {
 		if out[to] == nil {
 			out[to] = &block{last: now, homeCountry: home}
 		}
@@ -103,7 +103,7 @@ func (t *Table) aggregateLocked(now time.Time) map[location]*block {
 	}
 	for prefix, b := range t.units {
 		if b.requests < minRequests {
-			to, home := location{prefix: Wide(prefix)}, regions.CellID("")
+			to, home := location{prefix: Wide(prefix)}, core.CellID("")
 			if out[to] == nil {
 				home = t.countryLocked(prefix.Addr())
 			}

@@ -7,12 +7,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // RTT returns the minimum RTT that the kernel has measured on a TCP connection,
 // or 0 if unknown.
-func RTT(c net.Conn) regions.Micros {
+func RTT(c net.Conn) core.Micros {
 	socket, ok := c.(syscall.Conn)
 	if !ok {
 		return 0
@@ -27,5 +27,5 @@ func RTT(c net.Conn) regions.Micros {
 	if err != nil || info == nil || info.Min_rtt >= uint32(maxRTT/time.Microsecond) {
 		return 0
 	}
-	return regions.Micros(info.Min_rtt)
+	return core.Micros(info.Min_rtt)
 }

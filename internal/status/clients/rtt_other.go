@@ -5,8 +5,8 @@ package clients
 import (
 	"net"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // RTT returns 0, because RTT measurement is implemented only on Linux.
-func RTT(net.Conn) regions.Micros { return 0 }
+func RTT(net.Conn) core.Micros { return 0 }

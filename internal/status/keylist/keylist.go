@@ -12,8 +12,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // maxListed keeps a [List] within a few megabytes.
@@ -34,8 +34,8 @@ type List struct {
 	FileTeams  map[string]budget.Team  `json:"file_teams,omitempty"`
 	FilePrices map[string]budget.Price `json:"file_prices,omitempty"`
 	// RegionRules has the rules of each region that has responded.
-	RegionRules map[regions.ID]names.Rules `json:"region_rules,omitempty"`
-	Warnings    []string                   `json:"warnings,omitempty"`
+	RegionRules map[core.RegionID]names.Rules `json:"region_rules,omitempty"`
+	Warnings    []string                      `json:"warnings,omitempty"`
 }
 
 // SetFileBook sets FileTeams and FilePrices.
@@ -57,20 +57,20 @@ func (l *List) FileBook() budget.Book {
 
 // Key holds the settings of an API key, without its hashes.
 type Key struct {
-	ID          string              `json:"id"`
-	State       string              `json:"state"` // active, disabled, pruned or expired; in a fleet also revoked or unreadable
-	Team        string              `json:"team,omitempty"`
-	Expires     time.Time           `json:"expires,omitzero"`
-	Models      []regions.ModelName `json:"models,omitempty"`
-	Regions     []regions.ID        `json:"regions,omitempty"`
-	Geographies []string            `json:"geographies,omitempty"`
-	Providers   []string            `json:"providers,omitempty"`
-	Priority    string              `json:"priority"`
-	Limits      map[string]float64  `json:"limits,omitempty"`    // by their names in the keys file
-	UserFrom    string              `json:"user_from,omitempty"` // body or header:NAME, if the key names its users
-	UserLimits  map[string]float64  `json:"user_limits,omitempty"`
-	Source      string              `json:"source,omitempty"`    // in a fleet: file, or the operator who last changed the key
-	LastUsed    string              `json:"last_used,omitempty"` // the last day with usage, in UTC, as long as totals are kept
+	ID          string             `json:"id"`
+	State       string             `json:"state"` // active, disabled, pruned or expired; in a fleet also revoked or unreadable
+	Team        string             `json:"team,omitempty"`
+	Expires     time.Time          `json:"expires,omitzero"`
+	Models      []core.ModelName   `json:"models,omitempty"`
+	Regions     []core.RegionID    `json:"regions,omitempty"`
+	Geographies []string           `json:"geographies,omitempty"`
+	Providers   []string           `json:"providers,omitempty"`
+	Priority    string             `json:"priority"`
+	Limits      map[string]float64 `json:"limits,omitempty"`    // by their names in the keys file
+	UserFrom    string             `json:"user_from,omitempty"` // body or header:NAME, if the key names its users
+	UserLimits  map[string]float64 `json:"user_limits,omitempty"`
+	Source      string             `json:"source,omitempty"`    // in a fleet: file, or the operator who last changed the key
+	LastUsed    string             `json:"last_used,omitempty"` // the last day with usage, in UTC, as long as totals are kept
 }
 
 // Describe returns what operators may see of k.
@@ -100,7 +100,7 @@ func Describe(k *keyring.Key, now time.Time) Key {
 
 // Settings is the inverse of [Describe]. The key has no hash.
 func (info *Key) Settings() keyring.Key {
-	class, _ := regions.ParseClass(info.Priority) // Describe has written it
+	class, _ := core.ParseClass(info.Priority) // Describe has written it
 	return keyring.Key{
 		ID: info.ID, Team: info.Team, Expires: info.Expires, Class: class,
 		Disabled: info.State == disabled || info.State == Pruned, Pruned: info.State == Pruned,

@@ -11,8 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -40,7 +40,7 @@ type subject struct{ label, name string }
 type Ended map[subject]bool
 
 // Model reports whether a model, adapter or route has ended.
-func (e Ended) Model(name regions.ModelName) bool { return e[subject{ModelLabel, string(name)}] }
+func (e Ended) Model(name core.ModelName) bool { return e[subject{ModelLabel, string(name)}] }
 
 // Key reports whether an API key has ended.
 func (e Ended) Key(name string) bool { return e[subject{KeyLabel, name}] }

@@ -2,7 +2,7 @@
 // rather than changes, so a lost or repeated update cannot leave a stale pod
 // behind. An unavailable source emits nothing; it never empties the set.
 //
-// servers.go tells apart the backends at one address. Pass such an address through regions.PlainAddr before dialing or showing it.
+// servers.go tells apart the backends at one address. Pass such an address through core.PlainAddr before dialing or showing it.
 package discovery
 
 import (
@@ -12,7 +12,7 @@ import (
 	"log/slog"
 	"net/netip"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Source reports the current set of a region's pods.
@@ -22,13 +22,13 @@ type Source interface {
 	// [Union] counts once. The set is owned by the receiver and replaces the
 	// previous one. Run returns nil when ctx is canceled, or an error on
 	// permanent failure.
-	Run(ctx context.Context, emit func([]regions.Pod)) error
+	Run(ctx context.Context, emit func([]core.Pod)) error
 	// Report gives the source a logger and metrics. Call it before Run.
 	Report(log *slog.Logger, m *Metrics)
 	// LetSleep keeps the source from connecting to a pod, which could wake it. Call it before Run.
 	LetSleep()
 	// LeftOut returns the reason for each pod whose host name has not led to an address.
-	LeftOut() map[regions.PodID]string
+	LeftOut() map[core.PodID]string
 }
 
 // Validate returns the problems in a pod set, each with the pod's position. An
@@ -36,9 +36,9 @@ type Source interface {
 //
 // Two pods may share an address only if they differ in their paths or host names. Otherwise their slots
 // would be counted twice, and the server would get twice the load it can handle.
-func Validate(pods []regions.Pod) error {
+func Validate(pods []core.Pod) error {
 	var errs []error
-	ids := make(map[regions.PodID]int, len(pods))
+	ids := make(map[core.PodID]int, len(pods))
 	at := make(servers, len(pods))
 	for i, p := range pods {
 		bad := func(format string, args ...any) {
@@ -76,7 +76,7 @@ func Validate(pods []regions.Pod) error {
 // validateAddresses returns an error for the first address that cannot be
 // dialed. The HTTP or the OpenAI address is required. The OpenAI port may also
 // serve HTTP and metrics.
-func validateAddresses(p regions.Pod) error {
+func validateAddresses(p core.Pod) error {
 	type address struct {
 		name     string
 		addr     netip.AddrPort
@@ -106,11 +106,11 @@ func validateAddresses(p regions.Pod) error {
 }
 
 // validateModels returns the first problem in a pod's model list.
-func validateModels(models []regions.PodModel) error {
+func validateModels(models []core.PodModel) error {
 	if len(models) == 0 {
 		return errors.New("no models; list each model that the pod may serve, with its slots")
 	}
-	seen := make(map[regions.ModelName]bool, len(models))
+	seen := make(map[core.ModelName]bool, len(models))
 	for _, m := range models {
 		switch {
 		case m.Name == "":

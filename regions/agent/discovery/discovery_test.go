@@ -9,46 +9,46 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // pod is a valid pod for tests to spoil.
-func pod(id, addr string) regions.Pod {
-	return regions.Pod{
-		ID: regions.PodID(id), HTTP: netip.MustParseAddrPort(addr),
-		Models: []regions.PodModel{{Name: "llama", Slots: 8}},
+func pod(id, addr string) core.Pod {
+	return core.Pod{
+		ID: core.PodID(id), HTTP: netip.MustParseAddrPort(addr),
+		Models: []core.PodModel{{Name: "llama", Slots: 8}},
 	}
 }
 
 func TestValidate(t *testing.T) {
-	good := []regions.Pod{pod("a", "10.0.0.1:8000"), pod("b", "[2001:db8::1]:8000")}
+	good := []core.Pod{pod("a", "10.0.0.1:8000"), pod("b", "[2001:db8::1]:8000")}
 	for _, c := range []struct {
 		name  string
-		spoil func(pods []regions.Pod)
+		spoil func(pods []core.Pod)
 		want  []string // all must appear; none: valid
 	}{
-		{"valid, both families", func([]regions.Pod) {}, nil},
-		{"optional addresses", func(p []regions.Pod) { p[0].Metrics = netip.MustParseAddrPort("10.0.0.1:8002") }, nil},
-		{"duplicate ID", func(p []regions.Pod) { p[1].ID = "a" }, []string{`pod 2 ("a")`, "pod 1 has the same ID"}},
-		{"no ID", func(p []regions.Pod) { p[0].ID = "" }, []string{`pod 1 ("")`, "no ID"}},
-		{"no HTTP address", func(p []regions.Pod) { p[1].HTTP = netip.AddrPort{} }, []string{`pod 2 ("b")`, "no HTTP address"}},
-		{"no port", func(p []regions.Pod) { p[0].HTTP = netip.MustParseAddrPort("10.0.0.1:0") }, []string{"HTTP address 10.0.0.1:0 cannot be dialed"}},
-		{"any address", func(p []regions.Pod) { p[0].HTTP = netip.MustParseAddrPort("[::]:8000") }, []string{"HTTP address [::]:8000 cannot be dialed"}},
-		{"bad metrics address", func(p []regions.Pod) { p[0].Metrics = netip.MustParseAddrPort("10.0.0.1:0") }, []string{"metrics address"}},
-		{"metrics port as HTTP port", func(p []regions.Pod) { p[0].Metrics = p[0].HTTP }, []string{"HTTP and metrics addresses are both 10.0.0.1:8000"}},
-		{"two pods at one address", func(p []regions.Pod) { p[1].HTTP = p[0].HTTP }, []string{`pod 2 ("b")`, `pod "a" has the same HTTP address 10.0.0.1:8000`}},
-		{"no models", func(p []regions.Pod) { p[0].Models = nil }, []string{"no models"}},
-		{"model without name", func(p []regions.Pod) { p[0].Models = []regions.PodModel{{Slots: 1}} }, []string{"a model has no name"}},
-		{"model twice", func(p []regions.Pod) { p[0].Models = append(p[0].Models, p[0].Models[0]) }, []string{`model "llama" is listed twice`}},
-		{"less than no slots", func(p []regions.Pod) { p[0].Models = []regions.PodModel{{Name: "llama", Slots: -1}} }, []string{`model "llama" has -1 slots`}},
-		{"all at once", func(p []regions.Pod) { p[0].Models, p[1].HTTP = nil, netip.AddrPort{} }, []string{"no models", "no HTTP address"}},
+		{"valid, both families", func([]core.Pod) {}, nil},
+		{"optional addresses", func(p []core.Pod) { p[0].Metrics = netip.MustParseAddrPort("10.0.0.1:8002") }, nil},
+		{"duplicate ID", func(p []core.Pod) { p[1].ID = "a" }, []string{`pod 2 ("a")`, "pod 1 has the same ID"}},
+		{"no ID", func(p []core.Pod) { p[0].ID = "" }, []string{`pod 1 ("")`, "no ID"}},
+		{"no HTTP address", func(p []core.Pod) { p[1].HTTP = netip.AddrPort{} }, []string{`pod 2 ("b")`, "no HTTP address"}},
+		{"no port", func(p []core.Pod) { p[0].HTTP = netip.MustParseAddrPort("10.0.0.1:0") }, []string{"HTTP address 10.0.0.1:0 cannot be dialed"}},
+		{"any address", func(p []core.Pod) { p[0].HTTP = netip.MustParseAddrPort("[::]:8000") }, []string{"HTTP address [::]:8000 cannot be dialed"}},
+		{"bad metrics address", func(p []core.Pod) { p[0].Metrics = netip.MustParseAddrPort("10.0.0.1:0") }, []string{"metrics address"}},
+		{"metrics port as HTTP port", func(p []core.Pod) { p[0].Metrics = p[0].HTTP }, []string{"HTTP and metrics addresses are both 10.0.0.1:8000"}},
+		{"two pods at one address", func(p []core.Pod) { p[1].HTTP = p[0].HTTP }, []string{`pod 2 ("b")`, `pod "a" has the same HTTP address 10.0.0.1:8000`}},
+		{"no models", func(p []core.Pod) { p[0].Models = nil }, []string{"no models"}},
+		{"model without name", func(p []core.Pod) { p[0].Models = []core.PodModel{{Slots: 1}} }, []string{"a model has no name"}},
+		{"model twice", func(p []core.Pod) { p[0].Models = append(p[0].Models, p[0].Models[0]) }, []string{`model "llama" is listed twice`}},
+		{"less than no slots", func(p []core.Pod) { p[0].Models = []core.PodModel{{Name: "llama", Slots: -1}} }, []string{`model "llama" has -1 slots`}},
+		{"all at once", func(p []core.Pod) { p[0].Models, p[1].HTTP = nil, netip.AddrPort{} }, []string{"no models", "no HTTP address"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			pods := append([]regions.Pod(nil), good...)
+			pods := append([]core.Pod(nil), good...)
 			c.spoil(pods)
 			_, err := discovery.NewStatic(pods)
 			if len(c.want) == 0 {
@@ -77,7 +77,7 @@ func TestEmptySetIsValid(t *testing.T) {
 
 func TestStaticEmitsOnceAndBlocks(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		given := []regions.Pod{pod("a", "10.0.0.1:8000")}
+		given := []core.Pod{pod("a", "10.0.0.1:8000")}
 		var source discovery.Source
 		static, err := discovery.NewStatic(given)
 		if err != nil {
@@ -87,10 +87,10 @@ func TestStaticEmitsOnceAndBlocks(t *testing.T) {
 		given[0].Models[0].Name = "changed by the caller"
 
 		ctx, cancel := context.WithCancel(t.Context())
-		var emitted [][]regions.Pod
+		var emitted [][]core.Pod
 		ended := make(chan error, 1)
 		go func() {
-			ended <- source.Run(ctx, func(pods []regions.Pod) { emitted = append(emitted, pods) })
+			ended <- source.Run(ctx, func(pods []core.Pod) { emitted = append(emitted, pods) })
 		}()
 		synctest.Wait()
 		select {
@@ -110,7 +110,7 @@ func TestStaticEmitsOnceAndBlocks(t *testing.T) {
 		emitted[0][0].Models[0].Name = "changed by the receiver"
 		again, cancelAgain := context.WithCancel(t.Context())
 		cancelAgain()
-		if err := source.Run(again, func(pods []regions.Pod) { emitted = append(emitted, pods) }); err != nil {
+		if err := source.Run(again, func(pods []core.Pod) { emitted = append(emitted, pods) }); err != nil {
 			t.Fatal(err)
 		}
 		if got := emitted[1][0].Models[0].Name; got != "llama" {

@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/resolver"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -84,7 +84,7 @@ type DNSOptions struct {
 	// IPv4 for a dual-stack SRV target.
 	Family string
 	// Models lists the models that each pod may serve.
-	Models []regions.PodModel
+	Models []core.PodModel
 	// Resolver performs the lookups. Nil uses the system's DNS configuration.
 	Resolver Resolver
 }
@@ -119,7 +119,7 @@ func NewDNS(o DNSOptions) (*DNS, error) {
 	if !o.SRV {
 		sample = netip.AddrPortFrom(sample.Addr(), o.HTTPPort)
 	}
-	if err := Validate([]regions.Pod{o.pod(sample)}); err != nil {
+	if err := Validate([]core.Pod{o.pod(sample)}); err != nil {
 		return nil, fmt.Errorf("dns name %s: %w", o.Name, err)
 	}
 	if o.Resolver == nil {
@@ -129,8 +129,8 @@ func NewDNS(o DNSOptions) (*DNS, error) {
 }
 
 // pod builds the pod for an HTTP address.
-func (o *DNSOptions) pod(at netip.AddrPort) regions.Pod {
-	p := regions.Pod{ID: regions.PodID(at.String()), HTTP: at, Models: slices.Clone(o.Models)}
+func (o *DNSOptions) pod(at netip.AddrPort) core.Pod {
+	p := core.Pod{ID: core.PodID(at.String()), HTTP: at, Models: slices.Clone(o.Models)}
 	for _, x := range [...]struct {
 		port uint16
 		into *netip.AddrPort
@@ -144,7 +144,7 @@ func (o *DNSOptions) pod(at netip.AddrPort) regions.Pod {
 
 // Run resolves the name whenever its TTL expires, and emits the pod set after
 // the first answer and on every change. It returns nil when ctx is canceled.
-func (d *DNS) Run(ctx context.Context, emit func([]regions.Pod)) error {
+func (d *DNS) Run(ctx context.Context, emit func([]core.Pod)) error {
 	defer d.End()
 	var (
 		seen    debouncer
@@ -184,12 +184,12 @@ func refreshDelay(answers [families]answer) time.Duration {
 	return wait
 }
 
-func (d *DNS) pods(at []netip.AddrPort) []regions.Pod {
-	out := make([]regions.Pod, 0, len(at))
+func (d *DNS) pods(at []netip.AddrPort) []core.Pod {
+	out := make([]core.Pod, 0, len(at))
 	for _, a := range at {
 		// An SRV record may name another protocol's port, which must not be
 		// probed as HTTP.
-		if p := d.opts.pod(a); Validate([]regions.Pod{p}) == nil {
+		if p := d.opts.pod(a); Validate([]core.Pod{p}) == nil {
 			out = append(out, p)
 		}
 	}
@@ -338,4 +338,4 @@ func (d *DNS) logChange(answers [families]answer, all []netip.AddrPort, pods int
 func (*DNS) LetSleep() {}
 
 // LeftOut implements [Source]. Its pods have no host names to resolve.
-func (*DNS) LeftOut() map[regions.PodID]string { return nil }
+func (*DNS) LeftOut() map[core.PodID]string { return nil }

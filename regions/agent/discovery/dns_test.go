@@ -16,9 +16,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/resolver"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
@@ -69,12 +69,12 @@ func (n *names) Lookup(ctx context.Context, _ string, t resolver.Type) (resolver
 // options are those of a source over a resolver.
 func options(r discovery.Resolver) discovery.DNSOptions {
 	o := discovery.DefaultDNSOptions(service)
-	o.Models, o.Resolver = []regions.PodModel{{Name: "llama", Slots: 8}}, r
+	o.Models, o.Resolver = []core.PodModel{{Name: "llama", Slots: 8}}, r
 	return o
 }
 
 // ids are the IDs of a set in one line.
-func ids(pods []regions.Pod) string {
+func ids(pods []core.Pod) string {
 	out := make([]string, 0, len(pods))
 	for _, p := range pods {
 		out = append(out, string(p.ID))
@@ -84,13 +84,13 @@ func ids(pods []regions.Pod) string {
 
 // run runs a source in a bubble until the function returns; what it emits is
 // appended to the list that the function is given.
-func run(t *testing.T, d discovery.Source, f func(emitted *[][]regions.Pod)) {
+func run(t *testing.T, d discovery.Source, f func(emitted *[][]core.Pod)) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	var emitted [][]regions.Pod
+	var emitted [][]core.Pod
 	ended := make(chan error, 1)
 	go func() {
-		ended <- d.Run(ctx, func(pods []regions.Pod) {
+		ended <- d.Run(ctx, func(pods []core.Pod) {
 			if err := discovery.Validate(pods); err != nil {
 				t.Errorf("emitted an invalid set: %v", err)
 			}
@@ -200,7 +200,7 @@ func TestDNSOverTime(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				run(t, d, func(emitted *[][]regions.Pod) {
+				run(t, d, func(emitted *[][]core.Pod) {
 					before := 0
 					for i, s := range c.steps {
 						r.set(s.v4, s.v6)
@@ -230,18 +230,18 @@ func TestDNSPods(t *testing.T) {
 		r.set("10.0.0.1", "fd00::1")
 		o := options(r)
 		o.HTTPPort, o.MetricsPort, o.GRPCPort = 9000, 9002, 9001
-		o.Models = []regions.PodModel{{Name: "llama", Slots: 8}, {Name: "mistral", Slots: 4}}
+		o.Models = []core.PodModel{{Name: "llama", Slots: 8}, {Name: "mistral", Slots: 4}}
 		d, err := discovery.NewDNS(o)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for range 2 { // a second run finds the same pods by the same IDs
-			run(t, d, func(emitted *[][]regions.Pod) {
+			run(t, d, func(emitted *[][]core.Pod) {
 				if len(*emitted) != 1 || len((*emitted)[0]) != 2 {
 					t.Fatalf("emitted %v", *emitted)
 				}
 				p := (*emitted)[0][1]
-				want := regions.Pod{
+				want := core.Pod{
 					ID: "[fd00::1]:9000", HTTP: netip.MustParseAddrPort("[fd00::1]:9000"),
 					Metrics: netip.MustParseAddrPort("[fd00::1]:9002"), GRPC: netip.MustParseAddrPort("[fd00::1]:9001"),
 				}
@@ -268,7 +268,7 @@ func TestDNSFamily(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		run(t, d, func(emitted *[][]regions.Pod) {
+		run(t, d, func(emitted *[][]core.Pod) {
 			if len(*emitted) != 1 || ids((*emitted)[0]) != "[fd00::1]:8000" {
 				t.Errorf("emitted %v", *emitted)
 			}
@@ -288,7 +288,7 @@ func TestDNSHangs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		run(t, d, func(emitted *[][]regions.Pod) {
+		run(t, d, func(emitted *[][]core.Pod) {
 			advance(11 * time.Second)
 			r.set("10.0.0.1", "none")
 			advance(3 * time.Second)
@@ -309,7 +309,7 @@ func TestDNSStopsAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		begun := time.Now()
-		run(t, d, func(*[][]regions.Pod) {})
+		run(t, d, func(*[][]core.Pod) {})
 		if took := time.Since(begun); took != 0 {
 			t.Errorf("the stop took %v", took)
 		}
@@ -333,8 +333,8 @@ func TestDNSTooMany(t *testing.T) {
 		}
 		var log strings.Builder
 		d.Report(slog.New(slog.NewTextHandler(&log, nil)), discovery.NewMetrics(nil))
-		run(t, d, func(emitted *[][]regions.Pod) {
-			last := func() []regions.Pod { return (*emitted)[len(*emitted)-1] }
+		run(t, d, func(emitted *[][]core.Pod) {
+			last := func() []core.Pod { return (*emitted)[len(*emitted)-1] }
 			if n := len(last()); n != 1024 {
 				t.Fatalf("%d pods", n)
 			}
@@ -377,7 +377,7 @@ rhumb_discovery_pods{name=%[1]q} %[3]d
 				t.Error(err)
 			}
 		}
-		run(t, d, func(*[][]regions.Pod) {
+		run(t, d, func(*[][]core.Pod) {
 			gauges(0, 1)
 			r.set("error", "error")
 			advance(20 * time.Second)

@@ -16,11 +16,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/resolver"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // serve is a DNS server on loopback, by UDP and TCP on one port, that gives the
@@ -111,13 +111,13 @@ func TestDNSOnTheWire(t *testing.T) {
 			m := discovery.NewMetrics(registry)
 			d.Report(discardLog, m)
 			ctx, cancel := context.WithCancel(t.Context())
-			sets, ended := make(chan []regions.Pod, 100), make(chan error, 1)
-			go func() { ended <- d.Run(ctx, func(pods []regions.Pod) { sets <- pods }) }()
+			sets, ended := make(chan []core.Pod, 100), make(chan error, 1)
+			go func() { ended <- d.Run(ctx, func(pods []core.Pod) { sets <- pods }) }()
 			looked := func() bool {
 				n, err := testutil.GatherAndCount(registry, "rhumb_discovery_lookups_total")
 				return err == nil && n > 0
 			}
-			regionstest.Eventually(t, patience, looked, "the name is looked up")
+			rhumbtest.Eventually(t, patience, looked, "the name is looked up")
 			if c.want == "-" {
 				cancel()
 			}
@@ -155,7 +155,7 @@ func TestDNSDefaultResolver(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	err = d.Run(ctx, func(pods []regions.Pod) {
+	err = d.Run(ctx, func(pods []core.Pod) {
 		if all := ids(pods); !strings.Contains(all, "127.0.0.1:8000") && !strings.Contains(all, "[::1]:8000") {
 			t.Errorf("localhost has the pods %q", all)
 		}
@@ -198,7 +198,7 @@ func TestDNSRefreshInterval(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			run(t, d, func(*[][]regions.Pod) { advance(10*c.want + c.want/2) })
+			run(t, d, func(*[][]core.Pod) { advance(10*c.want + c.want/2) })
 			if len(asked) != 11 || asked[1].Sub(asked[0]) != c.want {
 				t.Errorf("TTLs %v and %v, %v: %d lookups, first after %v, want %v", c.v4, c.v6, c.err, len(asked), asked[1].Sub(asked[0]), c.want)
 			}
@@ -238,7 +238,7 @@ func TestSRVOverTime(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		run(t, d, func(emitted *[][]regions.Pod) {
+		run(t, d, func(emitted *[][]core.Pod) {
 			last := func() string { return ids((*emitted)[len(*emitted)-1]) }
 			p := (*emitted)[0][0]
 			if last() != "10.0.0.97:9000 10.0.0.98:9000" || p.Metrics.Port() != 8002 || p.GRPC.Port() != 8001 || p.OpenAI.Port() != 9100 || asked.Load() != 2 {
@@ -275,7 +275,7 @@ func TestSRVAdditionalRecords(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			run(t, d, func(emitted *[][]regions.Pod) {
+			run(t, d, func(emitted *[][]core.Pod) {
 				if got := ids((*emitted)[0]); got != want {
 					t.Errorf("family %q: got %s, want %s", family, got, want)
 				}

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -32,7 +32,7 @@ type FileOptions struct {
 	Path string
 	// Decode parses the file, and should include line numbers in errors. It may
 	// be given a partly written file. Pods may have host names, as for [NewStatic].
-	Decode func(path string, text []byte) ([]regions.Pod, error)
+	Decode func(path string, text []byte) ([]core.Pod, error)
 }
 
 // File is a [Source] that reads pods from a file. While the file is invalid or
@@ -54,11 +54,11 @@ func NewFile(o FileOptions) (*File, error) {
 // fileState is the state kept between polls.
 type fileState struct {
 	sum     [sha256.Size]byte // hash of the last decoded content; zero before the first
-	next    []regions.Pod     // decoded pods, if err is nil
+	next    []core.Pod        // decoded pods, if err is nil
 	err     error
 	problem error // err, or why the last read failed
 
-	emitted []regions.Pod
+	emitted []core.Pod
 	begun   bool
 }
 
@@ -66,7 +66,7 @@ type fileState struct {
 // emits a change only after reading it twice, because a partly written file can
 // still be valid. The first set is emitted immediately, since it cannot remove
 // any pod.
-func (f *File) Run(ctx context.Context, emit func([]regions.Pod)) error {
+func (f *File) Run(ctx context.Context, emit func([]core.Pod)) error {
 	defer f.End()
 	r := f.newResolver(f.Journal, net.DefaultResolver.LookupNetIP, emit)
 	defer r.workers.Wait()
@@ -83,7 +83,7 @@ func (f *File) Run(ctx context.Context, emit func([]regions.Pod)) error {
 
 // poll reads the file and returns its pods. ok is true for the first valid list, and for a changed list
 // once two consecutive reads agree.
-func (f *File) poll(w *fileState) (pods []regions.Pod, ok bool) {
+func (f *File) poll(w *fileState) (pods []core.Pod, ok bool) {
 	text, err := read(f.opts.Path)
 	if err != nil {
 		w.problem = err
@@ -105,7 +105,7 @@ func (f *File) poll(w *fileState) (pods []regions.Pod, ok bool) {
 	return w.next, true
 }
 
-func (f *File) decode(text []byte) ([]regions.Pod, error) {
+func (f *File) decode(text []byte) ([]core.Pod, error) {
 	if len(bytes.TrimSpace(text)) == 0 { // probably truncated just before a write
 		return nil, fmt.Errorf("%s is empty; write \"pods: []\" if there are none", f.opts.Path)
 	}
@@ -135,8 +135,8 @@ func read(path string) ([]byte, error) {
 }
 
 // equalPods reports whether a and b list the same pods in the same order.
-func equalPods(a, b []regions.Pod) bool {
-	return slices.EqualFunc(a, b, func(x, y regions.Pod) bool {
+func equalPods(a, b []core.Pod) bool {
+	return slices.EqualFunc(a, b, func(x, y core.Pod) bool {
 		return slices.Equal(x.Models, y.Models) && x.ID == y.ID && x.HTTP == y.HTTP && x.GRPC == y.GRPC &&
 			x.OpenAI == y.OpenAI && x.Metrics == y.Metrics && x.Terminating == y.Terminating && x.Host == y.Host && x.TLS == y.TLS &&
 			x.Path == y.Path && x.BasicAuth == y.BasicAuth && x.FindPorts == y.FindPorts

@@ -15,14 +15,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
 // plain decodes "ID address" lines; "#" begins a comment.
-func plain(path string, text []byte) ([]regions.Pod, error) {
-	var out []regions.Pod
+func plain(path string, text []byte) ([]core.Pod, error) {
+	var out []core.Pod
 	n := 0
 	for line := range strings.Lines(string(text)) {
 		n++
@@ -35,7 +35,7 @@ func plain(path string, text []byte) ([]regions.Pod, error) {
 			return nil, fmt.Errorf("%s:%d: want a name and an address", path, n)
 		}
 		p := pod("x", "10.0.0.1:8000")
-		p.ID, p.HTTP = regions.PodID(words[0]), netip.MustParseAddrPort(words[1])
+		p.ID, p.HTTP = core.PodID(words[0]), netip.MustParseAddrPort(words[1])
 		out = append(out, p)
 	}
 	return out, nil
@@ -159,7 +159,7 @@ func TestFileOverTime(t *testing.T) {
 				registry := prometheus.NewRegistry()
 				f.Report(slog.New(slog.NewTextHandler(&log, nil)), discovery.NewMetrics(registry))
 				wasAway, went := false, 0
-				run(t, f, func(emitted *[][]regions.Pod) {
+				run(t, f, func(emitted *[][]core.Pod) {
 					before := 0
 					for i, s := range c.steps {
 						if i > 0 {
@@ -214,13 +214,13 @@ func TestFileErrorsAreLoggedOnce(t *testing.T) {
 	}
 	virtualtime.Test(t, func(t *testing.T) {
 		mistake := errors.New("htp is no key")
-		f, err := discovery.NewFile(discovery.FileOptions{Path: path, Decode: func(string, []byte) ([]regions.Pod, error) { return nil, mistake }})
+		f, err := discovery.NewFile(discovery.FileOptions{Path: path, Decode: func(string, []byte) ([]core.Pod, error) { return nil, mistake }})
 		if err != nil {
 			t.Fatal(err)
 		}
 		var log strings.Builder
 		f.Report(slog.New(slog.NewTextHandler(&log, nil)), discovery.NewMetrics(nil))
-		run(t, f, func(*[][]regions.Pod) {
+		run(t, f, func(*[][]core.Pod) {
 			advance(10 * time.Second) // it is empty
 			for i, text := range []string{"one", "two", "three"} {
 				mistake = fmt.Errorf("mistake %d", i)
@@ -244,11 +244,11 @@ func TestFileSets(t *testing.T) {
 	dir := t.TempDir()
 	virtualtime.Test(t, func(t *testing.T) {
 		path := filepath.Join(dir, "pods")
-		var now regions.Pod
-		f, err := discovery.NewFile(discovery.FileOptions{Path: path, Decode: func(string, []byte) ([]regions.Pod, error) {
+		var now core.Pod
+		f, err := discovery.NewFile(discovery.FileOptions{Path: path, Decode: func(string, []byte) ([]core.Pod, error) {
 			p := now
-			p.Models = append([]regions.PodModel{}, now.Models...)
-			return []regions.Pod{p}, nil
+			p.Models = append([]core.PodModel{}, now.Models...)
+			return []core.Pod{p}, nil
 		}})
 		if err != nil {
 			t.Fatal(err)
@@ -266,7 +266,7 @@ func TestFileSets(t *testing.T) {
 		if err := os.WriteFile(path, []byte("x"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		run(t, f, func(emitted *[][]regions.Pod) {
+		run(t, f, func(emitted *[][]core.Pod) {
 			(*emitted)[0][0].Models[0].Slots = 99
 			for i, change := range changes {
 				change()
@@ -290,7 +290,7 @@ func TestFileStops(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := f.Run(ctx, func([]regions.Pod) { t.Error("a folder has pods") }); err != nil {
+	if err := f.Run(ctx, func([]core.Pod) { t.Error("a folder has pods") }); err != nil {
 		t.Error(err)
 	}
 	if _, err := discovery.NewFile(discovery.FileOptions{}); err == nil {

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // pausePerHost lengthens the interval between lookups for each further name, which limits a source to 50 per second.
@@ -28,7 +28,7 @@ type target struct {
 }
 
 // addressesOf returns pointers to a pod's addresses.
-func addressesOf(p *regions.Pod) []*netip.AddrPort {
+func addressesOf(p *core.Pod) []*netip.AddrPort {
 	return []*netip.AddrPort{&p.HTTP, &p.OpenAI, &p.GRPC, &p.Metrics}
 }
 
@@ -36,7 +36,7 @@ func addressesOf(p *regions.Pod) []*netip.AddrPort {
 func isUnresolved(at *netip.AddrPort) bool { return !at.Addr().IsValid() && at.Port() != 0 }
 
 // targetOf returns the name to resolve for a pod, if it has an address that consists of only a port.
-func targetOf(p *regions.Pod) (t target, named bool) {
+func targetOf(p *core.Pod) (t target, named bool) {
 	all := addressesOf(p)
 	if i := slices.IndexFunc(all, isUnresolved); i >= 0 && p.Host != "" {
 		return target{p.Host, all[i].Port()}, true
@@ -45,7 +45,7 @@ func targetOf(p *regions.Pod) (t target, named bool) {
 }
 
 // withAddress returns p with addr in each of its addresses that has only a port.
-func withAddress(p regions.Pod, addr netip.Addr) regions.Pod {
+func withAddress(p core.Pod, addr netip.Addr) core.Pod {
 	for _, at := range addressesOf(&p) {
 		if isUnresolved(at) {
 			*at = netip.AddrPortFrom(addr, at.Port())
@@ -55,7 +55,7 @@ func withAddress(p regions.Pod, addr netip.Addr) regions.Pod {
 }
 
 // validateNamed is like [Validate], but also accepts pods that have a Host, and only a port in an address.
-func validateNamed(pods []regions.Pod) error {
+func validateNamed(pods []core.Pod) error {
 	pods = slices.Clone(pods)
 	for i := range pods {
 		if t, named := targetOf(&pods[i]); named {
@@ -71,7 +71,7 @@ type naming struct {
 	letsSleep atomic.Bool
 }
 
-func (n *naming) newResolver(journal *Journal, lookup lookupFunc, emit func([]regions.Pod)) *hostResolver {
+func (n *naming) newResolver(journal *Journal, lookup lookupFunc, emit func([]core.Pod)) *hostResolver {
 	r := &hostResolver{journal: journal, lookup: lookup, emit: emit, letsSleep: n.letsSleep.Load()}
 	n.latest.Store(r)
 	return r
@@ -81,12 +81,12 @@ func (n *naming) newResolver(journal *Journal, lookup lookupFunc, emit func([]re
 func (n *naming) LetSleep() { n.letsSleep.Store(true) }
 
 // LeftOut returns the reason for each pod whose host name has not led to an address.
-func (n *naming) LeftOut() map[regions.PodID]string {
+func (n *naming) LeftOut() map[core.PodID]string {
 	r := n.latest.Load()
 	if r == nil {
 		return nil
 	}
-	return *cmp.Or(r.unresolved.Load(), new(map[regions.PodID]string))
+	return *cmp.Or(r.unresolved.Load(), new(map[core.PodID]string))
 }
 
 // hostResolver turns a source's pods that have host names into pods with addresses, and follows the names as they change.
@@ -94,17 +94,17 @@ func (n *naming) LeftOut() map[regions.PodID]string {
 type hostResolver struct {
 	journal *Journal
 	lookup  lookupFunc
-	emit    func([]regions.Pod)
+	emit    func([]core.Pod)
 	workers sync.WaitGroup
 
 	letsSleep  bool
-	unresolved atomic.Pointer[map[regions.PodID]string] // the error of each pod that has no address
+	unresolved atomic.Pointer[map[core.PodID]string] // the error of each pod that has no address
 
 	mu        sync.Mutex // guards the fields below, and is held while using journal and emit
-	listed    []regions.Pod
+	listed    []core.Pod
 	listErr   error // why the source could not be read
 	names     map[target]*followed
-	emitted   []regions.Pod
+	emitted   []core.Pod
 	hasListed bool
 	begun     bool
 }
@@ -118,7 +118,7 @@ type followed struct {
 }
 
 // set replaces the listed pods. Their names are followed until ctx is canceled; the caller must then wait for r.workers.
-func (r *hostResolver) set(ctx context.Context, pods []regions.Pod) {
+func (r *hostResolver) set(ctx context.Context, pods []core.Pod) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	names := map[target]*followed{}
@@ -174,10 +174,10 @@ func (r *hostResolver) follow(ctx context.Context, t target, f *followed) {
 // publishLocked emits the pods that have addresses, if they have changed. It waits for the first lookup of each name,
 // because a running pod would otherwise be missing for a moment after a reload.
 func (r *hostResolver) publishLocked() {
-	var pods []regions.Pod
+	var pods []core.Pod
 	var failed error
 	complete := r.hasListed
-	unresolved := map[regions.PodID]string{}
+	unresolved := map[core.PodID]string{}
 	for _, p := range r.listed {
 		t, named := targetOf(&p)
 		if !named {

@@ -10,13 +10,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
-func namedPod(host string) regions.Pod {
-	return regions.Pod{
-		ID: regions.PodID(host), Host: host, Models: []regions.PodModel{{Name: regions.AnyModel}},
+func namedPod(host string) core.Pod {
+	return core.Pod{
+		ID: core.PodID(host), Host: host, Models: []core.PodModel{{Name: core.AnyModel}},
 		OpenAI: netip.AddrPortFrom(netip.Addr{}, 9000), Metrics: netip.AddrPortFrom(netip.Addr{}, 8002),
 	}
 }
@@ -35,7 +35,7 @@ func TestHostNamesAreFollowed(t *testing.T) {
 				return []netip.Addr{netip.MustParseAddr(answer.(string))}, nil
 			}
 		}
-		r := &hostResolver{journal: NewJournal("test"), lookup: lookup, emit: func(pods []regions.Pod) {
+		r := &hostResolver{journal: NewJournal("test"), lookup: lookup, emit: func(pods []core.Pod) {
 			text := ""
 			for _, p := range pods {
 				text += fmt.Sprintf("%s=%s,%s ", p.ID, p.OpenAI, p.Metrics)
@@ -51,7 +51,7 @@ func TestHostNamesAreFollowed(t *testing.T) {
 			}
 		}
 		ctx, stop := context.WithCancel(t.Context())
-		r.set(ctx, []regions.Pod{namedPod("a"), namedPod("b")})
+		r.set(ctx, []core.Pod{namedPod("a"), namedPod("b")})
 		expect("no name exists", nil)
 		zone.Store("a", "192.0.2.1")
 		expect("one name exists", "a=192.0.2.1:9000,192.0.2.1:8002 ")
@@ -61,7 +61,7 @@ func TestHostNamesAreFollowed(t *testing.T) {
 		zone.Store("a", "hang")
 		zone.Store("b", "192.0.2.3")
 		expect("one moves while the other hangs", "a=192.0.2.1:9000,192.0.2.1:8002 b=192.0.2.3:9000,192.0.2.3:8002 ")
-		r.set(ctx, []regions.Pod{namedPod("a")})
+		r.set(ctx, []core.Pod{namedPod("a")})
 		expect("one is removed", "a=192.0.2.1:9000,192.0.2.1:8002 ")
 		stop()
 		r.workers.Wait()
@@ -69,13 +69,13 @@ func TestHostNamesAreFollowed(t *testing.T) {
 }
 
 func TestStaticPodsWithHostNames(t *testing.T) {
-	if _, err := NewStatic([]regions.Pod{namedPod("a"), namedPod("b")}); err != nil {
+	if _, err := NewStatic([]core.Pod{namedPod("a"), namedPod("b")}); err != nil {
 		t.Error(err)
 	}
 	twin, nameless := namedPod("a"), namedPod("b")
 	twin.ID, nameless.Host = "twin", ""
-	for _, p := range []regions.Pod{twin, nameless} {
-		if _, err := NewStatic([]regions.Pod{namedPod("a"), p}); err == nil {
+	for _, p := range []core.Pod{twin, nameless} {
+		if _, err := NewStatic([]core.Pod{namedPod("a"), p}); err == nil {
 			t.Errorf("accepted %+v", p)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // servers finds pods that are one server. Pods at one address are different servers if they have different paths or
@@ -14,16 +14,16 @@ import (
 type servers map[netip.AddrPort][]server
 
 type server struct {
-	id         regions.PodID
+	id         core.PodID
 	host, path string
 }
 
-func (s servers) add(p *regions.Pod) {
+func (s servers) add(p *core.Pod) {
 	s[p.Addr()] = append(s[p.Addr()], server{p.ID, p.Host, p.Path})
 }
 
 // find returns the added pod that is the same server as p.
-func (s servers) find(p *regions.Pod) (_ regions.PodID, found bool) {
+func (s servers) find(p *core.Pod) (_ core.PodID, found bool) {
 	for _, other := range s[p.Addr()] {
 		mayBeSameHost := other.host == "" || p.Host == "" || strings.EqualFold(other.host, p.Host)
 		if mayBeSameHost && other.path == p.Path {
@@ -34,7 +34,7 @@ func (s servers) find(p *regions.Pod) (_ regions.PodID, found bool) {
 }
 
 // isFurtherServer reports whether p is another server in the same Kubernetes pod as first, which has its ID or is nil.
-func isFurtherServer(p, first *regions.Pod) bool {
+func isFurtherServer(p, first *core.Pod) bool {
 	if first == nil || !strings.Contains(string(p.ID), "/") || p.Addr().Addr() != first.Addr().Addr() {
 		return false
 	}
@@ -43,6 +43,6 @@ func isFurtherServer(p, first *regions.Pod) bool {
 	return !sharesOpenAI && !slices.Contains(taken, p.Addr())
 }
 
-func idWithPort(p *regions.Pod) regions.PodID {
-	return regions.PodID(fmt.Sprintf("%s:%d", p.ID, p.Addr().Port()))
+func idWithPort(p *core.Pod) core.PodID {
+	return core.PodID(fmt.Sprintf("%s:%d", p.ID, p.Addr().Port()))
 }

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
 // applyFragment sets what the fragment of a pod's URL states. Errors do not quote it, since it may be part of a password.
-func applyFragment(pod *regions.Pod, fragment string) (err error) {
+func applyFragment(pod *core.Pod, fragment string) (err error) {
 	if fragment == "" {
 		return nil
 	}

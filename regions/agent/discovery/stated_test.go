@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
@@ -27,7 +27,7 @@ func FuzzFragment(f *testing.F) {
 			return
 		}
 		hasBadName := p.ServeAs != "" && !p.ServeAs.Valid()
-		if err := discovery.Validate([]regions.Pod{p}); err != nil || hasBadName {
+		if err := discovery.Validate([]core.Pod{p}); err != nil || hasBadName {
 			t.Errorf("accepted %+v: %v", p, err)
 		}
 	})

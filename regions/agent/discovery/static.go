@@ -9,13 +9,13 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Static is a [Source] with a fixed list of pods. It may be run several times at once.
 type Static struct {
 	naming
-	pods   []regions.Pod
+	pods   []core.Pod
 	name   string
 	lookup lookupFunc
 	// reporting holds the logger and metrics that Report has set. Each run uses a copy.
@@ -24,7 +24,7 @@ type Static struct {
 
 // NewStatic returns a source for a copy of pods, which must pass [Validate]. A pod with a Host may have only a port in
 // its addresses. The source then resolves the name, and follows it as it changes.
-func NewStatic(pods []regions.Pod) (*Static, error) {
+func NewStatic(pods []core.Pod) (*Static, error) {
 	if err := validateNamed(pods); err != nil {
 		return nil, fmt.Errorf("validate static pods: %w", err)
 	}
@@ -37,7 +37,7 @@ func NewStatic(pods []regions.Pod) (*Static, error) {
 
 // Report gives the source a logger and metrics, which it uses if it has names to resolve. Call it before Run.
 func (s *Static) Report(log *slog.Logger, m *Metrics) {
-	if slices.ContainsFunc(s.pods, func(p regions.Pod) bool { return p.Host != "" }) {
+	if slices.ContainsFunc(s.pods, func(p core.Pod) bool { return p.Host != "" }) {
 		j := NewJournal(s.name)
 		j.Report(log, m)
 		s.reporting.Store(j)
@@ -45,7 +45,7 @@ func (s *Static) Report(log *slog.Logger, m *Metrics) {
 }
 
 // Run emits the pods, and again whenever a host name moves, until ctx is done. It returns nil.
-func (s *Static) Run(ctx context.Context, emit func([]regions.Pod)) error {
+func (s *Static) Run(ctx context.Context, emit func([]core.Pod)) error {
 	journal := *cmp.Or(s.reporting.Load(), NewJournal(s.name))
 	r := s.newResolver(&journal, s.lookup, emit)
 	defer r.journal.End()
@@ -56,7 +56,7 @@ func (s *Static) Run(ctx context.Context, emit func([]regions.Pod)) error {
 }
 
 // clone returns a deep copy of pods, which the receiver may keep and modify.
-func clone(pods []regions.Pod) []regions.Pod {
+func clone(pods []core.Pod) []core.Pod {
 	out := slices.Clone(pods)
 	for i := range out {
 		out[i].Models = slices.Clone(out[i].Models)

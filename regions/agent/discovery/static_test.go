@@ -7,12 +7,12 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Agents in one process may share a source. The race detector finds any state that its runs share.
 func TestStaticRunsSeveralTimesAtOnce(t *testing.T) {
-	source, err := NewStatic([]regions.Pod{{ID: "a", HTTP: netip.MustParseAddrPort("192.0.2.1:8000"), Models: []regions.PodModel{{Name: "llama"}}}})
+	source, err := NewStatic([]core.Pod{{ID: "a", HTTP: netip.MustParseAddrPort("192.0.2.1:8000"), Models: []core.PodModel{{Name: "llama"}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +23,7 @@ func TestStaticRunsSeveralTimesAtOnce(t *testing.T) {
 		all.Go(func() {
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
-			_ = source.Run(ctx, func(pods []regions.Pod) {
+			_ = source.Run(ctx, func(pods []core.Pod) {
 				found.Add(int64(len(pods)))
 				stop()
 			})

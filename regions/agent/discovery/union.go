@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Union merges the pod sets of several sources. If two pods are one server or share an
@@ -15,30 +15,30 @@ import (
 type Union struct {
 	log        *slog.Logger
 	metrics    *Metrics
-	sets       [][]regions.Pod // by source, nil before its first set
-	all        []regions.Pod
-	previous   []regions.Pod // found before Reset
+	sets       [][]core.Pod // by source, nil before its first set
+	all        []core.Pod
+	previous   []core.Pod // found before Reset
 	duplicates map[duplicate]bool
-	further    map[regions.PodID]bool // the IDs with a port; a server keeps its own when the pod's first one leaves
+	further    map[core.PodID]bool // the IDs with a port; a server keeps its own when the pod's first one leaves
 }
 
 // duplicate records a pod that is ignored in favor of another.
 type duplicate struct {
-	ignored, kept regions.PodID
+	ignored, kept core.PodID
 	at            netip.AddrPort // address of the ignored pod
 }
 
 // NewUnion returns an empty Union for the given number of sources.
 func NewUnion(sources int, log *slog.Logger, m *Metrics) *Union {
-	return &Union{log: log.With("component", "discovery"), metrics: m, sets: make([][]regions.Pod, sources)}
+	return &Union{log: log.With("component", "discovery"), metrics: m, sets: make([][]core.Pod, sources)}
 }
 
 // Set replaces the pods of the source with the given index. Each duplicate is
 // logged once.
-func (u *Union) Set(source int, pods []regions.Pod) {
-	u.sets[source] = append([]regions.Pod{}, pods...) // non-nil even if empty, to mark that the source has reported
-	ids, at := map[regions.PodID]*regions.Pod{}, servers{}
-	further := map[regions.PodID]bool{}
+func (u *Union) Set(source int, pods []core.Pod) {
+	u.sets[source] = append([]core.Pod{}, pods...) // non-nil even if empty, to mark that the source has reported
+	ids, at := map[core.PodID]*core.Pod{}, servers{}
+	further := map[core.PodID]bool{}
 	duplicates := map[duplicate]bool{}
 	u.all = nil
 	if u.Complete() {
@@ -79,15 +79,15 @@ func (u *Union) Set(source int, pods []regions.Pod) {
 // Reset replaces all sources with the given number of new ones. The current pods are kept until
 // every new source has reported.
 func (u *Union) Reset(sources int) {
-	u.previous, u.sets = u.all, make([][]regions.Pod, sources)
+	u.previous, u.sets = u.all, make([][]core.Pod, sources)
 }
 
 // Pods returns the merged set, which must not be modified.
-func (u *Union) Pods() []regions.Pod { return u.all }
+func (u *Union) Pods() []core.Pod { return u.all }
 
 // LeftOut returns the reason for each pod that is ignored in favor of another.
-func (u *Union) LeftOut() map[regions.PodID]string {
-	reasons := map[regions.PodID]string{}
+func (u *Union) LeftOut() map[core.PodID]string {
+	reasons := map[core.PodID]string{}
 	for d := range u.duplicates {
 		reasons[d.ignored] = fmt.Sprintf("it is the same server as %s, at %s; list each server once", d.kept, d.at)
 		if d.ignored == d.kept {
@@ -99,5 +99,5 @@ func (u *Union) LeftOut() map[regions.PodID]string {
 
 // Complete reports whether every source has emitted a set, even an empty one.
 func (u *Union) Complete() bool {
-	return !slices.ContainsFunc(u.sets, func(pods []regions.Pod) bool { return pods == nil })
+	return !slices.ContainsFunc(u.sets, func(pods []core.Pod) bool { return pods == nil })
 }

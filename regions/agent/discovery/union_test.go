@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
@@ -43,10 +43,10 @@ func TestUnion(t *testing.T) {
 		{0, "n/p@1", "n/p@1 n/p:2@2", true, 8, 0}, // and with two
 		{0, "", "n/p:2@2", true, 8, 0},            // the second server keeps its name
 	} {
-		var set []regions.Pod
+		var set []core.Pod
 		for _, f := range strings.Fields(step.set) {
 			name, port, _ := strings.Cut(f, "@")
-			set = append(set, regions.Pod{ID: regions.PodID(name), HTTP: netip.MustParseAddrPort("192.0.2.1:" + port)})
+			set = append(set, core.Pod{ID: core.PodID(name), HTTP: netip.MustParseAddrPort("192.0.2.1:" + port)})
 		}
 		u.Set(step.source, set)
 		var got []string

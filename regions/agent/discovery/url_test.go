@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestParseURLRejects(t *testing.T) {
@@ -47,7 +47,7 @@ func TestURLPrefersTheListeningAddress(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	_ = s.Run(ctx, func(pods []regions.Pod) {
+	_ = s.Run(ctx, func(pods []core.Pod) {
 		cancel()
 		if p := pods[0]; Validate(pods) != nil || p.HTTP != at || !p.TLS || p.Host != "pod.test" {
 			t.Errorf("got %+v", pods)
@@ -57,9 +57,9 @@ func TestURLPrefersTheListeningAddress(t *testing.T) {
 
 func TestResetKeepsPodsUntilAllSourcesReport(t *testing.T) {
 	u := NewUnion(1, slog.New(slog.DiscardHandler), NewMetrics(nil))
-	u.Set(0, []regions.Pod{{ID: "old", OpenAI: netip.MustParseAddrPort("192.0.2.1:80")}})
+	u.Set(0, []core.Pod{{ID: "old", OpenAI: netip.MustParseAddrPort("192.0.2.1:80")}})
 	u.Reset(2)
-	if u.Set(0, []regions.Pod{{ID: "new", OpenAI: netip.MustParseAddrPort("192.0.2.2:80")}}); len(u.Pods()) != 2 {
+	if u.Set(0, []core.Pod{{ID: "new", OpenAI: netip.MustParseAddrPort("192.0.2.2:80")}}); len(u.Pods()) != 2 {
 		t.Errorf("after one source: %v", u.Pods())
 	}
 	if u.Set(1, nil); len(u.Pods()) != 1 || u.Pods()[0].ID != "new" {
@@ -78,7 +78,7 @@ func TestUnresolvedNameIsLeftOut(t *testing.T) {
 			}
 			return nil, errors.New("no such host")
 		}
-		go func() { _ = s.Run(t.Context(), func([]regions.Pod) {}) }()
+		go func() { _ = s.Run(t.Context(), func([]core.Pod) {}) }()
 		synctest.Wait()
 		if got := s.LeftOut(); got["pod.test:80"] != "no such host" {
 			t.Errorf("left out: %v", got)

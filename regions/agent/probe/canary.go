@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
@@ -26,16 +26,16 @@ import (
 // the canary was then just queued on a busy pod. Pods that are down for another
 // reason get no canaries. Refused and closed connections need no special case,
 // since the next readiness probe detects them sooner.
-func (p Policy) StepCanary(s State, obs regions.Observation, now time.Time) State {
+func (p Policy) StepCanary(s State, obs core.Observation, now time.Time) State {
 	began := now.Add(-obs.Took)
 	switch {
-	case obs.Sight == regions.SawReady && s.canaryDown:
+	case obs.Sight == core.SawReady && s.canaryDown:
 		if began.Before(s.failed) {
 			return s // the response may predate the pod's latest failure
 		}
 		s.canaryDown = false
 		return p.onReady(s, began, now)
-	case obs.Sight == regions.SawReady:
+	case obs.Sight == core.SawReady:
 		s.canaries = 0
 		return s
 	case obs.Sight == 0, !s.pod.Takes(), s.served.After(began):
@@ -45,7 +45,7 @@ func (p Policy) StepCanary(s State, obs regions.Observation, now time.Time) Stat
 	if s.canaries < max(1, p.Canaries) {
 		return s
 	}
-	s = p.markDown(s, regions.PodGone, verdict.FailingCanary, "canary failed repeatedly ("+obs.Sight.String()+"): the pod reports ready but does not generate", now)
+	s = p.markDown(s, core.PodGone, verdict.FailingCanary, "canary failed repeatedly ("+obs.Sight.String()+"): the pod reports ready but does not generate", now)
 	s.canaryDown = true
 	return s
 }
@@ -122,7 +122,7 @@ func (r *Runner) runCanaries(ctx context.Context, w *watch, m *seat) {
 }
 
 // canary runs one canary.
-func (r *Runner) canary(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation {
+func (r *Runner) canary(ctx context.Context, pod core.Pod, model core.ModelName) core.Observation {
 	ctx, cancel := context.WithTimeout(ctx, r.options.CanaryTimeout)
 	defer cancel()
 	began := time.Now()

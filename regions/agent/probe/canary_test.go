@@ -14,8 +14,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"pgregory.net/rapid"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/probe"
 )
 
@@ -27,54 +27,54 @@ func withCanary() probe.Policy {
 }
 
 func TestStepCanary(t *testing.T) {
-	const sec, gone, ready, warming = time.Second, regions.PodGone, regions.PodReady, regions.PodWarming
+	const sec, gone, ready, warming = time.Second, core.PodGone, core.PodReady, core.PodWarming
 	type step struct {
 		at     time.Duration
 		canary bool
-		sight  regions.Sight
+		sight  core.Sight
 		took   time.Duration
-		want   regions.PodState
+		want   core.PodState
 		due    time.Duration // of the next canary, if the newest began as this one did; -1 for none
 	}
-	first := step{0, false, regions.SawReady, 0, ready, 30 * sec}
+	first := step{0, false, core.SawReady, 0, ready, 30 * sec}
 	for _, c := range []struct {
 		name  string
 		steps []step
 	}{
-		{"good ones change nothing", []step{first, {30 * sec, true, regions.SawReady, 1 * sec, ready, 59 * sec}, {60 * sec, true, regions.SawReady, 1 * sec, ready, 89 * sec}}},
+		{"good ones change nothing", []step{first, {30 * sec, true, core.SawReady, 1 * sec, ready, 59 * sec}, {60 * sec, true, core.SawReady, 1 * sec, ready, 89 * sec}}},
 		{"two failures in a row eject the pod, whatever the probes report, until one succeeds", []step{
-			first, {40 * sec, true, regions.SawTimeout, 10 * sec, ready, 35 * sec}, {41 * sec, false, regions.SawReady, 0, ready, 46 * sec},
-			{50 * sec, true, regions.SawTimeout, 10 * sec, gone, 45 * sec}, {51 * sec, false, regions.SawReady, 0, gone, 56 * sec},
-			{60 * sec, true, regions.SawNotReady, 1 * sec, gone, 64 * sec}, {3600 * sec, false, regions.SawReady, 0, gone, 3605 * sec},
-			{3610 * sec, true, regions.SawReady, 1 * sec, warming, 3640 * sec},
+			first, {40 * sec, true, core.SawTimeout, 10 * sec, ready, 35 * sec}, {41 * sec, false, core.SawReady, 0, ready, 46 * sec},
+			{50 * sec, true, core.SawTimeout, 10 * sec, gone, 45 * sec}, {51 * sec, false, core.SawReady, 0, gone, 56 * sec},
+			{60 * sec, true, core.SawNotReady, 1 * sec, gone, 64 * sec}, {3600 * sec, false, core.SawReady, 0, gone, 3605 * sec},
+			{3610 * sec, true, core.SawReady, 1 * sec, warming, 3640 * sec},
 		}},
 		{"one that fails is forgiven", []step{
-			first, {30 * sec, true, regions.SawNotReady, 1 * sec, ready, 34 * sec}, {35 * sec, true, regions.SawReady, 1 * sec, ready, 64 * sec},
-			{65 * sec, true, regions.SawNotReady, 1 * sec, ready, 69 * sec}, {70 * sec, true, regions.SawNotReady, 1 * sec, gone, 74 * sec},
+			first, {30 * sec, true, core.SawNotReady, 1 * sec, ready, 34 * sec}, {35 * sec, true, core.SawReady, 1 * sec, ready, 64 * sec},
+			{65 * sec, true, core.SawNotReady, 1 * sec, ready, 69 * sec}, {70 * sec, true, core.SawNotReady, 1 * sec, gone, 74 * sec},
 		}},
 		{"and forgotten by a request that is served", []step{
-			first, {30 * sec, true, regions.SawNotReady, 1 * sec, ready, 34 * sec}, {31 * sec, false, regions.SawServed, 0, ready, 61 * sec},
-			{61 * sec, true, regions.SawNotReady, 0, ready, 66 * sec},
+			first, {30 * sec, true, core.SawNotReady, 1 * sec, ready, 34 * sec}, {31 * sec, false, core.SawServed, 0, ready, 61 * sec},
+			{61 * sec, true, core.SawNotReady, 0, ready, 66 * sec},
 		}},
 		{"a busy pod keeps them waiting, and none counts", []step{
-			first, {35 * sec, false, regions.SawServed, 0, ready, 65 * sec}, {40 * sec, true, regions.SawTimeout, 10 * sec, ready, 65 * sec},
-			{60 * sec, false, regions.SawServed, 0, ready, 90 * sec}, {61 * sec, true, regions.SawTimeout, 10 * sec, ready, 90 * sec},
+			first, {35 * sec, false, core.SawServed, 0, ready, 65 * sec}, {40 * sec, true, core.SawTimeout, 10 * sec, ready, 65 * sec},
+			{60 * sec, false, core.SawServed, 0, ready, 90 * sec}, {61 * sec, true, core.SawTimeout, 10 * sec, ready, 90 * sec},
 		}},
 		{"nothing learnt is no failure", []step{first, {30 * sec, true, 0, 0, ready, 60 * sec}, {60 * sec, true, 0, 0, ready, 90 * sec}}},
 		{"a pod that is out for another reason is sent none, and back without", []step{
-			first, {30 * sec, true, regions.SawNotReady, 0, ready, 35 * sec}, {31 * sec, false, regions.SawRefused, 0, gone, -1},
-			{32 * sec, true, regions.SawRefused, 0, gone, -1}, {33 * sec, false, regions.SawReady, 0, warming, 63 * sec},
+			first, {30 * sec, true, core.SawNotReady, 0, ready, 35 * sec}, {31 * sec, false, core.SawRefused, 0, gone, -1},
+			{32 * sec, true, core.SawRefused, 0, gone, -1}, {33 * sec, false, core.SawReady, 0, warming, 63 * sec},
 		}},
 		{"a restarted process needs one too", []step{
-			first, {30 * sec, true, regions.SawNotReady, 0, ready, 35 * sec}, {35 * sec, true, regions.SawNotReady, 0, gone, 40 * sec},
-			{36 * sec, false, regions.SawRefused, 0, gone, 41 * sec}, {38 * sec, false, regions.SawReady, 0, gone, 43 * sec},
-			{39 * sec, true, regions.SawReady, 4 * sec, gone, 40 * sec}, {41 * sec, true, regions.SawReady, 1 * sec, warming, 71 * sec},
+			first, {30 * sec, true, core.SawNotReady, 0, ready, 35 * sec}, {35 * sec, true, core.SawNotReady, 0, gone, 40 * sec},
+			{36 * sec, false, core.SawRefused, 0, gone, 41 * sec}, {38 * sec, false, core.SawReady, 0, gone, 43 * sec},
+			{39 * sec, true, core.SawReady, 4 * sec, gone, 40 * sec}, {41 * sec, true, core.SawReady, 1 * sec, warming, 71 * sec},
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			policy, state := withCanary(), probe.State{}
 			for i, s := range c.steps {
-				obs, now := regions.Observation{Sight: s.sight, Took: s.took}, epoch.Add(s.at)
+				obs, now := core.Observation{Sight: s.sight, Took: s.took}, epoch.Add(s.at)
 				if s.canary {
 					state = policy.StepCanary(state, obs, now)
 				} else {
@@ -108,8 +108,8 @@ func TestCanaryProperties(t *testing.T) {
 		now, barred := epoch, false
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			now = now.Add(time.Duration(rapid.IntRange(0, 3000).Draw(t, "ms")) * ms)
-			obs := regions.Observation{
-				Sight: regions.Sight(rapid.IntRange(0, 8).Draw(t, "sight")),
+			obs := core.Observation{
+				Sight: core.Sight(rapid.IntRange(0, 8).Draw(t, "sight")),
 				Took:  time.Duration(rapid.IntRange(0, 400).Draw(t, "took")) * ms,
 			}
 			before, canary := state, rapid.Bool().Draw(t, "canary")
@@ -122,7 +122,7 @@ func TestCanaryProperties(t *testing.T) {
 			}
 			state = policy.StepCanary(before, obs, now)
 			enters, leaves := state.Pod().Takes() && !before.Pod().Takes(), before.Pod().Takes() && !state.Pod().Takes()
-			switch good := obs.Sight == regions.SawReady; {
+			switch good := obs.Sight == core.SawReady; {
 			case good && leaves, !good && enters, obs.Sight == 0 && state != before:
 				t.Fatalf("a canary that saw %v: from %v to %v", obs.Sight, before.Pod(), state.Pod())
 			case good:
@@ -141,29 +141,29 @@ type zombie struct {
 	asked atomic.Int32
 }
 
-func (z *zombie) Probe(ctx context.Context, _ regions.Pod, _ regions.ModelName) regions.Observation {
+func (z *zombie) Probe(ctx context.Context, _ core.Pod, _ core.ModelName) core.Observation {
 	z.asked.Add(1)
-	sight := regions.Sight(z.sees.Load())
-	if sight == regions.SawTimeout {
+	sight := core.Sight(z.sees.Load())
+	if sight == core.SawTimeout {
 		<-ctx.Done()
 	}
-	return regions.Observation{Sight: sight}
+	return core.Observation{Sight: sight}
 }
 
 // TestZombieIsFoundByItsCanary checks that hung canaries remove a pod whose
 // readiness probes keep passing.
 func TestZombieIsFoundByItsCanary(t *testing.T) {
-	for _, sight := range []regions.Sight{regions.SawTimeout, regions.SawNotReady} {
+	for _, sight := range []core.Sight{core.SawTimeout, core.SawNotReady} {
 		virtualtime.Test(t, func(t *testing.T) {
 			w, z := newFakePods(), &zombie{}
-			w.set("a", regions.SawReady)
-			z.sees.Store(uint32(regions.SawReady))
+			w.set("a", core.SawReady)
+			z.sees.Store(uint32(core.SawReady))
 			o := probe.DefaultOptions()
 			o.Policy, o.Canary, o.Registry = withCanary(), z, prometheus.NewRegistry()
 			r := run(t, w, o)
 			r.SetPods(pods("a"))
 			wait(2 * time.Minute)
-			if got := w.takeChanges(); len(got) != 1 || got[0].to != regions.PodReady || z.asked.Load() < 3 || z.asked.Load() > 5 {
+			if got := w.takeChanges(); len(got) != 1 || got[0].to != core.PodReady || z.asked.Load() < 3 || z.asked.Load() > 5 {
 				t.Fatalf("got changes %v after %d canaries", got, z.asked.Load())
 			}
 			z.sees.Store(uint32(sight))
@@ -172,7 +172,7 @@ func TestZombieIsFoundByItsCanary(t *testing.T) {
 			// poll.
 			wait(30*time.Second + 2*o.CanaryTimeout + 5*time.Second + time.Second)
 			got := w.takeChanges()
-			if len(got) != 1 || got[0].to != regions.PodGone {
+			if len(got) != 1 || got[0].to != core.PodGone {
 				t.Fatalf("%v: died at %v, got changes %v", sight, died, got)
 			}
 			probes := w.probed("a")
@@ -185,9 +185,9 @@ func TestZombieIsFoundByItsCanary(t *testing.T) {
 			if got := w.takeChanges(); len(got) != 0 {
 				t.Fatalf("%v: while not generating, got changes %v", sight, got)
 			}
-			z.sees.Store(uint32(regions.SawReady))
+			z.sees.Store(uint32(core.SawReady))
 			wait(o.CanaryTimeout + 10*time.Second)
-			if got := w.takeChanges(); len(got) == 0 || got[0].to != regions.PodWarming {
+			if got := w.takeChanges(); len(got) == 0 || got[0].to != core.PodWarming {
 				t.Fatalf("%v: after recovery, got changes %v", sight, got)
 			}
 			if n := testutil.ToFloat64(counter(t, o.Registry, "rhumb_probe_canaries_total", sight.String())); n < 2 {
@@ -226,8 +226,8 @@ func counter(t *testing.T, registry *prometheus.Registry, name, sight string) pr
 func TestRequestsSpareTheCanary(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w, z := newFakePods(), &zombie{}
-		w.set("a", regions.SawReady)
-		z.sees.Store(uint32(regions.SawReady))
+		w.set("a", core.SawReady)
+		z.sees.Store(uint32(core.SawReady))
 		o := probe.DefaultOptions()
 		o.Policy, o.Canary = withCanary(), z
 		r := run(t, w, o)
@@ -235,7 +235,7 @@ func TestRequestsSpareTheCanary(t *testing.T) {
 		wait(2 * time.Minute)
 		before := z.asked.Load()
 		for range 30 {
-			r.Observe(regions.Observation{Pod: "a", Model: "llama", Sight: regions.SawServed})
+			r.Observe(core.Observation{Pod: "a", Model: "llama", Sight: core.SawServed})
 			wait(10 * time.Second)
 		}
 		if now := z.asked.Load(); before < 3 || now > before+1 { // one may have been under way
@@ -252,17 +252,17 @@ func TestManyModelsShareTheCanaries(t *testing.T) {
 			var count atomic.Int64
 			o := probe.DefaultOptions()
 			o.Policy = withCanary()
-			o.Canary = proberFunc(func(_ context.Context, _ regions.Pod, model regions.ModelName) regions.Observation {
+			o.Canary = proberFunc(func(_ context.Context, _ core.Pod, model core.ModelName) core.Observation {
 				asked.Store(model, true)
 				count.Add(1)
-				return regions.Observation{Sight: regions.SawReady}
+				return core.Observation{Sight: core.SawReady}
 			})
 			w, pod := newFakePods(), pods("a")[0]
-			w.set("a", regions.SawReady)
+			w.set("a", core.SawReady)
 			for i := 1; i < models; i++ {
-				pod.Models = append(pod.Models, regions.PodModel{Name: regions.ModelName(strconv.Itoa(i)), Slots: 8})
+				pod.Models = append(pod.Models, core.PodModel{Name: core.ModelName(strconv.Itoa(i)), Slots: 8})
 			}
-			run(t, w, o).SetPods([]regions.Pod{pod})
+			run(t, w, o).SetPods([]core.Pod{pod})
 			wait(10 * time.Minute)
 			for _, m := range pod.Models {
 				if _, ok := asked.Load(m.Name); !ok {
@@ -282,16 +282,16 @@ func TestManyModelsShareTheCanaries(t *testing.T) {
 func TestHealthIsPerModel(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		var broken atomic.Bool
-		models := proberFunc(func(_ context.Context, _ regions.Pod, model regions.ModelName) regions.Observation {
+		models := proberFunc(func(_ context.Context, _ core.Pod, model core.ModelName) core.Observation {
 			if model == "mistral" && broken.Load() {
-				return regions.Observation{Sight: regions.SawNotReady}
+				return core.Observation{Sight: core.SawNotReady}
 			}
-			return regions.Observation{Sight: regions.SawReady}
+			return core.Observation{Sight: core.SawReady}
 		})
 		var mu sync.Mutex
-		states := map[regions.ModelName]regions.PodState{} // guarded by mu
+		states := map[core.ModelName]core.PodState{} // guarded by mu
 		o := probe.DefaultOptions()
-		o.OnChange = func(_ regions.PodID, model regions.ModelName, _, to regions.PodState, _ string) {
+		o.OnChange = func(_ core.PodID, model core.ModelName, _, to core.PodState, _ string) {
 			mu.Lock()
 			defer mu.Unlock()
 			states[model] = to
@@ -301,9 +301,9 @@ func TestHealthIsPerModel(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- r.Run(ctx) }()
-		r.SetPods([]regions.Pod{{
+		r.SetPods([]core.Pod{{
 			ID: "a", HTTP: netip.MustParseAddrPort("192.0.2.1:8000"),
-			Models: []regions.PodModel{{Name: "llama", Slots: 8}, {Name: "mistral", Slots: 8}},
+			Models: []core.PodModel{{Name: "llama", Slots: 8}, {Name: "mistral", Slots: 8}},
 		}})
 		wait(3333 * ms)
 		broken.Store(true)
@@ -312,14 +312,14 @@ func TestHealthIsPerModel(t *testing.T) {
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
-		if states["llama"] != regions.PodReady || states["mistral"] != regions.PodGone {
+		if states["llama"] != core.PodReady || states["mistral"] != core.PodGone {
 			t.Errorf("states %v", states)
 		}
 	})
 }
 
-type proberFunc func(context.Context, regions.Pod, regions.ModelName) regions.Observation
+type proberFunc func(context.Context, core.Pod, core.ModelName) core.Observation
 
-func (f proberFunc) Probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation {
+func (f proberFunc) Probe(ctx context.Context, pod core.Pod, model core.ModelName) core.Observation {
 	return f(ctx, pod, model)
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 type metrics struct {
@@ -44,22 +44,22 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 	return m
 }
 
-func (m *metrics) observed(obs regions.Observation) prometheus.Counter {
+func (m *metrics) observed(obs core.Observation) prometheus.Counter {
 	return m.observations.WithLabelValues(string(obs.Model), string(obs.Pod), obs.Sight.String())
 }
 
-func (m *metrics) countCanary(obs regions.Observation) {
+func (m *metrics) countCanary(obs core.Observation) {
 	m.canaries.WithLabelValues(string(obs.Model), string(obs.Pod), obs.Sight.String()).Inc()
 }
 
 // forget deletes a removed pod's series, so that pod churn does not grow
 // cardinality.
-func (m *metrics) forget(pod regions.PodID, model regions.ModelName) {
-	for sight := range regions.SawPaused + 1 { // a partial match would scan the series of all models
+func (m *metrics) forget(pod core.PodID, model core.ModelName) {
+	for sight := range core.SawPaused + 1 { // a partial match would scan the series of all models
 		m.observations.DeleteLabelValues(string(model), string(pod), sight.String())
 		m.canaries.DeleteLabelValues(string(model), string(pod), sight.String())
 	}
-	for state := range regions.PodDraining + 1 {
+	for state := range core.PodDraining + 1 {
 		m.changes.DeleteLabelValues(string(model), string(pod), state.String())
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
@@ -16,7 +16,7 @@ type Prober interface {
 	// Probe checks on a new connection whether pod serves model. It must return
 	// when ctx is done and be safe for concurrent use. Only the Sight of the
 	// result is used; zero means inconclusive.
-	Probe(ctx context.Context, pod regions.Pod, model regions.ModelName) regions.Observation
+	Probe(ctx context.Context, pod core.Pod, model core.ModelName) core.Observation
 }
 
 // Options configure a [Runner].
@@ -24,13 +24,13 @@ type Options struct {
 	Policy Policy
 	// Round is required. It checks a whole pod, even one without models, and passes each model's result to report as soon
 	// as it is known. Zero means inconclusive.
-	Round func(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight))
+	Round func(ctx context.Context, pod core.Pod, report func(core.ModelName, core.Sight))
 	// Activity, if not nil, returns the number of requests on a pod and the time since its last output. A healthy pod's
 	// rounds are then up to 2 s apart while it delivers output, or has no requests in a pool of over 250 pods.
-	Activity func(regions.PodID) (requests int, silence time.Duration)
+	Activity func(core.PodID) (requests int, silence time.Duration)
 	// After holds slower work that follows a pod's rounds, even postponed ones, without delaying them. Rounds that end
 	// while a function is running lead to one more call.
-	After []func(context.Context, regions.PodID)
+	After []func(context.Context, core.PodID)
 	// Canary runs the synthetic inference probes scheduled by [Policy.Canary].
 	// Nil disables them.
 	Canary Prober
@@ -42,12 +42,12 @@ type Options struct {
 	// observation of each pod and model, to replace any stale state in the
 	// receiver. Calls for one pod and model are serialized, and stop once
 	// SetPods removes it. OnChange must be fast and must not call the Runner.
-	OnChange func(pod regions.PodID, model regions.ModelName, from, to regions.PodState, why string)
+	OnChange func(pod core.PodID, model core.ModelName, from, to core.PodState, why string)
 	// OnChecks, if not nil, is called when [State.Checks] changes, under the same rules as OnChange.
-	OnChecks func(pod regions.PodID, model regions.ModelName, checks verdict.Checks)
+	OnChecks func(pod core.PodID, model core.ModelName, checks verdict.Checks)
 	// OnSuspect, if not nil, is called when [State.Suspect] changes, under the
 	// same rules as OnChange.
-	OnSuspect func(pod regions.PodID, model regions.ModelName, suspect bool)
+	OnSuspect func(pod core.PodID, model core.ModelName, suspect bool)
 	// Logger, if not nil, logs each state change.
 	Logger *slog.Logger
 	// Registry, if not nil, receives the runner's metrics.

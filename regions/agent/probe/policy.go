@@ -8,7 +8,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
@@ -78,7 +78,7 @@ const outFraction = 8
 // State is the probe state of one model on one pod. The zero value means not
 // yet observed.
 type State struct {
-	pod        regions.PodState
+	pod        core.PodState
 	finding    verdict.Finding // why it is out of rotation
 	unanswered time.Time       // start of the check that led to the finding Unanswered
 	passed     time.Time       // start of the latest check that passed while in rotation
@@ -98,7 +98,7 @@ type State struct {
 }
 
 // Pod returns the pod's health state.
-func (s State) Pod() regions.PodState { return s.pod }
+func (s State) Pod() core.PodState { return s.pod }
 
 // Why returns a human-readable reason for the state, or "" before the first
 // observation.
@@ -107,7 +107,7 @@ func (s State) Why() string { return s.why }
 // Checks returns the state as evidence for the pod's verdict.
 func (s State) Checks() verdict.Checks {
 	if s.pod.Takes() {
-		return verdict.Checks{Finding: verdict.Passing, Recovered: s.pod == regions.PodWarming}
+		return verdict.Checks{Finding: verdict.Passing, Recovered: s.pod == core.PodWarming}
 	}
 	return verdict.Checks{Finding: s.finding, Since: s.unanswered, Passed: s.passed}
 }
@@ -137,31 +137,31 @@ func (s State) Suspect() bool {
 // canaries; see [Policy.StepCanary]. A completed request resets the canary
 // failure count, but does not prove readiness: a server that refuses new
 // connections still finishes existing requests.
-func (p Policy) Step(s State, obs regions.Observation, now time.Time) State {
+func (p Policy) Step(s State, obs core.Observation, now time.Time) State {
 	if s.since.IsZero() {
 		s.since = now
 	}
 	switch obs.Sight {
-	case regions.SawReady:
+	case core.SawReady:
 		return p.onReady(s, now.Add(-obs.Took), now)
-	case regions.SawNotReady:
-		return p.markDown(s, regions.PodGone, verdict.NotReady, "the model is not ready", now)
-	case regions.SawRefused:
-		return p.markDown(s, regions.PodGone, verdict.Refused, "connection refused", now)
-	case regions.SawPaused:
-		return p.markDown(s, regions.PodGone, verdict.Suspended, "the engine accepts no work", now)
-	case regions.SawClosed:
+	case core.SawNotReady:
+		return p.markDown(s, core.PodGone, verdict.NotReady, "the model is not ready", now)
+	case core.SawRefused:
+		return p.markDown(s, core.PodGone, verdict.Refused, "connection refused", now)
+	case core.SawPaused:
+		return p.markDown(s, core.PodGone, verdict.Suspended, "the engine accepts no work", now)
+	case core.SawClosed:
 		return p.onClosed(s, now)
-	case regions.SawTimeout:
+	case core.SawTimeout:
 		return p.onTimeout(s, now.Add(-obs.Took), now)
-	case regions.SawLost:
+	case core.SawLost:
 		return p.onLost(s, now)
-	case regions.SawAborted:
+	case core.SawAborted:
 		if s.pod.Takes() {
 			s.aborted, s.recheck = now, now
 		}
 		return s
-	case regions.SawServed:
+	case core.SawServed:
 		s.served, s.canaries = now, 0
 		return s
 	default:
@@ -182,13 +182,13 @@ func (p Policy) onReady(s State, began, now time.Time) State {
 		s.passed = began
 	}
 	switch {
-	case s.pod == regions.PodReady:
+	case s.pod == core.PodReady:
 		return s
-	case s.pod == regions.PodWarming:
+	case s.pod == core.PodWarming:
 		if now.Sub(s.since) < p.SlowStart {
 			return s
 		}
-		return s.enter(regions.PodReady, "slow start finished", now)
+		return s.enter(core.PodReady, "slow start finished", now)
 	case s.canaryDown:
 		s.finding = verdict.FailingCanary
 		return s
@@ -196,24 +196,24 @@ func (p Policy) onReady(s State, began, now time.Time) State {
 		// Skip slow start, since a restarted agent finds pods that are already
 		// warm. Otherwise the region would report a fraction of its slots, and
 		// directors would move its clients away.
-		return s.enter(regions.PodReady, "ready when first seen", now)
+		return s.enter(core.PodReady, "ready when first seen", now)
 	case now.Before(s.fell.Add(p.hold(s.falls))):
 		return s
 	case p.SlowStart <= 0:
-		return s.enter(regions.PodReady, "ready again", now)
+		return s.enter(core.PodReady, "ready again", now)
 	default:
-		return s.enter(regions.PodWarming, "ready again", now)
+		return s.enter(core.PodWarming, "ready again", now)
 	}
 }
 
 // onClosed handles a new connection that was closed without a response.
 func (p Policy) onClosed(s State, now time.Time) State {
-	if !s.pod.Takes() && s.pod != regions.PodEjected && s.finding != verdict.Unanswered {
+	if !s.pod.Takes() && s.pod != core.PodEjected && s.finding != verdict.Unanswered {
 		s.down, s.failed, s.timeouts = true, now, 0
 		s.why = cmp.Or(s.why, "connection closed without a response")
 		return s
 	}
-	return p.markDown(s, regions.PodDraining, verdict.Closing, "connection closed without a response: draining or dead", now)
+	return p.markDown(s, core.PodDraining, verdict.Closing, "connection closed without a response: draining or dead", now)
 }
 
 // onTimeout handles a probe or connection attempt that timed out.
@@ -236,10 +236,10 @@ func (p Policy) onTimeout(s State, began, now time.Time) State {
 // markUnanswered takes a pod out of rotation for timeouts.
 func (p Policy) markUnanswered(s State, why string, began, now time.Time) State {
 	before := s
-	s = p.markDown(s, regions.PodGone, verdict.Unanswered, why, now)
+	s = p.markDown(s, core.PodGone, verdict.Unanswered, why, now)
 	s.unanswered = began
 	switch {
-	case before.pod == regions.PodGone && before.finding != verdict.Unchecked:
+	case before.pod == core.PodGone && before.finding != verdict.Unchecked:
 		s.finding, s.unanswered = before.finding, before.unanswered // silence adds nothing to what is known
 	case before.lost.IsZero():
 		s.falls, s.fell = before.falls, before.fell // a pod that was only slow needs no hold-down
@@ -256,16 +256,16 @@ func (p Policy) onLost(s State, now time.Time) State {
 	case !s.pod.Takes():
 		return s
 	case s.timeouts > 0:
-		return p.markDown(s, regions.PodEjected, verdict.LosingRequests, "timed out, then lost a request", now)
+		return p.markDown(s, core.PodEjected, verdict.LosingRequests, "timed out, then lost a request", now)
 	case !s.lost.IsZero() && now.Sub(s.lost) <= p.LostWithin:
-		return p.markDown(s, regions.PodEjected, verdict.LosingRequests, "lost two requests in quick succession", now)
+		return p.markDown(s, core.PodEjected, verdict.LosingRequests, "lost two requests in quick succession", now)
 	}
 	s.lost, s.failed, s.recheck = now, now, now
 	return s
 }
 
 // markDown takes the pod out of rotation, or records that it is still down.
-func (p Policy) markDown(s State, to regions.PodState, finding verdict.Finding, why string, now time.Time) State {
+func (p Policy) markDown(s State, to core.PodState, finding verdict.Finding, why string, now time.Time) State {
 	s.finding, s.unanswered = finding, time.Time{}
 	if s.pod.Takes() {
 		if now.Sub(s.fell) > p.FallMemory {
@@ -276,7 +276,7 @@ func (p Policy) markDown(s State, to regions.PodState, finding verdict.Finding, 
 	}
 	s.down, s.failed, s.aborted = true, now, time.Time{}
 	s.timeouts, s.canaries, s.lost, s.recheck = 0, 0, time.Time{}, time.Time{}
-	if to == regions.PodEjected {
+	if to == core.PodEjected {
 		s.recheck = now // probe at once to find out whether the pod is dead
 	}
 	if s.pod == to {
@@ -287,7 +287,7 @@ func (p Policy) markDown(s State, to regions.PodState, finding verdict.Finding, 
 }
 
 // enter changes the pod's state.
-func (s State) enter(to regions.PodState, why string, now time.Time) State {
+func (s State) enter(to core.PodState, why string, now time.Time) State {
 	s.pod, s.since, s.why = to, now, why
 	return s
 }

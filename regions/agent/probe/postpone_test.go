@@ -8,22 +8,22 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/probe"
 )
 
 const neverDelivered = time.Duration(math.MaxInt64)
 
 // runActive runs a pool of ready pods whose activity is given, and returns the first pod.
-func runActive(t *testing.T, o probe.Options, size int, activity func() (int, time.Duration)) (*probe.Runner, *fakePods, regions.Pod) {
+func runActive(t *testing.T, o probe.Options, size int, activity func() (int, time.Duration)) (*probe.Runner, *fakePods, core.Pod) {
 	t.Helper()
 	w := newFakePods()
-	o.Activity = func(regions.PodID) (int, time.Duration) { return activity() }
-	all := make([]regions.Pod, size)
+	o.Activity = func(core.PodID) (int, time.Duration) { return activity() }
+	all := make([]core.Pod, size)
 	for i := range all {
-		all[i] = regions.Pod{ID: regions.PodID(rune('a' + i)), Models: []regions.PodModel{{Name: "m"}}}
-		w.set(all[i].ID, regions.SawReady)
+		all[i] = core.Pod{ID: core.PodID(rune('a' + i)), Models: []core.PodModel{{Name: "m"}}}
+		w.set(all[i].ID, core.SawReady)
 	}
 	r := run(t, w, o)
 	r.SetPods(all)
@@ -78,17 +78,17 @@ func TestRoundFollowsTheLastOutputByOneInterval(t *testing.T) {
 }
 
 func TestOnlyRoutineRoundsArePostponed(t *testing.T) {
-	for name, cause := range map[string]func(*probe.Runner, regions.Pod){
-		"a lost request": func(r *probe.Runner, p regions.Pod) {
-			r.Observe(regions.Observation{Pod: p.ID, Model: "m", Sight: regions.SawLost})
+	for name, cause := range map[string]func(*probe.Runner, core.Pod){
+		"a lost request": func(r *probe.Runner, p core.Pod) {
+			r.Observe(core.Observation{Pod: p.ID, Model: "m", Sight: core.SawLost})
 		},
-		"a closed connection": func(r *probe.Runner, p regions.Pod) {
-			r.Observe(regions.Observation{Pod: p.ID, Model: "m", Sight: regions.SawClosed})
+		"a closed connection": func(r *probe.Runner, p core.Pod) {
+			r.Observe(core.Observation{Pod: p.ID, Model: "m", Sight: core.SawClosed})
 		},
-		"a call of Check": func(r *probe.Runner, p regions.Pod) { r.Check(context.Background(), p.ID) },
-		"a new model": func(r *probe.Runner, p regions.Pod) {
-			p.Models = []regions.PodModel{{Name: "m"}, {Name: "new"}}
-			r.SetPods([]regions.Pod{p})
+		"a call of Check": func(r *probe.Runner, p core.Pod) { r.Check(context.Background(), p.ID) },
+		"a new model": func(r *probe.Runner, p core.Pod) {
+			p.Models = []core.PodModel{{Name: "m"}, {Name: "new"}}
+			r.SetPods([]core.Pod{p})
 		},
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
@@ -107,7 +107,7 @@ func TestScrapesContinueWhileRoundsArePostponed(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		var calls atomic.Int32
 		o := probe.DefaultOptions()
-		o.After = append(o.After, func(context.Context, regions.PodID) { calls.Add(1) })
+		o.After = append(o.After, func(context.Context, core.PodID) { calls.Add(1) })
 		runActive(t, o, 1, func() (int, time.Duration) { return 1, 0 })
 		wait(10 * time.Second)
 		if n := calls.Load(); n < 20 {

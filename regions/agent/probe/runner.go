@@ -10,8 +10,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
@@ -35,7 +35,7 @@ type Runner struct {
 	added     chan struct{} // signals new entries in fresh; capacity 1
 
 	mu      sync.Mutex // guards the fields below; acquire before watch.mu
-	watches map[regions.PodID]*watch
+	watches map[core.PodID]*watch
 	fresh   []func(context.Context) // loops not yet started
 }
 
@@ -43,13 +43,13 @@ type Runner struct {
 func NewRunner(o Options) *Runner {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.OnChange == nil {
-		o.OnChange = func(regions.PodID, regions.ModelName, regions.PodState, regions.PodState, string) {}
+		o.OnChange = func(core.PodID, core.ModelName, core.PodState, core.PodState, string) {}
 	}
 	if o.OnChecks == nil {
-		o.OnChecks = func(regions.PodID, regions.ModelName, verdict.Checks) {}
+		o.OnChecks = func(core.PodID, core.ModelName, verdict.Checks) {}
 	}
 	if o.OnSuspect == nil {
-		o.OnSuspect = func(regions.PodID, regions.ModelName, bool) {}
+		o.OnSuspect = func(core.PodID, core.ModelName, bool) {}
 	}
 	d := DefaultOptions()
 	o.CanaryConcurrency = cmp.Or(max(0, o.CanaryConcurrency), d.CanaryConcurrency)
@@ -58,7 +58,7 @@ func NewRunner(o Options) *Runner {
 		options: o, metrics: newMetrics(o.Registry),
 		canarySem: make(chan struct{}, o.CanaryConcurrency),
 		added:     make(chan struct{}, 1),
-		watches:   map[regions.PodID]*watch{},
+		watches:   map[core.PodID]*watch{},
 	}
 }
 
@@ -86,11 +86,11 @@ func (r *Runner) Run(ctx context.Context) error {
 // SetPods replaces the pod set. State is kept while a pod's ID, address and model stay the same; a
 // known ID at a new address is a new pod. Pass the new set to the component that handles OnChange
 // before calling SetPods.
-func (r *Runner) SetPods(pods []regions.Pod) {
+func (r *Runner) SetPods(pods []core.Pod) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.watches
-	r.watches = make(map[regions.PodID]*watch, len(pods))
+	r.watches = make(map[core.PodID]*watch, len(pods))
 	for _, pod := range pods {
 		if r.watches[pod.ID] != nil {
 			continue // duplicate ID, which discovery rejects; keep the first
@@ -106,14 +106,14 @@ func (r *Runner) SetPods(pods []regions.Pod) {
 		r.setPodLocked(w, pod)
 	}
 	for _, w := range old {
-		r.setPodLocked(w, regions.Pod{})
+		r.setPodLocked(w, core.Pod{})
 		close(w.ended)
 	}
 	wakeup.Notify(r.added)
 }
 
 // setPodLocked updates a watch, and starts or ends what belongs to the models that it gains or loses.
-func (r *Runner) setPodLocked(w *watch, pod regions.Pod) {
+func (r *Runner) setPodLocked(w *watch, pod core.Pod) {
 	added, removed := w.setPod(pod)
 	for _, m := range removed {
 		r.metrics.forget(w.id, m.name)
@@ -126,7 +126,7 @@ func (r *Runner) setPodLocked(w *watch, pod regions.Pod) {
 	}
 }
 
-func (r *Runner) find(id regions.PodID) *watch {
+func (r *Runner) find(id core.PodID) *watch {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.watches[id]
@@ -136,20 +136,20 @@ func (r *Runner) find(id regions.PodID) *watch {
 // was refused, closed or timed out, or a request that was lost, aborted or
 // served. Do not report error responses or slow requests. Unknown pods are
 // ignored.
-func (r *Runner) Observe(obs regions.Observation) {
+func (r *Runner) Observe(obs core.Observation) {
 	w := r.find(obs.Pod)
 	if w == nil {
 		return
 	}
 	r.apply(w, w.seat(obs.Model), obs)
-	if obs.Sight != regions.SawServed { // the common case, which never makes a probe due
+	if obs.Sight != core.SawServed { // the common case, which never makes a probe due
 		wakeup.Notify(w.wake)
 	}
 }
 
 // Check starts a round of checks on a pod, and returns when its results have been reported, the pod is removed or ctx
 // is done. Concurrent calls share a round. A round that is already running does not count.
-func (r *Runner) Check(ctx context.Context, pod regions.PodID) {
+func (r *Runner) Check(ctx context.Context, pod core.PodID) {
 	w := r.find(pod)
 	if w == nil {
 		return
@@ -203,7 +203,7 @@ func (r *Runner) watch(ctx context.Context, w *watch) {
 }
 
 // follow calls work after each signal until ctx is done.
-func follow(ctx context.Context, signal <-chan struct{}, pod regions.PodID, work func(context.Context, regions.PodID)) {
+func follow(ctx context.Context, signal <-chan struct{}, pod core.PodID, work func(context.Context, core.PodID)) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -217,13 +217,13 @@ func follow(ctx context.Context, signal <-chan struct{}, pod regions.PodID, work
 // round checks a pod once.
 func (r *Runner) round(ctx context.Context, w *watch, began time.Time) {
 	pod, seats, awaited := w.beginRound()
-	r.options.Round(ctx, pod, func(model regions.ModelName, sight regions.Sight) {
+	r.options.Round(ctx, pod, func(model core.ModelName, sight core.Sight) {
 		if ctx.Err() != nil {
 			return // the result reflects the agent's shutdown, not the pod's health
 		}
 		took := time.Since(began)
 		r.metrics.seconds.WithLabelValues(string(model)).Observe(took.Seconds())
-		r.apply(w, seats[model], regions.Observation{Pod: w.id, Model: model, Sight: sight, Took: took})
+		r.apply(w, seats[model], core.Observation{Pod: w.id, Model: model, Sight: sight, Took: took})
 	})
 	if awaited != nil {
 		close(awaited)
@@ -231,13 +231,13 @@ func (r *Runner) round(ctx context.Context, w *watch, began time.Time) {
 }
 
 // apply records an observation from a probe or a request. It does nothing if m is nil.
-func (r *Runner) apply(w *watch, m *seat, obs regions.Observation) {
-	r.step(w, m, obs, r.options.Policy.Step, func(obs regions.Observation) {
+func (r *Runner) apply(w *watch, m *seat, obs core.Observation) {
+	r.step(w, m, obs, r.options.Policy.Step, func(obs core.Observation) {
 		var series *prometheus.Counter
 		switch obs.Sight {
-		case regions.SawServed:
+		case core.SawServed:
 			series = &m.served
-		case regions.SawReady:
+		case core.SawReady:
 			series = &m.ready
 		default:
 			series = new(prometheus.Counter)
@@ -251,7 +251,7 @@ func (r *Runner) apply(w *watch, m *seat, obs regions.Observation) {
 
 // step advances m's state with the given transition function and reports any
 // change.
-func (r *Runner) step(w *watch, m *seat, obs regions.Observation, by func(State, regions.Observation, time.Time) State, count func(regions.Observation)) {
+func (r *Runner) step(w *watch, m *seat, obs core.Observation, by func(State, core.Observation, time.Time) State, count func(core.Observation)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if m == nil || m.stopped {

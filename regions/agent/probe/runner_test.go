@@ -15,8 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/probe"
 )
 
@@ -27,30 +27,30 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type fakePods struct {
 	mu      sync.Mutex
 	begin   time.Time
-	does    map[regions.PodID]regions.Sight // what a probe sees; a timeout takes the whole timeout
-	took    time.Duration                   // how long an answer takes
-	probes  map[regions.PodID][]time.Duration
+	does    map[core.PodID]core.Sight // what a probe sees; a timeout takes the whole timeout
+	took    time.Duration             // how long an answer takes
+	probes  map[core.PodID][]time.Duration
 	running int
 	changes []change
 }
 
 type change struct {
 	at       time.Duration
-	pod      regions.PodID
-	from, to regions.PodState
+	pod      core.PodID
+	from, to core.PodState
 }
 
 func newFakePods() *fakePods {
-	return &fakePods{begin: time.Now(), does: map[regions.PodID]regions.Sight{}, probes: map[regions.PodID][]time.Duration{}}
+	return &fakePods{begin: time.Now(), does: map[core.PodID]core.Sight{}, probes: map[core.PodID][]time.Duration{}}
 }
 
-func (w *fakePods) Probe(ctx context.Context, pod regions.Pod, _ regions.ModelName) regions.Observation {
+func (w *fakePods) Probe(ctx context.Context, pod core.Pod, _ core.ModelName) core.Observation {
 	w.mu.Lock()
 	w.probes[pod.ID] = append(w.probes[pod.ID], time.Since(w.begin))
 	w.running++
 	sight, took := w.does[pod.ID], w.took
 	w.mu.Unlock()
-	if sight == regions.SawTimeout {
+	if sight == core.SawTimeout {
 		<-ctx.Done()
 	} else if took > 0 {
 		wait(took)
@@ -58,19 +58,19 @@ func (w *fakePods) Probe(ctx context.Context, pod regions.Pod, _ regions.ModelNa
 	w.mu.Lock()
 	w.running--
 	w.mu.Unlock()
-	return regions.Observation{Sight: sight}
+	return core.Observation{Sight: sight}
 }
 
 // wait lets virtual time pass.
 func wait(d time.Duration) { <-time.After(d) }
 
-func (w *fakePods) set(id regions.PodID, sight regions.Sight) {
+func (w *fakePods) set(id core.PodID, sight core.Sight) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.does[id] = sight
 }
 
-func (w *fakePods) onChange(pod regions.PodID, _ regions.ModelName, from, to regions.PodState, _ string) {
+func (w *fakePods) onChange(pod core.PodID, _ core.ModelName, from, to core.PodState, _ string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.changes = append(w.changes, change{time.Since(w.begin), pod, from, to})
@@ -85,20 +85,20 @@ func (w *fakePods) takeChanges() []change {
 	return out
 }
 
-func (w *fakePods) probed(id regions.PodID) []time.Duration {
+func (w *fakePods) probed(id core.PodID) []time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.probes[id])
 }
 
 // roundOf returns a round that probes each of a pod's models in turn.
-func roundOf(p probe.Prober) func(context.Context, regions.Pod, func(regions.ModelName, regions.Sight)) {
-	return func(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
+func roundOf(p probe.Prober) func(context.Context, core.Pod, func(core.ModelName, core.Sight)) {
+	return func(ctx context.Context, pod core.Pod, report func(core.ModelName, core.Sight)) {
 		for _, m := range pod.Models {
 			within, cancel := context.WithTimeout(ctx, probe.ReachTimeout)
 			sight := p.Probe(within, pod, m.Name).Sight
 			if sight == 0 && within.Err() != nil {
-				sight = regions.SawTimeout
+				sight = core.SawTimeout
 			}
 			cancel()
 			report(m.Name, sight)
@@ -124,12 +124,12 @@ func run(t *testing.T, w *fakePods, o probe.Options) *probe.Runner {
 	return r
 }
 
-func pods(ids ...regions.PodID) []regions.Pod {
-	out := make([]regions.Pod, len(ids))
+func pods(ids ...core.PodID) []core.Pod {
+	out := make([]core.Pod, len(ids))
 	for i, id := range ids {
-		out[i] = regions.Pod{
+		out[i] = core.Pod{
 			ID: id, HTTP: netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 0, 2, byte(i + 1)}), 8000),
-			Models: []regions.PodModel{{Name: "llama", Slots: 8}},
+			Models: []core.PodModel{{Name: "llama", Slots: 8}},
 		}
 	}
 	return out
@@ -137,22 +137,22 @@ func pods(ids ...regions.PodID) []regions.Pod {
 
 func TestCrashIsOutWithinASecond(t *testing.T) {
 	for _, c := range []struct {
-		dies  regions.Sight
+		dies  core.Sight
 		bound time.Duration
 	}{
-		{regions.SawRefused, 500 * ms},
-		{regions.SawNotReady, 500 * ms},
-		{regions.SawClosed, 500 * ms},
-		{regions.SawTimeout, 1300 * ms},
+		{core.SawRefused, 500 * ms},
+		{core.SawNotReady, 500 * ms},
+		{core.SawClosed, 500 * ms},
+		{core.SawTimeout, 1300 * ms},
 	} {
 		t.Run(c.dies.String(), func(t *testing.T) {
 			virtualtime.Test(t, func(t *testing.T) {
 				w := newFakePods()
-				w.set("a", regions.SawReady)
+				w.set("a", core.SawReady)
 				r := run(t, w, probe.DefaultOptions())
 				r.SetPods(pods("a"))
 				wait(3333 * ms)
-				if got := w.takeChanges(); len(got) != 1 || got[0].to != regions.PodReady || got[0].at != 0 {
+				if got := w.takeChanges(); len(got) != 1 || got[0].to != core.PodReady || got[0].at != 0 {
 					t.Fatalf("want ready at once, got %v", got)
 				}
 				w.set("a", c.dies)
@@ -172,7 +172,7 @@ func TestCrashIsOutWithinASecond(t *testing.T) {
 func TestOnSuspectIsCalled(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
-		w.set("a", regions.SawReady)
+		w.set("a", core.SawReady)
 		o := probe.DefaultOptions()
 		o.Policy.Timeouts = 3 // the second probe begins with the first one's end
 		var mu sync.Mutex
@@ -182,7 +182,7 @@ func TestOnSuspectIsCalled(t *testing.T) {
 			defer mu.Unlock()
 			return slices.Clone(all)
 		}
-		o.OnSuspect = func(pod regions.PodID, model regions.ModelName, suspect bool) {
+		o.OnSuspect = func(pod core.PodID, model core.ModelName, suspect bool) {
 			mu.Lock()
 			defer mu.Unlock()
 			all = append(all, fmt.Sprint(pod, " ", model, " ", suspect, " ", w.takeChanges()))
@@ -191,7 +191,7 @@ func TestOnSuspectIsCalled(t *testing.T) {
 		r.SetPods(pods("a"))
 		wait(3333 * ms)
 		w.takeChanges()
-		w.set("a", regions.SawTimeout)
+		w.set("a", core.SawTimeout)
 		lost := time.Now()
 		for len(told()) == 0 {
 			wait(5 * ms)
@@ -199,12 +199,12 @@ func TestOnSuspectIsCalled(t *testing.T) {
 		if took := time.Since(lost); took > 905*ms || told()[0] != "a llama true []" {
 			t.Errorf("after %v: %q", took, told())
 		}
-		w.set("a", regions.SawReady)
+		w.set("a", core.SawReady)
 		wait(time.Second)
 		if len(told()) != 2 || told()[1] != "a llama false []" {
 			t.Errorf("after recovery: %q", told())
 		}
-		w.set("a", regions.SawTimeout)
+		w.set("a", core.SawTimeout)
 		wait(2 * time.Second)
 		if all := told(); len(all) != 4 || !strings.HasPrefix(all[3], "a llama false [{") {
 			t.Errorf("want gone, then not suspect: %q", all)
@@ -215,12 +215,12 @@ func TestOnSuspectIsCalled(t *testing.T) {
 func TestLostRequestTriggersProbe(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
-		w.set("a", regions.SawReady)
+		w.set("a", core.SawReady)
 		r := run(t, w, probe.DefaultOptions())
 		r.SetPods(pods("a"))
 		wait(1200 * ms)
 		before := len(w.probed("a"))
-		lost := regions.Observation{Pod: "a", Model: "llama", Sight: regions.SawLost}
+		lost := core.Observation{Pod: "a", Model: "llama", Sight: core.SawLost}
 		r.Observe(lost)
 		synctest.Wait()
 		if got := w.probed("a"); len(got) != before+1 || got[before] != 1200*ms {
@@ -228,15 +228,15 @@ func TestLostRequestTriggersProbe(t *testing.T) {
 		}
 		w.takeChanges()
 		wait(ms)
-		w.set("a", regions.SawRefused)
+		w.set("a", core.SawRefused)
 		r.Observe(lost)
 		wait(20 * ms) // Policy.Spacing
 		synctest.Wait()
-		if got := w.takeChanges(); len(got) != 1 || got[0].to != regions.PodGone {
+		if got := w.takeChanges(); len(got) != 1 || got[0].to != core.PodGone {
 			t.Fatalf("got changes %v", got)
 		}
-		r.Observe(regions.Observation{Pod: "stranger", Model: "llama", Sight: regions.SawLost})
-		r.Observe(regions.Observation{Pod: "a", Model: "stranger", Sight: regions.SawLost})
+		r.Observe(core.Observation{Pod: "stranger", Model: "llama", Sight: core.SawLost})
+		r.Observe(core.Observation{Pod: "a", Model: "stranger", Sight: core.SawLost})
 		synctest.Wait()
 		if got := w.takeChanges(); len(got) != 0 {
 			t.Fatalf("got changes for unknown pods: %v", got)
@@ -247,20 +247,20 @@ func TestLostRequestTriggersProbe(t *testing.T) {
 func TestTwoLostRequestsNeedNoProbe(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
-		w.set("a", regions.SawReady)
+		w.set("a", core.SawReady)
 		w.took = 100 * ms // slow enough for both to come before an answer
 		r := run(t, w, probe.DefaultOptions())
 		r.SetPods(pods("a"))
 		wait(time.Second)
 		w.takeChanges()
 		for range 2 {
-			r.Observe(regions.Observation{Pod: "a", Model: "llama", Sight: regions.SawLost})
+			r.Observe(core.Observation{Pod: "a", Model: "llama", Sight: core.SawLost})
 		}
-		if got := w.takeChanges(); len(got) != 1 || got[0].to != regions.PodEjected {
+		if got := w.takeChanges(); len(got) != 1 || got[0].to != core.PodEjected {
 			t.Fatalf("got changes %v", got)
 		}
 		wait(time.Second) // it answers after all
-		if got := w.takeChanges(); len(got) != 1 || got[0].to != regions.PodWarming {
+		if got := w.takeChanges(); len(got) != 1 || got[0].to != core.PodWarming {
 			t.Fatalf("got changes %v", got)
 		}
 	})
@@ -269,8 +269,8 @@ func TestTwoLostRequestsNeedNoProbe(t *testing.T) {
 func TestSlowPodDoesNotDelayProbes(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
-		w.set("slow", regions.SawTimeout)
-		w.set("quick", regions.SawReady)
+		w.set("slow", core.SawTimeout)
+		w.set("quick", core.SawReady)
 		r := run(t, w, probe.DefaultOptions())
 		r.SetPods(pods("slow", "quick"))
 		wait(20 * time.Second)
@@ -292,8 +292,8 @@ func TestSlowPodDoesNotDelayProbes(t *testing.T) {
 func TestSetPods(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
-		w.set("a", regions.SawReady)
-		w.set("b", regions.SawReady)
+		w.set("a", core.SawReady)
+		w.set("b", core.SawReady)
 		r := run(t, w, probe.DefaultOptions())
 		set := pods("a", "b")
 		r.SetPods(set)
@@ -311,8 +311,8 @@ func TestSetPods(t *testing.T) {
 		// A removed pod gets no probes or callbacks.
 		r.SetPods(set[:1])
 		probes := len(w.probed("b"))
-		w.set("b", regions.SawRefused)
-		r.Observe(regions.Observation{Pod: "b", Model: "llama", Sight: regions.SawRefused})
+		w.set("b", core.SawRefused)
+		r.Observe(core.Observation{Pod: "b", Model: "llama", Sight: core.SawRefused})
 		wait(time.Second)
 		if got := w.takeChanges(); len(got) != 0 || len(w.probed("b")) != probes {
 			t.Fatalf("removed pod got changes %v and %d more probes", got, len(w.probed("b"))-probes)
@@ -320,11 +320,11 @@ func TestSetPods(t *testing.T) {
 
 		// A new address is a new server. Its first observation is reported,
 		// although the state stays gone.
-		w.set("a", regions.SawRefused)
+		w.set("a", core.SawRefused)
 		set[0].HTTP = netip.MustParseAddrPort("[2001:db8::1]:8000")
 		r.SetPods(set[:1])
 		synctest.Wait()
-		if got := w.takeChanges(); len(got) != 1 || got[0].from != regions.PodGone || got[0].to != regions.PodGone {
+		if got := w.takeChanges(); len(got) != 1 || got[0].from != core.PodGone || got[0].to != core.PodGone {
 			t.Fatalf("got changes %v", got)
 		}
 	})
@@ -333,7 +333,7 @@ func TestSetPods(t *testing.T) {
 func TestProbeThatCouldNotBeMade(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
-		w.set("a", regions.SawReady)
+		w.set("a", core.SawReady)
 		r := run(t, w, probe.DefaultOptions())
 		r.SetPods(pods("a"))
 		wait(time.Second)
@@ -352,7 +352,7 @@ func TestProbeThatCouldNotBeMade(t *testing.T) {
 func TestRunEndsWithItsProbes(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
-		w.set("a", regions.SawTimeout)
+		w.set("a", core.SawTimeout)
 		o := probe.DefaultOptions()
 		o.OnChange = w.onChange
 		o.Round = roundOf(w)
@@ -378,8 +378,8 @@ func TestRunEndsWithItsProbes(t *testing.T) {
 func TestMetrics(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
-		w.set("a", regions.SawReady)
-		w.set("b", regions.SawRefused)
+		w.set("a", core.SawReady)
+		w.set("b", core.SawRefused)
 		o := probe.DefaultOptions()
 		o.Registry = prometheus.NewRegistry()
 		r := run(t, w, o)
@@ -408,18 +408,18 @@ func TestMetrics(t *testing.T) {
 func TestCheckWaitsForANewRound(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
-		w.set("a", regions.SawReady)
+		w.set("a", core.SawReady)
 		w.took = 50 * ms
 		r := run(t, w, probe.DefaultOptions())
 		r.SetPods(pods("a"))
 		wait(10 * ms) // the first round is running, and will find the pod ready
-		w.set("a", regions.SawNotReady)
+		w.set("a", core.SawNotReady)
 		var all sync.WaitGroup
 		for range 100 {
 			all.Go(func() { r.Check(t.Context(), "a") })
 		}
 		all.Wait()
-		if got := w.takeChanges(); len(got) != 2 || got[1].to != regions.PodGone || time.Since(w.begin) != 150*ms {
+		if got := w.takeChanges(); len(got) != 2 || got[1].to != core.PodGone || time.Since(w.begin) != 150*ms {
 			t.Errorf("after %v: changes %v", time.Since(w.begin), got)
 		}
 		if got := w.probed("a"); len(got) != 2 {
@@ -432,10 +432,10 @@ func TestCheckWaitsForANewRound(t *testing.T) {
 func TestSlowWorkAfterRoundsDelaysNone(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w := newFakePods()
-		w.set("a", regions.SawReady)
+		w.set("a", core.SawReady)
 		var calls atomic.Int32
 		o := probe.DefaultOptions()
-		o.After = append(o.After, func(ctx context.Context, _ regions.PodID) {
+		o.After = append(o.After, func(ctx context.Context, _ core.PodID) {
 			calls.Add(1)
 			<-ctx.Done()
 		})

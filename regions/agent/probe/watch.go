@@ -6,26 +6,26 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // watch holds the state of one pod's rounds.
 type watch struct {
-	id    regions.PodID
+	id    core.PodID
 	wake  chan struct{} // signals that a round may be due; capacity 1
 	ended chan struct{}
 
 	mu      sync.Mutex // guards the fields below and all seats, and serializes the callbacks
-	pod     regions.Pod
-	seats   map[regions.ModelName]*seat // replaced, never modified
-	grew    bool                        // a model was added since the last round began
-	awaited chan struct{}               // closed by the next round to begin; nil if there is no waiter
+	pod     core.Pod
+	seats   map[core.ModelName]*seat // replaced, never modified
+	grew    bool                     // a model was added since the last round began
+	awaited chan struct{}            // closed by the next round to begin; nil if there is no waiter
 }
 
 // seat holds the state of one model on a pod.
 type seat struct {
-	name    regions.ModelName
+	name    core.ModelName
 	ended   chan struct{}
 	state   State
 	seen    bool
@@ -34,21 +34,21 @@ type seat struct {
 	ready   prometheus.Counter // likewise for every round
 }
 
-func newWatch(id regions.PodID) *watch {
+func newWatch(id core.PodID) *watch {
 	return &watch{id: id, wake: make(chan struct{}, 1), ended: make(chan struct{})}
 }
 
-func (w *watch) sameServer(pod *regions.Pod) bool {
+func (w *watch) sameServer(pod *core.Pod) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.pod.SameServer(pod)
 }
 
 // setPod stores pod and returns the models that it gained and lost. The lost ones get no more callbacks.
-func (w *watch) setPod(pod regions.Pod) (added, removed []*seat) {
+func (w *watch) setPod(pod core.Pod) (added, removed []*seat) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	seats := make(map[regions.ModelName]*seat, len(pod.Models))
+	seats := make(map[core.ModelName]*seat, len(pod.Models))
 	for _, spec := range pod.Models {
 		m := w.seats[spec.Name]
 		if m == nil {
@@ -73,14 +73,14 @@ func (w *watch) setPod(pod regions.Pod) (added, removed []*seat) {
 }
 
 // seat returns a model's seat, or nil.
-func (w *watch) seat(name regions.ModelName) *seat {
+func (w *watch) seat(name core.ModelName) *seat {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.seats[name]
 }
 
 // snapshot returns the current pod and a model's state.
-func (w *watch) snapshot(m *seat) (regions.Pod, State) {
+func (w *watch) snapshot(m *seat) (core.Pod, State) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.pod, m.state
@@ -125,7 +125,7 @@ func (w *watch) isRoutine() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, m := range w.seats {
-		if m.state.Pod() != regions.PodReady || m.state.Suspect() {
+		if m.state.Pod() != core.PodReady || m.state.Suspect() {
 			return false
 		}
 	}
@@ -133,7 +133,7 @@ func (w *watch) isRoutine() bool {
 }
 
 // beginRound returns the pod, its seats and the channel to close after the round, if any.
-func (w *watch) beginRound() (regions.Pod, map[regions.ModelName]*seat, chan struct{}) {
+func (w *watch) beginRound() (core.Pod, map[core.ModelName]*seat, chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	awaited := w.awaited

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
@@ -55,7 +55,7 @@ func causeOfRetry(try meter.Attempt, isLast bool) (_ causeKey, failed bool) {
 		cause.reason = "provider " + try.To
 		return cause, true
 	}
-	return cause, !isLast && (try.End.Resumable() || try.End == regions.EndTimeout)
+	return cause, !isLast && (try.End.Resumable() || try.End == core.EndTimeout)
 }
 
 func (m *minute) count(a *meter.Account, model string, hasRecord bool) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
@@ -109,7 +109,7 @@ func result(a meter.Attempt) string {
 	switch {
 	case a.Moved:
 		return "moved"
-	case a.End == regions.EndServed && a.Status >= http.StatusBadRequest:
+	case a.End == core.EndServed && a.Status >= http.StatusBadRequest:
 		return "rejected"
 	default:
 		return a.End.String()

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
@@ -85,7 +85,7 @@ func (m *minute) keepIfSlow(serial uint64, a *meter.Account) {
 }
 
 // Requests returns the kept requests that f selects. It calls baseOf only if f includes adapters.
-func (l *Log) Requests(f usage.Filter, baseOf func(regions.ModelName) regions.ModelName) []usage.Request {
+func (l *Log) Requests(f usage.Filter, baseOf func(core.ModelName) core.ModelName) []usage.Request {
 	lists := []*[]entry{&l.latest.entries, &l.troubled.entries, &l.rejected.entries}
 	for i := range l.minutes {
 		lists = append(lists, &l.minutes[i].slowest)
@@ -101,7 +101,7 @@ func (l *Log) Requests(f usage.Filter, baseOf func(regions.ModelName) regions.Mo
 				seen[e.serial] = true
 				r := e.request()
 				if f.Adapters {
-					r.Base = string(baseOf(regions.ModelName(r.Model)))
+					r.Base = string(baseOf(core.ModelName(r.Model)))
 				}
 				found = append(found, r)
 			}

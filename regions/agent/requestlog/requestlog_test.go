@@ -12,7 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 
@@ -34,7 +34,7 @@ func served(id string, ttft time.Duration) *meter.Account {
 	a := &meter.Account{Streamed: true, Received: ms, Record: usage.Record{
 		Time: noon, ID: id, Model: "m", RequestedModel: "alias", Status: 200, Outcome: usage.Served, TTFT: usage.Duration(ttft), Took: usage.Duration(2 * ttft),
 	}}
-	a.AddAttempt(meter.Attempt{To: "p", Start: ms, FirstOutput: ttft, Took: 2*ttft - ms, Status: 200, End: regions.EndServed})
+	a.AddAttempt(meter.Attempt{To: "p", Start: ms, FirstOutput: ttft, Took: 2*ttft - ms, Status: 200, End: core.EndServed})
 	return a
 }
 
@@ -66,12 +66,12 @@ func TestSlowAndFailedRequestsOutlastAFlood(t *testing.T) {
 
 func TestStepsCoverTheRequest(t *testing.T) {
 	resumed := &meter.Account{Received: 5 * ms, Record: usage.Record{Outcome: usage.Served, Took: usage.Duration(900 * ms)}}
-	resumed.AddAttempt(meter.Attempt{To: "a", Start: 100 * ms, Took: 10 * ms, Status: 503, End: regions.EndPodError})
-	resumed.AddAttempt(meter.Attempt{To: "b", Start: 110 * ms, FirstOutput: 40 * ms, Took: 290 * ms, Status: 200, End: regions.EndPodLost})
-	resumed.AddAttempt(meter.Attempt{To: "us", Spilled: true, Start: 400 * ms, FirstOutput: 100 * ms, Took: 500 * ms, Status: 200, End: regions.EndServed})
+	resumed.AddAttempt(meter.Attempt{To: "a", Start: 100 * ms, Took: 10 * ms, Status: 503, End: core.EndPodError})
+	resumed.AddAttempt(meter.Attempt{To: "b", Start: 110 * ms, FirstOutput: 40 * ms, Took: 290 * ms, Status: 200, End: core.EndPodLost})
+	resumed.AddAttempt(meter.Attempt{To: "us", Spilled: true, Start: 400 * ms, FirstOutput: 100 * ms, Took: 500 * ms, Status: 200, End: core.EndServed})
 	timedOut := &meter.Account{Received: ms, Record: usage.Record{Outcome: usage.Refused, Queue: usage.Duration(99 * ms), Took: usage.Duration(100 * ms)}}
 	hosted := &meter.Account{Received: ms, Record: usage.Record{Outcome: usage.Served, Took: usage.Duration(9 * ms)}}
-	hosted.AddAttempt(meter.Attempt{To: "acme", Spilled: true, Hosted: true, Start: ms, Took: 8 * ms, Status: 200, End: regions.EndServed})
+	hosted.AddAttempt(meter.Attempt{To: "acme", Spilled: true, Hosted: true, Start: ms, Took: 8 * ms, Status: 200, End: core.EndServed})
 	noKey := &meter.Account{Record: usage.Record{Outcome: usage.Refused, Took: usage.Duration(2 * ms)}}
 	for account, want := range map[*meter.Account]string{
 		resumed: "receive 5ms, queue 95ms, first-output 10ms a pod-error, first-output 40ms b, output 250ms b pod-lost, " +
@@ -125,8 +125,8 @@ func TestActivity(t *testing.T) {
 	}
 	old, aside, guest := served("old", time.Hour), served("aside", time.Hour), unserved("guest", usage.Failed, "pod-error", 500)
 	old.Time, aside.Aside, guest.SpilledFrom = noon.Add(-16*time.Minute), true, "us"
-	guest.AddAttempt(meter.Attempt{End: regions.EndPodLost})
-	guest.AddAttempt(meter.Attempt{End: regions.EndFailed})
+	guest.AddAttempt(meter.Attempt{End: core.EndPodLost})
+	guest.AddAttempt(meter.Attempt{End: core.EndFailed})
 	for _, a := range []*meter.Account{old, aside, guest, unserved("kept", usage.Refused, "queue-full", 429)} {
 		l.Add(a, "m", true)
 	}
@@ -156,9 +156,9 @@ func TestActivity(t *testing.T) {
 func TestFailedAttemptsAreCountedByCause(t *testing.T) {
 	var l Log
 	a := unserved("id", usage.Served, "", 200)
-	a.AddAttempt(meter.Attempt{End: regions.EndPodLost})
-	a.AddAttempt(meter.Attempt{End: regions.EndPodLost, Status: 200})
-	a.AddAttempt(meter.Attempt{To: "acme", Hosted: true, End: regions.EndFailed, Status: 401})
+	a.AddAttempt(meter.Attempt{End: core.EndPodLost})
+	a.AddAttempt(meter.Attempt{End: core.EndPodLost, Status: 200})
+	a.AddAttempt(meter.Attempt{To: "acme", Hosted: true, End: core.EndFailed, Status: 401})
 	l.Add(a, "m", true)
 	want := []usage.Cause{
 		{Region: "eu", Model: "m", Outcome: retried, Reason: "pod-lost", Count: 2, Last: noon, Example: "id"},

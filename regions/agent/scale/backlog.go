@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -24,17 +24,17 @@ type backlog struct {
 	service time.Duration
 }
 
-func backlogOf(m *regions.ModelStatus) backlog {
+func backlogOf(m *core.ModelStatus) backlog {
 	b := backlog{running: firstRequests, service: cmp.Or(m.Residence.Duration(), assumedService)}
 	if m.Slots > 0 {
-		b.running = min(int(m.InFlight), int(m.Slots/regions.Slots(1)))
+		b.running = min(int(m.InFlight), int(m.Slots/core.Slots(1)))
 	}
 	return b
 }
 
 // demand returns the slots that so many running and waiting requests need.
-func (b backlog) demand(requests int) regions.MilliSlots {
+func (b backlog) demand(requests int) core.MilliSlots {
 	waiting := max(0, requests-b.running)
 	work := time.Duration(waiting) * min(cmp.Or(b.service, clearWithin), clearWithin)
-	return regions.Slots(requests - waiting + int((work+clearWithin-1)/clearWithin))
+	return core.Slots(requests - waiting + int((work+clearWithin-1)/clearWithin))
 }

@@ -5,36 +5,36 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Traffic holds an agent's per-model counts that are not part of its status. See [Model] for their meaning.
 type Traffic struct {
-	Refused, SpilledIn   map[regions.ModelName]int
-	SpilledOut, Diverted map[regions.ModelName]regions.MilliSlots
-	LowSpilledOut        map[regions.ModelName]regions.MilliSlots
+	Refused, SpilledIn   map[core.ModelName]int
+	SpilledOut, Diverted map[core.ModelName]core.MilliSlots
+	LowSpilledOut        map[core.ModelName]core.MilliSlots
 	// Failover lacks the models whose figure is unknown.
-	Failover map[regions.ModelName]regions.MilliSlots
-	// FailoverContexts, if not nil, returns [regions.SpillRow.FailoverContexts].
-	FailoverContexts func(time.Time, regions.ModelName) uint64
+	Failover map[core.ModelName]core.MilliSlots
+	// FailoverContexts, if not nil, returns [core.SpillRow.FailoverContexts].
+	FailoverContexts func(time.Time, core.ModelName) uint64
 	// PodSize returns [Model.PodSlots] and [Model.ConfiguredSlots].
-	PodSize func(regions.ModelName) (fitting, configured regions.MilliSlots)
+	PodSize func(core.ModelName) (fitting, configured core.MilliSlots)
 	// ContextPods, if not nil, returns the pods whose caches the agent's active conversations would fill, and the part of
 	// them that has low priority.
-	ContextPods func(regions.ModelName) (pods, low float64)
+	ContextPods func(core.ModelName) (pods, low float64)
 	// Unwanted lists the models whose demand ends as soon as they are no longer listed.
-	Unwanted []regions.ModelName
+	Unwanted []core.ModelName
 	// Previous is the agent's last result of [NewFacts], or nil.
 	Previous *Facts
 }
 
 // NewFacts returns the facts for the given models. It ignores traffic for other models, since more local pods
 // would not serve it.
-func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traffic) *Facts {
+func NewFacts(now time.Time, complete bool, models []core.ModelStatus, t Traffic) *Facts {
 	f := &Facts{At: now, Complete: complete}
 	f.Models = slices.Grow(f.Models, len(models))
-	largest := map[regions.ModelName]regions.MilliSlots{}
-	cacheSizes := map[regions.ModelName]uint64{}
+	largest := map[core.ModelName]core.MilliSlots{}
+	cacheSizes := map[core.ModelName]uint64{}
 	if t.Previous != nil {
 		for _, m := range t.Previous.Models {
 			largest[m.Name] = m.largestPod
@@ -64,8 +64,8 @@ func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traf
 			Diverted: t.Diverted[m.Name], PodSlots: fitting, ConfiguredSlots: configured,
 			Low: m.LowInFlight + m.LowQueued, LowSpilledOut: t.LowSpilledOut[m.Name],
 			Failover: failover, HasFailover: hasFailover,
-			contexts:    regions.MilliSlots(contextPods * float64(fitting)),
-			lowContexts: regions.MilliSlots(lowContextPods * float64(fitting)),
+			contexts:    core.MilliSlots(contextPods * float64(fitting)),
+			lowContexts: core.MilliSlots(lowContextPods * float64(fitting)),
 			backlog:     backlogOf(&m), largestPod: largestPod(&m, fitting, largest[m.Name]),
 			podCache: podCache, failoverContexts: failoverContexts,
 		})
@@ -75,13 +75,13 @@ func NewFacts(now time.Time, complete bool, models []regions.ModelStatus, t Traf
 }
 
 // largestPod returns the next value of that field of [Model]. Pods that have run nothing begin with their first guess.
-func largestPod(m *regions.ModelStatus, fitting, before regions.MilliSlots) regions.MilliSlots {
+func largestPod(m *core.ModelStatus, fitting, before core.MilliSlots) core.MilliSlots {
 	const firstGuess = 8
-	switch pods := regions.MilliSlots(m.Pods.Taking()); {
+	switch pods := core.MilliSlots(m.Pods.Taking()); {
 	case pods == 0:
 		return before
 	case m.Unproven:
-		return max(m.Proven/pods, cmp.Or(before, min(m.Slots/pods, regions.Slots(firstGuess))))
+		return max(m.Proven/pods, cmp.Or(before, min(m.Slots/pods, core.Slots(firstGuess))))
 	default:
 		return fitting
 	}

@@ -12,14 +12,14 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // MaxAge is the maximum age of [Facts]: ten status intervals, or 5 s. Ten missed updates mean that
 // the agent is stuck, not slow. MaxAge is shorter than the Kubernetes autoscaler's 15 s period, so
 // the autoscaler reads stale demand at most once.
-const MaxAge = 10 * regions.StatusEvery
+const MaxAge = 10 * core.StatusEvery
 
 // The errors of [Demand].
 var (
@@ -41,7 +41,7 @@ type Facts struct {
 
 // Model holds one agent's request counts for one model.
 type Model struct {
-	Name regions.ModelName
+	Name core.ModelName
 	// InFlight and Queued count the requests running and waiting in this region,
 	// from any origin.
 	InFlight, Queued uint32
@@ -49,22 +49,22 @@ type Model struct {
 	// queued.
 	Refused uint32
 	// SpilledOut is the load that this agent has in flight in other regions and at hosted providers.
-	SpilledOut regions.MilliSlots
+	SpilledOut core.MilliSlots
 	// Low is the part of InFlight and Queued that has low priority, and LowSpilledOut that of SpilledOut.
 	Low           uint32
-	LowSpilledOut regions.MilliSlots
+	LowSpilledOut core.MilliSlots
 	// Diverted is this agent's share of the load that directors send to other
 	// regions because this one has too few pods.
-	Diverted regions.MilliSlots
+	Diverted core.MilliSlots
 	// SpilledIn is how many of InFlight and Queued came from another region's
 	// gateway. Those requests count as demand like any other.
 	SpilledIn uint32
 	// PodSlots is how many requests fit in one pod, and ConfiguredSlots is the operator's maximum.
 	// Each is zero if unknown.
-	PodSlots, ConfiguredSlots regions.MilliSlots
+	PodSlots, ConfiguredSlots core.MilliSlots
 	// Failover is the capacity that the whole region needs so that the loss of any one region still
 	// fits. It comes from the directors, and is valid only if HasFailover is set.
-	Failover    regions.MilliSlots
+	Failover    core.MilliSlots
 	HasFailover bool
 
 	backlog backlog
@@ -72,17 +72,17 @@ type Model struct {
 	// mayBeInUse means that the model may have had a request shortly before the agent started.
 	mayBeInUse bool
 	// contexts is the slots of the pods in [Traffic.ContextPods], and lowContexts the part of low priority.
-	contexts, lowContexts regions.MilliSlots
+	contexts, lowContexts core.MilliSlots
 	// largestPod is the most that a pod has counted for since its size was last known.
-	largestPod regions.MilliSlots
+	largestPod core.MilliSlots
 	// podCache is the tokens in one pod's cache, or 0 if that is unknown. failoverContexts is like Failover, in tokens.
 	podCache, failoverContexts uint64
 }
 
 // Slots is the demand for one model.
 type Slots struct {
-	Model  regions.ModelName
-	Demand regions.MilliSlots
+	Model  core.ModelName
+	Demand core.MilliSlots
 }
 
 // Demand returns the slots per model that the region needs: its running, queued and recently refused
@@ -122,7 +122,7 @@ const firstPod = 0.5
 // PodsOrFirst returns how many pods the model's demand would fill. In a region that has not had a pod yet, that is zero
 // without demand, and otherwise enough to start one pod. Like [Demand], it is above zero while the model is in use.
 func (m *Model) PodsOrFirst() float64 {
-	return max(m.podsOrFirst(m.requests()), float64(m.least())/float64(regions.Slots(1)))
+	return max(m.podsOrFirst(m.requests()), float64(m.least())/float64(core.Slots(1)))
 }
 
 // LowPods returns the part of [Model.PodsOrFirst] that is due to requests of low priority.
@@ -142,7 +142,7 @@ func (m *Model) FailoverPods() (float64, bool) {
 	return max(sized.podsOrFirst(m.Failover), byCache), m.HasFailover
 }
 
-func (m *Model) podsOrFirst(load regions.MilliSlots) float64 {
+func (m *Model) podsOrFirst(load core.MilliSlots) float64 {
 	if m.PodSlots <= 0 && load > 0 {
 		return firstPod
 	}
@@ -150,20 +150,20 @@ func (m *Model) podsOrFirst(load regions.MilliSlots) float64 {
 }
 
 // demand returns a model's requests in units of configured slots.
-func (m *Model) demand() regions.MilliSlots {
+func (m *Model) demand() core.MilliSlots {
 	if m.PodSlots <= 0 || m.ConfiguredSlots <= m.PodSlots {
 		return m.requests()
 	}
-	return regions.MilliSlots(int64(m.requests()) * int64(m.ConfiguredSlots) / int64(m.PodSlots))
+	return core.MilliSlots(int64(m.requests()) * int64(m.ConfiguredSlots) / int64(m.PodSlots))
 }
 
 // requests totals a model's requests. Directors measure Diverted by where clients are, so it includes the
 // requests that still arrive here and are spilled out. Adding the two would count those twice.
-func (m *Model) requests() regions.MilliSlots {
+func (m *Model) requests() core.MilliSlots {
 	return max(m.requestsHere(0)+max(0, m.SpilledOut, m.Diverted), m.contexts)
 }
 
 // requestsHere returns the demand of the requests in this region, but for so many.
-func (m *Model) requestsHere(without int) regions.MilliSlots {
-	return m.backlog.demand(int(m.InFlight)+int(m.Queued)-without) + regions.Slots(int(m.Refused))
+func (m *Model) requestsHere(without int) core.MilliSlots {
+	return m.backlog.demand(int(m.InFlight)+int(m.Queued)-without) + core.Slots(int(m.Refused))
 }

@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/scale"
 )
 
@@ -15,7 +15,7 @@ import (
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 // demand returns one model's demand from fresh facts.
-func demand(t interface{ Fatalf(string, ...any) }, m scale.Model) regions.MilliSlots {
+func demand(t interface{ Fatalf(string, ...any) }, m scale.Model) core.MilliSlots {
 	all, err := scale.Demand(&scale.Facts{At: epoch, Complete: true, Models: []scale.Model{m}}, epoch)
 	if err != nil || len(all) != 1 || all[0].Model != m.Name {
 		t.Fatalf("demand of %+v: %v, %v", m, all, err)
@@ -27,22 +27,22 @@ func TestDemand(t *testing.T) {
 	for _, c := range []struct {
 		what string
 		m    scale.Model
-		want regions.MilliSlots
+		want core.MilliSlots
 	}{
 		{"idle", scale.Model{}, 0},
-		{"on pods and waiting", scale.Model{InFlight: 5, Queued: 3}, regions.Slots(8)},
-		{"no pods, and no room to wait", scale.Model{Queued: 3, Refused: 4}, regions.Slots(7)},
-		{"refused beside what is from elsewhere", scale.Model{InFlight: 2, SpilledIn: 3, Refused: 4}, regions.Slots(6)},
-		{"no pods, so that all were sent on", scale.Model{SpilledOut: regions.Slots(7)}, regions.Slots(7)},
-		{"full, some sent on", scale.Model{InFlight: 8, Queued: 1, SpilledOut: regions.Slots(4)}, regions.Slots(13)},
-		{"idle but for another region's", scale.Model{InFlight: 6, SpilledIn: 6}, regions.Slots(6)},
-		{"full with another region's", scale.Model{InFlight: 8, Queued: 4, SpilledIn: 10}, regions.Slots(12)},
-		{"receives spillover and passes it on, as around a rollout", scale.Model{InFlight: 8, SpilledIn: 3, SpilledOut: regions.Slots(2)}, regions.Slots(10)},
-		{"one from elsewhere has just ended", scale.Model{InFlight: 1, SpilledIn: 2, SpilledOut: regions.Slots(3)}, regions.Slots(4)},
-		{"no pods, and DNS sends clients elsewhere", scale.Model{Diverted: regions.Slots(6)}, regions.Slots(6)},
-		{"diverted load includes spilled requests", scale.Model{InFlight: 1, Diverted: regions.Slots(6), SpilledOut: regions.Slots(2)}, regions.Slots(7)},
+		{"on pods and waiting", scale.Model{InFlight: 5, Queued: 3}, core.Slots(8)},
+		{"no pods, and no room to wait", scale.Model{Queued: 3, Refused: 4}, core.Slots(7)},
+		{"refused beside what is from elsewhere", scale.Model{InFlight: 2, SpilledIn: 3, Refused: 4}, core.Slots(6)},
+		{"no pods, so that all were sent on", scale.Model{SpilledOut: core.Slots(7)}, core.Slots(7)},
+		{"full, some sent on", scale.Model{InFlight: 8, Queued: 1, SpilledOut: core.Slots(4)}, core.Slots(13)},
+		{"idle but for another region's", scale.Model{InFlight: 6, SpilledIn: 6}, core.Slots(6)},
+		{"full with another region's", scale.Model{InFlight: 8, Queued: 4, SpilledIn: 10}, core.Slots(12)},
+		{"receives spillover and passes it on, as around a rollout", scale.Model{InFlight: 8, SpilledIn: 3, SpilledOut: core.Slots(2)}, core.Slots(10)},
+		{"one from elsewhere has just ended", scale.Model{InFlight: 1, SpilledIn: 2, SpilledOut: core.Slots(3)}, core.Slots(4)},
+		{"no pods, and DNS sends clients elsewhere", scale.Model{Diverted: core.Slots(6)}, core.Slots(6)},
+		{"diverted load includes spilled requests", scale.Model{InFlight: 1, Diverted: core.Slots(6), SpilledOut: core.Slots(2)}, core.Slots(7)},
 		{"parts of a slot", scale.Model{InFlight: 1, SpilledOut: 250}, 1250},
-		{"a count below nothing", scale.Model{InFlight: 2, SpilledOut: -1000}, regions.Slots(2)},
+		{"a count below nothing", scale.Model{InFlight: 2, SpilledOut: -1000}, core.Slots(2)},
 	} {
 		if got := demand(t, c.m); got != c.want {
 			t.Errorf("%s: %d, want %d", c.what, got, c.want)
@@ -80,7 +80,7 @@ func drawn(t *rapid.T) scale.Model {
 	count := rapid.Uint32Range(0, 10_000)
 	m := scale.Model{InFlight: count.Draw(t, "in flight"), Queued: count.Draw(t, "queued")}
 	m.SpilledIn = rapid.Uint32Range(0, m.InFlight+m.Queued).Draw(t, "spilled in")
-	m.SpilledOut = regions.Slots(int(count.Draw(t, "spilled out")))
+	m.SpilledOut = core.Slots(int(count.Draw(t, "spilled out")))
 	return m
 }
 
@@ -93,17 +93,17 @@ func TestWhereAClientIsServedDoesNotMatter(t *testing.T) {
 		for what, more := range map[string]func(*scale.Model){
 			"on a pod":  func(m *scale.Model) { m.InFlight++ },
 			"waiting":   func(m *scale.Model) { m.Queued++ },
-			"elsewhere": func(m *scale.Model) { m.SpilledOut += regions.Slots(1) },
+			"elsewhere": func(m *scale.Model) { m.SpilledOut += core.Slots(1) },
 		} {
 			with := m
 			more(&with)
-			if got := demand(t, with); got != before+regions.Slots(1) {
+			if got := demand(t, with); got != before+core.Slots(1) {
 				t.Errorf("one more %s: %d after %d", what, got, before)
 			}
 		}
 		with := m
 		with.InFlight, with.SpilledIn = m.InFlight+1, m.SpilledIn+1
-		if got := demand(t, with); got != before+regions.Slots(1) {
+		if got := demand(t, with); got != before+core.Slots(1) {
 			t.Errorf("one more from another region: %d after %d", got, before)
 		}
 	})
@@ -126,13 +126,13 @@ func TestSpilledRequestsCountInBothRegions(t *testing.T) {
 				fleet[to].InFlight++
 			}
 			if from != to {
-				fleet[from].SpilledOut += regions.Slots(1)
+				fleet[from].SpilledOut += core.Slots(1)
 				fleet[to].SpilledIn++
 				own[to]++
 			}
 		}
 		for i, m := range fleet {
-			if got := demand(t, m); got != regions.Slots(own[i]) {
+			if got := demand(t, m); got != core.Slots(own[i]) {
 				t.Errorf("region %d: %d, want %d", i, got, own[i])
 			}
 		}
@@ -146,7 +146,7 @@ func TestDemandHasBounds(t *testing.T) {
 		m := drawn(t)
 		m.SpilledIn = rapid.Uint32().Draw(t, "any spilled in")
 		got := demand(t, m)
-		if most := regions.Slots(int(m.InFlight)+int(m.Queued)) + m.SpilledOut; got < m.SpilledOut || got > most {
+		if most := core.Slots(int(m.InFlight)+int(m.Queued)) + m.SpilledOut; got < m.SpilledOut || got > most {
 			t.Errorf("%d for %+v", got, m)
 		}
 	})
@@ -162,9 +162,9 @@ func TestDemandFollowsWhatFitsInAPod(t *testing.T) {
 		{64, 0, 320, 5},
 		{0, 0, 320, 0.5},
 	} {
-		m := scale.Model{Name: "llama", InFlight: 300, Queued: 20, PodSlots: regions.Slots(c.fitting), ConfiguredSlots: regions.Slots(c.configured)}
+		m := scale.Model{Name: "llama", InFlight: 300, Queued: 20, PodSlots: core.Slots(c.fitting), ConfiguredSlots: core.Slots(c.configured)}
 		pods := m.PodsOrFirst()
-		if got := demand(t, m); got != regions.Slots(c.slots) || pods != c.pods {
+		if got := demand(t, m); got != core.Slots(c.slots) || pods != c.pods {
 			t.Errorf("%+v: %d milli-slots, %v pods", c, got, pods)
 		}
 	}
@@ -176,8 +176,8 @@ func TestPodsOrFirst(t *testing.T) {
 		want float64
 	}{
 		{scale.Model{}, 0},
-		{scale.Model{Diverted: regions.Slots(60)}, 0.5},
-		{scale.Model{Diverted: regions.Slots(60), PodSlots: regions.Slots(8)}, 7.5},
+		{scale.Model{Diverted: core.Slots(60)}, 0.5},
+		{scale.Model{Diverted: core.Slots(60), PodSlots: core.Slots(8)}, 7.5},
 	} {
 		if got := c.m.PodsOrFirst(); got != c.want {
 			t.Errorf("%+v: got %v pods, want %v", c.m, got, c.want)

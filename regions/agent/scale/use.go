@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // An autoscaler samples the demand, so it misses the requests between its polls, and would remove the last pod of a model that is
@@ -15,7 +15,7 @@ const (
 
 	// inUseDemand is the least demand for a model in use, in slots and in pods. It is the smallest quantity that Kubernetes
 	// does not round to zero, so the sum over a region's agents asks for no second pod.
-	inUseDemand regions.MilliSlots = 1
+	inUseDemand core.MilliSlots = 1
 )
 
 // use records when a model last had a request.
@@ -37,7 +37,7 @@ func (u use) next(now time.Time, arrivals uint64, isBusy bool) use {
 }
 
 // least returns the lower bound of the model's demand.
-func (m *Model) least() regions.MilliSlots {
+func (m *Model) least() core.MilliSlots {
 	if m.use.until.IsZero() && !m.mayBeInUse {
 		return 0
 	}
@@ -48,9 +48,9 @@ func (m *Model) least() regions.MilliSlots {
 //
 // A new agent cannot know when the last request was, so at first it takes every model with a working pod to be in use. That keeps
 // pods, but starts none. A model that is no longer listed stays in f while it is in use, since only its demand brings a pod back.
-func (f *Facts) noteUse(statuses []regions.ModelStatus, previous *Facts, unwanted []regions.ModelName) {
+func (f *Facts) noteUse(statuses []core.ModelStatus, previous *Facts, unwanted []core.ModelName) {
 	f.started = f.At
-	before := map[regions.ModelName]use{}
+	before := map[core.ModelName]use{}
 	if previous != nil {
 		f.started = previous.started
 		for i := range previous.Models {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/scale"
 )
 
@@ -15,10 +15,10 @@ type useAgent struct {
 }
 
 // want takes a snapshot after the given time, and checks the demand in slots and in pods. An unlisted model counts as zero.
-func (a *useAgent) want(after time.Duration, traffic scale.Traffic, slots, pods float64, models ...regions.ModelStatus) {
+func (a *useAgent) want(after time.Duration, traffic scale.Traffic, slots, pods float64, models ...core.ModelStatus) {
 	a.t.Helper()
 	traffic.Previous = a.facts
-	traffic.PodSize = func(regions.ModelName) (_, _ regions.MilliSlots) { return regions.Slots(4), 0 }
+	traffic.PodSize = func(core.ModelName) (_, _ core.MilliSlots) { return core.Slots(4), 0 }
 	a.facts = scale.NewFacts(epoch.Add(after), true, models, traffic)
 	all, err := scale.Demand(a.facts, a.facts.At)
 	var gotSlots, gotPods, low float64
@@ -36,7 +36,7 @@ const least = 0.001
 
 func TestRequestBetweenSnapshotsKeepsDemandAboveZero(t *testing.T) {
 	a := useAgent{t: t}
-	m := regions.ModelStatus{Name: "llama"}
+	m := core.ModelStatus{Name: "llama"}
 	a.want(0, scale.Traffic{}, 0, 0, m)
 	m.Arrivals++
 	a.want(time.Second, scale.Traffic{}, least, least, m)
@@ -45,15 +45,15 @@ func TestRequestBetweenSnapshotsKeepsDemandAboveZero(t *testing.T) {
 }
 
 func TestUseLastsFromTheEndOfARequest(t *testing.T) {
-	idle := regions.ModelStatus{Name: "llama"}
+	idle := core.ModelStatus{Name: "llama"}
 	for name, c := range map[string]struct {
-		status  regions.ModelStatus
+		status  core.ModelStatus
 		traffic scale.Traffic
 	}{
-		"running": {status: regions.ModelStatus{Name: "llama", InFlight: 1}},
-		"queued":  {status: regions.ModelStatus{Name: "llama", Queued: 1}},
-		"refused": {idle, scale.Traffic{Refused: map[regions.ModelName]int{"llama": 1}}},
-		"spilled": {idle, scale.Traffic{SpilledOut: map[regions.ModelName]regions.MilliSlots{"llama": regions.Slots(1)}}},
+		"running": {status: core.ModelStatus{Name: "llama", InFlight: 1}},
+		"queued":  {status: core.ModelStatus{Name: "llama", Queued: 1}},
+		"refused": {idle, scale.Traffic{Refused: map[core.ModelName]int{"llama": 1}}},
+		"spilled": {idle, scale.Traffic{SpilledOut: map[core.ModelName]core.MilliSlots{"llama": core.Slots(1)}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := useAgent{t: t}
@@ -71,12 +71,12 @@ func TestUseLastsFromTheEndOfARequest(t *testing.T) {
 
 func TestNewAgentKeepsPodsButStartsNone(t *testing.T) {
 	a := useAgent{t: t}
-	with := func(pods regions.PodCounts) regions.ModelStatus {
-		return regions.ModelStatus{Name: "llama", Pods: pods}
+	with := func(pods core.PodCounts) core.ModelStatus {
+		return core.ModelStatus{Name: "llama", Pods: pods}
 	}
-	a.want(0, scale.Traffic{}, 0, 0, with(regions.PodCounts{}))
-	a.want(time.Second, scale.Traffic{}, least, least, with(regions.PodCounts{Ready: 1}))
-	a.want(2*time.Second, scale.Traffic{}, 0, 0, with(regions.PodCounts{Draining: 1, Gone: 1}))
-	a.want(scale.InUseFor-1, scale.Traffic{}, least, least, with(regions.PodCounts{Ready: 1}))
-	a.want(scale.InUseFor, scale.Traffic{}, 0, 0, with(regions.PodCounts{Ready: 1}))
+	a.want(0, scale.Traffic{}, 0, 0, with(core.PodCounts{}))
+	a.want(time.Second, scale.Traffic{}, least, least, with(core.PodCounts{Ready: 1}))
+	a.want(2*time.Second, scale.Traffic{}, 0, 0, with(core.PodCounts{Draining: 1, Gone: 1}))
+	a.want(scale.InUseFor-1, scale.Traffic{}, least, least, with(core.PodCounts{Ready: 1}))
+	a.want(scale.InUseFor, scale.Traffic{}, 0, 0, with(core.PodCounts{Ready: 1}))
 }

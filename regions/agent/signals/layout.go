@@ -4,12 +4,12 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
 
 // refreshLayout reads a model's layout. After an error, the previous one still applies.
-func (s *Signals) refreshLayout(ctx context.Context, w *watch, at netip.AddrPort, name regions.ModelName) {
+func (s *Signals) refreshLayout(ctx context.Context, w *watch, at netip.AddrPort, name core.ModelName) {
 	within, cancel := context.WithTimeout(ctx, s.options.Timeout)
 	defer cancel()
 	layout, err := s.asker.Layout(within, at, name)
@@ -30,7 +30,7 @@ func (s *Signals) refreshLayout(ctx context.Context, w *watch, at netip.AddrPort
 }
 
 // llmEngines returns the models for which an LLM backend reports metrics of its own.
-func llmEngines(page triton.Metrics) (engines []regions.ModelName) {
+func llmEngines(page triton.Metrics) (engines []core.ModelName) {
 	for name, m := range page.Models {
 		if hasEngineMetrics(m) {
 			engines = append(engines, name)
@@ -44,7 +44,7 @@ func hasEngineMetrics(m triton.ModelMetrics) bool {
 }
 
 // engineLocked returns the model under whose name an LLM backend reports on the given model's requests, or "".
-func (w *watch) engineLocked(name regions.ModelName) regions.ModelName {
+func (w *watch) engineLocked(name core.ModelName) core.ModelName {
 	switch {
 	case hasEngineMetrics(w.page.Models[name]):
 		return name
@@ -57,7 +57,7 @@ func (w *watch) engineLocked(name regions.ModelName) regions.ModelName {
 
 // modelMetricsLocked returns a model's metrics from the last scrape, with the queues of its steps and the metrics of
 // its engine.
-func (w *watch) modelMetricsLocked(name regions.ModelName) triton.ModelMetrics {
+func (w *watch) modelMetricsLocked(name core.ModelName) triton.ModelMetrics {
 	on, met := w.page.Models[name]
 	if !met {
 		on.Pending = -1
@@ -75,7 +75,7 @@ func (w *watch) modelMetricsLocked(name regions.ModelName) triton.ModelMetrics {
 }
 
 // applyMetricsLocked records what the last scrape shows about a model for good.
-func (w *watch) applyMetricsLocked(name regions.ModelName, m *model) {
+func (w *watch) applyMetricsLocked(name core.ModelName, m *model) {
 	on := w.modelMetricsLocked(name)
 	m.queues = m.queues || on.Pending > 0 || m.layout.Batch > 0
 	if on.Batch != nil && on.Batch.Max > 0 {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // metrics exports pod readings at collection time. A removed or unresponsive
@@ -110,7 +110,7 @@ func (m *metrics) gauges() (all []prometheus.Metric) {
 func (m *metrics) collectModel(gauge func(*prometheus.Desc, float64, ...string), pod, name string, r *Reading) {
 	f := &r.Facts
 	gauge(m.slots, float64(r.Slots), pod, name, r.SlotsSource())
-	if f.Fingerprint != (regions.Fingerprint{}) {
+	if f.Fingerprint != (core.Fingerprint{}) {
 		gauge(m.info, 1, pod, name, strconv.FormatUint(uint64(f.Fingerprint.Version), 10), fmt.Sprintf("%016x", f.Fingerprint.ConfigHash))
 	}
 	if r.Pending >= 0 {
@@ -120,7 +120,7 @@ func (m *metrics) collectModel(gauge func(*prometheus.Desc, float64, ...string),
 		gauge(m.wait, r.Wait.Duration().Seconds(), pod, name)
 	}
 	if r.Full >= 0 {
-		gauge(m.kv, float64(r.Full)/float64(regions.Whole), pod, name)
+		gauge(m.kv, float64(r.Full)/float64(core.Whole), pod, name)
 	}
 	if m.signals.options.Now().Sub(f.At) > staleAfter { // also true if the pod has never reported
 		return

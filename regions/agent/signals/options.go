@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
@@ -20,9 +20,9 @@ type Asker interface {
 	Metrics(ctx context.Context, at netip.AddrPort) (triton.Metrics, error)
 	// Fingerprint identifies the version and configuration of a model on the
 	// server at an address.
-	Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error)
+	Fingerprint(ctx context.Context, at netip.AddrPort, model core.ModelName) (core.Fingerprint, error)
 	// Layout reads a Triton model's batching configuration.
-	Layout(ctx context.Context, at netip.AddrPort, model regions.ModelName) (modelconfig.Layout, error)
+	Layout(ctx context.Context, at netip.AddrPort, model core.ModelName) (modelconfig.Layout, error)
 }
 
 // Options configure [Signals]. Start from [DefaultOptions].
@@ -39,24 +39,24 @@ type Options struct {
 	Slots int
 	// InFlight returns the request count of each pod. If nil, every pod counts
 	// as busy.
-	InFlight func() map[regions.PodID]int
+	InFlight func() map[core.PodID]int
 	// InUse returns the models of a pod that have had requests since the last call. On a pod with many models, their
 	// fingerprints are fetched first and renewed sooner. It must not block or call the Signals. It may be nil.
-	InUse func(regions.PodID) []regions.ModelName
+	InUse func(core.PodID) []core.ModelName
 	// ReportedSlots returns the slots that a pod reports outside its metrics, or 0.
 	// It must not block or call the Signals. It may be nil.
-	ReportedSlots func(regions.PodID) int
+	ReportedSlots func(core.PodID) int
 	// RouterSlots returns the slots of a pod that is a router, and 0 for any other. It may be nil.
-	RouterSlots func(regions.PodID, regions.ModelName) (int, regions.SlotsSource)
+	RouterSlots func(core.PodID, core.ModelName) (int, core.SlotsSource)
 	// Pause returns the shortest interval between scrapes that a pod tolerates, or 0. It may be nil.
-	Pause func(regions.PodID) time.Duration
+	Pause func(core.PodID) time.Duration
 	// Capacity returns the slots that the pool has estimated for a pod, or 0 if it
 	// has no estimate. They replace [Reading.Slots]. Capacity may be nil.
-	Capacity func(regions.PodID, regions.ModelName) int
+	Capacity func(core.PodID, core.ModelName) int
 	// OnFacts is called when the facts for a pod and model change or are
 	// refreshed. Calls for one pod are serialized, and stop once SetPods removes
 	// it. OnFacts must be fast and must not call the Signals.
-	OnFacts func(pod regions.PodID, model regions.ModelName, facts regions.Facts)
+	OnFacts func(pod core.PodID, model core.ModelName, facts core.Facts)
 	// Now returns the current time. Nil means time.Now.
 	Now func() time.Time
 	// Logger, if not nil, logs scrape failures and recoveries.
@@ -93,10 +93,10 @@ func (o *Options) complete() {
 	o.Concurrency = cmp.Or(max(0, o.Concurrency), d.Concurrency)
 	o.Slots = cmp.Or(max(0, o.Slots), d.Slots)
 	if o.OnFacts == nil {
-		o.OnFacts = func(regions.PodID, regions.ModelName, regions.Facts) {}
+		o.OnFacts = func(core.PodID, core.ModelName, core.Facts) {}
 	}
 	if o.Capacity == nil {
-		o.Capacity = func(regions.PodID, regions.ModelName) int { return 0 }
+		o.Capacity = func(core.PodID, core.ModelName) int { return 0 }
 	}
 	if o.Now == nil {
 		o.Now = time.Now

@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestDescriptionsOfManyModelsArePaced(t *testing.T) {
 	const models, renew = 160, 30 * time.Second
-	pod := regions.Pod{HTTP: netip.MustParseAddrPort("192.0.2.1:8000")}
+	pod := core.Pod{HTTP: netip.MustParseAddrPort("192.0.2.1:8000")}
 	for i := range models {
-		pod.Models = append(pod.Models, regions.PodModel{Name: regions.ModelName(fmt.Sprint("m", i))})
+		pod.Models = append(pod.Models, core.PodModel{Name: core.ModelName(fmt.Sprint("m", i))})
 	}
 	w, now := newWatch(pod), time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, m := range w.models {
@@ -26,7 +26,7 @@ func TestDescriptionsOfManyModelsArePaced(t *testing.T) {
 			t.Fatalf("round %d reads %v", round, due)
 		}
 	}
-	if due := w.takeDueLocked(now.Add(renew), renew); !slices.Equal(due, []regions.ModelName{"m99"}) {
+	if due := w.takeDueLocked(now.Add(renew), renew); !slices.Equal(due, []core.ModelName{"m99"}) {
 		t.Errorf("after %v, %v are renewed; want only the one in use", renew, due)
 	}
 	if due := w.takeDueLocked(now.Add(renew*models/fewModels), renew); len(due) != fewModels {

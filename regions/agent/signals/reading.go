@@ -3,7 +3,7 @@ package signals
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // staleAfter is the age at which scraped metrics are dropped. It tolerates two
@@ -16,18 +16,18 @@ const maxBlocks = 1 << 24
 // Reading is the latest data on one model on one pod, for metrics and the admin
 // API.
 type Reading struct {
-	Facts regions.Facts
+	Facts core.Facts
 	// Age is the time since the last successful scrape, or -1 if there was none.
 	Age time.Duration
 	// Slots is the effective slot count. Learned is the estimate, or 0 if there is
 	// none.
 	Slots, Learned int
 	// Full is the KV cache utilization, or -1 if unknown.
-	Full regions.Permille
+	Full core.Permille
 	// Pending is the length of Triton's queue. Wait is the mean queue time of
 	// the requests served between the last two scrapes. Each is -1 if unknown.
 	Pending int64
-	Wait    regions.Micros
+	Wait    core.Micros
 }
 
 // SlotsSource names the origin of the slot count.
@@ -40,7 +40,7 @@ func (r *Reading) SlotsSource() string {
 
 // Reading returns the latest data for a pod and model, or false if either is
 // unknown.
-func (s *Signals) Reading(pod regions.PodID, model regions.ModelName) (Reading, bool) {
+func (s *Signals) Reading(pod core.PodID, model core.ModelName) (Reading, bool) {
 	w := s.find(pod)
 	if w == nil {
 		return Reading{}, false
@@ -56,17 +56,17 @@ func (s *Signals) Reading(pod regions.PodID, model regions.ModelName) (Reading, 
 }
 
 // KVUsage returns [Reading.Full] for each pod and model for which it is known.
-func (s *Signals) KVUsage() map[regions.Seat]regions.Permille {
+func (s *Signals) KVUsage() map[core.Seat]core.Permille {
 	s.mu.Lock()
 	watches := s.watches // SetPods replaces the map, and never changes it
 	s.mu.Unlock()
-	now, all := s.options.Now(), map[regions.Seat]regions.Permille{}
+	now, all := s.options.Now(), map[core.Seat]core.Permille{}
 	for id, w := range watches {
 		w.mu.Lock()
 		if w.hasKV || w.reportsKV {
 			for name, m := range w.models {
 				if full, at := w.kvUsageLocked(name, m); full >= 0 && now.Sub(at) <= staleAfter {
-					all[regions.Seat{Pod: id, Model: name}] = full
+					all[core.Seat{Pod: id, Model: name}] = full
 				}
 			}
 		}
@@ -75,13 +75,13 @@ func (s *Signals) KVUsage() map[regions.Seat]regions.Permille {
 	return all
 }
 
-func (s *Signals) readingLocked(w *watch, name regions.ModelName, m *model, now time.Time) Reading {
+func (s *Signals) readingLocked(w *watch, name core.ModelName, m *model, now time.Time) Reading {
 	r := Reading{Facts: w.factsLocked(name, m), Age: -1, Slots: s.options.Slots, Full: -1, Pending: -1, Wait: -1}
 	if r.Facts.Slots > 0 {
 		r.Slots = r.Facts.Slots
 	}
 	if n := s.options.Capacity(w.pod.ID, name); n > 0 && n != r.Slots {
-		r.Slots, r.Learned, r.Facts.Source = n, n, regions.SlotsLearned
+		r.Slots, r.Learned, r.Facts.Source = n, n, core.SlotsLearned
 	}
 	if s.options.RouterSlots != nil {
 		if n, source := s.options.RouterSlots(w.pod.ID, name); n > 0 {
@@ -104,8 +104,8 @@ func (s *Signals) readingLocked(w *watch, name regions.ModelName, m *model, now 
 
 // factsLocked builds the facts for a model. Its slots are the lower of the configured and the reported
 // count, or 0 without either.
-func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
-	f := regions.Facts{Fingerprint: m.fingerprint, Waiting: -1, Active: -1, At: w.at}
+func (w *watch) factsLocked(name core.ModelName, m *model) core.Facts {
+	f := core.Facts{Fingerprint: m.fingerprint, Waiting: -1, Active: -1, At: w.at}
 	f.Batch, f.Engine, f.Sequences = m.layout.Batch, m.layout.Engine, m.layout.Sequences
 	f.OwnQueue = m.layout.OwnQueue
 	if llm := w.engineLocked(name); llm != "" && f.Engine != "" {
@@ -119,9 +119,9 @@ func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 	}
 	switch {
 	case m.reported > 0 && (m.configured == 0 || m.reported <= m.configured):
-		f.Slots, f.Source = m.reported, regions.SlotsReported
+		f.Slots, f.Source = m.reported, core.SlotsReported
 	case m.configured > 0:
-		f.Slots, f.Source = m.configured, regions.SlotsConfigured
+		f.Slots, f.Source = m.configured, core.SlotsConfigured
 	}
 	if kv := w.modelMetricsLocked(name).KV; kv != nil {
 		perBlock := min(kv.PerBlock, maxReported)
@@ -159,7 +159,7 @@ func (w *watch) factsLocked(name regions.ModelName, m *model) regions.Facts {
 
 // kvUsageLocked returns the latest KV cache utilization and its time, or -1 if
 // never reported.
-func (w *watch) kvUsageLocked(name regions.ModelName, m *model) (regions.Permille, time.Time) {
+func (w *watch) kvUsageLocked(name core.ModelName, m *model) (core.Permille, time.Time) {
 	if full, known := w.modelMetricsLocked(name).KV.Full(); known && !w.at.Before(m.kvReported) {
 		return full, w.at
 	}

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/signals"
 )
 
@@ -24,7 +24,7 @@ func TestWantsReport(t *testing.T) {
 			w := newWorld()
 			w.pages[at.String()] = tt.page
 			s := run(t, w, signals.DefaultOptions())
-			s.SetPods([]regions.Pod{{ID: "p", HTTP: at, Metrics: at, Models: []regions.PodModel{{Name: "m"}}}})
+			s.SetPods([]core.Pod{{ID: "p", HTTP: at, Metrics: at, Models: []core.PodModel{{Name: "m"}}}})
 			got := 0
 			for range 100 {
 				if wait(10 * time.Millisecond); s.WantsReport("p", "m") {

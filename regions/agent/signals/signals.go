@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
 
@@ -33,11 +33,11 @@ type Signals struct {
 	scrapeSem chan struct{} // limits concurrent scrapes
 
 	mu      sync.Mutex // guards the fields below; acquire before watch.mu
-	watches map[regions.PodID]*watch
+	watches map[core.PodID]*watch
 
 	countMu sync.Mutex
-	counts  map[regions.PodID]int // guarded by countMu
-	counted time.Time             // guarded by countMu
+	counts  map[core.PodID]int // guarded by countMu
+	counted time.Time          // guarded by countMu
 }
 
 // New returns a Signals that queries pods through asker. It has no schedule of its own: call
@@ -46,7 +46,7 @@ func New(o Options, asker Asker) *Signals {
 	o.complete()
 	s := &Signals{
 		options: o, asker: asker, scrapeSem: make(chan struct{}, o.Concurrency),
-		watches: map[regions.PodID]*watch{},
+		watches: map[core.PodID]*watch{},
 	}
 	s.metrics = newMetrics(s)
 	if o.Registry != nil {
@@ -58,10 +58,10 @@ func New(o Options, asker Asker) *Signals {
 // SetPods replaces the pod set. State is kept while a pod's ID and address stay
 // the same, and scraped data while its metrics address does too. Call SetPods
 // before [Signals.Changed] can be called for the new pods.
-func (s *Signals) SetPods(pods []regions.Pod) {
+func (s *Signals) SetPods(pods []core.Pod) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	next := make(map[regions.PodID]*watch, len(pods))
+	next := make(map[core.PodID]*watch, len(pods))
 	for _, pod := range pods {
 		if next[pod.ID] != nil {
 			continue // duplicate ID, which discovery rejects; keep the first
@@ -83,7 +83,7 @@ func (s *Signals) SetPods(pods []regions.Pod) {
 // Changed records a health state change. The model's fingerprint is due
 // when the pod enters rotation. It is cleared when the pod leaves, because the
 // pod may return with a different version.
-func (s *Signals) Changed(pod regions.PodID, model regions.ModelName, to regions.PodState) {
+func (s *Signals) Changed(pod core.PodID, model core.ModelName, to core.PodState) {
 	w := s.find(pod)
 	if w == nil {
 		return
@@ -99,15 +99,15 @@ func (s *Signals) Changed(pod regions.PodID, model regions.ModelName, to regions
 		return
 	}
 	m.taking, m.fetched = takes, time.Time{}
-	if !takes && m.fingerprint != (regions.Fingerprint{}) {
-		m.last, m.fingerprint = m.fingerprint, regions.Fingerprint{}
+	if !takes && m.fingerprint != (core.Fingerprint{}) {
+		m.last, m.fingerprint = m.fingerprint, core.Fingerprint{}
 		s.publishLocked(w, model, m, s.options.Now())
 	}
 }
 
 // Heard records a load report from a response header; see [triton.ParseLoad].
 // Malformed reports are counted and ignored.
-func (s *Signals) Heard(pod regions.PodID, model regions.ModelName, header string, now time.Time) {
+func (s *Signals) Heard(pod core.PodID, model core.ModelName, header string, now time.Time) {
 	w := s.find(pod)
 	if w == nil {
 		return
@@ -139,7 +139,7 @@ func (s *Signals) Heard(pod regions.PodID, model regions.ModelName, header strin
 // true, it records the report as requested. Reports are requested sparingly, because Triton
 // serializes all of its metrics for each one, and logs errors if the metrics lack TensorRT-LLM's KV
 // cache gauges.
-func (s *Signals) WantsReport(pod regions.PodID, model regions.ModelName) bool {
+func (s *Signals) WantsReport(pod core.PodID, model core.ModelName) bool {
 	w := s.find(pod)
 	if w == nil {
 		return false
@@ -160,20 +160,20 @@ func (s *Signals) WantsReport(pod regions.PodID, model regions.ModelName) bool {
 	return wanted
 }
 
-func (s *Signals) find(pod regions.PodID) *watch {
+func (s *Signals) find(pod core.PodID) *watch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.watches[pod]
 }
 
 // publishLocked calls OnFacts for a model. The caller holds w.mu.
-func (s *Signals) publishLocked(w *watch, name regions.ModelName, m *model, now time.Time) {
+func (s *Signals) publishLocked(w *watch, name core.ModelName, m *model, now time.Time) {
 	m.published = now
 	s.options.OnFacts(w.pod.ID, name, w.factsLocked(name, m))
 }
 
 // busy reports whether this agent has requests on a pod.
-func (s *Signals) busy(id regions.PodID) bool {
+func (s *Signals) busy(id core.PodID) bool {
 	if s.options.InFlight == nil {
 		return true
 	}
@@ -187,7 +187,7 @@ func (s *Signals) busy(id regions.PodID) bool {
 
 // Refresh fetches the metrics and fingerprints of a pod that are due. Calls for one pod take turns, so that
 // one does what a canceled one has left.
-func (s *Signals) Refresh(ctx context.Context, pod regions.PodID) {
+func (s *Signals) Refresh(ctx context.Context, pod core.PodID) {
 	w := s.find(pod)
 	if w == nil {
 		return

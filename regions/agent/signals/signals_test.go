@@ -15,9 +15,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/signals"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
@@ -33,21 +33,21 @@ type world struct {
 	mu       sync.Mutex // guards what follows
 	pages    map[string]string
 	hangs    map[string]bool
-	marks    map[string]regions.Fingerprint
+	marks    map[string]core.Fingerprint
 	slow     time.Duration // duration of a fingerprint fetch
 	scrapes  map[string][]time.Duration
 	asked    map[string]int // for fingerprints
 	running  int
 	most     int // readings at a time
-	inFlight map[regions.PodID]int
-	facts    map[string]regions.Facts // the newest, by pod and model
+	inFlight map[core.PodID]int
+	facts    map[string]core.Facts // the newest, by pod and model
 	told     int
 }
 
 func newWorld() *world {
 	return &world{
-		begin: time.Now(), pages: map[string]string{}, hangs: map[string]bool{}, marks: map[string]regions.Fingerprint{},
-		scrapes: map[string][]time.Duration{}, asked: map[string]int{}, inFlight: map[regions.PodID]int{}, facts: map[string]regions.Facts{},
+		begin: time.Now(), pages: map[string]string{}, hangs: map[string]bool{}, marks: map[string]core.Fingerprint{},
+		scrapes: map[string][]time.Duration{}, asked: map[string]int{}, inFlight: map[core.PodID]int{}, facts: map[string]core.Facts{},
 	}
 }
 
@@ -77,24 +77,24 @@ func (w *world) Metrics(ctx context.Context, at netip.AddrPort) (triton.Metrics,
 	return triton.DecodeMetrics([]byte(page))
 }
 
-func (w *world) Fingerprint(_ context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error) {
+func (w *world) Fingerprint(_ context.Context, at netip.AddrPort, model core.ModelName) (core.Fingerprint, error) {
 	w.mu.Lock()
 	key := at.String() + " " + string(model)
 	w.asked[key]++
 	mark, slow := w.marks[key], w.slow
 	w.mu.Unlock()
 	<-time.After(slow)
-	if mark == (regions.Fingerprint{}) {
+	if mark == (core.Fingerprint{}) {
 		return mark, errors.New("no such model")
 	}
 	return mark, nil
 }
 
-func (*world) Layout(context.Context, netip.AddrPort, regions.ModelName) (modelconfig.Layout, error) {
+func (*world) Layout(context.Context, netip.AddrPort, core.ModelName) (modelconfig.Layout, error) {
 	return modelconfig.Layout{}, nil
 }
 
-func (w *world) learn(pod regions.PodID, model regions.ModelName, f regions.Facts) {
+func (w *world) learn(pod core.PodID, model core.ModelName, f core.Facts) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.facts[string(pod)+" "+string(model)] = f
@@ -102,7 +102,7 @@ func (w *world) learn(pod regions.PodID, model regions.ModelName, f regions.Fact
 }
 
 // knows returns the latest facts for llama on a pod, without the timestamp.
-func (w *world) knows(pod regions.PodID) regions.Facts {
+func (w *world) knows(pod core.PodID) core.Facts {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f := w.facts[string(pod)+" llama"]
@@ -122,11 +122,11 @@ func wait(d time.Duration) { <-time.After(d); synctest.Wait() }
 // scraper refreshes each pod as an agent's rounds of checks do: at once, after a change of health, and at intervals.
 type scraper struct {
 	*signals.Signals
-	start func(pod regions.PodID, wake <-chan struct{})
-	wakes map[regions.PodID]chan struct{}
+	start func(pod core.PodID, wake <-chan struct{})
+	wakes map[core.PodID]chan struct{}
 }
 
-func (s *scraper) SetPods(pods []regions.Pod) {
+func (s *scraper) SetPods(pods []core.Pod) {
 	s.Signals.SetPods(pods)
 	for _, p := range pods {
 		if s.wakes[p.ID] == nil {
@@ -138,7 +138,7 @@ func (s *scraper) SetPods(pods []regions.Pod) {
 	}
 }
 
-func (s *scraper) Changed(pod regions.PodID, model regions.ModelName, to regions.PodState) {
+func (s *scraper) Changed(pod core.PodID, model core.ModelName, to core.PodState) {
 	s.Signals.Changed(pod, model, to)
 	wakeup.Notify(s.wakes[pod])
 }
@@ -147,19 +147,19 @@ func (s *scraper) Changed(pod regions.PodID, model regions.ModelName, to regions
 func run(t *testing.T, w *world, o signals.Options) *scraper {
 	t.Helper()
 	o.OnFacts = w.learn
-	o.InFlight = func() map[regions.PodID]int {
+	o.InFlight = func() map[core.PodID]int {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		out := map[regions.PodID]int{}
+		out := map[core.PodID]int{}
 		for id, n := range w.inFlight {
 			out[id] = n
 		}
 		return out
 	}
-	s := &scraper{Signals: signals.New(o, w), wakes: map[regions.PodID]chan struct{}{}}
+	s := &scraper{Signals: signals.New(o, w), wakes: map[core.PodID]chan struct{}{}}
 	var loops sync.WaitGroup
 	t.Cleanup(loops.Wait)
-	s.start = func(pod regions.PodID, wake <-chan struct{}) {
+	s.start = func(pod core.PodID, wake <-chan struct{}) {
 		loops.Go(func() {
 			for t.Context().Err() == nil {
 				s.Refresh(t.Context(), pod)
@@ -175,12 +175,12 @@ func run(t *testing.T, w *world, o signals.Options) *scraper {
 }
 
 // pod is one at 192.0.2.n, with its metrics at port 8002.
-func pod(id regions.PodID, n byte, models ...regions.PodModel) regions.Pod {
+func pod(id core.PodID, n byte, models ...core.PodModel) core.Pod {
 	at := netip.AddrFrom4([4]byte{192, 0, 2, n})
 	if models == nil {
-		models = []regions.PodModel{{Name: "llama"}, {Name: "mistral", Slots: 4}}
+		models = []core.PodModel{{Name: "llama"}, {Name: "mistral", Slots: 4}}
 	}
-	return regions.Pod{ID: id, HTTP: netip.AddrPortFrom(at, 8000), Metrics: netip.AddrPortFrom(at, 8002), Models: models}
+	return core.Pod{ID: id, HTTP: netip.AddrPortFrom(at, 8000), Metrics: netip.AddrPortFrom(at, 8002), Models: models}
 }
 
 const (
@@ -216,7 +216,7 @@ func TestPodsMetrics(t *testing.T) {
 		says := func(at, page string) func(*scraper) {
 			return func(*scraper) { w.with(func() { w.pages[at] = page }) }
 		}
-		set := func(pods ...regions.Pod) func(*scraper) {
+		set := func(pods ...core.Pod) func(*scraper) {
 			return func(s *scraper) { s.SetPods(pods) }
 		}
 		w.pages = map[string]string{oneAt: busyPage(.5, 3), twoAt: busyPage(.25, 0), movedAt: busyPage(1, 7)}
@@ -311,18 +311,18 @@ func TestFacts(t *testing.T) {
 	}
 	virtualtime.Test(t, func(t *testing.T) {
 		w, registry := newWorld(), prometheus.NewRegistry()
-		w.pages[oneAt], w.marks["192.0.2.1:8000 llama"] = enginePage, regions.Fingerprint{Version: 1, ConfigHash: 0xabc}
+		w.pages[oneAt], w.marks["192.0.2.1:8000 llama"] = enginePage, core.Fingerprint{Version: 1, ConfigHash: 0xabc}
 		s := run(t, w, signals.Options{Registry: registry})
-		s.SetPods([]regions.Pod{pod("one", 1, regions.PodModel{Name: "llama", Slots: 128})})
+		s.SetPods([]core.Pod{pod("one", 1, core.PodModel{Name: "llama", Slots: 128})})
 		wait(0)
 		// The page's 66 active requests include the 2 that wait.
-		want := regions.Facts{Slots: 64, Source: regions.SlotsReported, Waiting: 2, Active: 64, KV: 300}
+		want := core.Facts{Slots: 64, Source: core.SlotsReported, Waiting: 2, Active: 64, KV: 300}
 		if got := w.knows("one"); got != want {
 			t.Errorf("by its page: %+v", got)
 		}
-		s.Changed("one", "llama", regions.PodReady)
+		s.Changed("one", "llama", core.PodReady)
 		wait(0)
-		want.Fingerprint = regions.Fingerprint{Version: 1, ConfigHash: 0xabc}
+		want.Fingerprint = core.Fingerprint{Version: 1, ConfigHash: 0xabc}
 		if got := w.knows("one"); got != want {
 			t.Errorf("ready: %+v", got)
 		}
@@ -358,11 +358,11 @@ func TestFacts(t *testing.T) {
 		}
 
 		// A new fingerprint resets the slots.
-		w.with(func() { w.marks["192.0.2.1:8000 llama"] = regions.Fingerprint{Version: 2, ConfigHash: 0xabc} })
-		s.Changed("one", "llama", regions.PodGone)
-		s.Changed("one", "llama", regions.PodWarming)
+		w.with(func() { w.marks["192.0.2.1:8000 llama"] = core.Fingerprint{Version: 2, ConfigHash: 0xabc} })
+		s.Changed("one", "llama", core.PodGone)
+		s.Changed("one", "llama", core.PodWarming)
 		wait(0)
-		if got := w.knows("one"); got.Fingerprint.Version != 2 || got.Slots != 128 || got.Source != regions.SlotsConfigured {
+		if got := w.knows("one"); got.Fingerprint.Version != 2 || got.Slots != 128 || got.Source != core.SlotsConfigured {
 			t.Errorf("after a model reload: %+v", got)
 		}
 		if _, known := s.Reading("one", "stranger"); known {
@@ -379,23 +379,23 @@ func TestFacts(t *testing.T) {
 func TestAmbiguousBackendMetrics(t *testing.T) {
 	second := `nv_trt_llm_request_metrics{model="other",request_type="max",version="1"} 16` + "\n"
 	own := `nv_trt_llm_request_metrics{model="llama",request_type="max",version="1"} 32` + "\n"
-	llama := regions.PodModel{Name: "llama", Slots: 128}
+	llama := core.PodModel{Name: "llama", Slots: 128}
 	virtualtime.Test(t, func(t *testing.T) {
 		for i, c := range []struct {
 			page   string
-			models []regions.PodModel
+			models []core.PodModel
 			want   int
 		}{
-			{enginePage, []regions.PodModel{llama}, 64},
-			{enginePage, []regions.PodModel{llama, {Name: "mistral"}}, 128},
-			{enginePage + second, []regions.PodModel{llama}, 128},
-			{enginePage, []regions.PodModel{{Name: "llama", Slots: 8}}, 8}, // configured slots cap reported ones
-			{enginePage + second + own, []regions.PodModel{llama, {Name: "mistral"}}, 32},
+			{enginePage, []core.PodModel{llama}, 64},
+			{enginePage, []core.PodModel{llama, {Name: "mistral"}}, 128},
+			{enginePage + second, []core.PodModel{llama}, 128},
+			{enginePage, []core.PodModel{{Name: "llama", Slots: 8}}, 8}, // configured slots cap reported ones
+			{enginePage + second + own, []core.PodModel{llama, {Name: "mistral"}}, 32},
 		} {
 			w := newWorld()
 			w.pages[oneAt] = c.page
 			s := run(t, w, signals.Options{})
-			s.SetPods([]regions.Pod{pod("one", 1, c.models...)})
+			s.SetPods([]core.Pod{pod("one", 1, c.models...)})
 			wait(0)
 			if got := w.knows("one"); got.Slots != c.want {
 				t.Errorf("case %d: %+v, want %d slots", i, got, c.want)
@@ -414,9 +414,9 @@ func TestTritonsQueue(t *testing.T) {
 		w := newWorld()
 		s := run(t, w, signals.Options{})
 		w.pages[oneAt] = page(0, 10, 5_000_000)
-		s.SetPods([]regions.Pod{pod("one", 1)})
+		s.SetPods([]core.Pod{pod("one", 1)})
 		wait(0)
-		waits := func(what string, waiting int, wait regions.Micros) {
+		waits := func(what string, waiting int, wait core.Micros) {
 			t.Helper()
 			r, _ := s.Reading("one", "llama")
 			if got := w.knows("one"); got.Waiting != waiting || r.Wait != wait {
@@ -443,14 +443,14 @@ func TestScrapeIntervals(t *testing.T) {
 		w.inFlight["one"] = 3
 		o := signals.DefaultOptions()
 		o.Concurrency = 6
-		o.Pause = func(id regions.PodID) time.Duration { return map[regions.PodID]time.Duration{"paused": 3 * second}[id] }
+		o.Pause = func(id core.PodID) time.Duration { return map[core.PodID]time.Duration{"paused": 3 * second}[id] }
 		w.pages["192.0.2.5:8002"], w.inFlight["paused"] = idlePage, 1
 		s := run(t, w, o)
-		set := []regions.Pod{pod("one", 1), pod("two", 2), pod("others", 3, regions.PodModel{Name: "llama"}), pod("failing", 4), pod("paused", 5)}
+		set := []core.Pod{pod("one", 1), pod("two", 2), pod("others", 3, core.PodModel{Name: "llama"}), pod("failing", 4), pod("paused", 5)}
 		w.inFlight["failing"] = 1
 		for n := range byte(5) {
 			w.hangs[fmt.Sprintf("192.0.2.%d:8002", 10+n)] = true
-			set = append(set, pod(regions.PodID(fmt.Sprint("hung-", n)), 10+n))
+			set = append(set, pod(core.PodID(fmt.Sprint("hung-", n)), 10+n))
 		}
 		s.SetPods(set)
 		wait(100 * second)
@@ -464,8 +464,8 @@ func TestScrapeIntervals(t *testing.T) {
 		}
 		before := len(w.scraped(oneAt))
 		for range 50 {
-			s.Changed("one", "llama", regions.PodGone)
-			s.Changed("one", "llama", regions.PodReady)
+			s.Changed("one", "llama", core.PodGone)
+			s.Changed("one", "llama", core.PodReady)
 			wait(10 * time.Millisecond)
 		}
 		if n := len(w.scraped(oneAt)) - before; n > 1 {
@@ -480,27 +480,27 @@ func TestFingerprintFetchSchedule(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w := newWorld()
 		const llama, mistral = "192.0.2.1:8000 llama", "192.0.2.1:8000 mistral"
-		w.pages[oneAt], w.marks[llama] = busyPage(0, 0), regions.Fingerprint{Version: 1, ConfigHash: 5}
+		w.pages[oneAt], w.marks[llama] = busyPage(0, 0), core.Fingerprint{Version: 1, ConfigHash: 5}
 		s := run(t, w, signals.Options{})
-		s.SetPods([]regions.Pod{pod("one", 1)})
+		s.SetPods([]core.Pod{pod("one", 1)})
 		wait(100 * second)
 		if len(w.asked) != 0 {
 			t.Errorf("fingerprint fetches out of rotation: %v", w.asked)
 		}
-		s.Changed("one", "llama", regions.PodReady)
-		s.Changed("one", "mistral", regions.PodReady) // which has none
-		s.Changed("one", "stranger", regions.PodReady)
-		s.Changed("stranger", "llama", regions.PodReady)
+		s.Changed("one", "llama", core.PodReady)
+		s.Changed("one", "mistral", core.PodReady) // which has none
+		s.Changed("one", "stranger", core.PodReady)
+		s.Changed("stranger", "llama", core.PodReady)
 		wait(0)
 		if w.asked[llama] != 1 || w.asked[mistral] != 1 || len(w.asked) != 2 || w.knows("one").Fingerprint.ConfigHash != 5 {
 			t.Errorf("fetches %v, facts %+v", w.asked, w.knows("one"))
 		}
-		s.Changed("one", "llama", regions.PodWarming) // it has been serving all along
+		s.Changed("one", "llama", core.PodWarming) // it has been serving all along
 		wait(95 * second)
 		if w.asked[llama] != 4 || w.asked[mistral] < 5 || w.asked[mistral] > 8 { // first sooner, since it fails
 			t.Errorf("fingerprint fetches: %v", w.asked)
 		}
-		s.Changed("one", "llama", regions.PodDraining)
+		s.Changed("one", "llama", core.PodDraining)
 		wait(100 * second)
 		if w.asked[llama] != 4 {
 			t.Errorf("fingerprint fetches while draining: %v", w.asked)
@@ -515,10 +515,10 @@ func TestFailedFingerprintFetchIsRetried(t *testing.T) {
 		w := newWorld()
 		w.pages[oneAt] = busyPage(0, 0)
 		s := run(t, w, signals.Options{})
-		s.SetPods([]regions.Pod{pod("one", 1)})
-		s.Changed("one", "llama", regions.PodReady)
+		s.SetPods([]core.Pod{pod("one", 1)})
+		s.Changed("one", "llama", core.PodReady)
 		wait(second / 2)
-		mark := regions.Fingerprint{Version: 1, ConfigHash: 5}
+		mark := core.Fingerprint{Version: 1, ConfigHash: 5}
 		w.with(func() { w.marks["192.0.2.1:8000 llama"] = mark })
 		wait(6 * second) // idle pods are scraped every 5 s
 		if got := w.knows("one").Fingerprint; got != mark {
@@ -533,19 +533,19 @@ func TestLeavingRotationDropsFingerprint(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		w := newWorld()
 		const llama = "192.0.2.1:8000 llama"
-		old, anew := regions.Fingerprint{Version: 1, ConfigHash: 5}, regions.Fingerprint{Version: 1, ConfigHash: 6}
+		old, anew := core.Fingerprint{Version: 1, ConfigHash: 5}, core.Fingerprint{Version: 1, ConfigHash: 6}
 		w.pages[oneAt], w.marks[llama] = busyPage(0, 0), old
 		s := run(t, w, signals.Options{})
-		s.SetPods([]regions.Pod{pod("one", 1)})
-		s.Changed("one", "llama", regions.PodReady)
+		s.SetPods([]core.Pod{pod("one", 1)})
+		s.Changed("one", "llama", core.PodReady)
 		wait(second)
-		s.Changed("one", "llama", regions.PodGone)
-		if got := w.knows("one").Fingerprint; got != (regions.Fingerprint{}) {
+		s.Changed("one", "llama", core.PodGone)
+		if got := w.knows("one").Fingerprint; got != (core.Fingerprint{}) {
 			t.Errorf("fingerprint while down: %v", got)
 		}
 		wait(second)
-		s.Changed("one", "llama", regions.PodWarming)
-		if got := w.knows("one").Fingerprint; got != (regions.Fingerprint{}) {
+		s.Changed("one", "llama", core.PodWarming)
+		if got := w.knows("one").Fingerprint; got != (core.Fingerprint{}) {
 			t.Errorf("fingerprint after recovery, before a fetch: %v", got)
 		}
 		wait(0)
@@ -557,11 +557,11 @@ func TestLeavingRotationDropsFingerprint(t *testing.T) {
 		asked := func() (n int) { w.with(func() { n = w.asked[llama] }); return n }
 		for before := asked(); asked() == before; wait(second / 10) {
 		}
-		s.Changed("one", "llama", regions.PodGone)
+		s.Changed("one", "llama", core.PodGone)
 		w.with(func() { w.slow, w.marks[llama] = 0, anew })
-		s.Changed("one", "llama", regions.PodReady)
+		s.Changed("one", "llama", core.PodReady)
 		wait(second / 4)
-		if got := w.knows("one").Fingerprint; got != (regions.Fingerprint{}) {
+		if got := w.knows("one").Fingerprint; got != (core.Fingerprint{}) {
 			t.Errorf("fingerprint after recovery: %v", got)
 		}
 		wait(10 * second)
@@ -579,7 +579,7 @@ func TestLoadReportsAreCoalesced(t *testing.T) {
 		s := run(t, w, signals.Options{})
 		p := pod("one", 1)
 		p.Metrics = netip.AddrPort{}
-		s.SetPods([]regions.Pod{p})
+		s.SetPods([]core.Pod{p})
 		for i := range 1000 {
 			s.Heard("one", "llama", fmt.Sprintf("TEXT kv_cache_utilization=0.%03d", i), time.Now())
 			wait(time.Millisecond)
@@ -602,7 +602,7 @@ func TestLoadReportsAreCoalesced(t *testing.T) {
 func TestSlotsSource(t *testing.T) {
 	const assumed, said, reported = "assumed", "said", "reported"
 	for _, c := range []struct {
-		pod    regions.PodID
+		pod    core.PodID
 		slots  int
 		source string
 		facts  int
@@ -615,16 +615,16 @@ func TestSlotsSource(t *testing.T) {
 			w := newWorld()
 			w.pages = map[string]string{oneAt: busyPage(0, 0), twoAt: busyPage(0, 0), movedAt: enginePage}
 			s := run(t, w, signals.Options{})
-			s.SetPods([]regions.Pod{
-				pod(assumed, 1, regions.PodModel{Name: "llama"}), pod(said, 2, regions.PodModel{Name: "llama", Slots: 8}),
-				pod(reported, 3, regions.PodModel{Name: "llama", Slots: 128}),
+			s.SetPods([]core.Pod{
+				pod(assumed, 1, core.PodModel{Name: "llama"}), pod(said, 2, core.PodModel{Name: "llama", Slots: 8}),
+				pod(reported, 3, core.PodModel{Name: "llama", Slots: 128}),
 			})
 			wait(0)
 			r, _ := s.Reading(c.pod, "llama")
 			if got := w.knows(c.pod); got.Slots != c.facts || r.Slots != c.slots || r.SlotsSource() != c.source || r.Learned != 0 {
 				t.Errorf("%s: got %+v, %+v", c.pod, got, r)
 			}
-			s.SetPods([]regions.Pod{pod("other", 4)})
+			s.SetPods([]core.Pod{pod("other", 4)})
 			if _, known := s.Reading(c.pod, "llama"); known {
 				t.Errorf("%s is known when it is gone", c.pod)
 			}
@@ -639,11 +639,11 @@ func TestScrapeOfOldAddressIsDiscarded(t *testing.T) {
 		w, registry := newWorld(), prometheus.NewRegistry()
 		w.hangs[oneAt], w.pages[movedAt] = true, busyPage(1, 7)
 		s := run(t, w, signals.Options{Registry: registry})
-		s.SetPods([]regions.Pod{pod("one", 1), pod("two", 1)})
+		s.SetPods([]core.Pod{pod("one", 1), pod("two", 1)})
 		wait(second)
 		moved := pod("one", 1)
 		moved.Metrics = netip.MustParseAddrPort(movedAt)
-		s.SetPods([]regions.Pod{moved})
+		s.SetPods([]core.Pod{moved})
 		wait(4 * second)
 		expect(t, "moved", registry, []string{"rhumb_pod_scrape_failures_total 0", `rhumb_pod_pending_requests{model="llama",pod="one"} 7`},
 			"rhumb_pod_scrape_failures_total", "rhumb_pod_pending_requests")
@@ -657,7 +657,7 @@ func TestCanceledScrapesAreNotFailures(t *testing.T) {
 		w, registry := newWorld(), prometheus.NewRegistry()
 		w.hangs[oneAt] = true
 		s := signals.New(signals.Options{Registry: registry}, w)
-		s.SetPods([]regions.Pod{pod("one", 1)})
+		s.SetPods([]core.Pod{pod("one", 1)})
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(second, cancel)
 		s.Refresh(ctx, "one")
@@ -670,13 +670,13 @@ func TestCanceledScrapesAreNotFailures(t *testing.T) {
 
 func TestCanceledFingerprintFetchStaysDue(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
-		w, p, mark := newWorld(), pod("a", 1, regions.PodModel{Name: "llama"}), regions.Fingerprint{Version: 1}
+		w, p, mark := newWorld(), pod("a", 1, core.PodModel{Name: "llama"}), core.Fingerprint{Version: 1}
 		w.slow, w.marks[p.Addr().String()+" llama"] = time.Second, mark
 		o := signals.DefaultOptions()
 		o.OnFacts = w.learn
 		s := signals.New(o, w)
-		s.SetPods([]regions.Pod{p})
-		s.Changed("a", "llama", regions.PodReady)
+		s.SetPods([]core.Pod{p})
+		s.Changed("a", "llama", core.PodReady)
 		ctx, cancel := context.WithTimeout(t.Context(), w.slow/2)
 		defer cancel()
 		go s.Refresh(ctx, "a")

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
@@ -19,15 +19,15 @@ type watch struct {
 	ended chan struct{}
 
 	mu        sync.Mutex // guards the fields below and serializes OnFacts
-	pod       regions.Pod
+	pod       core.Pod
 	page      triton.Metrics
-	engines   []regions.ModelName // llmEngines of page
-	hasKV     bool                // page has the KV cache gauges of a model
-	at        time.Time           // last successful scrape; zero if none
-	tried     time.Time           // last scrape attempt
+	engines   []core.ModelName // llmEngines of page
+	hasKV     bool             // page has the KV cache gauges of a model
+	at        time.Time        // last successful scrape; zero if none
+	tried     time.Time        // last scrape attempt
 	failing   bool
 	reportsKV bool // a load report has had the KV cache utilization
-	models    map[regions.ModelName]*model
+	models    map[core.ModelName]*model
 	stopped   bool
 }
 
@@ -39,34 +39,34 @@ type model struct {
 	layoutFails     bool
 	taking          bool
 	used            bool // it has had a request since its fingerprint was fetched
-	fingerprint     regions.Fingerprint
-	last            regions.Fingerprint // previous fingerprint, to detect a change
-	fetched         time.Time           // last fingerprint fetch; zero to fetch immediately
-	fetchFailures   int                 // consecutive failed fetches, capped at 10
-	kvUsage         regions.Permille    // from the latest load report
-	kvReported      time.Time           // time of that report; zero if none
+	fingerprint     core.Fingerprint
+	last            core.Fingerprint // previous fingerprint, to detect a change
+	fetched         time.Time        // last fingerprint fetch; zero to fetch immediately
+	fetchFailures   int              // consecutive failed fetches, capped at 10
+	kvUsage         core.Permille    // from the latest load report
+	kvReported      time.Time        // time of that report; zero if none
 	published       time.Time
-	reportRequested time.Time      // when a load report was last requested
-	queues          bool           // the model has been seen to use Triton's queue
-	wait            regions.Micros // mean queue time between the last two scrapes; -1 if unknown
+	reportRequested time.Time   // when a load report was last requested
+	queues          bool        // the model has been seen to use Triton's queue
+	wait            core.Micros // mean queue time between the last two scrapes; -1 if unknown
 }
 
 // maxReported caps the counts that a pod reports. It is far above any real
 // batch size.
 const maxReported = 1 << 16
 
-func newWatch(pod regions.Pod) *watch {
+func newWatch(pod core.Pod) *watch {
 	w := &watch{
 		turn:   make(chan struct{}, 1),
 		ended:  make(chan struct{}),
-		models: map[regions.ModelName]*model{},
+		models: map[core.ModelName]*model{},
 	}
 	w.setPodLocked(pod)
 	return w
 }
 
 // updateIfSame replaces w.pod and returns true if pod is the same server as w.pod.
-func (w *watch) updateIfSame(pod regions.Pod) bool {
+func (w *watch) updateIfSame(pod core.Pod) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.pod.SameServer(&pod) {
@@ -84,9 +84,9 @@ func (w *watch) updateIfSame(pod regions.Pod) bool {
 }
 
 // setPodLocked stores pod and syncs its models.
-func (w *watch) setPodLocked(pod regions.Pod) {
+func (w *watch) setPodLocked(pod core.Pod) {
 	w.pod = pod
-	next := make(map[regions.ModelName]*model, len(pod.Models))
+	next := make(map[core.ModelName]*model, len(pod.Models))
 	for _, spec := range pod.Models {
 		m := w.models[spec.Name]
 		if m == nil {
@@ -127,7 +127,7 @@ func (s *Signals) scrape(ctx context.Context, w *watch) {
 }
 
 // ScrapeNow reads a pod's metrics ahead of the schedule, unless they are being read, fail, or need [Options.Pause].
-func (s *Signals) ScrapeNow(ctx context.Context, pod regions.PodID) {
+func (s *Signals) ScrapeNow(ctx context.Context, pod core.PodID) {
 	w := s.find(pod)
 	if needsPause := s.options.Pause != nil && s.options.Pause(pod) > 0; w == nil || needsPause {
 		return
@@ -177,7 +177,7 @@ func (s *Signals) applyScrape(w *watch, at netip.AddrPort, page triton.Metrics, 
 	}
 	before, again := w.page, !w.at.IsZero()
 	w.page, w.engines, w.at = page, llmEngines(page), now
-	w.hasKV = slices.ContainsFunc(w.engines, func(name regions.ModelName) bool { return page.Models[name].KV != nil })
+	w.hasKV = slices.ContainsFunc(w.engines, func(name core.ModelName) bool { return page.Models[name].KV != nil })
 	for name, m := range w.models {
 		w.applyMetricsLocked(name, m)
 		if wait, known := page.Models[name].Wait(before.Models[name]); known && again {
@@ -243,12 +243,12 @@ func (s *Signals) markUsed(w *watch) {
 const fewModels = 16
 
 // takeDueLocked returns the models whose descriptions to read now, those in use first, and records the attempt.
-func (w *watch) takeDueLocked(now time.Time, renew time.Duration) []regions.ModelName {
+func (w *watch) takeDueLocked(now time.Time, renew time.Duration) []core.ModelName {
 	limit, renewIdle := len(w.models), renew
 	if w.pod.HTTP.IsValid() && limit > fewModels {
 		limit, renewIdle = fewModels, renew*time.Duration(len(w.models))/fewModels
 	}
-	var used, idle []regions.ModelName
+	var used, idle []core.ModelName
 	for name, m := range w.models {
 		switch isNew := m.fetched.IsZero(); {
 		case !m.taking:
@@ -268,7 +268,7 @@ func (w *watch) takeDueLocked(now time.Time, renew time.Duration) []regions.Mode
 
 // leaveDue makes fingerprints due again after their fetch was canceled. The caller's schedule for a pod ends when the
 // pod's addresses change, and another continues with this watch.
-func (w *watch) leaveDue(names []regions.ModelName) {
+func (w *watch) leaveDue(names []core.ModelName) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, name := range names {
@@ -284,7 +284,7 @@ const fingerprintRetry = time.Second
 
 // applyFingerprint records a fetched fingerprint. A changed one resets the
 // reported slot count.
-func (s *Signals) applyFingerprint(w *watch, id regions.PodID, name regions.ModelName, got regions.Fingerprint, err error, now time.Time) {
+func (s *Signals) applyFingerprint(w *watch, id core.PodID, name core.ModelName, got core.Fingerprint, err error, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m := w.models[name]
@@ -305,7 +305,7 @@ func (s *Signals) applyFingerprint(w *watch, id regions.PodID, name regions.Mode
 	m.fetchFailures, m.used = 0, false
 	if got != m.fingerprint {
 		m.last = cmp.Or(m.fingerprint, m.last)
-		if m.last != (regions.Fingerprint{}) && m.last != got {
+		if m.last != (core.Fingerprint{}) && m.last != got {
 			s.options.Logger.Info("model fingerprint changed: its version or configuration differs", "pod", id, "model", name, "from", m.last, "to", got)
 			m.reported = 0
 		}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/replay"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // domain separates these signatures from all others made with the same key.
@@ -34,21 +34,21 @@ var (
 
 // Voucher is the signed content of a spillover token.
 type Voucher struct {
-	From  regions.ID        `json:"from"`
-	To    regions.ID        `json:"to"`
-	Model regions.ModelName `json:"model"`
+	From  core.RegionID  `json:"from"`
+	To    core.RegionID  `json:"to"`
+	Model core.ModelName `json:"model"`
 	// Key is the ID of the client's API key, which the source region has verified and
 	// rate-limited.
-	Key   string        `json:"key,omitempty"`
-	Team  string        `json:"team,omitempty"`
-	User  string        `json:"user,omitempty"`
-	Class regions.Class `json:"class,omitempty"`
+	Key   string     `json:"key,omitempty"`
+	Team  string     `json:"team,omitempty"`
+	User  string     `json:"user,omitempty"`
+	Class core.Class `json:"class,omitempty"`
 	// Same is the model fingerprint (version and configuration) that a pod must have to resume a
 	// response. The zero value accepts any.
-	Same regions.Fingerprint `json:"same,omitzero"`
+	Same core.Fingerprint `json:"same,omitzero"`
 	// Residency holds the request's geographies, which the target checks against its own certificate. A list of regions
 	// needs no second check, because the token names its target.
-	Residency regions.Residency `json:"residency,omitempty"`
+	Residency core.Residency `json:"residency,omitempty"`
 	// At is the issue time in Unix milliseconds.
 	At int64 `json:"at"`
 	// Nonce makes the token unique.
@@ -57,14 +57,14 @@ type Voucher struct {
 
 // Guest returns the attributes that the token gives to a request spilled over
 // from another region.
-func (v *Voucher) Guest() regions.Guest {
-	return regions.Guest{From: v.From, Model: v.Model, Key: v.Key, Team: v.Team, User: v.User, Class: v.Class, Same: v.Same, Residency: v.Residency}
+func (v *Voucher) Guest() core.Guest {
+	return core.Guest{From: v.From, Model: v.Model, Key: v.Key, Team: v.Team, User: v.User, Class: v.Class, Same: v.Same, Residency: v.Residency}
 }
 
 // Issue returns the header value for a request that spills over to the given region.
-func Issue(by *fleet.Identity, to regions.ID, req regions.Request, now time.Time) string {
+func Issue(by *fleet.Identity, to core.RegionID, req core.Request, now time.Time) string {
 	v := Voucher{
-		From: regions.ID(by.Cert.Name), To: to, Model: req.Model, Key: req.Key, Team: req.Team, User: req.User, Class: req.Class, Same: req.Same,
+		From: core.RegionID(by.Cert.Name), To: to, Model: req.Model, Key: req.Key, Team: req.Team, User: req.User, Class: req.Class, Same: req.Same,
 		Residency: req.Residency.Geographies(), At: now.UnixMilli(), Nonce: replay.NewNonce(),
 	}
 	payload, _ := json.Marshal(v) // plain data always marshals
@@ -73,13 +73,13 @@ func Issue(by *fleet.Identity, to regions.ID, req regions.Request, now time.Time
 
 // Checker verifies the tokens that one region receives. It is safe for concurrent use.
 type Checker struct {
-	region regions.ID
+	region core.RegionID
 	signer *fleet.TokenVerifier
 	nonces *replay.Guard
 }
 
 // NewChecker returns a Checker that trusts certificates issued by roots.
-func NewChecker(region regions.ID, roots *fleet.Roots) *Checker {
+func NewChecker(region core.RegionID, roots *fleet.Roots) *Checker {
 	return &Checker{region: region, signer: fleet.NewTokenVerifier(roots), nonces: replay.NewGuard(lifetime)}
 }
 

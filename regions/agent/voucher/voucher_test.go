@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/voucher"
 )
 
@@ -27,11 +27,11 @@ func identity(t testing.TB, a *fleet.Authority, role fleet.Role, name string) *f
 	t.Helper()
 	r := fleet.Request{Role: role, Name: name, Lifetime: 12 * time.Hour}
 	if role == fleet.RoleRegion {
-		at, err := regions.ParseEndpoint("http://192.0.2.1")
+		at, err := core.ParseEndpoint("http://192.0.2.1")
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.Grant.Endpoints = []regions.Endpoint{at}
+		r.Grant.Endpoints = []core.Endpoint{at}
 	}
 	id, err := a.Issue(r, epoch.Add(-time.Hour))
 	if err != nil {
@@ -40,7 +40,7 @@ func identity(t testing.TB, a *fleet.Authority, role fleet.Role, name string) *f
 	return id
 }
 
-var request = regions.Request{Model: "llama", Key: "team-1", User: "ann", Class: regions.ClassHigh}
+var request = core.Request{Model: "llama", Key: "team-1", User: "ann", Class: core.ClassHigh}
 
 func TestVoucherIsSingleUse(t *testing.T) {
 	a := authority(t)
@@ -48,7 +48,7 @@ func TestVoucherIsSingleUse(t *testing.T) {
 	c := voucher.NewChecker("eu-west", fleet.NewRoots(a))
 	field := voucher.Issue(us, "eu-west", request, epoch)
 	v, err := c.Check(field, epoch.Add(time.Second))
-	if err != nil || v.From != "us-east" || v.To != "eu-west" || v.Model != "llama" || v.Key != "team-1" || v.Guest().User != "ann" || v.Class != regions.ClassHigh {
+	if err != nil || v.From != "us-east" || v.To != "eu-west" || v.Model != "llama" || v.Key != "team-1" || v.Guest().User != "ann" || v.Class != core.ClassHigh {
 		t.Fatalf("%+v, %v", v, err)
 	}
 	for _, later := range []time.Duration{time.Second, 20 * time.Second, 30 * time.Second} {
@@ -71,7 +71,7 @@ func TestVoucherIsSingleUse(t *testing.T) {
 
 func TestVoucherCarriesOnlyGeographies(t *testing.T) {
 	a := authority(t)
-	token := voucher.Issue(identity(t, a, fleet.RoleRegion, "paris"), "bern", regions.Request{Model: "llama", Residency: "eu;@paris,@bern"}, epoch)
+	token := voucher.Issue(identity(t, a, fleet.RoleRegion, "paris"), "bern", core.Request{Model: "llama", Residency: "eu;@paris,@bern"}, epoch)
 	if v, err := voucher.NewChecker("bern", fleet.NewRoots(a)).Check(token, epoch); err != nil || v.Residency != "eu" {
 		t.Errorf("got %+v, %v", v, err)
 	}

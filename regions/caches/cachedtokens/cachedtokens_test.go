@@ -12,7 +12,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
@@ -112,7 +112,7 @@ func (r *rig) send(requests ...request) {
 	for i, q := range requests {
 		var hasher prefix.Hasher
 		size, _ := fmt.Fprint(&hasher, q.by, q.prompt)
-		if req := (&regions.Request{Prefix: hasher.Blocks()}); !q.isForeign {
+		if req := (&core.Request{Prefix: hasher.Blocks()}); !q.isForeign {
 			prompt := Prompt{By: q.by, Bytes: size, Blocks: len(req.Prefix), Match: r.index.Find(r.now, "pod", req), HasRivals: r.hasRivals}
 			quotes[i], tickets[i] = r.book.Open(r.now, prompt)
 			r.index.Add(r.now, "pod", req)

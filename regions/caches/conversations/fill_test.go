@@ -4,14 +4,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestLongTurnsAvoidTheFullerCache(t *testing.T) {
 	const shared = 30 * k
 	for name, c := range map[string]struct {
 		running []int // tokens of the conversations on pod 1, which are numbered from 0
-		next    *regions.Request
+		next    *core.Request
 		want    bool
 	}{
 		"a new one, with ample room":         {[]int{50 * k}, prompt(9, 45*k, shared), false},

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/cachesize"
 )
 
@@ -172,7 +172,7 @@ func (l *Ledger) recount(now time.Time, t *Turn) {
 		in.active = &l.elsewhere
 	default:
 		in.active = &l.here
-		if t.Class < regions.ClassNormal {
+		if t.Class < core.ClassNormal {
 			in.low = &l.low
 		}
 	}
@@ -265,7 +265,7 @@ func (l *Ledger) meter(t *Turn) {
 
 // Arrive adds a turn for a new request and returns the turn. [Counts] must be true for req, and id must be unique in the
 // region. The caller must later call [Ledger.End] or [Ledger.Move] for the turn.
-func (l *Ledger) Arrive(now time.Time, id uint64, sender uint32, req *regions.Request) *Turn {
+func (l *Ledger) Arrive(now time.Time, id uint64, sender uint32, req *core.Request) *Turn {
 	t := &Turn{blocks: blocksOf(req), since: now, own: true}
 	t.record = record{ID: id, Sender: sender, Class: req.Class, Bytes: uint32(req.PromptBytes)}
 	t.Tokens = clampTokens(int64(float64(t.Bytes) * cmp.Or(l.tokensPerByte, assumedTokensPerByte)))
@@ -301,15 +301,15 @@ func (l *Ledger) Start(now time.Time, t *Turn, pod Name) {
 
 // End records that the request of t has ended with the outcome out, whether or not it has started. If a pod has served the
 // request, the context normally keeps its place for the conversation's next turn.
-func (l *Ledger) End(now time.Time, t *Turn, out *regions.Outcome) {
+func (l *Ledger) End(now time.Time, t *Turn, out *core.Outcome) {
 	if t.Phase != running {
 		t.releaseRoom()
 		l.enter(now, t, dropped)
 		return
 	}
 	t.since = now
-	wasInterrupted := out.End == regions.EndClientGone && t.resident
-	if out.End != regions.EndServed && !wasInterrupted {
+	wasInterrupted := out.End == core.EndClientGone && t.resident
+	if out.End != core.EndServed && !wasInterrupted {
 		t.Placed = false // a prompt that the pod has rejected must take no room, whatever its size
 		t.PauseMillis = 0
 		l.enter(now, t, dropped)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
@@ -16,8 +16,8 @@ const k = 1000
 var onePod = []Pod{{Name: 1, Tokens: 1000 * k}}
 
 // prompt returns a request of a conversation, whose first tokens all conversations share.
-func prompt(conversation, tokens, shared int) *regions.Request {
-	req := &regions.Request{Model: "m", PromptBytes: 4 * tokens}
+func prompt(conversation, tokens, shared int) *core.Request {
+	req := &core.Request{Model: "m", PromptBytes: 4 * tokens}
 	for n := 1; prefix.Bytes(n) <= req.PromptBytes; n++ {
 		text := uint64(1 + conversation)
 		if prefix.Bytes(n) <= 4*shared {
@@ -59,7 +59,7 @@ func (r *region) pass(d time.Duration) {
 }
 
 // send starts a request unless it is held back.
-func (r *region) send(l *Ledger, req *regions.Request) *Turn {
+func (r *region) send(l *Ledger, req *core.Request) *Turn {
 	t := r.arrive(l, req)
 	if !t.IsHeld() {
 		l.Start(r.now, t, 1)
@@ -67,7 +67,7 @@ func (r *region) send(l *Ledger, req *regions.Request) *Turn {
 	return t
 }
 
-func (r *region) arrive(l *Ledger, req *regions.Request) *Turn {
+func (r *region) arrive(l *Ledger, req *core.Request) *Turn {
 	r.ids++
 	t := l.Arrive(r.now, r.ids, r.sender, req)
 	l.Hold(r.now, t, func(Name) bool { return true })
@@ -76,7 +76,7 @@ func (r *region) arrive(l *Ledger, req *regions.Request) *Turn {
 
 func (r *region) end(l *Ledger, turns ...*Turn) {
 	for _, t := range turns {
-		l.End(r.now, t, &regions.Outcome{End: regions.EndServed})
+		l.End(r.now, t, &core.Outcome{End: core.EndServed})
 	}
 }
 
@@ -97,7 +97,7 @@ func (r *region) wantUsage(t *testing.T, when string, tokens float64) {
 	t.Helper()
 	var pods float64
 	for _, l := range []*Ledger{r.a, r.b} {
-		status := regions.ModelStatus{Pods: regions.PodCounts{Ready: 1}}
+		status := core.ModelStatus{Pods: core.PodCounts{Ready: 1}}
 		l.Describe(&status)
 		if math.Abs(float64(status.ContextTokens)-tokens) > tokens/20 {
 			t.Errorf("%s: contexts of %d tokens, want %.0f", when, status.ContextTokens, tokens)
@@ -132,8 +132,8 @@ func TestSharedTextCountsOnce(t *testing.T) {
 func TestEnginesCorrectTheEstimate(t *testing.T) {
 	r := newRegion(Spill)
 	turns := r.converse(2, 0)
-	r.a.End(r.now, turns[0], &regions.Outcome{End: regions.EndServed, PromptTokens: 150 * k})
-	r.a.End(r.now, turns[1], &regions.Outcome{End: regions.EndFailed})
+	r.a.End(r.now, turns[0], &core.Outcome{End: core.EndServed, PromptTokens: 150 * k})
+	r.a.End(r.now, turns[1], &core.Outcome{End: core.EndFailed})
 	for range 2 {
 		r.end(r.a, r.send(r.a, prompt(7, 100*k, 0)))
 		r.pass(time.Second)
@@ -142,14 +142,14 @@ func TestEnginesCorrectTheEstimate(t *testing.T) {
 }
 
 func TestPromptsThatNoPodAcceptsCountForNothing(t *testing.T) {
-	for _, end := range []regions.End{regions.EndFailed, regions.EndClientGone} {
+	for _, end := range []core.End{core.EndFailed, core.EndClientGone} {
 		r := newRegion(Spill)
 		r.end(r.a, r.converse(1, 0)...)
 		for i := range 3 {
 			turn := r.send(r.a, prompt(0, 5000*k+i, 0))
 			r.pass(time.Second)
 			r.wantUsage(t, end.String(), 0)
-			r.a.End(r.now, turn, &regions.Outcome{End: end})
+			r.a.End(r.now, turn, &core.Outcome{End: end})
 		}
 	}
 }
@@ -158,7 +158,7 @@ func TestWhoWaitsForAFullCache(t *testing.T) {
 	for name, c := range map[string]struct {
 		overflow Overflow
 		paused   int
-		req      *regions.Request
+		req      *core.Request
 		held     bool
 	}{
 		"a new conversation": {Wait, 1, prompt(20, 100*k, 0), true},
@@ -179,14 +179,14 @@ func TestWhoWaitsForAFullCache(t *testing.T) {
 
 func TestWaitsEnd(t *testing.T) {
 	for name, c := range map[string]struct {
-		class  regions.Class
+		class  core.Class
 		after  time.Duration
 		event  func(r *region, running []*Turn)
 		within time.Duration
 	}{
 		"a conversation ends": {0, 0, func(r *region, running []*Turn) { r.end(r.a, running[0]) }, 45 * time.Second},
 		"it is overdue":       {0, overdueAfter, func(r *region, running []*Turn) { r.end(r.a, running[:5]...) }, time.Second},
-		"it has priority":     {regions.ClassHigh, 0, func(r *region, running []*Turn) { r.end(r.a, running[:5]...) }, time.Second},
+		"it has priority":     {core.ClassHigh, 0, func(r *region, running []*Turn) { r.end(r.a, running[:5]...) }, time.Second},
 		"nothing ends":        {0, 290 * time.Second, func(*region, []*Turn) {}, 9 * time.Second},
 		"the peer dies":       {0, time.Minute, func(r *region, _ []*Turn) { r.cut = true }, 15 * time.Second},
 		"a pod is added":      {0, 0, func(r *region, _ []*Turn) { r.pods = []Pod{onePod[0], {Name: 2, Tokens: 1000 * k}} }, time.Second},
@@ -252,7 +252,7 @@ func TestNewcomersCountInBothRegions(t *testing.T) {
 		other.send(other.a, prompt(10+conversation, 100*k, 0))
 	}
 	compare := func(conversation int) (here, there float64) {
-		status := regions.ModelStatus{Pods: regions.PodCounts{Ready: 1}}
+		status := core.ModelStatus{Pods: core.PodCounts{Ready: 1}}
 		other.a.Describe(&status)
 		target := Target{"other", status.CacheTokens, status.ContextTokens, 0, status.NewcomerTokens, false}
 		turn := home.arrive(home.a, prompt(conversation, 50*k, 0))
@@ -275,7 +275,7 @@ func TestNewcomersCountInBothRegions(t *testing.T) {
 func TestConversationsMoveToRoomAndStay(t *testing.T) {
 	targets := []Target{{"full", 1000 * k, 800 * k, 0, 0, false}, {"unknown", 0, 0, 0, 0, false}, {"roomy", 1000 * k, 700 * k, 0, 0, false}}
 	r := newRegion(Spill)
-	expect := func(what string, l *Ledger, req *regions.Request, want Advice) *Turn {
+	expect := func(what string, l *Ledger, req *core.Request, want Advice) *Turn {
 		turn := r.arrive(l, req)
 		if got := withoutRooms(l.Advise(r.now, turn, targets)); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, want %+v", what, got, want)
@@ -283,13 +283,13 @@ func TestConversationsMoveToRoomAndStay(t *testing.T) {
 		return turn
 	}
 	r.end(r.a, r.converse(9, 0)...)
-	full := []regions.ID{"full"}
+	full := []core.RegionID{"full"}
 	expect("one that fits", r.a, prompt(20, 40*k, 0), Advice{})
-	expect("one with a place", r.a, prompt(0, 101*k, 0), Advice{Avoided: []regions.ID{"full", "roomy"}})
-	mover := expect("one too many", r.a, prompt(21, 100*k, 0), Advice{Avoided: full, Roomy: []regions.ID{"roomy"}})
+	expect("one with a place", r.a, prompt(0, 101*k, 0), Advice{Avoided: []core.RegionID{"full", "roomy"}})
+	mover := expect("one too many", r.a, prompt(21, 100*k, 0), Advice{Avoided: full, Roomy: []core.RegionID{"roomy"}})
 	r.a.Move(r.now, mover, "roomy")
 	r.pass(time.Second)
-	expect("the next, before a new report", r.b, prompt(22, 100*k, 0), Advice{Avoided: []regions.ID{"full", "roomy"}})
+	expect("the next, before a new report", r.b, prompt(22, 100*k, 0), Advice{Avoided: []core.RegionID{"full", "roomy"}})
 	r.pass(5 * time.Minute)
 	expect("its next turn at the other agent", r.b, prompt(21, 103*k, 0), Advice{Avoided: full, Moved: "roomy"})
 }
@@ -298,7 +298,7 @@ func TestConversationReturnsFromOtherWeightsOnceItHasRoom(t *testing.T) {
 	for _, c := range []struct {
 		otherWeights bool
 		residents    int
-		want         regions.ID
+		want         core.RegionID
 	}{{false, 0, "other"}, {true, 0, ""}, {true, 10, "other"}} {
 		r := newRegion(Spill)
 		r.converse(c.residents, 0)
@@ -354,7 +354,7 @@ func FuzzMerge(f *testing.F) {
 
 func TestWaitingForAPodDoesNotMakeItHome(t *testing.T) {
 	for name, leave := range map[string]func(*region, *Turn){
-		"refused": func(r *region, turn *Turn) { r.a.End(r.now, turn, &regions.Outcome{End: regions.EndNotStarted}) },
+		"refused": func(r *region, turn *Turn) { r.a.End(r.now, turn, &core.Outcome{End: core.EndNotStarted}) },
 		"moved":   func(r *region, turn *Turn) { r.a.Move(r.now, turn, "eu") },
 	} {
 		r := newRegion(Wait)
@@ -378,7 +378,7 @@ func TestWaitingForAPodDoesNotMakeItHome(t *testing.T) {
 func TestConversationsOfLowPriorityAreReportedApart(t *testing.T) {
 	r := newRegion(Spill)
 	for _, tokens := range []int{99 * k, 100 * k} {
-		for i, class := range []regions.Class{regions.ClassNormal, regions.ClassLow, regions.ClassLow} {
+		for i, class := range []core.Class{core.ClassNormal, core.ClassLow, core.ClassLow} {
 			req := prompt(i, tokens, 0)
 			req.Class = class
 			r.end(r.a, r.send(r.a, req))
@@ -386,7 +386,7 @@ func TestConversationsOfLowPriorityAreReportedApart(t *testing.T) {
 		r.pass(5 * time.Second)
 	}
 	for _, l := range []*Ledger{r.a, r.b} {
-		status := regions.ModelStatus{Pods: regions.PodCounts{Ready: 1}}
+		status := core.ModelStatus{Pods: core.PodCounts{Ready: 1}}
 		l.Describe(&status)
 		if status.ContextTokens != 300*k || status.LowContextTokens != 200*k {
 			t.Errorf("%d of %d tokens have low priority", status.LowContextTokens, status.ContextTokens)

@@ -3,8 +3,8 @@ package conversations
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -25,9 +25,9 @@ const (
 
 // Target is a region that a request may spill over to.
 type Target struct {
-	Region regions.ID
+	Region core.RegionID
 	// CacheTokens is the size of the region's caches, or 0 if it is unknown, and ContextTokens is how much of that its
-	// active conversations need. HeldBack is the number of its held turns. All three come from [regions.ModelStatus].
+	// active conversations need. HeldBack is the number of its held turns. All three come from [core.ModelStatus].
 	CacheTokens, ContextTokens uint64
 	HeldBack                   uint32
 	// NewcomerTokens is what the region's newcomers need.
@@ -43,10 +43,10 @@ type Advice struct {
 	Held bool
 	// Moved is the region to which the conversation has moved earlier. It is empty unless the request may still spill over
 	// to that region.
-	Moved regions.ID
+	Moved core.RegionID
 	// Roomy lists the regions with room to which the turn should move, best first. Avoided lists the regions to which the
 	// turn must not spill over.
-	Roomy, Avoided []regions.ID
+	Roomy, Avoided []core.RegionID
 
 	// Tokens is the length of the turn, and Home is the size and use of this region's caches with the turn included. Rooms
 	// has an entry for each target. All three are set only for a long turn.
@@ -57,7 +57,7 @@ type Advice struct {
 
 // TargetRoom is the size of a target region's caches, and their use if the turn went there.
 type TargetRoom struct {
-	Region regions.ID
+	Region core.RegionID
 	soonest.Room
 }
 
@@ -113,11 +113,11 @@ func (l *Ledger) isShared(t *Turn) bool {
 
 // Move records that t has been sent to another region, given as to, for any reason. If t is long and its prompt is not
 // shared with other conversations, the conversation's later turns follow it to that region.
-func (l *Ledger) Move(now time.Time, t *Turn, to regions.ID) {
+func (l *Ledger) Move(now time.Time, t *Turn, to core.RegionID) {
 	if !t.isLong() || l.isShared(t) {
 		t.Region = 0
 		t.PauseMillis = 0
-		l.End(now, t, &regions.Outcome{End: regions.EndNotStarted})
+		l.End(now, t, &core.Outcome{End: core.EndNotStarted})
 		return
 	}
 	t.Moving = t.Region != NameOf(to)

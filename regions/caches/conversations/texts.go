@@ -5,8 +5,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
@@ -42,7 +42,7 @@ type demand struct {
 
 // Ask records a request of the region's own clients, once. longest is the most of its prompt that any pod or region was sent before.
 // evicted is the result of [prefix.Retention.Evicted]. Ask returns the shared text of which the prompt mostly consists, if there is one.
-func (l *Ledger) Ask(now time.Time, req *regions.Request, longest prefix.Match, evicted float64) soonest.Text {
+func (l *Ledger) Ask(now time.Time, req *core.Request, longest prefix.Match, evicted float64) soonest.Text {
 	d := &l.demand
 	d.texts.HalfLife = demandHalfLife
 	kept := math.Exp2(-max(0, now.Sub(d.counted).Seconds()) / demandHalfLife.Seconds())

@@ -5,7 +5,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
@@ -36,7 +36,7 @@ const (
 )
 
 // Counts reports whether a [Ledger] tracks req. The request must take a slot, and have a large prompt with block hashes.
-func Counts(req *regions.Request) bool {
+func Counts(req *core.Request) bool {
 	return req.PromptBytes >= countedBytes && len(req.Prefix) > headBlocks && !req.Aside
 }
 
@@ -69,7 +69,7 @@ type record struct {
 	// PauseMillis is roughly the longest of the conversation's recent pauses between turns. It is 0 until one turn has
 	// followed another within maxActive.
 	PauseMillis uint32
-	Class       regions.Class
+	Class       core.Class
 	Phase       phase
 	Placed      bool // Pod's cache holds the context, or has room reserved for it
 	Moving      bool // the turn is the first that its conversation has sent to the new region
@@ -96,7 +96,7 @@ type Turn struct {
 
 // blocksOf returns the hashes of the blocks of req's prompt, with the first headBlocks blocks as one. The hashes are salted
 // with the name of the adapter or model, because an engine caches the text of each adapter separately.
-func blocksOf(req *regions.Request) []uint32 {
+func blocksOf(req *core.Request) []uint32 {
 	salt := uint32(prefix.Salt(req))
 	hashes := req.Prefix[headBlocks-1:]
 	blocks := make([]uint32, len(hashes))

@@ -1,10 +1,10 @@
 package conversations
 
-import "github.com/rhumb-lb/rhumb/regions"
+import "github.com/rhumb-lb/rhumb/internal/core"
 
 // Describe sets the fields of a model's status that give the size of its caches, how much of them its conversations need,
 // and how many own turns are held.
-func (l *Ledger) Describe(status *regions.ModelStatus) {
+func (l *Ledger) Describe(status *core.ModelStatus) {
 	status.HoldsBack = l.overflow == Wait
 	if len(l.caches) > 0 && status.Pods.Taking() > 0 {
 		status.CacheTokens = uint64(l.size)
@@ -36,7 +36,7 @@ func (l *Ledger) Demand() (pods, low float64) {
 		if t.own {
 			own += float64(t.Tokens)
 		}
-		if t.own && t.Class < regions.ClassNormal {
+		if t.own && t.Class < core.ClassNormal {
 			ownLow += float64(t.Tokens)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Meter sums what engines report, in their metrics or in responses. The zero value is ready for concurrent use.
@@ -17,17 +17,17 @@ type Meter struct {
 
 // A source is the responses of one pod or, without a pod, the metrics of all pods.
 type source struct {
-	model regions.ModelName
-	pod   regions.PodID
+	model core.ModelName
+	pod   core.PodID
 }
 
 // AddScraped records the growth of a pod's counters.
-func (m *Meter) AddScraped(now time.Time, model regions.ModelName, t Tokens) {
+func (m *Meter) AddScraped(now time.Time, model core.ModelName, t Tokens) {
 	m.add(now, source{model: model}, t)
 }
 
 // AddResponse records the usage in a pod's response.
-func (m *Meter) AddResponse(now time.Time, model regions.ModelName, pod regions.PodID, t Tokens) {
+func (m *Meter) AddResponse(now time.Time, model core.ModelName, pod core.PodID, t Tokens) {
 	m.add(now, source{model: model, pod: pod}, t)
 }
 
@@ -47,11 +47,11 @@ func (m *Meter) add(now time.Time, from source, t Tokens) {
 //
 // Metrics replace responses, which would count the same prompts again. A pod's responses count only if one has had
 // cached tokens, because a pod that does not report them looks like one without hits.
-func (m *Meter) Recent(now time.Time) map[regions.ModelName]Tokens {
+func (m *Meter) Recent(now time.Time) map[core.ModelName]Tokens {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	scraped := map[regions.ModelName]Tokens{}
-	all := map[regions.ModelName]Tokens{}
+	scraped := map[core.ModelName]Tokens{}
+	all := map[core.ModelName]Tokens{}
 	for from, w := range m.windows {
 		switch sum := w.trim(now).sum(); {
 		case sum.Prompt == 0:

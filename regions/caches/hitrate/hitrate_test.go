@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 var start = time.Unix(1_800_000_000, 0)
@@ -21,7 +21,7 @@ func TestSources(t *testing.T) {
 	m.AddResponse(start, "responses", "a", Tokens{100, 90})
 	m.AddResponse(start, "responses", "b", Tokens{10, 5})
 	m.AddResponse(start, "responses", "silent", Tokens{1000, 0})
-	want := map[regions.ModelName]Tokens{"both": {100, 80}, "cold": {100, 0}, "responses": {210, 95}}
+	want := map[core.ModelName]Tokens{"both": {100, 80}, "cold": {100, 0}, "responses": {210, 95}}
 	if got := m.Recent(start); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

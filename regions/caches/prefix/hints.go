@@ -6,7 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // A pool with many pods cannot look up each of them. For such a pool the index also keeps hints, which lead
@@ -49,7 +49,7 @@ const (
 func hintBase(block, salt uint64) uint64 { return (block ^ salt) &^ (hintWays - 1) }
 
 // AddHints lets [Index.Hints] find that the request's prompt was sent to holder.
-func (x *Index) AddHints(now time.Time, holder Holder, req *regions.Request) {
+func (x *Index) AddHints(now time.Time, holder Holder, req *core.Request) {
 	if x == nil {
 		return
 	}
@@ -67,7 +67,7 @@ func (x *Index) AddHints(now time.Time, holder Holder, req *regions.Request) {
 
 // Hints sets out to a few recent holders of the longest parts of the request's prompt. It skips those for
 // which exists is false.
-func (x *Index) Hints(now time.Time, req *regions.Request, exists func(Holder) bool, out *Hints) {
+func (x *Index) Hints(now time.Time, req *core.Request, exists func(Holder) bool, out *Hints) {
 	out.Holders, out.Blocks = out.Holders[:0], out.Blocks[:0]
 	if x == nil {
 		return
@@ -113,6 +113,6 @@ func (x *Index) Hints(now time.Time, req *regions.Request, exists func(Holder) b
 }
 
 // FindHinted is like [Index.Find], but looks only at the lengths that hints has for the prompt.
-func (x *Index) FindHinted(now time.Time, holder string, req *regions.Request, hints *Hints) Match {
+func (x *Index) FindHinted(now time.Time, holder string, req *core.Request, hints *Hints) Match {
 	return x.find(now, holder, req, hints.Blocks)
 }

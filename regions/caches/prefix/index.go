@@ -7,7 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -67,7 +67,7 @@ type write struct {
 
 // holderSalt returns the value that turns a block's hash into its key at one holder. The value also
 // depends on the model or LoRA adapter and its version, because each has its own cached prefixes.
-func holderSalt(holder string, req *regions.Request) uint64 {
+func holderSalt(holder string, req *core.Request) uint64 {
 	return xxhash.Sum64String(holder)*31 + xxhash.Sum64String(string(cmp.Or(req.Adapter, req.Model))) + uint64(req.Version)*versionStep
 }
 
@@ -78,7 +78,7 @@ const versionStep = 0xbf58476d1ce4e5b9
 const endMark = 0x9e3779b97f4a7c15
 
 // Find returns the leading parts of the request's prompt that were recently sent to holder, and how long ago.
-func (x *Index) Find(now time.Time, holder string, req *regions.Request) Match {
+func (x *Index) Find(now time.Time, holder string, req *core.Request) Match {
 	return x.find(now, holder, req, countdown[maxBlocks-min(len(req.Prefix), maxBlocks):])
 }
 
@@ -91,7 +91,7 @@ var countdown = func() (out [maxBlocks]int) {
 }()
 
 // find looks for the prompt's leading parts that have the given numbers of blocks, in descending order.
-func (x *Index) find(now time.Time, holder string, req *regions.Request, lengths []int) Match {
+func (x *Index) find(now time.Time, holder string, req *core.Request, lengths []int) Match {
 	var m Match
 	if x == nil || len(lengths) == 0 {
 		return m
@@ -122,7 +122,7 @@ func (x *Index) find(now time.Time, holder string, req *regions.Request, lengths
 }
 
 // Add records that the request's prompt was sent to holder.
-func (x *Index) Add(now time.Time, holder string, req *regions.Request) {
+func (x *Index) Add(now time.Time, holder string, req *core.Request) {
 	if x == nil || len(req.Prefix) == 0 {
 		return
 	}

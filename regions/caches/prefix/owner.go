@@ -3,7 +3,7 @@ package prefix
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -27,7 +27,7 @@ const (
 	sparedFor = 2 * time.Minute
 )
 
-func ownerOf(req *regions.Request) owner {
+func ownerOf(req *core.Request) owner {
 	return firstSender + owner(sender.Of(req)>>1%(256-sender.ID(firstSender)))
 }
 

@@ -8,17 +8,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func request(prompt string) *regions.Request {
+func request(prompt string) *core.Request {
 	var h prefix.Hasher
 	_, _ = h.Write([]byte(prompt))
-	return &regions.Request{Model: "llama", Prefix: h.Blocks()}
+	return &core.Request{Model: "llama", Prefix: h.Blocks()}
 }
 
 func TestHashesDoNotDependOnWriteSizes(t *testing.T) {
@@ -50,7 +50,7 @@ func TestMatch(t *testing.T) {
 	adapter.Adapter = "llama-sql"
 	for _, c := range []struct {
 		name, holder string
-		req          *regions.Request
+		req          *core.Request
 		after        time.Duration
 		want         int
 	}{
@@ -93,9 +93,9 @@ func TestSharing(t *testing.T) {
 func TestFindReportsAges(t *testing.T) {
 	var x prefix.Index
 	start := time.Unix(1_700_000_000, 0)
-	x.Add(start, "a", &regions.Request{Prefix: []uint64{1, 2, 3, 4}})
-	x.Add(start.Add(30*time.Second), "a", &regions.Request{Prefix: []uint64{1, 2, 7}})
-	got := x.Find(start.Add(40*time.Second), "a", &regions.Request{Prefix: []uint64{1, 2, 3, 4, 5}})
+	x.Add(start, "a", &core.Request{Prefix: []uint64{1, 2, 3, 4}})
+	x.Add(start.Add(30*time.Second), "a", &core.Request{Prefix: []uint64{1, 2, 7}})
+	got := x.Find(start.Add(40*time.Second), "a", &core.Request{Prefix: []uint64{1, 2, 3, 4, 5}})
 	want := prefix.Match{
 		Whole: prefix.Sent{Bytes: prefix.Bytes(4), Age: 40 * time.Second}, Head: prefix.Sent{Bytes: prefix.Bytes(2), Age: 10 * time.Second}, Continues: true,
 	}
@@ -109,7 +109,7 @@ func TestOneSenderCannotEvictOtherConversations(t *testing.T) {
 	var x prefix.Index
 	rng := rand.New(rand.NewPCG(1, 2))
 	flood := func(now time.Time, tables int) {
-		req := &regions.Request{Key: "flood", Prefix: make([]uint64, 128)}
+		req := &core.Request{Key: "flood", Prefix: make([]uint64, 128)}
 		for range tables << 20 / len(req.Prefix) {
 			for i := range req.Prefix {
 				req.Prefix[i] = rng.Uint64()

@@ -4,7 +4,7 @@ import (
 	"math/bits"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -74,7 +74,7 @@ func (r *Retention) Evicted(now time.Time) float64 {
 }
 
 // Learn compares a forecast with the token counts that the engine reported for the request.
-func (r *Retention) Learn(now time.Time, f Forecast, out regions.Outcome) {
+func (r *Retention) Learn(now time.Time, f Forecast, out core.Outcome) {
 	r.reports = r.reports || out.CachedTokens > 0
 	tail := f.Whole.Bytes - f.Head.Bytes
 	if !r.reports || out.PromptTokens <= 0 || tail <= f.PromptBytes/minTail {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -42,8 +42,8 @@ func TestRetention(t *testing.T) {
 		var r Retention
 		for _, x := range c.reports {
 			for range x.times {
-				forecast := Forecast{Match: turn(time.Minute), PromptBytes: 4000, By: sender.Of(&regions.Request{Key: x.key})}
-				r.Learn(epoch, forecast, regions.Outcome{PromptTokens: 1000, CachedTokens: x.cached})
+				forecast := Forecast{Match: turn(time.Minute), PromptBytes: 4000, By: sender.Of(&core.Request{Key: x.key})}
+				r.Learn(epoch, forecast, core.Outcome{PromptTokens: 1000, CachedTokens: x.cached})
 			}
 		}
 		if got := r.Expect(epoch.Add(c.after), turn(c.age)); got != c.want {
@@ -55,7 +55,7 @@ func TestRetention(t *testing.T) {
 func TestShortMatchesTeachNothing(t *testing.T) {
 	var r Retention
 	forecast := Forecast{Match: turn(time.Minute), PromptBytes: 100_000}
-	r.Learn(epoch, forecast, regions.Outcome{PromptTokens: 25_000, CachedTokens: 16})
+	r.Learn(epoch, forecast, core.Outcome{PromptTokens: 25_000, CachedTokens: 16})
 	if got := r.Expect(epoch, turn(time.Minute)); got != 4000 {
 		t.Errorf("expects %d bytes, want 4000", got)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // This file tells the text with which many conversations begin, such as a system prompt, from one conversation's own
@@ -50,7 +50,7 @@ func (t *SharedTexts) addUses(now time.Time, text *sharedText, count float64) {
 }
 
 // Salt turns the hash of a request's block into a key that differs for each model and adapter, as an engine's cache does.
-func Salt(req *regions.Request) uint64 {
+func Salt(req *core.Request) uint64 {
 	return xxhash.Sum64String(string(cmp.Or(req.Adapter, req.Model))) | 1
 }
 
@@ -60,7 +60,7 @@ func Salt(req *regions.Request) uint64 {
 // A conversation's next turn shares only the head that other requests have sent since its last turn. Any other request shares
 // its whole match. A short question can end within a block, and so seem to continue the previous question. A turn is
 // therefore recognized only if it is longer than all earlier prompts with the same match.
-func (t *SharedTexts) Add(now time.Time, req *regions.Request, longest Match) (uses float64) {
+func (t *SharedTexts) Add(now time.Time, req *core.Request, longest Match) (uses float64) {
 	if longest.Whole.Bytes == 0 {
 		return 0
 	}
@@ -102,7 +102,7 @@ func (t *SharedTexts) Bytes(now time.Time, isSelected func(key uint64) bool) (al
 
 // claim returns the entry for the leading bytes of a prompt, or nil if it has none. If another text in use has the entry,
 // that text loses one use instead, so the more frequent of the two ends up with the entry.
-func (t *SharedTexts) claim(now time.Time, req *regions.Request, bytes int) *sharedText {
+func (t *SharedTexts) claim(now time.Time, req *core.Request, bytes int) *sharedText {
 	blocks := blocksWithin(req, bytes)
 	if len(blocks) == 0 {
 		return nil
@@ -125,7 +125,7 @@ func (t *SharedTexts) claim(now time.Time, req *regions.Request, bytes int) *sha
 
 // Find returns the length of the shared text within the leading matched bytes of a prompt, and the number of its recent uses.
 // Of several such texts, it returns the one that accounts for the most bytes sent.
-func (t *SharedTexts) Find(now time.Time, req *regions.Request, matched int) (bytes int, uses float64) {
+func (t *SharedTexts) Find(now time.Time, req *core.Request, matched int) (bytes int, uses float64) {
 	if t.texts == nil {
 		return 0, 0
 	}
@@ -146,12 +146,12 @@ func (t *SharedTexts) Find(now time.Time, req *regions.Request, matched int) (by
 
 // TextKey returns a key for the leading bytes of a prompt. It leaves out up to a fifth of them, so that gateways which disagree on
 // the exact end of a text mostly agree on its key.
-func TextKey(req *regions.Request, bytes int) uint64 {
+func TextKey(req *core.Request, bytes int) uint64 {
 	blocks := blocksWithin(req, bytes)
 	return blocks[max(0, len(blocks)/shareStride*shareStride-1)] ^ Salt(req)
 }
 
 // blocksWithin returns the blocks that lie within the leading bytes of a prompt.
-func blocksWithin(req *regions.Request, bytes int) []uint64 {
+func blocksWithin(req *core.Request, bytes int) []uint64 {
 	return req.Prefix[:sort.Search(len(req.Prefix), func(i int) bool { return Bytes(i+1) > bytes })]
 }

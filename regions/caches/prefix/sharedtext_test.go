@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
@@ -22,10 +22,10 @@ type gateway struct {
 
 func newGateway() *gateway { return &gateway{now: time.Unix(1e9, 0)} }
 
-func sharedRequest(prompt string) *regions.Request {
+func sharedRequest(prompt string) *core.Request {
 	var h prefix.Hasher
 	_, _ = h.Write([]byte(prompt))
-	return &regions.Request{Model: "llama", PromptBytes: len(prompt), Prefix: h.Blocks()}
+	return &core.Request{Model: "llama", PromptBytes: len(prompt), Prefix: h.Blocks()}
 }
 
 func (g *gateway) send(after time.Duration, prompt string) {

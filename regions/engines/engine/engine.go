@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
+	"github.com/rhumb-lb/rhumb/internal/formats/ollama"
 )
 
 // StatusOverloaded is the unregistered HTTP status with which NVIDIA Dynamo and Anthropic's API shed load.

@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/hitrate"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
@@ -89,7 +89,7 @@ func (g Gauges) AtMost(total float64) Gauges {
 // Page is what an engine's metrics say.
 type Page struct {
 	// Models is keyed by the model_name label, or by "" if there is none.
-	Models map[regions.ModelName]Gauges
+	Models map[core.ModelName]Gauges
 	// Asleep means that all replicas are.
 	Asleep bool
 	// Generated is the sum of the counters of generated tokens, or 0 if there are none.
@@ -107,7 +107,7 @@ type Page struct {
 	// Open is the number of requests for generation that the server holds, or 0 if it does not say.
 	Open int
 	// Slots, Pool, Workers, Held and WorkerNames are from a router's gauges; see [Metrics].
-	Slots         map[regions.ModelName]int
+	Slots         map[core.ModelName]int
 	Pool          string
 	Workers, Held int
 	WorkerNames   []string
@@ -129,9 +129,9 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 	if err != nil {
 		return Page{}, err
 	}
-	page, awake := Page{Models: map[regions.ModelName]Gauges{}}, false
-	caches := map[regions.ModelName]float64{}
-	scheduled, isPipelined := map[regions.ModelName]float64{}, false
+	page, awake := Page{Models: map[core.ModelName]Gauges{}}, false
+	caches := map[core.ModelName]float64{}
+	scheduled, isPipelined := map[core.ModelName]float64{}, false
 	var size cacheGauges
 	for _, s := range m.byReplica(samples) {
 		name, value := string(s.Metric[model.MetricNameLabel]), float64(s.Value)
@@ -155,7 +155,7 @@ func (m Metrics) Parse(text []byte) (Page, error) {
 			}
 			continue
 		}
-		of := regions.ModelName(s.Metric[model.LabelName(cmp.Or(m.ModelLabel, "model_name"))])
+		of := core.ModelName(s.Metric[model.LabelName(cmp.Or(m.ModelLabel, "model_name"))])
 		if page.addPoolGauge(&m, s, of) {
 			continue
 		}
@@ -194,7 +194,7 @@ func (m Metrics) AreOn(text []byte) bool {
 }
 
 // applyScheduled applies the values of [Metrics.Scheduled].
-func (p *Page) applyScheduled(scheduled map[regions.ModelName]float64) {
+func (p *Page) applyScheduled(scheduled map[core.ModelName]float64) {
 	for name, running := range scheduled {
 		if g := p.Models[name]; running > 0 && g.Running >= 0 {
 			p.Models[name] = Gauges{Running: running, Waiting: max(0, g.Waiting) + max(0, g.Running-running), KVCache: g.KVCache}
@@ -218,11 +218,11 @@ func (p *Page) addCounter(m *Metrics, name string, value float64) bool {
 }
 
 // addPoolGauge records a sample that describes a router's workers. It reports whether the sample says nothing of a model.
-func (p *Page) addPoolGauge(m *Metrics, s *model.Sample, of regions.ModelName) bool {
+func (p *Page) addPoolGauge(m *Metrics, s *model.Sample, of core.ModelName) bool {
 	switch string(s.Metric[model.MetricNameLabel]) {
 	case m.Slots:
 		if p.Slots == nil {
-			p.Slots = map[regions.ModelName]int{}
+			p.Slots = map[core.ModelName]int{}
 		}
 		p.Slots[of] = int(s.Value)
 		return false

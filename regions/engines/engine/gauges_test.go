@@ -4,13 +4,13 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/hitrate"
 )
 
 var gaugePages = []struct {
 	engine, page string
-	want         map[regions.ModelName]Gauges // nil for an error
+	want         map[core.ModelName]Gauges // nil for an error
 }{
 	{VLLM, `# TYPE vllm:num_requests_running gauge
 vllm:num_requests_running{engine="0",model_name="a/b"} 30.0
@@ -20,23 +20,23 @@ vllm:num_requests_waiting_by_reason{model_name="a/b",reason="capacity"} 2.0
 vllm:kv_cache_usage_perc{engine="0",model_name="a/b"} 0.75
 vllm:kv_cache_usage_perc{engine="1",model_name="a/b"} 0.25
 other{ not even valid
-`, map[regions.ModelName]Gauges{"a/b": {42, 2, 0.5}}},
+`, map[core.ModelName]Gauges{"a/b": {42, 2, 0.5}}},
 	{SGLang, `sglang:num_running_reqs{model_name="m",tp_rank="0"} 7
 sglang:num_running_reqs{model_name="m",tp_rank="1"} 7
-`, map[regions.ModelName]Gauges{"m": {7, -1, -1}}},
+`, map[core.ModelName]Gauges{"m": {7, -1, -1}}},
 	// Data-parallel attention: tp_rank counts across replicas, each of which has two shards here.
 	{SGLang, `sglang:num_running_reqs{model_name="m",dp_rank="0",tp_rank="0"} 5
 sglang:num_running_reqs{model_name="m",dp_rank="0",tp_rank="1"} 5
 sglang:num_running_reqs{model_name="m",dp_rank="1",tp_rank="2",moe_ep_rank="2"} 4
 sglang:num_running_reqs{model_name="m",dp_rank="1",tp_rank="3",moe_ep_rank="3"} 4
-`, map[regions.ModelName]Gauges{"m": {9, -1, -1}}},
+`, map[core.ModelName]Gauges{"m": {9, -1, -1}}},
 	{SGLang, `sglang:num_queue_reqs{model_name="m",priority=""} 20
 sglang:num_queue_reqs{model_name="m",priority="0"} 15
 sglang:num_queue_reqs{model_name="m",priority="1"} 5
-`, map[regions.ModelName]Gauges{"m": {-1, 20, -1}}},
-	{LlamaCPP, "llamacpp:requests_processing 2\nllamacpp:requests_deferred 1\n", map[regions.ModelName]Gauges{"": {2, 1, -1}}},
-	{NIM, "", map[regions.ModelName]Gauges{}},
-	{NIM, "num_requests_running 3\nnum_requests_waiting -1\ngpu_cache_usage_perc NaN\n", map[regions.ModelName]Gauges{"": {3, -1, -1}}},
+`, map[core.ModelName]Gauges{"m": {-1, 20, -1}}},
+	{LlamaCPP, "llamacpp:requests_processing 2\nllamacpp:requests_deferred 1\n", map[core.ModelName]Gauges{"": {2, 1, -1}}},
+	{NIM, "", map[core.ModelName]Gauges{}},
+	{NIM, "num_requests_running 3\nnum_requests_waiting -1\ngpu_cache_usage_perc NaN\n", map[core.ModelName]Gauges{"": {3, -1, -1}}},
 	{NIM, "num_requests_running{a 1\n", nil},
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
@@ -23,7 +23,7 @@ func TestLlamaCPPRouterList(t *testing.T) {
 		t.Fatalf("got %+v, %v", list, err)
 	}
 	e := &list.Engine
-	if loaded, err := e.ParseLoaded(page); err != nil || !slices.Equal(loaded, []regions.ModelName{"one", "first"}) {
+	if loaded, err := e.ParseLoaded(page); err != nil || !slices.Equal(loaded, []core.ModelName{"one", "first"}) {
 		t.Errorf("the loaded models are %v, %v", loaded, err)
 	}
 	if one, two := e.Sharing(&list.Models[0], 0), e.Sharing(&list.Models[2], 0); one != engine.ProbablyShared || two != engine.PossiblyShared {

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/ollama"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
 )
 
 // ModelsPath is where every engine lists its models.
@@ -24,9 +24,9 @@ const MaxListed = 8 * roster.MaxNames
 
 // Model is an entry of a server's model list.
 type Model struct {
-	Name regions.ModelName `json:"name"`
+	Name core.ModelName `json:"name"`
 	// Base is the base model if this entry is a LoRA adapter, and otherwise empty.
-	Base regions.ModelName `json:"base,omitempty"`
+	Base core.ModelName `json:"base,omitempty"`
 	// Details holds the entry's fields that the gateway repeats in its own list.
 	Details listing.Details `json:"-"`
 	// Loaded reports that the list says that the model is in memory.
@@ -52,7 +52,7 @@ type weights struct {
 }
 
 // FirstName returns the first of the names under which a server lists one model's weights, or "" if the model has only one name.
-func FirstName(models []Model, m Model) regions.ModelName {
+func FirstName(models []Model, m Model) core.ModelName {
 	isSame := func(other Model) bool { return other.Base == "" && other.weights == m.weights }
 	hasTwin := slices.ContainsFunc(models, func(other Model) bool { return other.Name != m.Name && isSame(other) })
 	if m.Base != "" || m.weights.Root == "" || !hasTwin {
@@ -84,12 +84,12 @@ func ParseModels(body []byte) (List, error) {
 		Object string `json:"object"`
 		Data   []struct {
 			weights
-			ID      regions.ModelName   `json:"id"`
-			Aliases []regions.ModelName `json:"aliases"`
-			Parent  regions.ModelName   `json:"parent"`
-			Owner   string              `json:"owned_by"`
-			Status  routerStatus        `json:"status"`
-			Context int64               `json:"context_length"`
+			ID      core.ModelName   `json:"id"`
+			Aliases []core.ModelName `json:"aliases"`
+			Parent  core.ModelName   `json:"parent"`
+			Owner   string           `json:"owned_by"`
+			Status  routerStatus     `json:"status"`
+			Context int64            `json:"context_length"`
 		} `json:"data"`
 	}
 	// The error is ignored: invalid JSON leaves all fields empty, and any other error is a type mismatch in
@@ -106,13 +106,13 @@ func ParseModels(body []byte) (List, error) {
 			list.Engine = Named(LlamaCPPRouter)
 		}
 	}
-	seen := map[regions.ModelName]bool{}
+	seen := map[core.ModelName]bool{}
 	details, isRouter := parseDetails(body), list.Engine.Name == LlamaCPPRouter
 	for n, m := range response.Data {
 		if m.Parent == m.ID || slices.Contains(m.Aliases, m.Parent) {
 			m.Parent = ""
 		}
-		for _, name := range append([]regions.ModelName{m.ID}, m.Aliases...) {
+		for _, name := range append([]core.ModelName{m.ID}, m.Aliases...) {
 			switch name = list.Engine.requestName(name, m.Parent); {
 			case seen[name], isRouter && !m.Status.isOnDisk():
 			case name.Valid() && len(list.Models) < MaxListed:
@@ -140,7 +140,7 @@ func ParseModels(body []byte) (List, error) {
 }
 
 // ParseLoaded returns the names of the loaded models in the response at [Engine.LoadedPath].
-func (e *Engine) ParseLoaded(page []byte) (names []regions.ModelName, err error) {
+func (e *Engine) ParseLoaded(page []byte) (names []core.ModelName, err error) {
 	if e.LoadedPath == ModelsPath {
 		list, err := ParseModels(page)
 		for _, m := range list.Models {
@@ -172,7 +172,7 @@ func (l *List) As(e Engine) List {
 }
 
 // Misses counts, for each model, the consecutive lists that have lacked it.
-type Misses map[regions.ModelName]int
+type Misses map[core.ModelName]int
 
 // listsPerWorker is how many lists in a row, for each worker, must lack a model before it is dropped. A model on a
 // single worker is missed that often about once in ten million times.
@@ -212,19 +212,19 @@ type Info struct {
 	Sleeping bool `json:"is_sleeping"`
 	// Models has the digests of Ollama's models, each of which covers the weights, the template and the parameters.
 	Models []struct {
-		Name   regions.ModelName `json:"name"`
-		Digest string            `json:"digest"`
+		Name   core.ModelName `json:"name"`
+		Digest string         `json:"digest"`
 	} `json:"models"`
 }
 
 // Digests returns the digests that the engine reports by model, or nil. They are as short as ollama list shows them.
-func (i Info) Digests() (all map[regions.ModelName]string) {
+func (i Info) Digests() (all map[core.ModelName]string) {
 	for _, m := range i.Models {
 		if m.Digest == "" {
 			continue
 		}
 		if all == nil {
-			all = map[regions.ModelName]string{}
+			all = map[core.ModelName]string{}
 		}
 		all[m.Name] = fmt.Sprintf("sha256:%.12s", strings.TrimPrefix(m.Digest, "sha256:"))
 	}
@@ -233,8 +233,8 @@ func (i Info) Digests() (all map[regions.ModelName]string) {
 
 // Fingerprint identifies a model's weights as far as the engine describes them.
 // It ignores what differs between replicas, such as start time, slots and context size.
-func (e Engine) Fingerprint(m Model, info Info) regions.Fingerprint {
+func (e Engine) Fingerprint(m Model, info Info) core.Fingerprint {
 	h := fnv.New64a()
 	_, _ = fmt.Fprintf(h, "%q %d", []string{e.Name, string(m.Name), m.weights.Root, cmp.Or(info.Digests()[m.Name], info.Path), info.Version, info.Template}, m.weights.Meta)
-	return regions.Fingerprint{Version: 1, ConfigHash: max(1, h.Sum64())}
+	return core.Fingerprint{Version: 1, ConfigHash: max(1, h.Sum64())}
 }

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // ByName holds the models of a list by their names.
-type ByName map[regions.ModelName]*Model
+type ByName map[core.ModelName]*Model
 
 // Index returns the models by name. The result points into models.
 func Index(models []Model) ByName {
@@ -20,7 +20,7 @@ func Index(models []Model) ByName {
 }
 
 // BaseOf returns the base model of a listed adapter, and "" for any other name.
-func (b ByName) BaseOf(name regions.ModelName) regions.ModelName {
+func (b ByName) BaseOf(name core.ModelName) core.ModelName {
 	if m := b[name]; m != nil {
 		return m.Base
 	}
@@ -28,10 +28,10 @@ func (b ByName) BaseOf(name regions.ModelName) regions.ModelName {
 }
 
 // Find returns the listed model that the engine runs for a request with the given name.
-func (e *Engine) Find(listed ByName, name regions.ModelName) (Model, bool) {
+func (e *Engine) Find(listed ByName, name core.ModelName) (Model, bool) {
 	m := listed[name]
 	if m == nil {
-		m = listed[name+regions.ModelName(e.DefaultTag)]
+		m = listed[name+core.ModelName(e.DefaultTag)]
 	}
 	if m == nil {
 		return Model{}, false
@@ -41,13 +41,13 @@ func (e *Engine) Find(listed ByName, name regions.ModelName) (Model, bool) {
 
 // ShortName returns the other name by which clients know a model, or "": its name without the default tag, or an
 // adapter's without its base model.
-func (e Engine) ShortName(m Model) regions.ModelName {
+func (e Engine) ShortName(m Model) core.ModelName {
 	short := m.Name
 	switch {
 	case m.Base == "" && e.DefaultTag != "":
-		short = regions.ModelName(strings.TrimSuffix(string(m.Name), e.DefaultTag))
+		short = core.ModelName(strings.TrimSuffix(string(m.Name), e.DefaultTag))
 	case m.Base != "" && e.AdapterSelector != "":
-		short = regions.ModelName(strings.TrimPrefix(string(m.Name), string(m.Base)+e.AdapterSelector))
+		short = core.ModelName(strings.TrimPrefix(string(m.Name), string(m.Base)+e.AdapterSelector))
 	}
 	if short == m.Name {
 		return ""
@@ -57,11 +57,11 @@ func (e Engine) ShortName(m Model) regions.ModelName {
 
 // requestName returns the name that selects a listed model in a request. An engine with an AdapterSelector would
 // answer a request for an adapter's listed name with the base model.
-func (e Engine) requestName(listed, base regions.ModelName) regions.ModelName {
+func (e Engine) requestName(listed, base core.ModelName) core.ModelName {
 	if base == "" || listed == "" || e.AdapterSelector == "" {
 		return listed
 	}
-	return base + regions.ModelName(e.AdapterSelector) + listed
+	return base + core.ModelName(e.AdapterSelector) + listed
 }
 
 // UnsupportedName returns the error for a listed name that is not a valid model name.
@@ -71,11 +71,11 @@ func UnsupportedName(name string) error {
 }
 
 // OllamaShortName returns the other name for which Ollama runs a model, or "".
-func OllamaShortName(model regions.ModelName) regions.ModelName {
+func OllamaShortName(model core.ModelName) core.ModelName {
 	return Named(Ollama).ShortName(Model{Name: model})
 }
 
 // SGLangAdapterName returns the name that selects an adapter in SGLang.
-func SGLangAdapterName(adapter, base regions.ModelName) regions.ModelName {
+func SGLangAdapterName(adapter, base core.ModelName) core.ModelName {
 	return Named(SGLang).requestName(adapter, base)
 }

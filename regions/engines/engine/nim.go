@@ -3,7 +3,7 @@ package engine
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // nimPrefix, followed by an engine's name, names a NIM that is only a proxy for that engine, as those of release 2 are.
@@ -40,7 +40,7 @@ func nimAround(e Engine) Engine {
 func WithInputTypes(models []Model) []Model {
 	all, listed := slices.Clone(models), Index(models)
 	for _, m := range models {
-		for _, suffix := range [...]regions.ModelName{"-query", "-passage"} {
+		for _, suffix := range [...]core.ModelName{"-query", "-passage"} {
 			if name := m.Name + suffix; m.Base == "" && listed[name] == nil && name.Valid() {
 				all = append(all, Model{Name: name, Base: m.Name, Details: m.Details})
 			}

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Router describes a server that passes requests on to a pool of workers. A pool may have several such frontends.
@@ -20,11 +20,11 @@ type Router struct {
 	// Detect reports whether the frontend is this router.
 	Detect func(Frontend) (bool, error)
 	// Workers reads the workers of each model. It leaves out a model whose workers the router does not count.
-	Workers func(f Frontend, models []regions.ModelName) (map[regions.ModelName]Workers, error)
+	Workers func(f Frontend, models []core.ModelName) (map[core.ModelName]Workers, error)
 	// Load converts a model's gauges to the running and the waiting requests. It is nil if there are no such gauges.
 	Load func(g Gauges, page *Page, workers int) Gauges
 	// Prioritize sets the headers that give a request its priority. It is nil if there are none.
-	Prioritize func(http.Header, regions.Class)
+	Prioritize func(http.Header, core.Class)
 	// ForgetsModels reports that the router responds with 404 as soon as a model has no workers.
 	ForgetsModels bool
 	// ListsOneWorker reports that each model list comes from a random worker, and lacks the adapters of the others.
@@ -66,7 +66,7 @@ type Workers struct {
 	IDs []string
 	// Slots is how many sequences one worker runs, or 0 if that is unknown.
 	Slots  int
-	Source regions.SlotsSource
+	Source core.SlotsSource
 	// LoadIsShared reports that the gauges count the requests of all frontends.
 	LoadIsShared bool
 }

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -30,7 +30,7 @@ var dynamoRouter = &Router{
 		return Gauges{Running: max(0, g.Running-waiting), Waiting: waiting, KVCache: -1}
 	},
 	// Both headers are always set, because they override the priorities in a request's body.
-	Prioritize: func(h http.Header, class regions.Class) {
+	Prioritize: func(h http.Header, class core.Class) {
 		h.Set(dynamoPriority, strconv.Itoa(int(class)))
 		h.Set(dynamoStrictPriority, strconv.Itoa(max(0, int(class))))
 	},
@@ -68,12 +68,12 @@ type dynamoReadiness struct {
 	} `json:"namespaces"`
 }
 
-func dynamoWorkers(f Frontend, models []regions.ModelName) (map[regions.ModelName]Workers, error) {
+func dynamoWorkers(f Frontend, models []core.ModelName) (map[core.ModelName]Workers, error) {
 	var health dynamoHealth
 	if err := f.getJSON("/health", &health); err != nil {
 		return nil, err
 	}
-	all := map[regions.ModelName]Workers{}
+	all := map[core.ModelName]Workers{}
 	for _, name := range models {
 		status, body, err := f.Get(ModelsPath + "/" + string(name) + "/ready")
 		if err != nil {

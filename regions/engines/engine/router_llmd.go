@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -35,7 +35,7 @@ var llmdRouter = &Router{
 		return Gauges{Running: running, Waiting: waiting + float64(page.Held), KVCache: g.KVCache}
 	},
 	// The picker gives the default priority to an objective that does not exist.
-	Prioritize: func(h http.Header, class regions.Class) {
+	Prioritize: func(h http.Header, class core.Class) {
 		objective := "rhumb-" + class.String()
 		h.Set(llmdObjective, objective)
 		h.Set(llmdOldObjective, objective)
@@ -77,7 +77,7 @@ func decodingWorkers(page *Page) int {
 	return min(decoding, page.Workers)
 }
 
-func llmdWorkers(f Frontend, models []regions.ModelName) (map[regions.ModelName]Workers, error) {
+func llmdWorkers(f Frontend, models []core.ModelName) (map[core.ModelName]Workers, error) {
 	body, err := f.getOK(f.Metrics.Path)
 	if err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func llmdWorkers(f Frontend, models []regions.ModelName) (map[regions.ModelName]
 	}
 	workers := newWorkers(decodingWorkers(&page), []string{"pool " + page.Pool})
 	workers.LoadIsShared = true
-	all := map[regions.ModelName]Workers{}
+	all := map[core.ModelName]Workers{}
 	for _, name := range models {
 		all[name] = workers
 	}

@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // readinessPath is where the SGLang router and its fork, the vLLM router, say whether they have a healthy worker. On the
@@ -29,20 +29,20 @@ func listingRouter(fronts ...string) *Router {
 
 // listedWorker is an entry of the page /workers.
 type listedWorker struct {
-	URL     string            `json:"url"`
-	Model   regions.ModelName `json:"model_id"`
-	Type    string            `json:"worker_type"`
-	Healthy bool              `json:"is_healthy"`
+	URL     string         `json:"url"`
+	Model   core.ModelName `json:"model_id"`
+	Type    string         `json:"worker_type"`
+	Healthy bool           `json:"is_healthy"`
 }
 
-func listedWorkers(f Frontend, models []regions.ModelName) (map[regions.ModelName]Workers, error) {
+func listedWorkers(f Frontend, models []core.ModelName) (map[core.ModelName]Workers, error) {
 	var page struct {
 		Workers []listedWorker `json:"workers"`
 	}
 	if err := f.getJSON("/workers", &page); err != nil {
 		return nil, err
 	}
-	all := map[regions.ModelName]Workers{}
+	all := map[core.ModelName]Workers{}
 	for _, name := range models {
 		// The router may not know its workers' models, or know them by other names.
 		named := slices.ContainsFunc(page.Workers, func(w listedWorker) bool { return w.Model == name })

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestRoutersSetOnlyHeadersThatClientsCannot(t *testing.T) {
@@ -14,7 +14,7 @@ func TestRoutersSetOnlyHeadersThatClientsCannot(t *testing.T) {
 			continue
 		}
 		h := http.Header{}
-		row.Router.Prioritize(h, regions.ClassHigh)
+		row.Router.Prioritize(h, core.ClassHigh)
 		for name := range h {
 			if !IsRouterControl(name) {
 				t.Errorf("%s: clients can set %s", row.Name, name)
@@ -36,7 +36,7 @@ func FuzzRouterPages(f *testing.F) {
 			if _, err := row.Router.Detect(frontend); err != nil {
 				t.Errorf("%s: %v", row.Name, err)
 			}
-			all, _ := row.Router.Workers(frontend, []regions.ModelName{"m"})
+			all, _ := row.Router.Workers(frontend, []core.ModelName{"m"})
 			if w := all["m"]; w.Count < 0 || w.Count > maxWorkers || len(w.IDs) > maxWorkers || !slices.IsSorted(w.IDs) {
 				t.Errorf("%s: got %+v", row.Name, w)
 			}

@@ -13,8 +13,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 )
 
 // Access holds the credential and TLS settings for pods. See agent.Upstream for its fields.
@@ -31,7 +31,7 @@ var errHandshake = errors.New("TLS handshake failed")
 func (inv *Inventory) SetAccess(a Access) { inv.access.Store(&a) }
 
 // encrypts reports whether connections to one of a pod's addresses use TLS.
-func (a *Access) encrypts(pod *regions.Pod, at netip.AddrPort) bool {
+func (a *Access) encrypts(pod *core.Pod, at netip.AddrPort) bool {
 	if pod.TLS || a.TLS == nil {
 		return pod.TLS
 	}
@@ -54,20 +54,20 @@ func (inv *Inventory) dialWith(ctx context.Context, network, addr string, dial D
 	}
 	pod := inv.podAt(at)
 	if pod.ID == "" { // without the pod, there is no way to tell whether to use TLS
-		return nil, fmt.Errorf("%s is no longer the address of a pod", regions.PlainAddr(at))
+		return nil, fmt.Errorf("%s is no longer the address of a pod", core.PlainAddr(at))
 	}
 	return inv.dialPod(ctx, network, &pod, at, dial)
 }
 
 // dialPod connects to one of a pod's addresses.
-func (inv *Inventory) dialPod(ctx context.Context, network string, pod *regions.Pod, at netip.AddrPort, dial DialFunc) (net.Conn, error) {
+func (inv *Inventory) dialPod(ctx context.Context, network string, pod *core.Pod, at netip.AddrPort, dial DialFunc) (net.Conn, error) {
 	access := inv.access.Load()
-	conn, err := dial(ctx, network, regions.PlainAddr(at).String())
+	conn, err := dial(ctx, network, core.PlainAddr(at).String())
 	if err != nil || !access.encrypts(pod, at) {
 		return conn, err
 	}
 	config := cmp.Or(access.TLS.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
-	config.ServerName = cmp.Or(config.ServerName, pod.Host, regions.PlainAddr(at).Addr().WithZone("").String())
+	config.ServerName = cmp.Or(config.ServerName, pod.Host, core.PlainAddr(at).Addr().WithZone("").String())
 	config.NextProtos = []string{"http/1.1"}
 	if at == pod.GRPC {
 		config.NextProtos = []string{"h2"}
@@ -103,7 +103,7 @@ func (inv *Inventory) Prepare(r *http.Request) {
 	switch {
 	case host == "" && at.Addr().Zone() == "":
 	case host == "":
-		r.Host = regions.HostHeader(at)
+		r.Host = core.HostHeader(at)
 	case secure && at.Port() == 443, !secure && at.Port() == 80:
 		r.Host = host
 	default:
@@ -129,7 +129,7 @@ func (inv *Inventory) pathAt(at netip.AddrPort, path string) string {
 }
 
 // hasCredential reports whether requests to a pod carry a credential of the agent.
-func (inv *Inventory) hasCredential(pod *regions.Pod) bool {
+func (inv *Inventory) hasCredential(pod *core.Pod) bool {
 	return pod.BasicAuth != "" || inv.access.Load().Credential != ""
 }
 

@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
@@ -16,37 +16,37 @@ import (
 type Catalog struct {
 	// Pods are the discovered pods, without the ports that they turned out not to serve. Their
 	// Models exclude adapters.
-	Pods     []regions.Pod
-	Adapters map[regions.ModelName]Adapter
+	Pods     []core.Pod
+	Adapters map[core.ModelName]Adapter
 	// Described holds the models and adapters that pods are known to have.
-	Described map[regions.ModelName]listing.Model
+	Described map[core.ModelName]listing.Model
 	// Inspected holds the pods that are known to have no models but those in Pods.
-	Inspected map[regions.PodID]bool
+	Inspected map[core.PodID]bool
 	// Versions holds the loaded versions of the models on KServe pods, where they are known.
-	Versions map[regions.Seat][]int64
+	Versions map[core.Seat][]int64
 	// Contexts holds the context sizes that pods list, in tokens.
-	Contexts map[regions.Seat]int64
+	Contexts map[core.Seat]int64
 	// Sharing holds whether the requests on a pod share that context.
-	Sharing map[regions.Seat]engine.Sharing
+	Sharing map[core.Seat]engine.Sharing
 	// Discovered holds the models and adapters that were taken from the pods' model lists.
-	Discovered map[regions.ModelName]bool
+	Discovered map[core.ModelName]bool
 	// Unlisted holds the pods whose models are to be discovered, but which have no model list.
-	Unlisted []regions.PodID
+	Unlisted []core.PodID
 	// Excess describes the listed names that are left out because of the limit.
 	Excess roster.Excess
 }
 
 // Adapter is a LoRA adapter. Its requests use the slots of its base model.
 type Adapter struct {
-	Base regions.ModelName
-	Pods []regions.PodID // pods that have the adapter; never nil
+	Base core.ModelName
+	Pods []core.PodID // pods that have the adapter; never nil
 }
 
 // Catalog builds a catalog from the discovered pods and their inspection results. bases maps
 // adapters to their configured base models, and only, unless nil, lists the only names to include. If pods list more than
 // [roster.MaxNames] names, those already in last are kept in preference to new ones.
-func (inv *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, only []regions.ModelName, last *Catalog) Catalog {
-	allowed := map[regions.ModelName]bool{regions.AnyModel: true}
+func (inv *Inventory) Catalog(bases map[core.ModelName]core.ModelName, only []core.ModelName, last *Catalog) Catalog {
+	allowed := map[core.ModelName]bool{core.AnyModel: true}
 	for _, name := range only {
 		allowed[name] = true
 	}
@@ -62,22 +62,22 @@ func (inv *Inventory) Catalog(bases map[regions.ModelName]regions.ModelName, onl
 }
 
 // keepOnly makes a copy of a state look as if its pod had only the allowed models, by their full or their short names.
-func (s *state) keepOnly(allowed map[regions.ModelName]bool) {
-	s.pod.Models = slices.DeleteFunc(slices.Clone(s.pod.Models), func(m regions.PodModel) bool { return !allowed[m.Name] })
+func (s *state) keepOnly(allowed map[core.ModelName]bool) {
+	s.pod.Models = slices.DeleteFunc(slices.Clone(s.pod.Models), func(m core.PodModel) bool { return !allowed[m.Name] })
 	s.server.Models = slices.DeleteFunc(slices.Clone(s.server.Models), func(m engine.Model) bool {
 		return !allowed[m.Name] && !allowed[s.server.Engine.ShortName(m)]
 	})
 }
 
-func resolve(states []state, bases map[regions.ModelName]regions.ModelName, known map[regions.ModelName]bool) Catalog {
-	c := Catalog{Adapters: map[regions.ModelName]Adapter{}, Described: map[regions.ModelName]listing.Model{}}
-	c.Inspected = map[regions.PodID]bool{}
-	c.Versions = map[regions.Seat][]int64{}
-	c.Contexts = map[regions.Seat]int64{}
-	c.Sharing = map[regions.Seat]engine.Sharing{}
+func resolve(states []state, bases map[core.ModelName]core.ModelName, known map[core.ModelName]bool) Catalog {
+	c := Catalog{Adapters: map[core.ModelName]Adapter{}, Described: map[core.ModelName]listing.Model{}}
+	c.Inspected = map[core.PodID]bool{}
+	c.Versions = map[core.Seat][]int64{}
+	c.Contexts = map[core.Seat]int64{}
+	c.Sharing = map[core.Seat]engine.Sharing{}
 	c.discover(states, known)
 	for name, base := range bases {
-		c.Adapters[name] = Adapter{Base: base, Pods: []regions.PodID{}}
+		c.Adapters[name] = Adapter{Base: base, Pods: []core.PodID{}}
 	}
 	for _, s := range states {
 		pod := s.addresses()
@@ -92,15 +92,15 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 			}
 			for _, m := range s.server.Models {
 				if c.Discovered[m.Name] {
-					pod.Models = append(pod.Models, regions.PodModel{Name: m.Name, Slots: slots})
+					pod.Models = append(pod.Models, core.PodModel{Name: m.Name, Slots: slots})
 				}
 			}
 		}
 		mayServe, served := namesOf(pod.Models), engine.Index(s.server.Models)
 		for _, m := range s.server.Models {
 			if mayServe[m.Name] || mayServe[m.Base] {
-				c.Contexts[regions.Seat{Pod: pod.ID, Model: m.Name}] = m.Context()
-				c.Sharing[regions.Seat{Pod: pod.ID, Model: m.Name}] = s.sharing(&m)
+				c.Contexts[core.Seat{Pod: pod.ID, Model: m.Name}] = m.Context()
+				c.Sharing[core.Seat{Pod: pod.ID, Model: m.Name}] = s.sharing(&m)
 			}
 			base := cmp.Or(bases[m.Name], m.Base)
 			if !mayServe[m.Name] || !mayServe[base] || served.BaseOf(base) != "" {
@@ -111,22 +111,22 @@ func resolve(states []state, bases map[regions.ModelName]regions.ModelName, know
 			}
 		}
 		for name, versions := range s.server.versions {
-			c.Versions[regions.Seat{Pod: pod.ID, Model: name}] = versions
+			c.Versions[core.Seat{Pod: pod.ID, Model: name}] = versions
 		}
 		c.describe(&s.server, served, pod)
 		c.Inspected[pod.ID] = s.server.listsOwnModels()
 		c.Pods = append(c.Pods, pod)
 	}
 	for i := range c.Pods {
-		c.Pods[i].Models = slices.DeleteFunc(c.Pods[i].Models, func(m regions.PodModel) bool { return c.Adapters[m.Name].Base != "" })
+		c.Pods[i].Models = slices.DeleteFunc(c.Pods[i].Models, func(m core.PodModel) bool { return c.Adapters[m.Name].Base != "" })
 	}
 	return c
 }
 
 // discover fills c.Discovered from the pods' model lists, up to the limit. Names in known are taken first, and models
 // before adapters, which are of no use without them.
-func (c *Catalog) discover(states []state, known map[regions.ModelName]bool) {
-	isAdapter, unread := map[regions.ModelName]bool{}, 0
+func (c *Catalog) discover(states []state, known map[core.ModelName]bool) {
+	isAdapter, unread := map[core.ModelName]bool{}, 0
 	for _, s := range states {
 		if _, ok := wildcard(s.pod); ok {
 			unread = max(unread, s.server.Unread)
@@ -135,7 +135,7 @@ func (c *Catalog) discover(states []state, known map[regions.ModelName]bool) {
 			}
 		}
 	}
-	rank := func(name regions.ModelName) (n int) {
+	rank := func(name core.ModelName) (n int) {
 		if !known[name] {
 			n += 2
 		}
@@ -146,11 +146,11 @@ func (c *Catalog) discover(states []state, known map[regions.ModelName]bool) {
 	}
 	names := slices.Collect(maps.Keys(isAdapter))
 	if len(names) > roster.MaxNames {
-		slices.SortFunc(names, func(a, b regions.ModelName) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a, b)) })
+		slices.SortFunc(names, func(a, b core.ModelName) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a, b)) })
 	}
-	c.Excess = roster.ExcessOf(names, func(name regions.ModelName) string { return string(name) })
+	c.Excess = roster.ExcessOf(names, func(name core.ModelName) string { return string(name) })
 	c.Excess.Count += unread
-	c.Discovered = make(map[regions.ModelName]bool, len(names))
+	c.Discovered = make(map[core.ModelName]bool, len(names))
 	for _, name := range names[:min(len(names), roster.MaxNames)] {
 		c.Discovered[name] = true
 	}
@@ -158,7 +158,7 @@ func (c *Catalog) discover(states []state, known map[regions.ModelName]bool) {
 
 // addresses returns the pod with its addresses corrected to match the protocols that it was found
 // to serve.
-func (s *state) addresses() regions.Pod {
+func (s *state) addresses() core.Pod {
 	p := s.pod
 	if s.server.identified() && !s.server.KServe {
 		p.HTTP, p.OpenAI = netip.AddrPort{}, cmp.Or(p.OpenAI, p.HTTP)
@@ -170,19 +170,19 @@ func (s *state) addresses() regions.Pod {
 	default:
 		p.Metrics = netip.AddrPort{} // the engine's metrics are unknown
 	}
-	if s.ports[regions.GRPC] == portUnused {
+	if s.ports[core.GRPC] == portUnused {
 		p.GRPC = netip.AddrPort{}
 	}
-	if s.ports[regions.OpenAI] == portUnused && p.HTTP.IsValid() {
+	if s.ports[core.OpenAI] == portUnused && p.HTTP.IsValid() {
 		p.OpenAI = netip.AddrPort{}
 	}
 	return p
 }
 
-// wildcard reports whether a pod is configured with [regions.AnyModel], meaning that its models are
+// wildcard reports whether a pod is configured with [core.AnyModel], meaning that its models are
 // discovered. slots is the slot count configured for those models.
-func wildcard(p regions.Pod) (slots int, ok bool) {
-	if len(p.Models) == 1 && p.Models[0].Name == regions.AnyModel {
+func wildcard(p core.Pod) (slots int, ok bool) {
+	if len(p.Models) == 1 && p.Models[0].Name == core.AnyModel {
 		return p.Models[0].Slots, true
 	}
 	return 0, false

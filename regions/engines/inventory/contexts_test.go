@@ -3,7 +3,7 @@ package inventory
 import (
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
@@ -13,10 +13,10 @@ func TestSeparateContextsAreSeenAndForgottenAtARestart(t *testing.T) {
 		"/slots": `200 [{"n_ctx":8000,"n_prompt_tokens":6000},{"n_ctx":8000,"n_prompt_tokens":5000}]`,
 	}
 	n := network{openaiPort: server}
-	f := inspected(t, n, regions.Pod{OpenAI: openaiPort})
+	f := inspected(t, n, core.Pod{OpenAI: openaiPort})
 	want := func(when string, sharing engine.Sharing) {
 		t.Helper()
-		if got := f.Catalog(nil, nil, &Catalog{}).Sharing[regions.Seat{Pod: "p", Model: "m"}]; got != sharing {
+		if got := f.Catalog(nil, nil, &Catalog{}).Sharing[core.Seat{Pod: "p", Model: "m"}]; got != sharing {
 			t.Errorf("%s: got %v, want %v", when, got, sharing)
 		}
 	}
@@ -35,7 +35,7 @@ func TestOldTritonIsKnownToFinishStreams(t *testing.T) {
 		f := inspected(t, network{
 			httpPort:   {"/v2": `200 {"version":"` + version + `"}`, anyPath: "200 "},
 			openaiPort: {"/v1/models": listOf("Triton Inference Server"), "/health/ready": "200 "},
-		}, regions.Pod{HTTP: httpPort, OpenAI: openaiPort})
+		}, core.Pod{HTTP: httpPort, OpenAI: openaiPort})
 		if got := f.Server("p").FinishesStreams; got != finishes {
 			t.Errorf("%s: got %v", version, got)
 		}

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // tritonHTTPPort is Triton's default. If a pod has another, the other default ports are likely a second server's.
@@ -21,17 +21,17 @@ const tritonHTTPPort = 8000
 // Two servers with the same models look alike until one has served a request, so the attempts are repeated.
 const maxVerifyGap = time.Minute
 
-// defaultPort is a port that is tried on a KServe pod with [regions.Pod.FindPorts].
+// defaultPort is a port that is tried on a KServe pod with [core.Pod.FindPorts].
 type defaultPort struct {
 	key    string // in the configuration
 	number uint16
-	field  func(*regions.Pod) *netip.AddrPort
+	field  func(*core.Pod) *netip.AddrPort
 	read   func(context.Context, DialFunc, netip.AddrPort) (counters, error)
 }
 
 var defaultPorts = [...]defaultPort{
-	{"grpc", 8001, func(p *regions.Pod) *netip.AddrPort { return &p.GRPC }, readGRPCCounters},
-	{"metrics", 8002, func(p *regions.Pod) *netip.AddrPort { return &p.Metrics }, readMetricsCounters},
+	{"grpc", 8001, func(p *core.Pod) *netip.AddrPort { return &p.GRPC }, readGRPCCounters},
+	{"metrics", 8002, func(p *core.Pod) *netip.AddrPort { return &p.Metrics }, readMetricsCounters},
 }
 
 // verification is what is known about one default port of a pod.
@@ -77,13 +77,13 @@ func (inv *Inventory) findPorts(ctx context.Context, e *entry, mayHaveRestarted 
 }
 
 // verify compares a default port with the pod's own. It returns an error if the port must not be used.
-func (inv *Inventory) verify(ctx context.Context, pod regions.Pod, port defaultPort) (match, error) {
+func (inv *Inventory) verify(ctx context.Context, pod core.Pod, port defaultPort) (match, error) {
 	if pod.HTTP.Port() != tritonHTTPPort || pod.Path != "" {
 		return unmatched, errOtherHTTPPort
 	}
 	at := netip.AddrPortFrom(pod.HTTP.Addr(), port.number)
 	if other := inv.otherPodAt(at, pod.ID); other != "" {
-		return unmatched, fmt.Errorf("%s belongs to the pod %s", regions.PlainAddr(at), other)
+		return unmatched, fmt.Errorf("%s belongs to the pod %s", core.PlainAddr(at), other)
 	}
 	before, err := inv.readHTTPCounters(ctx, pod.HTTP)
 	if err != nil || len(before) == 0 {
@@ -111,11 +111,11 @@ func (inv *Inventory) verify(ctx context.Context, pod regions.Pod, port defaultP
 }
 
 // otherPodAt returns a pod other than own that has an address, under any host name, or "".
-func (inv *Inventory) otherPodAt(at netip.AddrPort, own regions.PodID) regions.PodID {
+func (inv *Inventory) otherPodAt(at netip.AddrPort, own core.PodID) core.PodID {
 	inv.mu.RLock()
 	defer inv.mu.RUnlock()
 	for other, e := range inv.byAddr {
-		if e.pod.ID != own && regions.PlainAddr(other) == regions.PlainAddr(at) {
+		if e.pod.ID != own && core.PlainAddr(other) == core.PlainAddr(at) {
 			return e.pod.ID
 		}
 	}
@@ -139,14 +139,14 @@ func (inv *Inventory) recordMatch(e *entry, index int, found match, err error) {
 	changed := *port.field(&pod) != at
 	if changed {
 		*port.field(&e.pod) = at
-		e.ports[regions.GRPC] = portUntried
+		e.ports[core.GRPC] = portUntried
 		inv.indexLocked()
 		wakeup.Notify(inv.changed)
 	}
 	inv.mu.Unlock()
 	switch {
 	case err == nil && changed:
-		inv.log.Info("found a default port of Triton", "pod", pod.ID, "port", port.key, "address", regions.PlainAddr(at))
+		inv.log.Info("found a default port of Triton", "pod", pod.ID, "port", port.key, "address", core.PlainAddr(at))
 	case known.warned && !last.warned:
 		inv.log.Warn("a port of Triton is not used; to name it, list the pod as "+
 			"{name: NAME, http: HOST:PORT, grpc: HOST:PORT, metrics: HOST:PORT} in a joined machine's pods.yaml, or set "+

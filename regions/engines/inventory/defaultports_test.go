@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // tritonWith serves every port of a Triton with one model.
@@ -41,14 +41,14 @@ func tritonWith(model string, served, queuedMicros int) http.HandlerFunc {
 // host is an inventory of one pod whose default ports may be another server's.
 type host struct {
 	fixture
-	listed regions.Pod
+	listed core.Pod
 
 	serversMu  sync.Mutex
 	own, other http.HandlerFunc // nil refuses connections
 }
 
 func newHost(t *testing.T, port uint16, access Access) *host {
-	h := &host{listed: regions.Pod{ID: "p", HTTP: netip.AddrPortFrom(httpPort.Addr(), port), FindPorts: true}}
+	h := &host{listed: core.Pod{ID: "p", HTTP: netip.AddrPortFrom(httpPort.Addr(), port), FindPorts: true}}
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Host != h.listed.HTTP.String() && r.Header.Get("Authorization") != "" {
 			t.Errorf("%s got the credential", r.Host)
@@ -66,8 +66,8 @@ func newHost(t *testing.T, port uint16, access Access) *host {
 		}
 		return new(net.Dialer).DialContext(ctx, network, server.Listener.Addr().String())
 	}
-	h.Inventory = New(dial, func(regions.PodID) int { return 0 }, access, Timeouts{time.Minute, time.Minute}, slog.New(slog.NewTextHandler(&h.logs, nil)))
-	h.SetPods([]regions.Pod{h.listed})
+	h.Inventory = New(dial, func(core.PodID) int { return 0 }, access, Timeouts{time.Minute, time.Minute}, slog.New(slog.NewTextHandler(&h.logs, nil)))
+	h.SetPods([]core.Pod{h.listed})
 	return h
 }
 
@@ -89,7 +89,7 @@ func (h *host) run(own, other http.HandlerFunc) {
 func (h *host) wantPorts(t *testing.T, when string, want bool) {
 	t.Helper()
 	h.update(t.Context(), h.entries[0])
-	h.SetPods([]regions.Pod{h.listed})
+	h.SetPods([]core.Pod{h.listed})
 	if pod := h.pod(); pod.GRPC.IsValid() != want || pod.Metrics.IsValid() != want {
 		t.Errorf("%s: gRPC is at %v and metrics at %v, want them in use: %v\n%s", when, pod.GRPC, pod.Metrics, want, &h.logs)
 	}

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -34,7 +34,7 @@ func (inv *Inventory) recordResponse(at netip.AddrPort, began time.Time, err err
 }
 
 // CheckTime lengthens the time allowed for a round of checks if the pod is far away.
-func (inv *Inventory) CheckTime(id regions.PodID, nearby time.Duration) time.Duration {
+func (inv *Inventory) CheckTime(id core.PodID, nearby time.Duration) time.Duration {
 	return inv.find(id).distance.Stretch(nearby, requestsPerCheck)
 }
 

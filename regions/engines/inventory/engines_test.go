@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
@@ -30,20 +30,20 @@ func recorded(t *testing.T, name string) string {
 }
 
 // configure names the pod's models.
-func (f *fixture) configure(names ...regions.ModelName) {
+func (f *fixture) configure(names ...core.ModelName) {
 	pod := f.entries[0].pod
 	pod.Models = nil
 	for _, name := range names {
-		pod.Models = append(pod.Models, regions.PodModel{Name: name})
+		pod.Models = append(pod.Models, core.PodModel{Name: name})
 	}
-	f.SetPods([]regions.Pod{pod})
+	f.SetPods([]core.Pod{pod})
 }
 
 // wantSights runs a round on the catalog's pod.
 func (f *fixture) wantSights(t *testing.T, when, want string) {
 	t.Helper()
-	got := map[regions.ModelName]regions.Sight{}
-	f.Check(t.Context(), *f.pod(), func(name regions.ModelName, sight regions.Sight) { got[name] = sight })
+	got := map[core.ModelName]core.Sight{}
+	f.Check(t.Context(), *f.pod(), func(name core.ModelName, sight core.Sight) { got[name] = sight })
 	if fmt.Sprint(got) != "map["+want+"]" {
 		t.Errorf("%s: saw %v, want %s", when, got, want)
 	}
@@ -53,7 +53,7 @@ func TestSleepingVLLMIsPaused(t *testing.T) {
 	for _, frontend := range []string{"python", "rust"} {
 		awake, asleep := recorded(t, "vllm-"+frontend+"-metrics-awake.txt"), recorded(t, "vllm-"+frontend+"-metrics-asleep.txt")
 		pod := routes{"/v1/models": recorded(t, "vllm-"+frontend+"-models.json"), "/health": "200"}
-		f := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort})
+		f := inspected(t, network{openaiPort: pod}, core.Pod{OpenAI: openaiPort})
 		if e := f.Server("p").Engine; e.Name != engine.VLLM || !e.Resumes(engine.ChatAPI, false) {
 			t.Fatalf("%s frontend: found %+v", frontend, e)
 		}
@@ -81,7 +81,7 @@ const sglangModels = `200 {"data":[{"id":"m","owned_by":"sglang"},{"id":"sql","o
 
 func TestUnreadySGLangIsPaused(t *testing.T) {
 	pod := routes{"/v1/models": sglangModels, "/ready": "503"}
-	f := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort})
+	f := inspected(t, network{openaiPort: pod}, core.Pod{OpenAI: openaiPort})
 	f.wantSights(t, "starting", "m:paused")
 	pod["/ready"] = "200"
 	f.wantSights(t, "ready", "m:ready")
@@ -89,9 +89,9 @@ func TestUnreadySGLangIsPaused(t *testing.T) {
 
 func TestSGLangInfoPath(t *testing.T) {
 	const current, deprecated = `200 {"model_path":"current"}`, `200 {"model_path":"deprecated"}`
-	fingerprint := func(pod routes, wantPath string) regions.Fingerprint {
+	fingerprint := func(pod routes, wantPath string) core.Fingerprint {
 		pod["/v1/models"] = sglangModels
-		f := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort})
+		f := inspected(t, network{openaiPort: pod}, core.Pod{OpenAI: openaiPort})
 		got, err := f.Fingerprint(t.Context(), openaiPort, "m")
 		if path := f.Server("p").Engine.InfoPath; err != nil || path != wantPath {
 			t.Errorf("asked %s, want %s; error %v", path, wantPath, err)
@@ -115,7 +115,7 @@ func TestCatalogNamesTheWeights(t *testing.T) {
 		`["m.gguf" of 9 bytes]`:   {"/v1/models": `200 {"data":[{"id":"m","owned_by":"llamacpp","meta":{"size":9}}]}`, "/props": `200 {"model_path":"m.gguf"}`},
 		`[]`:                      {"/v1/models": `200 {"data":[{"id":"m"}]}`},
 	} {
-		c := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort}).Catalog(nil, nil, &Catalog{})
+		c := inspected(t, network{openaiPort: pod}, core.Pod{OpenAI: openaiPort}).Catalog(nil, nil, &Catalog{})
 		if got := fmt.Sprint(c.Described["m"].Weights); got != want || c.Described["m:sql"].Weights != nil {
 			t.Errorf("got %s, want %s", got, want)
 		}
@@ -123,8 +123,8 @@ func TestCatalogNamesTheWeights(t *testing.T) {
 }
 
 // spellings returns the model that each short name of a catalog means.
-func spellings(c Catalog) map[regions.ModelName]regions.ModelName {
-	means := map[regions.ModelName]regions.ModelName{}
+func spellings(c Catalog) map[core.ModelName]core.ModelName {
+	means := map[core.ModelName]core.ModelName{}
 	for _, e := range names.Of("eu", slices.Collect(maps.Values(c.Described))...).Entries() {
 		for _, short := range e.Spellings {
 			means[short] = e.Name
@@ -134,7 +134,7 @@ func spellings(c Catalog) map[regions.ModelName]regions.ModelName {
 }
 
 func TestSGLangAdapterNames(t *testing.T) {
-	f := inspected(t, network{openaiPort: {"/v1/models": sglangModels}}, regions.Pod{OpenAI: openaiPort})
+	f := inspected(t, network{openaiPort: {"/v1/models": sglangModels}}, core.Pod{OpenAI: openaiPort})
 	want := func(when, want string) {
 		t.Helper()
 		c := f.Catalog(nil, nil, &Catalog{})
@@ -144,7 +144,7 @@ func TestSGLangAdapterNames(t *testing.T) {
 	}
 	const served = "[{m 0}] map[m:sql:{m [p]}] map[sql:m:sql]"
 	want("discovered", served)
-	for _, configured := range [][]regions.ModelName{{"m", "sql"}, {"m", "m:sql"}, {"m", "sql", "m:sql"}} {
+	for _, configured := range [][]core.ModelName{{"m", "sql"}, {"m", "m:sql"}, {"m", "sql", "m:sql"}} {
 		f.configure(configured...)
 		want(fmt.Sprint("configured as ", configured), served)
 	}
@@ -154,9 +154,9 @@ func TestSGLangAdapterNames(t *testing.T) {
 
 func TestSynonymsAreUnambiguous(t *testing.T) {
 	pod := func(name string, models ...engine.Model) state {
-		return state{pod: regions.Pod{Models: []regions.PodModel{{Name: regions.AnyModel}}}, server: Server{Engine: engine.Named(name), Models: models}}
+		return state{pod: core.Pod{Models: []core.PodModel{{Name: core.AnyModel}}}, server: Server{Engine: engine.Named(name), Models: models}}
 	}
-	sglang := func(base regions.ModelName) state {
+	sglang := func(base core.ModelName) state {
 		return pod(engine.SGLang, engine.Model{Name: base}, engine.Model{Name: base + ":sql", Base: base})
 	}
 	ollama := pod(engine.Ollama, engine.Model{Name: "m:latest"})
@@ -177,14 +177,14 @@ func TestSynonymsAreUnambiguous(t *testing.T) {
 
 func TestOllama(t *testing.T) {
 	pod := routes{"/v1/models": recorded(t, "ollama-models-empty.json"), "/api/version": recorded(t, "ollama-version.json")}
-	f := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort})
+	f := inspected(t, network{openaiPort: pod}, core.Pod{OpenAI: openaiPort})
 	if got := f.Server("p").Engine.Name; got != engine.Ollama {
 		t.Errorf("without models, it is taken for %q", got)
 	}
 	pod["/v1/models"] = recorded(t, "ollama-models.json")
 	f.round(t)
 	f.wantSights(t, "discovered", "acme/tuned:latest:ready smol:135m:ready smol:latest:ready")
-	want := map[regions.ModelName]regions.ModelName{"smol": "smol:latest", "acme/tuned": "acme/tuned:latest"}
+	want := map[core.ModelName]core.ModelName{"smol": "smol:latest", "acme/tuned": "acme/tuned:latest"}
 	if got := spellings(f.Catalog(nil, nil, &Catalog{})); !maps.Equal(got, want) {
 		t.Errorf("synonyms %v, want %v", got, want)
 	}
@@ -199,10 +199,10 @@ func TestOllama(t *testing.T) {
 }
 
 func TestCanaryMayWaitForAModelToLoad(t *testing.T) {
-	for owner, want := range map[string]regions.Sight{"library": 0, "vllm": regions.SawTimeout} {
+	for owner, want := range map[string]core.Sight{"library": 0, "vllm": core.SawTimeout} {
 		virtualtime.Test(t, func(t *testing.T) {
 			n := network{openaiPort: {"/v1/models": listOf(owner)}}
-			f := inspected(t, n, regions.Pod{OpenAI: openaiPort})
+			f := inspected(t, n, core.Pod{OpenAI: openaiPort})
 			n[openaiPort], f.requests = nil, 1
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
@@ -217,7 +217,7 @@ func TestOverloadSaysNothingAboutHealth(t *testing.T) {
 	for _, path := range []string{"/v1/models", "/health"} {
 		for _, status := range []string{"429", "529"} {
 			pod := routes{"/v1/models": listOf("vllm"), "/health": "200"}
-			f := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort})
+			f := inspected(t, network{openaiPort: pod}, core.Pod{OpenAI: openaiPort})
 			pod[path] = status
 			f.wantSights(t, path+" "+status, "m:nothing")
 		}
@@ -227,7 +227,7 @@ func TestOverloadSaysNothingAboutHealth(t *testing.T) {
 func TestLostHostTimesOutSoonerThanASlowServer(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		n := network{openaiPort: {"/v1/models": listOf("vllm")}}
-		f := inspected(t, n, regions.Pod{OpenAI: openaiPort})
+		f := inspected(t, n, core.Pod{OpenAI: openaiPort})
 		timesOutAfter := func(when string, want time.Duration) {
 			began := time.Now()
 			if f.wantSights(t, when, "m:timeout"); time.Since(began) != want {
@@ -245,7 +245,7 @@ func TestLostHostTimesOutSoonerThanASlowServer(t *testing.T) {
 }
 
 func TestEachMissingModelIsLogged(t *testing.T) {
-	f := inspected(t, network{openaiPort: {"/v1/models": listOf("vllm")}}, regions.Pod{OpenAI: openaiPort})
+	f := inspected(t, network{openaiPort: {"/v1/models": listOf("vllm")}}, core.Pod{OpenAI: openaiPort})
 	f.configure("m", "one", "two")
 	for range 2 {
 		f.wantSights(t, "configured", "m:ready one:not-ready two:not-ready")
@@ -256,11 +256,11 @@ func TestEachMissingModelIsLogged(t *testing.T) {
 }
 
 func TestOllamasWeightsAreComparedByDigest(t *testing.T) {
-	weightsOf := func(digest string) ([]listing.Weights, regions.Fingerprint) {
+	weightsOf := func(digest string) ([]listing.Weights, core.Fingerprint) {
 		f := inspected(t, network{openaiPort: {
 			"/v1/models": recorded(t, "ollama-models.json"), "/api/version": recorded(t, "ollama-version.json"),
 			"/api/tags": `200 {"models":[{"name":"smol:135m","digest":"0000"},{"name":"smol:latest","digest":"` + strings.Repeat(digest, 32) + `"}]}`,
-		}}, regions.Pod{OpenAI: openaiPort})
+		}}, core.Pod{OpenAI: openaiPort})
 		fingerprint, err := f.Fingerprint(t.Context(), openaiPort, "smol")
 		if err != nil {
 			t.Fatal(err)

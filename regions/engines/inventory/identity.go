@@ -12,22 +12,22 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
 )
 
 // Triton reports no ID of its process. But each of its ports shows how many requests each model has served, and for how
 // many microseconds they were queued, which no two servers have in common for long.
 
 // counters holds those two numbers for each model of a server.
-type counters map[regions.ModelName]modelCounters
+type counters map[core.ModelName]modelCounters
 
 type modelCounters struct{ served, queuedMicros int64 }
 
-func (c counters) add(name regions.ModelName, served, queuedNanos uint64) {
+func (c counters) add(name core.ModelName, served, queuedNanos uint64) {
 	c[name] = modelCounters{c[name].served + int64(served), c[name].queuedMicros + int64(queuedNanos/1000)}
 }
 
@@ -101,7 +101,7 @@ func readGRPCCounters(ctx context.Context, dial DialFunc, at netip.AddrPort) (co
 	c := counters{}
 	for _, m := range report.GetModelStats() {
 		stats := m.GetInferenceStats()
-		c.add(regions.ModelName(m.GetName()), stats.GetSuccess().GetCount(), stats.GetQueue().GetNs())
+		c.add(core.ModelName(m.GetName()), stats.GetSuccess().GetCount(), stats.GetQueue().GetNs())
 	}
 	return c, err
 }
@@ -119,7 +119,7 @@ func callWithoutFields(ctx context.Context, dial DialFunc, at netip.AddrPort, me
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return conn, nil },
 	}
 	transport.Protocols.SetUnencryptedHTTP2(true)
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+regions.HostHeader(at)+method, bytes.NewReader(prefix[:]))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+core.HostHeader(at)+method, bytes.NewReader(prefix[:]))
 	if err != nil {
 		return nil, err
 	}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/netip"
 
+	"github.com/rhumb-lb/rhumb/internal/formats/apipath"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/formats/apipath"
 )
 
 // inspectInfinity identifies Infinity without a prefix for its paths, which is its default. It returns the zero Server for

@@ -16,9 +16,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
@@ -42,11 +42,11 @@ type Server struct {
 	// weights is what the engine's description of itself says about them.
 	weights listing.Weights
 	// digests identify them by model, on an engine that has several.
-	digests map[regions.ModelName]string
+	digests map[core.ModelName]string
 	// index is the repository index of a KServe pod.
 	index repository
 	// versions holds the loaded versions of its models.
-	versions map[regions.ModelName][]int64
+	versions map[core.ModelName][]int64
 	// rejectsKey reports that the pod refused the agent's credential. Probes alone would miss this,
 	// because llama.cpp serves its health path and model list without authentication.
 	rejectsKey bool
@@ -62,7 +62,7 @@ type Server struct {
 func (s *Server) identified() bool { return s.KServe || s.Engine.Name != "" }
 
 // Inspect finds out what a pod runs, if that is due. Call it after each round of [Inventory.Check].
-func (inv *Inventory) Inspect(ctx context.Context, id regions.PodID) {
+func (inv *Inventory) Inspect(ctx context.Context, id core.PodID) {
 	e := inv.entry(id)
 	if e == nil {
 		return
@@ -259,7 +259,7 @@ func (inv *Inventory) hasKServe(ctx context.Context, last *state, liveness *byte
 	case statusOf(err) != 0:
 		return true, nil
 	default:
-		return sightOf(err) != regions.SawRefused || errors.Is(err, errHandshake), err
+		return sightOf(err) != core.SawRefused || errors.Is(err, errHandshake), err
 	}
 }
 
@@ -276,7 +276,7 @@ func (inv *Inventory) isOpenAICatchAll(ctx context.Context, last *state, status 
 		return true, nil
 	}
 	_, err := inv.readList(ctx, inv.client, last.pod.HTTP)
-	if sightOf(err) == regions.SawTimeout {
+	if sightOf(err) == core.SawTimeout {
 		return false, err
 	}
 	return err == nil, nil
@@ -284,7 +284,7 @@ func (inv *Inventory) isOpenAICatchAll(ctx context.Context, last *state, status 
 
 // findHealth returns e if the server implements its health path, and otherwise the first of e's candidates that
 // identifies itself at its own. If none does, or e is stated, findHealth returns e with an empty HealthPath.
-func (inv *Inventory) findHealth(ctx context.Context, pod *regions.Pod, e engine.Engine) (engine.Engine, error) {
+func (inv *Inventory) findHealth(ctx context.Context, pod *core.Pod, e engine.Engine) (engine.Engine, error) {
 	at := pod.OpenAI
 	if e.HealthPath != "" {
 		_, err := inv.get(ctx, at, e.HealthPath)
@@ -331,15 +331,15 @@ func (inv *Inventory) markAdapters(ctx context.Context, last *state, s *Server) 
 	listed := engine.Index(s.Models)
 	for i, m := range s.Models {
 		base, _, ok := strings.Cut(string(m.Name), infix)
-		mayBeAdapter := ok && listed[regions.ModelName(base)] != nil && m.Base == ""
+		mayBeAdapter := ok && listed[core.ModelName(base)] != nil && m.Base == ""
 		if mayBeAdapter && !inv.isSeparateModel(ctx, last, s, m.Name) {
-			s.Models[i].Base = regions.ModelName(base)
+			s.Models[i].Base = core.ModelName(base)
 		}
 	}
 }
 
 // isSeparateModel reports whether a name like an adapter's is that of a model on the pod's KServe port.
-func (inv *Inventory) isSeparateModel(ctx context.Context, last *state, s *Server, name regions.ModelName) bool {
+func (inv *Inventory) isSeparateModel(ctx context.Context, last *state, s *Server, name core.ModelName) bool {
 	switch known := last.served[name]; {
 	case !s.KServe:
 		return false
@@ -349,7 +349,7 @@ func (inv *Inventory) isSeparateModel(ctx context.Context, last *state, s *Serve
 		return known.Base == ""
 	default:
 		sight, _, _ := inv.client.ModelReady(ctx, last.pod.HTTP, name)
-		return sight == regions.SawReady
+		return sight == core.SawReady
 	}
 }
 
@@ -418,7 +418,7 @@ func unlessAbsent(err error) error {
 
 // requestError is a request's error with its health classification.
 type requestError struct {
-	sight regions.Sight
+	sight core.Sight
 	err   error
 }
 
@@ -444,14 +444,14 @@ func (inv *Inventory) getInto(ctx context.Context, c *triton.Client, at netip.Ad
 }
 
 // sightOf converts a request's error, which may be nil, to a health observation.
-func sightOf(err error) regions.Sight {
+func sightOf(err error) core.Sight {
 	if e, ok := errors.AsType[*requestError](err); ok {
 		return e.sight
 	}
 	if err != nil {
-		return regions.SawNotReady
+		return core.SawNotReady
 	}
-	return regions.SawReady
+	return core.SawReady
 }
 
 // statusOf returns the HTTP status in err, or 0.

@@ -19,8 +19,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/probetimeout"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/hitrate"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
@@ -47,14 +47,14 @@ type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 // Inventory inspects a set of pods. It is safe for concurrent use.
 type Inventory struct {
 	// OnCacheUse, if set before the first scrape, receives the growth of each pod's prefix cache counters.
-	OnCacheUse func(regions.ModelName, hitrate.Tokens)
+	OnCacheUse func(core.ModelName, hitrate.Tokens)
 	// OnRanks, if set before the first scrape, receives the result of [engine.Metrics.Ranks] for each scrape.
-	OnRanks func(regions.PodID, []capacity.Load)
+	OnRanks func(core.PodID, []capacity.Load)
 	// ExtraPaths, if set before the first round, returns the further paths that clients may request.
 	ExtraPaths func() []string
 
 	dial     DialFunc
-	requests func(regions.PodID) int
+	requests func(core.PodID) int
 	timeouts Timeouts
 	log      *slog.Logger
 	client   *triton.Client
@@ -68,7 +68,7 @@ type Inventory struct {
 
 	mu      sync.RWMutex // guards the following and every entry
 	entries []*entry
-	byID    map[regions.PodID]*entry
+	byID    map[core.PodID]*entry
 	byAddr  map[netip.AddrPort]*entry
 }
 
@@ -86,10 +86,10 @@ type entry struct {
 
 // state is what is known about a pod. Its slices are never modified.
 type state struct {
-	pod    regions.Pod // as discovered, with labeled addresses and the default ports that were found
+	pod    core.Pod // as discovered, with labeled addresses and the default ports that were found
 	server Server
 	served engine.ByName // of server.Models
-	ports  [regions.OpenAI + 1]portState
+	ports  [core.OpenAI + 1]portState
 	asleep bool // according to its last metrics
 	kept   *keptConns
 	survey survey
@@ -97,8 +97,8 @@ type state struct {
 	rankCount rankCount
 	contexts  slotContexts
 
-	cacheCounters *hitrate.Tokens                     // from its last metrics; nil before the first
-	gauges        map[regions.ModelName]engine.Gauges // from its last metrics, if those lag; never modified
+	cacheCounters *hitrate.Tokens                  // from its last metrics; nil before the first
+	gauges        map[core.ModelName]engine.Gauges // from its last metrics, if those lag; never modified
 
 	distance            probetimeout.Distance
 	indexDue            time.Time // see indexRest
@@ -118,7 +118,7 @@ type state struct {
 
 // New returns an empty inventory that connects to pods with dial. requests returns the number of requests that the
 // region's agents have on a pod.
-func New(dial DialFunc, requests func(regions.PodID) int, access Access, timeouts Timeouts, log *slog.Logger) *Inventory {
+func New(dial DialFunc, requests func(core.PodID) int, access Access, timeouts Timeouts, log *slog.Logger) *Inventory {
 	inv := &Inventory{
 		dial: dial, requests: requests, timeouts: timeouts, log: log, changed: make(chan struct{}, 1),
 		running: make(chan struct{}, maxInspections), checking: make(chan struct{}, maxChecks),
@@ -134,13 +134,13 @@ func (inv *Inventory) Changed() <-chan struct{} { return inv.changed }
 
 // SetPods replaces the set of pods. Findings are kept while a pod's ID and addresses stay the same. If its host name
 // has moved, its models are kept until it has been inspected again.
-func (inv *Inventory) SetPods(pods []regions.Pod) {
+func (inv *Inventory) SetPods(pods []core.Pod) {
 	inv.mu.Lock()
 	defer inv.mu.Unlock()
 	old := inv.byID
-	inv.entries, inv.byID = nil, map[regions.PodID]*entry{}
+	inv.entries, inv.byID = nil, map[core.PodID]*entry{}
 	for _, p := range pods {
-		p = regions.LabelPod(p)
+		p = core.LabelPod(p)
 		e := old[p.ID]
 		if e != nil && e.pod.FindPorts && p.FindPorts && e.pod.HTTP == p.HTTP {
 			p.GRPC, p.Metrics = e.pod.GRPC, e.pod.Metrics
@@ -155,13 +155,13 @@ func (inv *Inventory) SetPods(pods []regions.Pod) {
 }
 
 // isInspectedAlike reports whether the findings on one pod hold for the other.
-func isInspectedAlike(p, q *regions.Pod) bool {
+func isInspectedAlike(p, q *core.Pod) bool {
 	hasSamePorts := p.FindPorts == q.FindPorts && p.HTTP == q.HTTP && p.OpenAI == q.OpenAI && p.GRPC == q.GRPC
 	return hasSamePorts && p.Engine == q.Engine
 }
 
 // newEntry returns the entry of a pod. last is that of an earlier pod with its ID, or nil.
-func newEntry(p *regions.Pod, last *entry) *entry {
+func newEntry(p *core.Pod, last *entry) *entry {
 	e := &entry{state: state{kept: new(keptConns)}, problems: map[string]error{}}
 	if last != nil && hasSameURL(p, &last.pod) {
 		e.server, e.served, e.distance = last.server, last.served, last.distance
@@ -171,7 +171,7 @@ func newEntry(p *regions.Pod, last *entry) *entry {
 }
 
 // hasSameURL reports whether two pods have one host name, path and ports for HTTP.
-func hasSameURL(p, q *regions.Pod) bool {
+func hasSameURL(p, q *core.Pod) bool {
 	return p.Host != "" && p.Host == q.Host && p.Path == q.Path && p.HTTP.Port() == q.HTTP.Port() && p.OpenAI.Port() == q.OpenAI.Port()
 }
 
@@ -189,7 +189,7 @@ func (inv *Inventory) indexLocked() {
 }
 
 // Refresh makes an inspection due, for a pod that may have restarted.
-func (inv *Inventory) Refresh(id regions.PodID) {
+func (inv *Inventory) Refresh(id core.PodID) {
 	inv.mu.Lock()
 	defer inv.mu.Unlock()
 	if e := inv.byID[id]; e != nil {
@@ -198,7 +198,7 @@ func (inv *Inventory) Refresh(id regions.PodID) {
 }
 
 // Server returns the result of a pod's last successful inspection, or the zero Server.
-func (inv *Inventory) Server(id regions.PodID) Server {
+func (inv *Inventory) Server(id core.PodID) Server {
 	inv.mu.RLock()
 	defer inv.mu.RUnlock()
 	if e := inv.byID[id]; e != nil {
@@ -208,10 +208,10 @@ func (inv *Inventory) Server(id regions.PodID) Server {
 }
 
 // Pod returns a pod as it was discovered, with labeled addresses, or the zero Pod.
-func (inv *Inventory) Pod(id regions.PodID) regions.Pod { return inv.find(id).pod }
+func (inv *Inventory) Pod(id core.PodID) core.Pod { return inv.find(id).pod }
 
 // find returns a copy of a pod's state, or the zero state.
-func (inv *Inventory) find(id regions.PodID) state {
+func (inv *Inventory) find(id core.PodID) state {
 	if e := inv.entry(id); e != nil {
 		return inv.snapshot(e)
 	}
@@ -219,20 +219,20 @@ func (inv *Inventory) find(id regions.PodID) state {
 }
 
 // entry returns a pod's entry, or nil.
-func (inv *Inventory) entry(id regions.PodID) *entry {
+func (inv *Inventory) entry(id core.PodID) *entry {
 	inv.mu.RLock()
 	defer inv.mu.RUnlock()
 	return inv.byID[id]
 }
 
 // podAt returns the pod at addr, or the zero Pod.
-func (inv *Inventory) podAt(addr netip.AddrPort) regions.Pod {
+func (inv *Inventory) podAt(addr netip.AddrPort) core.Pod {
 	inv.mu.RLock()
 	defer inv.mu.RUnlock()
 	if e := inv.byAddr[addr]; e != nil {
 		return e.pod
 	}
-	return regions.Pod{}
+	return core.Pod{}
 }
 
 func (inv *Inventory) snapshot(e *entry) state {
@@ -278,7 +278,7 @@ func (inv *Inventory) report(e *entry, check string, err error) {
 }
 
 // Problem returns the error that best explains why a pod does not serve, or nil.
-func (inv *Inventory) Problem(id regions.PodID) error {
+func (inv *Inventory) Problem(id core.PodID) error {
 	inv.mu.RLock()
 	defer inv.mu.RUnlock()
 	e := inv.byID[id]

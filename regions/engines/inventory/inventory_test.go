@@ -19,9 +19,9 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
@@ -73,27 +73,27 @@ type fixture struct {
 	requests int // on the pod
 }
 
-func inspected(t *testing.T, n network, pod regions.Pod) *fixture {
+func inspected(t *testing.T, n network, pod core.Pod) *fixture {
 	f := &fixture{}
-	f.Inventory = New(n.dial, func(regions.PodID) int { return f.requests }, Access{}, Timeouts{400 * time.Millisecond, 2 * time.Second}, slog.New(slog.NewTextHandler(&f.logs, nil)))
-	pod.ID, pod.Models = "p", []regions.PodModel{{Name: regions.AnyModel}}
-	f.SetPods([]regions.Pod{pod})
+	f.Inventory = New(n.dial, func(core.PodID) int { return f.requests }, Access{}, Timeouts{400 * time.Millisecond, 2 * time.Second}, slog.New(slog.NewTextHandler(&f.logs, nil)))
+	pod.ID, pod.Models = "p", []core.PodModel{{Name: core.AnyModel}}
+	f.SetPods([]core.Pod{pod})
 	f.round(t)
 	return f
 }
 
-func (f *fixture) pod() *regions.Pod { return &f.Catalog(nil, nil, &Catalog{}).Pods[0] }
+func (f *fixture) pod() *core.Pod { return &f.Catalog(nil, nil, &Catalog{}).Pods[0] }
 
 // round checks the pod as if it were configured with the model m, and inspects it if that is due.
-func (f *fixture) round(t *testing.T) (sight regions.Sight) {
+func (f *fixture) round(t *testing.T) (sight core.Sight) {
 	pod := *f.pod()
-	pod.Models = []regions.PodModel{{Name: "m"}}
-	f.Check(t.Context(), pod, func(_ regions.ModelName, got regions.Sight) { sight = got })
+	pod.Models = []core.PodModel{{Name: "m"}}
+	f.Check(t.Context(), pod, func(_ core.ModelName, got core.Sight) { sight = got })
 	f.Inspect(t.Context(), pod.ID)
 	return sight
 }
 
-func (f *fixture) wantProbe(t *testing.T, when string, want regions.Sight) {
+func (f *fixture) wantProbe(t *testing.T, when string, want core.Sight) {
 	t.Helper()
 	f.entries[0].checked = time.Time{}
 	if got := f.round(t); got != want {
@@ -126,40 +126,40 @@ func TestDetection(t *testing.T) {
 		{"acme", "/api/version", engine.Ollama},
 		{"acme", "", engine.Generic},
 	} {
-		for _, pod := range []regions.Pod{{OpenAI: openaiPort}, {HTTP: openaiPort}, {HTTP: openaiPort, OpenAI: openaiPort}, {HTTP: httpPort, OpenAI: openaiPort}} {
+		for _, pod := range []core.Pod{{OpenAI: openaiPort}, {HTTP: openaiPort}, {HTTP: openaiPort, OpenAI: openaiPort}, {HTTP: httpPort, OpenAI: openaiPort}} {
 			n := network{openaiPort: {"/v1/models": listOf(tt.owner), tt.health: "200 " + healthy[tt.want]}}
 			f := inspected(t, n, pod)
 			e, p := f.Server("p").Engine, f.pod()
 			if e.Name != tt.want || e.HealthPath != tt.health || p.HTTP.IsValid() || p.OpenAI != openaiPort || p.Metrics.IsValid() != (engine.Named(tt.want).Metrics.Path != "") {
 				t.Errorf("%v: found %+v on %+v", tt, e, p)
 			}
-			f.wantProbe(t, tt.want, regions.SawReady)
+			f.wantProbe(t, tt.want, core.SawReady)
 			if n[openaiPort] = (routes{"/v1/models": listOf(tt.owner), tt.health: "500"}); tt.health != "" {
-				f.wantProbe(t, tt.want+" unhealthy", regions.SawNotReady)
+				f.wantProbe(t, tt.want+" unhealthy", core.SawNotReady)
 			}
 			n[openaiPort] = routes{"/v1/models": `200 {"data":[{"id":"other"}]}`, tt.health: "200"}
 			f.entries[0].listIsFresh = false // as after a restart
-			f.wantProbe(t, tt.want+" with another model", regions.SawNotReady)
+			f.wantProbe(t, tt.want+" with another model", core.SawNotReady)
 		}
 	}
 }
 
 func TestRepositoryIsDiscovered(t *testing.T) {
 	index := `200 [{"name":"m","state":"READY"},{"name":"m","state":"READY"},{"name":"unloaded"}]`
-	p := inspected(t, network{httpPort: {"/v2/health/live": "200", "/v2/repository/index": index}}, regions.Pod{HTTP: httpPort}).pod()
+	p := inspected(t, network{httpPort: {"/v2/health/live": "200", "/v2/repository/index": index}}, core.Pod{HTTP: httpPort}).pod()
 	if p.HTTP != httpPort || p.OpenAI.IsValid() || len(p.Models) != 1 || p.Models[0].Name != "m" {
 		t.Errorf("got %+v", p)
 	}
 }
 
 func TestSecondaryPorts(t *testing.T) {
-	pod := regions.Pod{HTTP: httpPort, GRPC: grpcPort, OpenAI: openaiPort}
-	for _, port := range []regions.Frontend{regions.GRPC, regions.OpenAI} {
+	pod := core.Pod{HTTP: httpPort, GRPC: grpcPort, OpenAI: openaiPort}
+	for _, port := range []core.Frontend{core.GRPC, core.OpenAI} {
 		virtualtime.Test(t, func(t *testing.T) {
 			n := network{httpPort: {"/v2/models/m/ready": "200"}, grpcPort: {}, openaiPort: {}}
 			n[pod.At(port)] = nil
 			f := inspected(t, n, pod)
-			if f.wantProbe(t, "never worked", regions.SawReady); f.pod().At(port).IsValid() {
+			if f.wantProbe(t, "never worked", core.SawReady); f.pod().At(port).IsValid() {
 				t.Errorf("%v is used although it has never worked", port)
 			}
 			n[pod.At(port)] = routes{}
@@ -167,15 +167,15 @@ func TestSecondaryPorts(t *testing.T) {
 				t.Errorf("%v is unused although it works", port)
 			}
 			n[pod.At(port)] = nil
-			f.wantProbe(t, "hung", regions.SawTimeout)
+			f.wantProbe(t, "hung", core.SawTimeout)
 			delete(n, pod.At(port))
-			f.wantProbe(t, "closed", regions.SawRefused)
+			f.wantProbe(t, "closed", core.SawRefused)
 		})
 	}
 }
 
 func TestRejectedKeyIsLoggedOnce(t *testing.T) {
-	f := inspected(t, network{openaiPort: {"/v1/models": "401 bad key hunter2"}}, regions.Pod{OpenAI: openaiPort})
+	f := inspected(t, network{openaiPort: {"/v1/models": "401 bad key hunter2"}}, core.Pod{OpenAI: openaiPort})
 	f.update(t.Context(), f.entries[0])
 	if logs := f.logs.String(); strings.Count(logs, "agent.upstream.credential_file") != 1 || strings.Contains(logs, "hunter2") {
 		t.Error(logs)
@@ -183,12 +183,12 @@ func TestRejectedKeyIsLoggedOnce(t *testing.T) {
 }
 
 func TestFingerprint(t *testing.T) {
-	of := func(from, to string) regions.Fingerprint {
+	of := func(from, to string) core.Fingerprint {
 		f := inspected(t, network{openaiPort: {
 			"/health":    "200",
 			"/v1/models": strings.Replace(`200 {"data":[{"id":"m","owned_by":"llamacpp","created":11,"root":"22","meta":{"n_ctx":33,"size":44}}]}`, from, to, 1),
 			"/props":     strings.Replace(`200 {"total_slots":55,"model_path":"66","chat_template":"77"}`, from, to, 1),
-		}}, regions.Pod{OpenAI: openaiPort})
+		}}, core.Pod{OpenAI: openaiPort})
 		got, err := f.Fingerprint(t.Context(), openaiPort, "m")
 		if err != nil {
 			t.Fatal(err)
@@ -208,7 +208,7 @@ func TestCheckWeights(t *testing.T) {
 		`{"backend":"vllm","parameters":{"model":{}}}`:                 true,
 		`{"backend":"tensorrtllm"}`:                                    true,
 	} {
-		f := inspected(t, network{httpPort: {"/v2/models/m/config": "200 " + config}}, regions.Pod{HTTP: httpPort})
+		f := inspected(t, network{httpPort: {"/v2/models/m/config": "200 " + config}}, core.Pod{HTTP: httpPort})
 		if err := f.CheckWeights(t.Context(), httpPort, "m"); (err == nil) != ok {
 			t.Errorf("%s: %v", config, err)
 		}
@@ -216,10 +216,10 @@ func TestCheckWeights(t *testing.T) {
 }
 
 func TestCanary(t *testing.T) {
-	for response, want := range map[string]regions.Sight{
-		`200 {"choices":[{}]}`: regions.SawReady, `200 {"error":"x"}`: regions.SawNotReady, "500": regions.SawNotReady, "429": 0, "503": 0, "529": 0, "404": 0, "501": 0,
+	for response, want := range map[string]core.Sight{
+		`200 {"choices":[{}]}`: core.SawReady, `200 {"error":"x"}`: core.SawNotReady, "500": core.SawNotReady, "429": 0, "503": 0, "529": 0, "404": 0, "501": 0,
 	} {
-		f := inspected(t, network{openaiPort: {"/v1/completions": response}}, regions.Pod{OpenAI: openaiPort})
+		f := inspected(t, network{openaiPort: {"/v1/completions": response}}, core.Pod{OpenAI: openaiPort})
 		if got, err := f.Canary(t.Context(), *f.pod(), "m", "hi"); got != want {
 			t.Errorf("%s: %v, %v", response, got, err)
 		}
@@ -230,21 +230,21 @@ func TestTritonAdapters(t *testing.T) {
 	f := inspected(t, network{
 		httpPort:   {"/v2/models/m_lora_merged/ready": "200"},
 		openaiPort: {"/v1/models": `200 {"data":[{"id":"m"},{"id":"m_bls"},{"id":"m_lora_sql"},{"id":"m_lora_merged"},{"id":"m+x"}]}`},
-	}, regions.Pod{HTTP: httpPort, OpenAI: openaiPort})
-	c := f.Catalog(map[regions.ModelName]regions.ModelName{"m+x": "m", "absent": "m"}, nil, &Catalog{})
+	}, core.Pod{HTTP: httpPort, OpenAI: openaiPort})
+	c := f.Catalog(map[core.ModelName]core.ModelName{"m+x": "m", "absent": "m"}, nil, &Catalog{})
 	if got, want := fmt.Sprint(c.Adapters, c.Pods[0].Models), "map[absent:{m []} m+x:{m [p]} m_lora_sql:{m [p]}] [{m 0} {m_bls 0} {m_lora_merged 0}]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
 func TestDiscoveryIsBounded(t *testing.T) {
-	s := state{pod: regions.Pod{Models: []regions.PodModel{{Name: regions.AnyModel}}}}
+	s := state{pod: core.Pod{Models: []core.PodModel{{Name: core.AnyModel}}}}
 	const models = roster.MaxNames/2 + 10
 	for i := range models {
-		name := regions.ModelName(fmt.Sprint("m", i))
+		name := core.ModelName(fmt.Sprint("m", i))
 		s.server.Models = append(s.server.Models, engine.Model{Name: name}, engine.Model{Name: "a" + name, Base: "m99"})
 	}
-	c := resolve([]state{s}, nil, map[regions.ModelName]bool{"am999": true})
+	c := resolve([]state{s}, nil, map[core.ModelName]bool{"am999": true})
 	if len(c.Pods[0].Models) != models || len(c.Adapters) != roster.MaxNames-models || !c.Discovered["am999"] {
 		t.Errorf("%d models and %d adapters; am999 kept: %v", len(c.Pods[0].Models), len(c.Adapters), c.Discovered["am999"])
 	}
@@ -258,7 +258,7 @@ func TestDiscoveryIsBounded(t *testing.T) {
 }
 
 func TestTLSPortsAndCustomHeader(t *testing.T) {
-	f := inspected(t, network{httpPort: {}, grpcPort: {}}, regions.Pod{HTTP: httpPort, GRPC: grpcPort})
+	f := inspected(t, network{httpPort: {}, grpcPort: {}}, core.Pod{HTTP: httpPort, GRPC: grpcPort})
 	access := Access{Credential: "k", Header: "admin", TLS: new(tls.Config), TLSPorts: []string{"grpc"}}
 	if access.encrypts(f.pod(), httpPort) || !access.encrypts(f.pod(), grpcPort) {
 		t.Error("want TLS on the gRPC port only")
@@ -272,20 +272,20 @@ func TestTLSPortsAndCustomHeader(t *testing.T) {
 
 func TestPodThatRejectsTheCredentialIsNotReady(t *testing.T) {
 	pod := routes{"/v1/models": listOf("llamacpp"), "/health": "200", "/props": "401"}
-	f := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort})
-	f.wantProbe(t, "without a credential", regions.SawReady)
+	f := inspected(t, network{openaiPort: pod}, core.Pod{OpenAI: openaiPort})
+	f.wantProbe(t, "without a credential", core.SawReady)
 	f.SetAccess(Access{Credential: "key"})
 	f.update(t.Context(), f.entries[0])
-	f.wantProbe(t, "with a rejected credential", regions.SawNotReady)
+	f.wantProbe(t, "with a rejected credential", core.SawNotReady)
 	pod["/props"] = "200 {}"
 	f.update(t.Context(), f.entries[0])
-	f.wantProbe(t, "with an accepted credential", regions.SawReady)
+	f.wantProbe(t, "with an accepted credential", core.SawReady)
 }
 
 func TestUnsupportedModelNameIsLoggedOnce(t *testing.T) {
 	for _, others := range []string{"", `{"id":"m"},`} {
 		n := network{openaiPort: {"/v1/models": `200 {"data":[` + others + `{"id":"smol (1).gguf"}]}`}}
-		f := inspected(t, n, regions.Pod{OpenAI: openaiPort})
+		f := inspected(t, n, core.Pod{OpenAI: openaiPort})
 		n[openaiPort]["/v1/models"] = `200 {"data":[{"id":"new"},{"id":"smol (1).gguf"}]}`
 		f.entries[0].listAsked = time.Time{}
 		f.round(t)
@@ -298,12 +298,12 @@ func TestUnsupportedModelNameIsLoggedOnce(t *testing.T) {
 func TestEngineGauges(t *testing.T) {
 	page := "200 vllm:num_requests_running{model_name=\"m\"} 40\nvllm:num_requests_waiting{model_name=\"m\"} 3\nvllm:kv_cache_usage_perc{model_name=\"m\"} 0.75\n"
 	n := network{openaiPort: {"/v1/models": `200 {"data":[{"id":"m","owned_by":"vllm"},{"id":"alias","owned_by":"vllm"}]}`, "/health": "200", "/metrics": page}}
-	f := inspected(t, n, regions.Pod{OpenAI: openaiPort})
+	f := inspected(t, n, core.Pod{OpenAI: openaiPort})
 	got, err := f.Metrics(t.Context(), f.pod().Metrics)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []regions.ModelName{"m", "alias"} {
+	for _, name := range []core.ModelName{"m", "alias"} {
 		m := got.Models[name]
 		if kv, _ := m.KV.Full(); m.Batch == nil || m.Batch.Active != 43 || m.Batch.Waiting != 3 || kv != 750 {
 			t.Errorf("%s: got %+v and KV utilization %d", name, m.Batch, kv)

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
 
@@ -24,7 +24,7 @@ import (
 type keptConns struct {
 	mu    sync.Mutex
 	stop  func() bool // cancels the closing by context; nil while no connections may be kept
-	conns [regions.OpenAI + 1]net.Conn
+	conns [core.OpenAI + 1]net.Conn
 }
 
 // open allows connections to be kept until ctx is done or close is called.
@@ -54,7 +54,7 @@ func (k *keptConns) close() {
 }
 
 // take removes a port's connection, which may be nil, and reports whether connections may be kept.
-func (k *keptConns) take(f regions.Frontend) (_ net.Conn, open bool) {
+func (k *keptConns) take(f core.Frontend) (_ net.Conn, open bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	conn := k.conns[f]
@@ -63,7 +63,7 @@ func (k *keptConns) take(f regions.Frontend) (_ net.Conn, open bool) {
 }
 
 // put keeps a connection, or closes it.
-func (k *keptConns) put(f regions.Frontend, conn net.Conn) {
+func (k *keptConns) put(f core.Frontend, conn net.Conn) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.stop == nil || k.conns[f] != nil {
@@ -80,7 +80,7 @@ var readers = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
 
 // onKept runs an exchange on the kept connection to a secondary port, and reports whether it succeeded. A port with
 // TLS has none, since only a handshake shows that its certificate is still good.
-func (inv *Inventory) onKept(ctx context.Context, s *state, f regions.Frontend, exchange exchangeFunc) bool {
+func (inv *Inventory) onKept(ctx context.Context, s *state, f core.Frontend, exchange exchangeFunc) bool {
 	at := s.pod.At(f)
 	if at == s.pod.Addr() || s.ports[f] == portUnused || inv.access.Load().encrypts(&s.pod, at) {
 		return false
@@ -112,7 +112,7 @@ func (inv *Inventory) onKept(ctx context.Context, s *state, f regions.Frontend, 
 
 // getKept sends a GET request on the kept connection to a pod's OpenAI port. The status is 0 if that fails.
 func (inv *Inventory) getKept(ctx context.Context, s *state, path string) (status int, body []byte) {
-	ok := inv.onKept(ctx, s, regions.OpenAI, func(w io.Writer, r *bufio.Reader, _ bool) (bool, error) {
+	ok := inv.onKept(ctx, s, core.OpenAI, func(w io.Writer, r *bufio.Reader, _ bool) (bool, error) {
 		res, text, err := inv.getOn(bufio.NewWriter(w), r, &url.URL{Host: s.pod.OpenAI.String(), Path: path})
 		if err != nil {
 			return false, err

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/loopback"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // port is a real server that counts its connections.
@@ -58,7 +58,7 @@ func (c countedConn) Close() error {
 }
 
 // threePorts returns an inventory of a pod with a KServe, a gRPC and an OpenAI port. cut breaks all its connections.
-func threePorts(t *testing.T) (f *fixture, ports [regions.OpenAI + 1]*port, cut func()) {
+func threePorts(t *testing.T) (f *fixture, ports [core.OpenAI + 1]*port, cut func()) {
 	byAddr := map[string]*port{}
 	for i := range ports {
 		ports[i] = startPort(t)
@@ -75,10 +75,10 @@ func threePorts(t *testing.T) (f *fixture, ports [regions.OpenAI + 1]*port, cut 
 		byAddr[addr].open.Add(1)
 		return countedConn{conn, byAddr[addr]}, nil
 	}
-	f = &fixture{Inventory: New(dial, func(regions.PodID) int { return 0 }, Access{}, Timeouts{time.Minute, time.Minute}, slog.New(slog.DiscardHandler))}
-	f.SetPods([]regions.Pod{{
-		ID: "p", Models: []regions.PodModel{{Name: "m"}},
-		HTTP: ports[regions.HTTP].addr(), GRPC: ports[regions.GRPC].addr(), OpenAI: ports[regions.OpenAI].addr(),
+	f = &fixture{Inventory: New(dial, func(core.PodID) int { return 0 }, Access{}, Timeouts{time.Minute, time.Minute}, slog.New(slog.DiscardHandler))}
+	f.SetPods([]core.Pod{{
+		ID: "p", Models: []core.PodModel{{Name: "m"}},
+		HTTP: ports[core.HTTP].addr(), GRPC: ports[core.GRPC].addr(), OpenAI: ports[core.OpenAI].addr(),
 	}})
 	return f, ports, func() {
 		for _, conn := range conns {
@@ -89,41 +89,41 @@ func threePorts(t *testing.T) (f *fixture, ports [regions.OpenAI + 1]*port, cut 
 
 func TestOnlySecondaryPortsKeepTheirConnections(t *testing.T) {
 	f, ports, _ := threePorts(t)
-	main, grpc, openai := ports[regions.HTTP], ports[regions.GRPC], ports[regions.OpenAI]
+	main, grpc, openai := ports[core.HTTP], ports[core.GRPC], ports[core.OpenAI]
 	for range 10 {
-		f.wantProbe(t, "healthy", regions.SawReady)
+		f.wantProbe(t, "healthy", core.SawReady)
 	}
 	if main.opened.Load() < 10 || main.open.Load() != 0 || grpc.opened.Load() != 1 || openai.opened.Load() != 1 {
 		t.Errorf("ten rounds opened %d KServe, %d gRPC and %d OpenAI connections", main.opened.Load(), grpc.opened.Load(), openai.opened.Load())
 	}
 	main.status.Store(http.StatusServiceUnavailable)
-	if f.wantProbe(t, "stopping", regions.SawNotReady); grpc.open.Load()+openai.open.Load() != 0 {
+	if f.wantProbe(t, "stopping", core.SawNotReady); grpc.open.Load()+openai.open.Load() != 0 {
 		t.Error("a stopping pod has open connections")
 	}
 
 	main.status.Store(http.StatusOK)
 	f.entries[0].checked = time.Time{}
 	ctx, remove := context.WithCancel(t.Context())
-	if f.Check(ctx, *f.pod(), func(regions.ModelName, regions.Sight) {}); grpc.open.Load()+openai.open.Load() != 2 {
+	if f.Check(ctx, *f.pod(), func(core.ModelName, core.Sight) {}); grpc.open.Load()+openai.open.Load() != 2 {
 		t.Error("a recovered pod keeps no connections")
 	}
 	remove()
-	regionstest.Eventually(t, time.Minute, func() bool { return grpc.open.Load()+openai.open.Load() == 0 }, "the closing of a removed pod's connections")
+	rhumbtest.Eventually(t, time.Minute, func() bool { return grpc.open.Load()+openai.open.Load() == 0 }, "the closing of a removed pod's connections")
 }
 
 func TestKeptConnectionHidesNoFailure(t *testing.T) {
-	for _, secondary := range []regions.Frontend{regions.GRPC, regions.OpenAI} {
+	for _, secondary := range []core.Frontend{core.GRPC, core.OpenAI} {
 		f, ports, cut := threePorts(t)
-		f.wantProbe(t, "healthy", regions.SawReady)
+		f.wantProbe(t, "healthy", core.SawReady)
 		cut()
-		f.wantProbe(t, "only the connections broke", regions.SawReady)
-		f.wantProbe(t, "connected again", regions.SawReady)
-		if secondary == regions.OpenAI {
+		f.wantProbe(t, "only the connections broke", core.SawReady)
+		f.wantProbe(t, "connected again", core.SawReady)
+		if secondary == core.OpenAI {
 			ports[secondary].status.Store(http.StatusInternalServerError)
-			f.wantProbe(t, "unhealthy", regions.SawNotReady)
+			f.wantProbe(t, "unhealthy", core.SawNotReady)
 		}
 		cut()
 		ports[secondary].Close()
-		f.wantProbe(t, "closed", regions.SawRefused)
+		f.wantProbe(t, "closed", core.SawRefused)
 	}
 }

@@ -6,12 +6,12 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
 // inspectGenerative identifies KServe's own server with a generative model. It returns the zero Server for any other.
-func (inv *Inventory) inspectGenerative(ctx context.Context, pod *regions.Pod) (Server, error) {
+func (inv *Inventory) inspectGenerative(ctx context.Context, pod *core.Pod) (Server, error) {
 	row := engine.Named(engine.KServe)
 	at, isStated := cmp.Or(pod.OpenAI, pod.HTTP), pod.Engine == engine.KServe
 	if mayBeDetected := pod.Engine == "" && at == pod.HTTP; !mayBeDetected && !isStated {

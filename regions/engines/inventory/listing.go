@@ -4,17 +4,17 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
 // withAdapterNames returns a copy of a pod's configured models, in which an adapter that is configured by its short
 // name has the name that selects it on the pod's engine.
-func (s *state) withAdapterNames(configured []regions.PodModel) []regions.PodModel {
+func (s *state) withAdapterNames(configured []core.PodModel) []core.PodModel {
 	isConfigured := namesOf(configured)
-	replaced := map[regions.ModelName]bool{}
-	var full []regions.PodModel
+	replaced := map[core.ModelName]bool{}
+	var full []core.PodModel
 	for _, m := range s.server.Models {
 		short := s.server.Engine.ShortName(m)
 		if m.Base == "" || !isConfigured[short] {
@@ -22,15 +22,15 @@ func (s *state) withAdapterNames(configured []regions.PodModel) []regions.PodMod
 		}
 		replaced[short] = true
 		if !isConfigured[m.Name] {
-			full = append(full, regions.PodModel{Name: m.Name})
+			full = append(full, core.PodModel{Name: m.Name})
 		}
 	}
-	models := slices.DeleteFunc(slices.Clone(configured), func(c regions.PodModel) bool { return replaced[c.Name] })
+	models := slices.DeleteFunc(slices.Clone(configured), func(c core.PodModel) bool { return replaced[c.Name] })
 	return append(models, full...)
 }
 
 // describe adds the models that one pod has to c.Described.
-func (c *Catalog) describe(server *Server, served engine.ByName, pod regions.Pod) {
+func (c *Catalog) describe(server *Server, served engine.ByName, pod core.Pod) {
 	apis := apisOf(server, pod)
 	for _, configured := range pod.Models {
 		name := configured.Name
@@ -39,7 +39,7 @@ func (c *Catalog) describe(server *Server, served engine.ByName, pod regions.Pod
 			continue
 		}
 		found := listing.Model{Name: name, APIs: apis, Details: m.Details, NeedsMaxTokens: server.Engine.NeedsMaxTokens}
-		found.Contexts = []int64{c.Contexts[regions.Seat{Pod: pod.ID, Model: cmp.Or(m.Base, name)}]}
+		found.Contexts = []int64{c.Contexts[core.Seat{Pod: pod.ID, Model: cmp.Or(m.Base, name)}]}
 		if versions := server.versions[name]; versions != nil {
 			found.Versions = slices.Sorted(slices.Values(versions))
 		} else if server.KServe {
@@ -64,8 +64,8 @@ func weightsIn(info engine.Info) listing.Weights {
 }
 
 // apisOf returns [listing.Model.APIs] for a pod.
-func apisOf(server *Server, pod regions.Pod) (apis []string) {
-	for _, port := range [...]regions.Frontend{regions.HTTP, regions.GRPC, regions.OpenAI} {
+func apisOf(server *Server, pod core.Pod) (apis []string) {
+	for _, port := range [...]core.Frontend{core.HTTP, core.GRPC, core.OpenAI} {
 		if pod.At(port).IsValid() {
 			apis = append(apis, port.String())
 		}

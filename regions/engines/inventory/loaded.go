@@ -4,12 +4,12 @@ import (
 	"context"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Loaded returns the models that a pod has in memory, under each name that a pool may have for them. known is false if
 // the pod does not say.
-func (inv *Inventory) Loaded(ctx context.Context, pod regions.PodID) (models []regions.ModelName, known bool) {
+func (inv *Inventory) Loaded(ctx context.Context, pod core.PodID) (models []core.ModelName, known bool) {
 	s := inv.find(pod)
 	e, at := &s.server.Engine, s.addresses().OpenAI
 	if e.LoadedPath == "" {

@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestLoading(t *testing.T) {
 	now := time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
-	down := &entry{state: state{pod: regions.Pod{Models: []regions.PodModel{{Name: regions.AnyModel}}}}}
+	down := &entry{state: state{pod: core.Pod{Models: []core.PodModel{{Name: core.AnyModel}}}}}
 	ready := &entry{state: state{pod: down.pod, server: Server{KServe: true}}}
 	unready := func(since time.Duration) *entry {
 		e := &entry{state: down.state}

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
@@ -23,7 +23,7 @@ type slowPod struct {
 	mu     sync.Mutex
 	pages  network
 	calls  int
-	sights []regions.Sight // of the model m, without the inconclusive
+	sights []core.Sight // of the model m, without the inconclusive
 }
 
 // slowConn delays the response to the slow path.
@@ -75,7 +75,7 @@ func (p *slowPod) dial(ctx context.Context, network, addr string) (net.Conn, err
 }
 
 // run probes the pod until the test ends.
-func (p *slowPod) run(t *testing.T, pod regions.Pod) {
+func (p *slowPod) run(t *testing.T, pod core.Pod) {
 	p.fixture = inspected(t, network{}, pod)
 	p.Inventory.dial = p.dial
 	var all sync.WaitGroup
@@ -89,7 +89,7 @@ func (p *slowPod) run(t *testing.T, pod regions.Pod) {
 	all.Go(func() {
 		defer close(ended)
 		for t.Context().Err() == nil {
-			p.Check(t.Context(), *p.pod(), func(name regions.ModelName, sight regions.Sight) {
+			p.Check(t.Context(), *p.pod(), func(name core.ModelName, sight core.Sight) {
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				if name == "m" && sight != 0 {
@@ -106,14 +106,14 @@ func (p *slowPod) run(t *testing.T, pod regions.Pod) {
 }
 
 // watch lets time pass, and returns how often each result was seen and the slow path was requested.
-func (p *slowPod) watch(d time.Duration) (sights map[regions.Sight]int, calls int) {
+func (p *slowPod) watch(d time.Duration) (sights map[core.Sight]int, calls int) {
 	p.mu.Lock()
 	p.sights, p.calls = nil, 0
 	p.mu.Unlock()
 	<-time.After(d)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	sights = map[regions.Sight]int{}
+	sights = map[core.Sight]int{}
 	for _, sight := range p.sights {
 		sights[sight]++
 	}
@@ -145,35 +145,35 @@ func TestSlowListKeepsAPodInUse(t *testing.T) {
 		return n
 	}
 	for name, c := range map[string]struct {
-		pod   regions.Pod
+		pod   core.Pod
 		path  string
 		pages func(model string) network
 	}{
-		"Triton":                  {regions.Pod{HTTP: httpPort}, index, triton},
-		"Triton's frontend":       {regions.Pod{HTTP: httpPort, OpenAI: openaiPort}, engine.ModelsPath, triton},
-		"vLLM":                    {regions.Pod{HTTP: httpPort}, engine.ModelsPath, openAI("vllm")},
-		"vLLM at its OpenAI port": {regions.Pod{OpenAI: httpPort}, engine.ModelsPath, openAI("vllm")},
-		"an unknown server":       {regions.Pod{HTTP: httpPort}, engine.ModelsPath, openAI("acme")},
-		"LM Studio":               {regions.Pod{HTTP: httpPort}, engine.ModelsPath, catchAll},
+		"Triton":                  {core.Pod{HTTP: httpPort}, index, triton},
+		"Triton's frontend":       {core.Pod{HTTP: httpPort, OpenAI: openaiPort}, engine.ModelsPath, triton},
+		"vLLM":                    {core.Pod{HTTP: httpPort}, engine.ModelsPath, openAI("vllm")},
+		"vLLM at its OpenAI port": {core.Pod{OpenAI: httpPort}, engine.ModelsPath, openAI("vllm")},
+		"an unknown server":       {core.Pod{HTTP: httpPort}, engine.ModelsPath, openAI("acme")},
+		"LM Studio":               {core.Pod{HTTP: httpPort}, engine.ModelsPath, catchAll},
 	} {
 		for _, takes := range []time.Duration{time.Second, 2500 * time.Millisecond, 4 * time.Second, 40 * time.Second} {
 			t.Run(fmt.Sprint(name, " ", takes), func(t *testing.T) {
 				virtualtime.Test(t, func(t *testing.T) {
 					p := &slowPod{path: c.path, takes: takes, pages: c.pages("m")}
 					p.run(t, c.pod)
-					if sights, _ := p.watch(takes + 15*time.Second); sights[regions.SawReady] == 0 || sights[regions.SawTimeout] > 1 {
+					if sights, _ := p.watch(takes + 15*time.Second); sights[core.SawReady] == 0 || sights[core.SawTimeout] > 1 {
 						t.Fatalf("at first, saw %v", sights)
 					}
 					const span = 4 * time.Minute
 					sights, calls := p.watch(span)
-					if len(sights) != 1 || sights[regions.SawReady] < int(span/time.Second) {
+					if len(sights) != 1 || sights[core.SawReady] < int(span/time.Second) {
 						t.Errorf("saw %v", sights)
 					}
 					if most := 2 + int(span/min(restFactor*takes, maxRest)); calls > most {
 						t.Errorf("%d slow calls, want at most %d", calls, most)
 					}
 					p.serve(network{httpPort: nil, openaiPort: nil})
-					if sights, _ := p.watch(6 * time.Second); sights[regions.SawTimeout] < 2 {
+					if sights, _ := p.watch(6 * time.Second); sights[core.SawTimeout] < 2 {
 						t.Errorf("hung, saw %v", sights)
 					}
 					p.serve(c.pages("other"))
@@ -189,14 +189,14 @@ func TestSlowListKeepsAPodInUse(t *testing.T) {
 func TestRestartedPodWaitsForItsSlowList(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		p := &slowPod{path: engine.ModelsPath, takes: 4 * time.Second, pages: network{httpPort: {engine.ModelsPath: listOf("llamacpp"), "/health": "200"}}}
-		p.run(t, regions.Pod{HTTP: httpPort})
-		if sights, _ := p.watch(20 * time.Second); sights[regions.SawReady] == 0 {
+		p.run(t, core.Pod{HTTP: httpPort})
+		if sights, _ := p.watch(20 * time.Second); sights[core.SawReady] == 0 {
 			t.Fatalf("saw %v", sights)
 		}
 		p.serve(network{})
 		p.watch(time.Second)
 		p.serve(network{httpPort: {engine.ModelsPath: strings.Replace(listOf("llamacpp"), `"m"`, `"other"`, 1), "/health": "200"}})
-		if sights, _ := p.watch(20 * time.Second); sights[regions.SawReady] > 0 {
+		if sights, _ := p.watch(20 * time.Second); sights[core.SawReady] > 0 {
 			t.Errorf("for the old model, saw %v", sights)
 		}
 		p.wantModels(t, "restarted", "[{other 0}] map[]")
@@ -206,9 +206,9 @@ func TestRestartedPodWaitsForItsSlowList(t *testing.T) {
 func TestSlowDescriptionKeepsAPodInUse(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		p := &slowPod{path: "/props", takes: time.Minute, pages: network{httpPort: {engine.ModelsPath: listOf("llamacpp"), "/health": "200", "/props": "200 {}"}}}
-		p.run(t, regions.Pod{OpenAI: httpPort})
+		p.run(t, core.Pod{OpenAI: httpPort})
 		p.watch(15 * time.Second)
-		if sights, _ := p.watch(time.Minute); len(sights) != 1 || sights[regions.SawReady] == 0 {
+		if sights, _ := p.watch(time.Minute); len(sights) != 1 || sights[core.SawReady] == 0 {
 			t.Errorf("saw %v", sights)
 		}
 	})
@@ -218,13 +218,13 @@ func TestHealthCheckThatWaitsForABatchFailsOnlyAnIdlePod(t *testing.T) {
 	for requests, isOut := range map[int]bool{0: true, 2: false} {
 		virtualtime.Test(t, func(t *testing.T) {
 			p := &slowPod{path: "/health", pages: network{httpPort: {"/health": "200", "/embed": "422"}}}
-			p.fixture = inspected(t, p.pages, regions.Pod{OpenAI: httpPort})
+			p.fixture = inspected(t, p.pages, core.Pod{OpenAI: httpPort})
 			p.Inventory.dial, p.requests = p.dial, requests
-			p.wantProbe(t, "quick", regions.SawReady)
+			p.wantProbe(t, "quick", core.SawReady)
 			p.takes = 10 * time.Second
 			<-time.After(busyListEvery)
-			p.wantProbe(t, "slow", regions.SawTimeout)
-			if got := p.round(t); (got == regions.SawTimeout) != isOut {
+			p.wantProbe(t, "slow", core.SawTimeout)
+			if got := p.round(t); (got == core.SawTimeout) != isOut {
 				t.Errorf("with %d requests, the next round saw %v", requests, got)
 			}
 		})

@@ -11,11 +11,11 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/transport/grpcunary"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
-	"github.com/rhumb-lb/rhumb/regions/transport/grpcunary"
 )
 
 // portState is the history of a secondary port: the gRPC port, or the OpenAI
@@ -43,9 +43,9 @@ func (inv *Inventory) portsAreDue(e *entry) bool {
 }
 
 // checkPorts checks a pod's secondary ports.
-func (inv *Inventory) checkPorts(ctx context.Context, e *entry, pod regions.Pod) regions.Sight {
+func (inv *Inventory) checkPorts(ctx context.Context, e *entry, pod core.Pod) core.Sight {
 	s := inv.snapshot(e)
-	for _, f := range [...]regions.Frontend{regions.GRPC, regions.OpenAI} {
+	for _, f := range [...]core.Frontend{core.GRPC, core.OpenAI} {
 		if !pod.At(f).IsValid() || pod.At(f) == pod.Addr() || s.ports[f] == portUnused {
 			continue
 		}
@@ -57,17 +57,17 @@ func (inv *Inventory) checkPorts(ctx context.Context, e *entry, pod regions.Pod)
 			return sightOf(err)
 		}
 		if ctx.Err() != nil {
-			return regions.SawReady // a port that never worked timed out; the next probe skips it
+			return core.SawReady // a port that never worked timed out; the next probe skips it
 		}
 	}
 	inv.mu.Lock()
 	defer inv.mu.Unlock()
 	e.checked = time.Now()
-	return regions.SawReady
+	return core.SawReady
 }
 
 // recordPort records the result of a ping and returns the port's new state.
-func (inv *Inventory) recordPort(e *entry, f regions.Frontend, err error) portState {
+func (inv *Inventory) recordPort(e *entry, f core.Frontend, err error) portState {
 	inv.report(e, f.String()+" port", err)
 	inv.mu.Lock()
 	defer inv.mu.Unlock()
@@ -98,8 +98,8 @@ func (inv *Inventory) reopen(ctx context.Context, e *entry) {
 		}
 		s := inv.snapshot(e)
 		ctx, cancel := inv.withTimeout(ctx, s.pod.Addr(), inspectTimeout, 1)
-		if inv.ping(ctx, &s, regions.Frontend(f)) == nil {
-			inv.recordPort(e, regions.Frontend(f), nil)
+		if inv.ping(ctx, &s, core.Frontend(f)) == nil {
+			inv.recordPort(e, core.Frontend(f), nil)
 		}
 		cancel()
 	}
@@ -107,8 +107,8 @@ func (inv *Inventory) reopen(ctx context.Context, e *entry) {
 
 // ping checks that a secondary port responds. A 4xx status counts as a response: Triton's OpenAI
 // frontend returns one while any model on the pod is loading.
-func (inv *Inventory) ping(ctx context.Context, s *state, f regions.Frontend) error {
-	if f == regions.GRPC {
+func (inv *Inventory) ping(ctx context.Context, s *state, f core.Frontend) error {
+	if f == core.GRPC {
 		settings := func(w io.Writer, r *bufio.Reader, isNew bool) (bool, error) {
 			return true, grpcunary.ExchangeSettings(w, r, isNew)
 		}
@@ -134,7 +134,7 @@ func (inv *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
 	const frameType = 3 // offset in a frame header
 	conn, err := inv.Dial(ctx, "tcp", at.String())
 	if err != nil {
-		return &requestError{transportSight(ctx, err, regions.SawRefused), err}
+		return &requestError{transportSight(ctx, err, core.SawRefused), err}
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
@@ -143,22 +143,22 @@ func (inv *Inventory) pingGRPC(ctx context.Context, at netip.AddrPort) error {
 		_, err = io.ReadFull(conn, header[:])
 	}
 	if err != nil {
-		return &requestError{transportSight(ctx, err, regions.SawClosed), err}
+		return &requestError{transportSight(ctx, err, core.SawClosed), err}
 	}
 	if header[frameType] != grpcunary.EmptySettings[frameType] {
-		return fmt.Errorf("%s does not speak HTTP/2", regions.PlainAddr(at))
+		return fmt.Errorf("%s does not speak HTTP/2", core.PlainAddr(at))
 	}
 	return nil
 }
 
 // transportSight converts the error of a network operation to a health observation. It returns
 // failed for any error other than a timeout, a cancellation or a lack of local resources.
-func transportSight(ctx context.Context, err error, failed regions.Sight) regions.Sight {
+func transportSight(ctx context.Context, err error, failed core.Sight) core.Sight {
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled), link.Scarce(err):
 		return 0
 	case link.TimedOut(err):
-		return regions.SawTimeout
+		return core.SawTimeout
 	default:
 		return failed
 	}

@@ -7,27 +7,27 @@ import (
 	"fmt"
 	"net/url"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Probe sends an operator's test request to a pod, and returns the response's body. A pod without OpenAI's API gets a
 // canary instead.
 func (inv *Inventory) Probe(ctx context.Context, p backends.Probe) (body []byte, reply backends.Reply) {
-	s := inv.find(regions.PodID(p.Pod))
+	s := inv.find(core.PodID(p.Pod))
 	pod := s.addresses()
 	err := s.canaryHarm(inv.requests(pod.ID))
 	switch {
 	case errors.Is(err, errCanaryInterrupts):
-	case pod.HTTP.IsValid() && inv.takesOnlyTensors(ctx, &s, regions.ModelName(p.Model)):
+	case pod.HTTP.IsValid() && inv.takesOnlyTensors(ctx, &s, core.ModelName(p.Model)):
 		return nil, backends.Reply{Untested: backends.UntestedTensors}
 	case pod.OpenAI.IsValid():
-		p.Model = string(s.ownName(regions.ModelName(p.Model)))
+		p.Model = string(s.ownName(core.ModelName(p.Model)))
 		contentType, request := p.Request()
 		body, err = inv.client.Post(ctx, pod.OpenAI, s.server.Engine.PathOf(p.Path), contentType, request)
 	case pod.HTTP.IsValid():
-		var sight regions.Sight
-		if sight, err = inv.Canary(ctx, pod, regions.ModelName(p.Model), backends.Prompt); sight == 0 {
+		var sight core.Sight
+		if sight, err = inv.Canary(ctx, pod, core.ModelName(p.Model), backends.Prompt); sight == 0 {
 			return nil, backends.Reply{Untested: fmt.Sprintf("the model was not run (%v)", err)}
 		}
 	default:
@@ -45,7 +45,7 @@ func (inv *Inventory) Probe(ctx context.Context, p backends.Probe) (body []byte,
 }
 
 // takesOnlyTensors reports whether the metadata of a model on a KServe pod shows that.
-func (inv *Inventory) takesOnlyTensors(ctx context.Context, s *state, model regions.ModelName) bool {
+func (inv *Inventory) takesOnlyTensors(ctx context.Context, s *state, model core.ModelName) bool {
 	metadata, err := inv.get(ctx, s.pod.HTTP, "/v2/models/"+url.PathEscape(string(s.kserveName(model))))
 	return err == nil && backends.TakesOnlyTensors(metadata)
 }

@@ -12,7 +12,7 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
@@ -42,11 +42,11 @@ func (inv *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Me
 	inv.updateAt(at, func(s *state) { s.asleep, s.survey.slots = gauges.Asleep, gauges.Slots })
 	models := gauges.Models
 	if parseErr != nil {
-		return triton.Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", regions.PlainAddr(at), parseErr)
+		return triton.Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", core.PlainAddr(at), parseErr)
 	}
 	if len(models) == 0 && (err != nil || e.Metrics.ModelLabel == "" || e.Router == nil) { // a router's series begin with a model's first request
 		inv.noticeRouter(&s, at, page)
-		err = cmp.Or(err, fmt.Errorf("pod %s does not export %s", regions.PlainAddr(at), e.Metrics.Running))
+		err = cmp.Or(err, fmt.Errorf("pod %s does not export %s", core.PlainAddr(at), e.Metrics.Running))
 		return triton.Metrics{}, fmt.Errorf("%w; start %s with its metrics enabled, or a full pod is detected only by late first tokens", err, e.Name)
 	}
 	if e.Metrics.Lagging {
@@ -63,7 +63,7 @@ func (inv *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Me
 	if ranks := inv.reportRanks(ctx, at, &s, &gauges); len(ranks) > len(gauges.RankLoads) {
 		gauges.CacheTokens = gauges.CacheTokens * int64(len(ranks)) / int64(len(gauges.RankLoads))
 	}
-	out := triton.Metrics{Models: map[regions.ModelName]triton.ModelMetrics{}}
+	out := triton.Metrics{Models: map[core.ModelName]triton.ModelMetrics{}}
 	for name, g := range models {
 		if e.Router != nil {
 			g = e.Router.Load(g, &gauges, s.survey.workers[name].Count)
@@ -89,7 +89,7 @@ func (inv *Inventory) Metrics(ctx context.Context, at netip.AddrPort) (triton.Me
 }
 
 // withoutAbandoned limits gauges that have not moved since the last scrape to the requests that agents have on the pod.
-func (inv *Inventory) withoutAbandoned(at netip.AddrPort, last *state, gauges map[regions.ModelName]engine.Gauges) map[regions.ModelName]engine.Gauges {
+func (inv *Inventory) withoutAbandoned(at netip.AddrPort, last *state, gauges map[core.ModelName]engine.Gauges) map[core.ModelName]engine.Gauges {
 	inv.updateAt(at, func(s *state) { s.gauges = gauges })
 	current := maps.Clone(gauges)
 	for name, g := range gauges {
@@ -102,7 +102,7 @@ func (inv *Inventory) withoutAbandoned(at netip.AddrPort, last *state, gauges ma
 
 // Fingerprint identifies a model on the pod at the given address. It uses nothing older than the pod's last model
 // list, because the pod may just have restarted.
-func (inv *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error) {
+func (inv *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model core.ModelName) (core.Fingerprint, error) {
 	ctx, cancel := inv.withTimeout(ctx, at, queryTimeout, requestsPerCheck)
 	defer cancel()
 	s := inv.at(at)
@@ -111,7 +111,7 @@ func (inv *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model 
 	}
 	m, listed := s.server.Engine.Find(s.listed, s.ownName(model))
 	if !listed {
-		return regions.Fingerprint{}, fmt.Errorf("pod %s does not list model %q", regions.PlainAddr(at), model)
+		return core.Fingerprint{}, fmt.Errorf("pod %s does not list model %q", core.PlainAddr(at), model)
 	}
 	e := s.list.Engine
 	if !s.infoIsFresh {
@@ -121,7 +121,7 @@ func (inv *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model 
 			s.info, err = inv.info(ctx, at, e.OldInfoPath)
 		}
 		if unlessAbsent(err) != nil {
-			return regions.Fingerprint{}, err
+			return core.Fingerprint{}, err
 		}
 		inv.updateAt(at, func(known *state) { known.info, known.infoIsFresh = s.info, true })
 	}
@@ -131,7 +131,7 @@ func (inv *Inventory) Fingerprint(ctx context.Context, at netip.AddrPort, model 
 // CheckWeights returns an error if a Triton model's fingerprint does not identify its weights. The
 // vLLM backend reads the name of the weights from model.json, which no API exposes, so the model
 // configuration must also name them in a "model" parameter.
-func (inv *Inventory) CheckWeights(ctx context.Context, at netip.AddrPort, model regions.ModelName) error {
+func (inv *Inventory) CheckWeights(ctx context.Context, at netip.AddrPort, model core.ModelName) error {
 	ctx, cancel := inv.withTimeout(ctx, at, queryTimeout, requestsPerCheck)
 	defer cancel()
 	s := inv.at(at)
@@ -157,7 +157,7 @@ func (inv *Inventory) CheckWeights(ctx context.Context, at netip.AddrPort, model
 
 // Canary makes a pod generate one token. Its results are those of [triton.Client.Canary]. A canary that could
 // harm the pod is not sent, and is inconclusive.
-func (inv *Inventory) Canary(ctx context.Context, pod regions.Pod, model regions.ModelName, text string) (regions.Sight, error) {
+func (inv *Inventory) Canary(ctx context.Context, pod core.Pod, model core.ModelName, text string) (core.Sight, error) {
 	s := inv.find(pod.ID)
 	if pod.HTTP.IsValid() {
 		sight, _, err := inv.client.Canary(ctx, pod.HTTP, s.kserveName(model), text)
@@ -176,7 +176,7 @@ func (inv *Inventory) Canary(ctx context.Context, pod regions.Pod, model regions
 		return 0, err // the model does not generate text, or the server limits its rate
 	case status == http.StatusServiceUnavailable, status == engine.StatusOverloaded:
 		return 0, err // the server is full; if it is down, its health checks tell
-	case sight == regions.SawTimeout && s.server.Engine.LoadsOnDemand:
+	case sight == core.SawTimeout && s.server.Engine.LoadsOnDemand:
 		return 0, err
 	case err != nil:
 		return sight, err
@@ -185,7 +185,7 @@ func (inv *Inventory) Canary(ctx context.Context, pod regions.Pod, model regions
 		Choices []json.RawMessage `json:"choices"`
 	}
 	if json.Unmarshal(body, &response) != nil || len(response.Choices) == 0 {
-		return regions.SawNotReady, fmt.Errorf("pod %s returned a completion without choices", regions.PlainAddr(pod.OpenAI))
+		return core.SawNotReady, fmt.Errorf("pod %s returned a completion without choices", core.PlainAddr(pod.OpenAI))
 	}
-	return regions.SawReady, nil
+	return core.SawReady, nil
 }

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // This file asks a KServe port which models are ready.
@@ -43,18 +43,18 @@ type readiness struct {
 	inv    *Inventory
 	e      *entry
 	at     netip.AddrPort
-	report func(regions.ModelName, regions.Sight)
+	report func(core.ModelName, core.Sight)
 	// isCrowded means that the pod has too many models to ask about each while it does not respond.
 	isCrowded bool
-	down      regions.Sight // how such a pod has failed to respond, or 0
+	down      core.Sight // how such a pod has failed to respond, or 0
 
 	mu             sync.Mutex
-	passed, failed []regions.ModelName
+	passed, failed []core.ModelName
 }
 
 // checkKServe reports the models that are not ready, and returns the others. Ready models take turns to be asked about,
 // but if one of them fails, all are.
-func (inv *Inventory) checkKServe(ctx context.Context, e *entry, pod regions.Pod, report func(regions.ModelName, regions.Sight)) []regions.ModelName {
+func (inv *Inventory) checkKServe(ctx context.Context, e *entry, pod core.Pod, report func(core.ModelName, core.Sight)) []core.ModelName {
 	inv.mu.RLock()
 	last, index := e.turns, e.server.index
 	inv.mu.RUnlock()
@@ -65,7 +65,7 @@ func (inv *Inventory) checkKServe(ctx context.Context, e *entry, pod regions.Pod
 		p.ready = r.ask(ctx, p.ready)
 	}
 	for _, name := range p.unloaded {
-		report(name, regions.SawNotReady)
+		report(name, core.SawNotReady)
 	}
 	next := turns{ready: slices.Concat(p.ready, r.passed), failed: slices.Concat(postponed, p.unloaded, r.failed)}
 	inv.mu.Lock()
@@ -75,13 +75,13 @@ func (inv *Inventory) checkKServe(ctx context.Context, e *entry, pod regions.Pod
 }
 
 // record notes a model's result, and reports it unless the model is ready.
-func (r *readiness) record(name regions.ModelName, sight regions.Sight) {
-	if sight != regions.SawReady {
+func (r *readiness) record(name core.ModelName, sight core.Sight) {
+	if sight != core.SawReady {
 		r.report(name, sight)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if sight == regions.SawReady {
+	if sight == core.SawReady {
 		r.passed = append(r.passed, name)
 	} else {
 		r.failed = append(r.failed, name)
@@ -89,7 +89,7 @@ func (r *readiness) record(name regions.ModelName, sight regions.Sight) {
 }
 
 // ask records the results for the models, and returns those that must wait for another round.
-func (r *readiness) ask(ctx context.Context, names []regions.ModelName) (postponed []regions.ModelName) {
+func (r *readiness) ask(ctx context.Context, names []core.ModelName) (postponed []core.ModelName) {
 	if len(names) > maxSeparate && r.down == 0 {
 		names = names[r.askOnOneConnection(ctx, names):]
 	}
@@ -116,10 +116,10 @@ func (r *readiness) ask(ctx context.Context, names []regions.ModelName) (postpon
 }
 
 // askWithLiveness is askSeparately. It returns the way in which the server as a whole fails to respond, or 0.
-func (r *readiness) askWithLiveness(ctx context.Context, names []regions.ModelName) (down regions.Sight) {
+func (r *readiness) askWithLiveness(ctx context.Context, names []core.ModelName) (down core.Sight) {
 	var live sync.WaitGroup
 	live.Go(func() {
-		down = r.inv.within(ctx, r.at, r.inv.timeouts.Reach, func(ctx context.Context) regions.Sight {
+		down = r.inv.within(ctx, r.at, r.inv.timeouts.Reach, func(ctx context.Context) core.Sight {
 			_, sight, _ := r.inv.client.Fetch(ctx, r.at, livePath, "")
 			return sight
 		})
@@ -127,14 +127,14 @@ func (r *readiness) askWithLiveness(ctx context.Context, names []regions.ModelNa
 	passed := len(r.passed)
 	r.askSeparately(ctx, names)
 	live.Wait()
-	if responds := down == regions.SawReady || down == regions.SawNotReady; responds || len(r.passed) > passed {
+	if responds := down == core.SawReady || down == core.SawNotReady; responds || len(r.passed) > passed {
 		return 0
 	}
 	return down
 }
 
 // askSeparately asks about each model on a new connection, all at once.
-func (r *readiness) askSeparately(ctx context.Context, names []regions.ModelName) {
+func (r *readiness) askSeparately(ctx context.Context, names []core.ModelName) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for i, name := range names {
@@ -147,9 +147,9 @@ func (r *readiness) askSeparately(ctx context.Context, names []regions.ModelName
 }
 
 // askAbout asks whether a model is ready, on a new connection.
-func (r *readiness) askAbout(ctx context.Context, name regions.ModelName) regions.Sight {
+func (r *readiness) askAbout(ctx context.Context, name core.ModelName) core.Sight {
 	name = r.kserveName(name)
-	return r.inv.within(ctx, r.at, r.inv.timeouts.Reach, func(ctx context.Context) regions.Sight {
+	return r.inv.within(ctx, r.at, r.inv.timeouts.Reach, func(ctx context.Context) core.Sight {
 		sight, _, err := r.inv.client.ModelReady(ctx, r.at, name)
 		if err == nil || deniesAccess(statusOf(err)) || errors.Is(err, errHandshake) {
 			r.inv.report(r.e, "access", err)
@@ -162,7 +162,7 @@ func deniesAccess(status int) bool {
 	return status == http.StatusUnauthorized || status == http.StatusForbidden
 }
 
-func (r *readiness) kserveName(name regions.ModelName) regions.ModelName {
+func (r *readiness) kserveName(name core.ModelName) core.ModelName {
 	r.inv.mu.RLock()
 	defer r.inv.mu.RUnlock()
 	return r.e.kserveName(name)
@@ -170,7 +170,7 @@ func (r *readiness) kserveName(name regions.ModelName) regions.ModelName {
 
 // askOnOneConnection asks about the models in order on a new connection, and returns how many results it has recorded.
 // It stops at anything but a timely response, which it leaves to a separate request to explain.
-func (r *readiness) askOnOneConnection(ctx context.Context, names []regions.ModelName) (answered int) {
+func (r *readiness) askOnOneConnection(ctx context.Context, names []core.ModelName) (answered int) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	deadline := time.Now().Add(sharedWait)
@@ -194,9 +194,9 @@ func (r *readiness) askOnOneConnection(ctx context.Context, names []regions.Mode
 			return i
 		case res.StatusCode == http.StatusOK:
 			r.inv.report(r.e, "access", nil)
-			r.record(name, regions.SawReady)
+			r.record(name, core.SawReady)
 		default:
-			r.record(name, regions.SawNotReady)
+			r.record(name, core.SawNotReady)
 		}
 		if res.Close {
 			return i + 1

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
@@ -16,16 +16,16 @@ const indexRest = 50
 
 // repository holds the models that Triton's repository index lists as ready, with their versions where it gives them.
 // It is nil if the index is unknown, and never modified.
-type repository map[regions.ModelName][]int64
+type repository map[core.ModelName][]int64
 
 // lacks reports whether the index is known, and does not list a model as ready.
-func (r repository) lacks(name regions.ModelName) bool {
+func (r repository) lacks(name core.ModelName) bool {
 	_, ready := r[name]
 	return r != nil && !ready
 }
 
 // readRepository reads a pod's index, and also returns its ready models in order.
-func (inv *Inventory) readRepository(ctx context.Context, pod regions.Pod) (repository, []engine.Model, error) {
+func (inv *Inventory) readRepository(ctx context.Context, pod core.Pod) (repository, []engine.Model, error) {
 	index, err := inv.client.Index(ctx, pod.HTTP)
 	if err != nil {
 		return nil, nil, err
@@ -49,7 +49,7 @@ func (inv *Inventory) readRepository(ctx context.Context, pod regions.Pod) (repo
 }
 
 // addRepository reads the index of a KServe pod into s. The index is the list of models of a pod that is configured
-// with [regions.AnyModel], or whose model to rename must be found, and has no OpenAI model list.
+// with [core.AnyModel], or whose model to rename must be found, and has no OpenAI model list.
 // Other pods need none, and are asked only if they have many models.
 func (inv *Inventory) addRepository(ctx context.Context, last *state, s *Server) error {
 	pod := last.pod

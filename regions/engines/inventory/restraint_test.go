@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
@@ -48,7 +48,7 @@ func (f *fixture) passMinute(t *testing.T) map[string]int {
 		for range 120 {
 			<-time.After(500 * time.Millisecond)
 			f.Refresh("p")
-			f.wantProbe(t, "healthy", regions.SawReady)
+			f.wantProbe(t, "healthy", core.SawReady)
 		}
 	})
 }
@@ -56,25 +56,25 @@ func (f *fixture) passMinute(t *testing.T) map[string]int {
 func TestServerThatAnswersAnyPathIsNotMistaken(t *testing.T) {
 	for _, unknown := range []string{`200 {"error":"Unexpected endpoint or method. (GET /v1/health/ready)"}`, "200", `200 {"version":1}`, "302", "500"} {
 		for owner, want := range map[string]string{"acme": engine.Generic, "organization_owner": engine.LMStudio, "vllm": engine.VLLM} {
-			f := inspected(t, network{openaiPort: {"/v1/models": listOf(owner), "/health": "200", anyPath: unknown}}, regions.Pod{HTTP: openaiPort})
+			f := inspected(t, network{openaiPort: {"/v1/models": listOf(owner), "/health": "200", anyPath: unknown}}, core.Pod{HTTP: openaiPort})
 			if s := f.Server("p"); s.KServe || s.Engine.Name != want {
 				t.Errorf("%s with %s is taken for %q, KServe %v", want, unknown, s.Engine.Name, s.KServe)
 			}
-			f.wantProbe(t, want+" with "+unknown, regions.SawReady)
+			f.wantProbe(t, want+" with "+unknown, core.SawReady)
 		}
 	}
 }
 
 func TestHealthPathIdentifiesOnlyByItsText(t *testing.T) {
 	pages := routes{"/v1/models": listOf("acme"), "/api/version": "200 7", "/v1/health/ready": "200 {}", "/health/liveliness": "200 {}"}
-	inspected(t, network{openaiPort: pages}, regions.Pod{OpenAI: openaiPort}).wantEngine(t, engine.Generic)
+	inspected(t, network{openaiPort: pages}, core.Pod{OpenAI: openaiPort}).wantEngine(t, engine.Generic)
 }
 
 func TestHealthThatMayGenerateIsNeverRequested(t *testing.T) {
 	for name, liveliness := range map[string]string{engine.LiteLLM: `200 "I'm alive!"`, engine.Generic: "404"} {
 		virtualtime.Test(t, func(t *testing.T) {
 			pages := routes{"/v1/models": listOf("openai"), "/health": "200", "/health/liveliness": liveliness}
-			f := inspected(t, network{openaiPort: pages}, regions.Pod{HTTP: openaiPort})
+			f := inspected(t, network{openaiPort: pages}, core.Pod{HTTP: openaiPort})
 			f.wantEngine(t, name)
 			if n := f.passMinute(t)["/health"]; n > 0 {
 				t.Errorf("%s got %d requests for /health", name, n)
@@ -93,7 +93,7 @@ func TestModelListDoesNotInterrupt(t *testing.T) {
 		{"vllm", 1, 120},
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
-			f := inspected(t, network{openaiPort: {"/v1/models": listOf(c.owner)}}, regions.Pod{OpenAI: openaiPort})
+			f := inspected(t, network{openaiPort: {"/v1/models": listOf(c.owner)}}, core.Pod{OpenAI: openaiPort})
 			f.requests = c.requests
 			if got := f.passMinute(t)[engine.ModelsPath]; got != c.lists {
 				t.Errorf("%+v: %d lists in a minute", c, got)
@@ -107,31 +107,31 @@ func TestSparedServerIsStillChecked(t *testing.T) {
 		virtualtime.Test(t, func(t *testing.T) {
 			pages := routes{"/v1/models": listOf(owner)}
 			n := network{openaiPort: pages}
-			f := inspected(t, n, regions.Pod{OpenAI: openaiPort})
+			f := inspected(t, n, core.Pod{OpenAI: openaiPort})
 			f.requests = 1
 			paths := f.pathsDuring(func() {
 				n[openaiPort] = nil
-				f.wantProbe(t, "hung", regions.SawTimeout)
+				f.wantProbe(t, "hung", core.SawTimeout)
 				n[openaiPort] = pages
-				f.wantProbe(t, "responding again", regions.SawReady)
+				f.wantProbe(t, "responding again", core.SawReady)
 			})
 			if paths[engine.ModelsPath] > 0 {
 				t.Errorf("%s: a timeout led to a request for the list", owner)
 			}
 			n[openaiPort] = routes{anyPath: "502"}
-			f.wantProbe(t, "down behind a proxy", regions.SawNotReady)
+			f.wantProbe(t, "down behind a proxy", core.SawNotReady)
 			n[openaiPort] = pages
-			f.wantProbe(t, "up again", regions.SawReady)
+			f.wantProbe(t, "up again", core.SawReady)
 			delete(n, openaiPort)
-			f.wantProbe(t, "dead", regions.SawRefused)
+			f.wantProbe(t, "dead", core.SawRefused)
 			n[openaiPort] = routes{"/v1/models": strings.Replace(listOf(owner), `"m"`, `"other"`, 1)}
-			f.wantProbe(t, "restarted with another model", regions.SawNotReady)
+			f.wantProbe(t, "restarted with another model", core.SawNotReady)
 		})
 	}
 }
 
 func TestIdleLlamaServerIsNotScraped(t *testing.T) {
-	f := inspected(t, network{openaiPort: {"/v1/models": listOf("llamacpp"), "/metrics": "200 llamacpp:requests_processing 1\n"}}, regions.Pod{OpenAI: openaiPort})
+	f := inspected(t, network{openaiPort: {"/v1/models": listOf("llamacpp"), "/metrics": "200 llamacpp:requests_processing 1\n"}}, core.Pod{OpenAI: openaiPort})
 	for requests, want := range []map[string]int{{}, {"/metrics": 1}} {
 		f.requests = requests
 		got := f.pathsDuring(func() {
@@ -157,7 +157,7 @@ func TestHarmfulCanaryIsNotSent(t *testing.T) {
 		{"library", "false", 1, nil}, {"vllm", "false", 1, nil},
 	} {
 		pages := routes{"/v1/models": listOf(c.owner), "/props": `200 {"is_sleeping":` + c.sleeping + "}", "/v1/completions": `200 {"choices":[{}]}`}
-		f := inspected(t, network{openaiPort: pages}, regions.Pod{OpenAI: openaiPort})
+		f := inspected(t, network{openaiPort: pages}, core.Pod{OpenAI: openaiPort})
 		f.requests = c.requests
 		paths := f.pathsDuring(func() {
 			if sight, err := f.Canary(t.Context(), *f.pod(), "m", "hi"); !errors.Is(err, c.want) || (sight == 0) != (c.want != nil) {

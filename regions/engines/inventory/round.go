@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/probetimeout"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
@@ -33,13 +33,13 @@ type Timeouts struct {
 // known. Zero means inconclusive. Only a KServe port is asked about each model; all else is checked once.
 //
 // Every round opens new connections to the pod's main port, because a draining server keeps answering on old ones.
-func (inv *Inventory) Check(ctx context.Context, pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
+func (inv *Inventory) Check(ctx context.Context, pod core.Pod, report func(core.ModelName, core.Sight)) {
 	e := inv.entry(pod.ID)
 	if e == nil {
 		return
 	}
 	pod, report = underOwnName(pod, report)
-	var passed []regions.ModelName
+	var passed []core.ModelName
 	if pod.HTTP.IsValid() {
 		passed = inv.checkKServe(ctx, e, pod, report)
 	} else {
@@ -52,9 +52,9 @@ func (inv *Inventory) Check(ctx context.Context, pod regions.Pod, report func(re
 	if pod.HTTP.IsValid() {
 		e.kept.open(ctx)
 	}
-	sight := regions.SawReady
+	sight := core.SawReady
 	if inv.portsAreDue(e) {
-		sight = inv.within(ctx, pod.Addr(), inv.timeouts.Answer, func(ctx context.Context) regions.Sight { return inv.checkPorts(ctx, e, pod) })
+		sight = inv.within(ctx, pod.Addr(), inv.timeouts.Answer, func(ctx context.Context) core.Sight { return inv.checkPorts(ctx, e, pod) })
 	}
 	for _, name := range passed {
 		report(name, sight)
@@ -62,7 +62,7 @@ func (inv *Inventory) Check(ctx context.Context, pod regions.Pod, report func(re
 }
 
 // Presume reports the results that a pod's last findings suggest, and sends it nothing.
-func (inv *Inventory) Presume(pod regions.Pod, report func(regions.ModelName, regions.Sight)) {
+func (inv *Inventory) Presume(pod core.Pod, report func(core.ModelName, core.Sight)) {
 	s := inv.find(pod.ID)
 	if !s.server.identified() {
 		return
@@ -72,13 +72,13 @@ func (inv *Inventory) Presume(pod regions.Pod, report func(regions.ModelName, re
 		_, has := s.server.Engine.Find(s.served, s.ownName(m.Name))
 		mayHave := has || s.server.KServe || s.server.unlisted
 		if mayHave && !s.server.rejectsKey {
-			report(m.Name, regions.SawReady)
+			report(m.Name, core.SawReady)
 		}
 	}
 }
 
 // within runs a check of the pod at an address under a timeout, once fewer than maxChecks others are running.
-func (inv *Inventory) within(ctx context.Context, at netip.AddrPort, timeout time.Duration, check func(context.Context) regions.Sight) regions.Sight {
+func (inv *Inventory) within(ctx context.Context, at netip.AddrPort, timeout time.Duration, check func(context.Context) core.Sight) core.Sight {
 	select {
 	case <-ctx.Done():
 		return 0
@@ -89,22 +89,22 @@ func (inv *Inventory) within(ctx context.Context, at netip.AddrPort, timeout tim
 	defer cancel()
 	sight := check(ctx)
 	if sight == 0 && probetimeout.Expired(ctx) {
-		return regions.SawTimeout
+		return core.SawTimeout
 	}
 	return sight
 }
 
 // kserveName returns the model name to use on the KServe port: the base model for an adapter, and
 // otherwise the pod's own name for the model.
-func (s *state) kserveName(name regions.ModelName) regions.ModelName {
+func (s *state) kserveName(name core.ModelName) core.ModelName {
 	return cmp.Or(s.served.BaseOf(name), s.ownName(name))
 }
 
 // checkOpenAI checks that a pod without KServe is healthy and lists its models. It reports the models that fail, and
 // returns the others. It reads the list in every round in which that is harmless and quick, because some engines answer
 // a request for any model name, so a request sent to the wrong model would not fail.
-func (inv *Inventory) checkOpenAI(ctx context.Context, e *entry, pod regions.Pod, report func(regions.ModelName, regions.Sight)) (passed []regions.ModelName) {
-	health := inv.within(ctx, pod.OpenAI, inv.timeouts.Answer, func(ctx context.Context) regions.Sight {
+func (inv *Inventory) checkOpenAI(ctx context.Context, e *entry, pod core.Pod, report func(core.ModelName, core.Sight)) (passed []core.ModelName) {
+	health := inv.within(ctx, pod.OpenAI, inv.timeouts.Answer, func(ctx context.Context) core.Sight {
 		if sight, conclusive := inv.checkWithoutList(ctx, e, pod); conclusive {
 			return sight
 		}
@@ -134,11 +134,11 @@ func (inv *Inventory) checkOpenAI(ctx context.Context, e *entry, pod regions.Pod
 		switch {
 		case s.listIsFresh && !has:
 			inv.report(e, "model "+string(m.Name), missingModel(m.Name, s.list.Models))
-			report(m.Name, regions.SawNotReady)
-		case health != regions.SawReady:
+			report(m.Name, core.SawNotReady)
+		case health != core.SawReady:
 			report(m.Name, health)
 		case s.survey.lacksWorkers(m.Name):
-			report(m.Name, regions.SawNotReady)
+			report(m.Name, core.SawNotReady)
 		default:
 			passed = append(passed, m.Name)
 		}
@@ -147,14 +147,14 @@ func (inv *Inventory) checkOpenAI(ctx context.Context, e *entry, pod regions.Pod
 }
 
 // checkWithoutList checks a pod whose list is not due, or is slow. It is not conclusive for any other.
-func (inv *Inventory) checkWithoutList(ctx context.Context, e *entry, pod regions.Pod) (_ regions.Sight, conclusive bool) {
+func (inv *Inventory) checkWithoutList(ctx context.Context, e *entry, pod core.Pod) (_ core.Sight, conclusive bool) {
 	s := inv.snapshot(e)
 	isDue := s.listIsDue(time.Now(), inv.requests(pod.ID))
 	if isDue && !s.listPace.isSlow {
 		return 0, false
 	}
 	switch sight, conclusive := inv.checkResponds(ctx, e, pod.OpenAI); {
-	case !isDue, !conclusive, sight != regions.SawReady:
+	case !isDue, !conclusive, sight != core.SawReady:
 		return sight, conclusive
 	case s.listIsFresh:
 		return inv.checkEngine(ctx, e, pod), true
@@ -166,10 +166,10 @@ func (inv *Inventory) checkWithoutList(ctx context.Context, e *entry, pod region
 
 // checkResponds checks that a server responds, without involving its engine. A 5xx status is not conclusive: it comes
 // from a proxy whose server is down, or is how the server treats unknown paths.
-func (inv *Inventory) checkResponds(ctx context.Context, e *entry, at netip.AddrPort) (_ regions.Sight, conclusive bool) {
+func (inv *Inventory) checkResponds(ctx context.Context, e *entry, at netip.AddrPort) (_ core.Sight, conclusive bool) {
 	_, sight, err := inv.reacher.Fetch(ctx, at, engine.AbsentPath, "")
 	if status := responseStatus(err); status != 0 {
-		return regions.SawReady, status < 500
+		return core.SawReady, status < 500
 	}
 	inv.mu.Lock()
 	defer inv.mu.Unlock()
@@ -178,7 +178,7 @@ func (inv *Inventory) checkResponds(ctx context.Context, e *entry, at netip.Addr
 }
 
 // mayOnlyBeBusy reports whether a failed check leaves open that the same server is still running.
-func mayOnlyBeBusy(sight regions.Sight) bool { return sight == regions.SawTimeout || sight == 0 }
+func mayOnlyBeBusy(sight core.Sight) bool { return sight == core.SawTimeout || sight == 0 }
 
 // isTooFullToList reports whether a request for the model list has failed only because the engine is full.
 func (s *state) isTooFullToList(err error) bool {
@@ -213,8 +213,8 @@ func (inv *Inventory) recordList(e *entry, list engine.List, err error) {
 	}
 }
 
-func missingModel(name regions.ModelName, listed []engine.Model) error {
-	var names []regions.ModelName
+func missingModel(name core.ModelName, listed []engine.Model) error {
+	var names []core.ModelName
 	for _, m := range listed[:min(len(listed), 8)] {
 		names = append(names, m.Name)
 	}
@@ -241,18 +241,18 @@ func (inv *Inventory) findsListElsewhere(ctx context.Context, e *entry) bool {
 }
 
 // checkEngine checks whether a pod's engine can serve, in the way that its row in the engine table describes.
-func (inv *Inventory) checkEngine(ctx context.Context, e *entry, pod regions.Pod) regions.Sight {
+func (inv *Inventory) checkEngine(ctx context.Context, e *entry, pod core.Pod) core.Sight {
 	s := inv.identify(ctx, e)
 	if !s.server.identified() {
 		return 0
 	}
 	if s.server.rejectsKey || s.server.lacksAPI {
-		return regions.SawNotReady
+		return core.SawNotReady
 	}
 	if path := s.server.Engine.HealthPath; path != "" {
 		_, err := inv.get(ctx, pod.OpenAI, path)
 		if statusOf(err) == http.StatusServiceUnavailable && s.server.Engine.UnreadyMeansPaused {
-			return regions.SawPaused
+			return core.SawPaused
 		}
 		if s.server.unlisted {
 			return inv.recordSignOfLife(e, err)
@@ -262,19 +262,19 @@ func (inv *Inventory) checkEngine(ctx context.Context, e *entry, pod regions.Pod
 		}
 	}
 	if !s.asleep {
-		return regions.SawReady
+		return core.SawReady
 	}
 	// An idle pod is scraped too rarely to notice promptly that it has woken.
 	_, err := inv.Metrics(ctx, pod.Metrics)
 	inv.report(e, "sleep gauge", err)
 	if inv.snapshot(e).asleep {
-		return regions.SawPaused
+		return core.SawPaused
 	}
-	return regions.SawReady
+	return core.SawReady
 }
 
 // healthOf is sightOf for a health check. A pod that is too loaded for the check has said nothing about its health.
-func healthOf(err error) regions.Sight {
+func healthOf(err error) core.Sight {
 	if status := statusOf(err); status == http.StatusTooManyRequests || status == engine.StatusOverloaded {
 		return 0
 	}

@@ -8,8 +8,8 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
@@ -21,12 +21,12 @@ const surveyEvery = 800 * time.Millisecond
 type survey struct {
 	at      time.Time // when the last began
 	ok      bool      // the last succeeded; otherwise workers is older
-	workers map[regions.ModelName]engine.Workers
-	slots   map[regions.ModelName]int // of one worker, according to the last metrics
+	workers map[core.ModelName]engine.Workers
+	slots   map[core.ModelName]int // of one worker, according to the last metrics
 }
 
 // lacksWorkers reports whether the router has just said that a model has no ready worker.
-func (s *survey) lacksWorkers(name regions.ModelName) bool {
+func (s *survey) lacksWorkers(name core.ModelName) bool {
 	w, counted := s.workers[name]
 	return s.ok && counted && w.Count == 0
 }
@@ -40,7 +40,7 @@ func (s *survey) mostWorkers() (most int) {
 }
 
 // frontend gives a router's row access to a pod's pages.
-func (inv *Inventory) frontend(ctx context.Context, pod *regions.Pod, row *engine.Engine) engine.Frontend {
+func (inv *Inventory) frontend(ctx context.Context, pod *core.Pod, row *engine.Engine) engine.Frontend {
 	at := cmp.Or(pod.OpenAI, pod.HTTP)
 	if len(row.Router.Fronts) == 0 {
 		at = pod.Metrics
@@ -58,7 +58,7 @@ func (inv *Inventory) frontend(ctx context.Context, pod *regions.Pod, row *engin
 
 // findRouter returns the router that a pod is, or the zero Engine. last is the one found before, which stays while
 // it cannot be asked.
-func (inv *Inventory) findRouter(ctx context.Context, pod *regions.Pod, list *engine.List, last *engine.Engine) (engine.Engine, error) {
+func (inv *Inventory) findRouter(ctx context.Context, pod *core.Pod, list *engine.List, last *engine.Engine) (engine.Engine, error) {
 	if pod.Engine != "" {
 		return engine.Engine{}, nil
 	}
@@ -78,7 +78,7 @@ func (inv *Inventory) findRouter(ctx context.Context, pod *regions.Pod, list *en
 }
 
 // detect asks a pod whether it is a router. A metrics address that hangs must leave time for the rest of the inspection.
-func (inv *Inventory) detect(ctx context.Context, pod *regions.Pod, row *engine.Engine) (bool, error) {
+func (inv *Inventory) detect(ctx context.Context, pod *core.Pod, row *engine.Engine) (bool, error) {
 	if len(row.Router.Fronts) == 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = inv.withTimeout(ctx, pod.Addr(), inv.timeouts.Answer/4, 1)
@@ -87,7 +87,7 @@ func (inv *Inventory) detect(ctx context.Context, pod *regions.Pod, row *engine.
 	return row.Router.Detect(inv.frontend(ctx, pod, row))
 }
 
-func hasMetricsAddress(pod *regions.Pod) bool {
+func hasMetricsAddress(pod *core.Pod) bool {
 	return pod.Metrics.IsValid() && pod.Metrics != cmp.Or(pod.OpenAI, pod.HTTP)
 }
 
@@ -109,7 +109,7 @@ func (inv *Inventory) noticeRouter(s *state, at netip.AddrPort, page []byte) {
 
 // Survey asks a router for its workers, if that is due, and returns them by model. Call it after each round of
 // [Inventory.Check]. known is false if no pod has ever been a router.
-func (inv *Inventory) Survey(ctx context.Context, id regions.PodID) (_ map[regions.ModelName]engine.Workers, known bool) {
+func (inv *Inventory) Survey(ctx context.Context, id core.PodID) (_ map[core.ModelName]engine.Workers, known bool) {
 	e := inv.entry(id)
 	if e == nil || !inv.anyRouter.Load() {
 		return nil, false
@@ -121,10 +121,10 @@ func (inv *Inventory) Survey(ctx context.Context, id regions.PodID) (_ map[regio
 	if time.Since(s.survey.at) >= surveyEvery {
 		s.survey = inv.askWorkers(ctx, e, &s)
 	}
-	all := map[regions.ModelName]engine.Workers{}
+	all := map[core.ModelName]engine.Workers{}
 	for name, w := range s.survey.workers {
 		if w.Slots = s.survey.slots[name]; w.Slots > 0 {
-			w.Source = regions.SlotsReported
+			w.Source = core.SlotsReported
 		}
 		all[name] = w
 	}
@@ -133,7 +133,7 @@ func (inv *Inventory) Survey(ctx context.Context, id regions.PodID) (_ map[regio
 
 // askWorkers runs a survey. If it fails, the previous workers stay.
 func (inv *Inventory) askWorkers(ctx context.Context, e *entry, s *state) survey {
-	var models []regions.ModelName
+	var models []core.ModelName
 	for _, m := range s.server.Models {
 		if m.Base == "" && len(models) < roster.MaxNames {
 			models = append(models, m.Name)
@@ -155,7 +155,7 @@ func (inv *Inventory) askWorkers(ctx context.Context, e *entry, s *state) survey
 }
 
 // Prioritize sets the headers with which a router learns a request's class.
-func (inv *Inventory) Prioritize(id regions.PodID, class regions.Class, h http.Header) {
+func (inv *Inventory) Prioritize(id core.PodID, class core.Class, h http.Header) {
 	if !inv.anyRouter.Load() {
 		return
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
@@ -17,7 +17,7 @@ import (
 var pickerPort = netip.MustParseAddrPort("192.0.2.2:9090")
 
 // surveyed surveys the pod at once, and returns its workers.
-func (f *fixture) surveyed(t *testing.T) map[regions.ModelName]engine.Workers {
+func (f *fixture) surveyed(t *testing.T) map[core.ModelName]engine.Workers {
 	f.entries[0].survey.at = time.Time{}
 	workers, _ := f.Survey(t.Context(), "p")
 	return workers
@@ -31,7 +31,7 @@ func (f *fixture) wantEngine(t *testing.T, want string) {
 }
 
 // wantLoad scrapes the pod and checks the running and waiting requests of a model.
-func (f *fixture) wantLoad(t *testing.T, name regions.ModelName, running, waiting int64) {
+func (f *fixture) wantLoad(t *testing.T, name core.ModelName, running, waiting int64) {
 	t.Helper()
 	page, err := f.Metrics(t.Context(), f.pod().Metrics)
 	if b := page.Models[name].Batch; err != nil || b == nil || b.Active-b.Waiting != running || b.Waiting != waiting {
@@ -44,19 +44,19 @@ func TestDynamo(t *testing.T) {
 		"/v1/models": recorded(t, "dynamo-models.json"), "/health": recorded(t, "dynamo-health.json"), "/metrics": recorded(t, "dynamo-metrics.txt"),
 		"/v1/models/llama/ready": recorded(t, "dynamo-ready.json"), "/v1/models/org/split/ready": recorded(t, "dynamo-ready-split.json"),
 	}
-	f := inspected(t, network{openaiPort: pages}, regions.Pod{HTTP: openaiPort})
+	f := inspected(t, network{openaiPort: pages}, core.Pod{HTTP: openaiPort})
 	f.wantEngine(t, engine.Dynamo)
 	f.surveyed(t)
 	f.wantLoad(t, "llama", 9, 2) // of 11 requests, 5 have no token yet
 	f.wantLoad(t, "org/split", 0, 0)
-	for name, want := range map[regions.ModelName]string{"llama": "3 workers, 3 IDs, 2 slots", "org/split": "2 workers, 2 IDs, 4 slots"} {
+	for name, want := range map[core.ModelName]string{"llama": "3 workers, 3 IDs, 2 slots", "org/split": "2 workers, 2 IDs, 4 slots"} {
 		w := f.surveyed(t)[name]
 		if got := fmt.Sprintf("%d workers, %d IDs, %d slots", w.Count, len(w.IDs), w.Slots); got != want {
 			t.Errorf("%s: got %s, want %s", name, got, want)
 		}
 	}
 	h := http.Header{}
-	if f.Prioritize("p", regions.ClassLow, h); fmt.Sprint(h) != "map[X-Dynamo-Request-Priority:[-1] X-Dynamo-Request-Strict-Priority:[0]]" {
+	if f.Prioritize("p", core.ClassLow, h); fmt.Sprint(h) != "map[X-Dynamo-Request-Priority:[-1] X-Dynamo-Request-Strict-Priority:[0]]" {
 		t.Errorf("a low priority gives %v", h)
 	}
 
@@ -72,7 +72,7 @@ func TestDynamo(t *testing.T) {
 }
 
 func TestAnotherServerOfNVIDIAIsNotDynamo(t *testing.T) {
-	f := inspected(t, network{openaiPort: {"/v1/models": listOf("nvidia"), "/health": `200 {"status":"healthy"}`, "/readiness": "200 {}"}}, regions.Pod{OpenAI: openaiPort})
+	f := inspected(t, network{openaiPort: {"/v1/models": listOf("nvidia"), "/health": `200 {"status":"healthy"}`, "/readiness": "200 {}"}}, core.Pod{OpenAI: openaiPort})
 	f.wantEngine(t, engine.Generic)
 }
 
@@ -82,7 +82,7 @@ func TestListingRouters(t *testing.T) {
 			"/v1/models": recorded(t, list), "/health": "503", // one of two workers is down
 			"/readiness": recorded(t, name+"-readiness.json"), "/workers": recorded(t, name+"-workers.json"),
 		}
-		f := inspected(t, network{openaiPort: pages}, regions.Pod{OpenAI: openaiPort})
+		f := inspected(t, network{openaiPort: pages}, core.Pod{OpenAI: openaiPort})
 		f.wantEngine(t, name)
 		model := f.Server("p").Models[0].Name
 		if w := f.surveyed(t)[model]; w.Count != 1 || len(w.IDs) != 2 || !strings.HasPrefix(w.IDs[0], "192.0.2.1 http://127.0.0.1:") {
@@ -99,7 +99,7 @@ func TestListingRouters(t *testing.T) {
 		pages["/readiness"] = strings.Replace(recorded(t, name+"-readiness-none.json"), "200", "503", 1)
 		pages["/workers"] = recorded(t, name+"-workers-none.json")
 		f.wantSights(t, name+" without workers", string(model)+":not-ready")
-		inspected(t, network{openaiPort: pages}, regions.Pod{OpenAI: openaiPort}).wantEngine(t, name)
+		inspected(t, network{openaiPort: pages}, core.Pod{OpenAI: openaiPort}).wantEngine(t, name)
 	}
 }
 
@@ -114,7 +114,7 @@ llm_d_epp_flow_control_queue_size{priority="0",model_name="m"} 0
 
 func TestLLMD(t *testing.T) {
 	n := network{openaiPort: {"/v1/models": listOf("vllm"), "/health": "200"}}
-	f := inspected(t, n, regions.Pod{OpenAI: openaiPort, Metrics: pickerPort})
+	f := inspected(t, n, core.Pod{OpenAI: openaiPort, Metrics: pickerPort})
 	f.wantEngine(t, engine.VLLM)
 	n[pickerPort] = routes{"/metrics": pickerPage(4, 0.5)}
 	_, _ = f.Metrics(t.Context(), pickerPort) // lacks vLLM's gauges
@@ -133,11 +133,11 @@ func TestLLMD(t *testing.T) {
 	delete(n, pickerPort)
 	f.surveyed(t)
 	f.Refresh("p")
-	f.wantProbe(t, "without the picker's metrics", regions.SawReady)
+	f.wantProbe(t, "without the picker's metrics", core.SawReady)
 	f.wantEngine(t, engine.LLMD)
 
 	n[pickerPort] = routes{"/metrics": `200 inference_pool_ready_pods{name="pool"} 2` + "\n"}
-	if w := inspected(t, n, regions.Pod{OpenAI: openaiPort, Metrics: pickerPort}).surveyed(t)["m"]; w.Count != 2 {
+	if w := inspected(t, n, core.Pod{OpenAI: openaiPort, Metrics: pickerPort}).surveyed(t)["m"]; w.Count != 2 {
 		t.Errorf("an earlier release has the workers %+v", w)
 	}
 }
@@ -145,12 +145,12 @@ func TestLLMD(t *testing.T) {
 func TestLLMDKeepsTheAdaptersOfOtherWorkers(t *testing.T) {
 	const withAdapter = `200 {"data":[{"id":"m","owned_by":"vllm"},{"id":"sql","owned_by":"vllm","parent":"m"}]}`
 	pages := routes{"/v1/models": listOf("vllm")}
-	f := inspected(t, network{openaiPort: pages, pickerPort: {"/metrics": pickerPage(4, 0)}}, regions.Pod{OpenAI: openaiPort, Metrics: pickerPort})
+	f := inspected(t, network{openaiPort: pages, pickerPort: {"/metrics": pickerPage(4, 0)}}, core.Pod{OpenAI: openaiPort, Metrics: pickerPort})
 	f.surveyed(t)
 	hasAdapterAfter := func(list string, rounds int) bool {
 		pages["/v1/models"] = list
 		for range rounds {
-			f.wantProbe(t, "base model", regions.SawReady)
+			f.wantProbe(t, "base model", core.SawReady)
 		}
 		return len(f.Catalog(nil, nil, &Catalog{}).Adapters["sql"].Pods) > 0
 	}
@@ -178,7 +178,7 @@ func TestLLMDLeavesOutPrefillPods(t *testing.T) {
 			fmt.Fprintf(&page, "llm_d_epp_per_endpoint_queue_size{name=\"pool\",model_server_endpoint=%q} 0\n", name)
 		}
 		n := network{openaiPort: {"/v1/models": listOf("vllm")}, pickerPort: {"/metrics": page.String()}}
-		if got := inspected(t, n, regions.Pod{OpenAI: openaiPort, Metrics: pickerPort}).surveyed(t)["m"].Count; got != want {
+		if got := inspected(t, n, core.Pod{OpenAI: openaiPort, Metrics: pickerPort}).surveyed(t)["m"].Count; got != want {
 			t.Errorf("%s: %d workers, want %d", names, got, want)
 		}
 	}
@@ -187,7 +187,7 @@ func TestLLMDLeavesOutPrefillPods(t *testing.T) {
 func TestLLMDFollowsItsWorkersEngine(t *testing.T) {
 	for owner, name := range map[string]string{"vllm": "llm-d", "sglang": "llm-d/sglang", "acme": "llm-d/openai"} {
 		n := network{openaiPort: {"/v1/models": listOf(owner)}, pickerPort: {"/metrics": pickerPage(4, 0)}}
-		inspected(t, n, regions.Pod{OpenAI: openaiPort, Metrics: pickerPort}).wantEngine(t, name)
+		inspected(t, n, core.Pod{OpenAI: openaiPort, Metrics: pickerPort}).wantEngine(t, name)
 		got, worker := engine.Named(name), engine.Named(owner)
 		if got.Router == nil || got.Chat != worker.Chat || got.Responses != worker.Responses || got.Usage != worker.Usage {
 			t.Errorf("%s: got %+v", name, got)

@@ -8,19 +8,19 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelstats"
 )
 
-// This file applies [regions.Pod.ServeAs]. A pod's state has the pod's own names, and callers see only the served ones.
+// This file applies [core.Pod.ServeAs]. A pod's state has the pod's own names, and callers see only the served ones.
 
 // stockEnsemble is what TensorRT-LLM's stock repository calls every LLM.
 const stockEnsemble = "ensemble"
 
 // renamedModel returns a pod's own name for pod.ServeAs, or "" if there is none or it is not known.
-func renamedModel(pod *regions.Pod, server *Server) regions.ModelName {
+func renamedModel(pod *core.Pod, server *Server) core.ModelName {
 	switch {
 	case pod.ServeAs == "":
 		return ""
@@ -39,7 +39,7 @@ func renamedModel(pod *regions.Pod, server *Server) regions.ModelName {
 	}
 }
 
-func baseNames(models []engine.Model) (names []regions.ModelName) {
+func baseNames(models []engine.Model) (names []core.ModelName) {
 	for _, m := range models {
 		if m.Base == "" {
 			names = append(names, m.Name)
@@ -49,7 +49,7 @@ func baseNames(models []engine.Model) (names []regions.ModelName) {
 }
 
 // checkServeAs returns an error if pod.ServeAs cannot be served.
-func checkServeAs(pod *regions.Pod, server *Server) error {
+func checkServeAs(pod *core.Pod, server *Server) error {
 	if pod.ServeAs == "" {
 		return nil
 	}
@@ -64,7 +64,7 @@ func checkServeAs(pod *regions.Pod, server *Server) error {
 }
 
 // ownName returns the pod's name for a model.
-func (s *state) ownName(served regions.ModelName) regions.ModelName {
+func (s *state) ownName(served core.ModelName) core.ModelName {
 	if served != s.pod.ServeAs {
 		return served
 	}
@@ -85,29 +85,29 @@ func (s *state) underServedName() state {
 		m.Name = served
 		out.server.Models = []engine.Model{m}
 	}
-	mayServe := map[regions.ModelName]bool{regions.AnyModel: true, served: own != ""}
+	mayServe := map[core.ModelName]bool{core.AnyModel: true, served: own != ""}
 	for _, adapter := range s.server.Models {
 		if listed && adapter.Base == own && adapter.Name != served {
 			adapter.Base, mayServe[adapter.Name] = served, true
 			out.server.Models = append(out.server.Models, adapter)
 		}
 	}
-	out.pod.Models = slices.DeleteFunc(slices.Clone(s.pod.Models), func(m regions.PodModel) bool { return !mayServe[m.Name] })
+	out.pod.Models = slices.DeleteFunc(slices.Clone(s.pod.Models), func(m core.PodModel) bool { return !mayServe[m.Name] })
 	return out
 }
 
 // underOwnName converts a pod of the catalog, and the receiver of its results, for a round of checks.
-func underOwnName(pod regions.Pod, report func(regions.ModelName, regions.Sight)) (regions.Pod, func(regions.ModelName, regions.Sight)) {
+func underOwnName(pod core.Pod, report func(core.ModelName, core.Sight)) (core.Pod, func(core.ModelName, core.Sight)) {
 	served := pod.ServeAs
 	if served == "" || len(pod.Models) == 0 {
 		return pod, report
 	}
-	pod.Models = []regions.PodModel{{Name: pod.OwnName}}
-	return pod, func(_ regions.ModelName, sight regions.Sight) { report(served, sight) }
+	pod.Models = []core.PodModel{{Name: pod.OwnName}}
+	return pod, func(_ core.ModelName, sight core.Sight) { report(served, sight) }
 }
 
 // withServedKey returns byName, or a copy that has the renamed model under its served name.
-func withServedKey[T any](s *state, byName map[regions.ModelName]T) map[regions.ModelName]T {
+func withServedKey[T any](s *state, byName map[core.ModelName]T) map[core.ModelName]T {
 	own := renamedModel(&s.pod, &s.server)
 	value, has := byName[own]
 	if own == "" || !has {

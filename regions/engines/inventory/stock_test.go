@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
@@ -27,7 +27,7 @@ const vllmGauges = "200 vllm:num_requests_running 3\nvllm:num_requests_waiting 2
 func TestTRTLLMServeLoad(t *testing.T) {
 	const path, gauges = "/prometheus/metrics", "200 trtllm_num_requests_running 80\ntrtllm_num_requests_waiting 1\n"
 	pod := routes{"/v1/models": listOf("tensorrt_llm"), "/health": "200", path: gauges}
-	f := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort})
+	f := inspected(t, network{openaiPort: pod}, core.Pod{OpenAI: openaiPort})
 	f.wantLoad(t, "m", 80, 1) // without the scheduled requests
 	pod[path] += "trtllm_num_scheduled_requests 16\n"
 	f.wantLoad(t, "m", 16, 65) // short of memory
@@ -47,7 +47,7 @@ func TestNIMIsReadAsItsEngine(t *testing.T) {
 		{"vllm", "200 num_requests_running 0\n", strings.ReplaceAll(vllmGauges, "vllm:", ""), "nim"},
 	} {
 		pod := routes{"/v1/models": listOf(c.owner), "/v1/health/ready": "200 ready", "/v1/metrics": c.atFirst}
-		f := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort})
+		f := inspected(t, network{openaiPort: pod}, core.Pod{OpenAI: openaiPort})
 		name := f.Server("p").Engine.Name
 		if resumes := engine.Named(name).Resumes(engine.ChatAPI, false); name != c.want || resumes == (name == engine.NIM) {
 			t.Errorf("%+v: found %s, which resumes chats: %t", c, name, resumes)
@@ -62,7 +62,7 @@ func TestNIMIsReadAsItsEngine(t *testing.T) {
 func TestOnlyEmbeddingNIMsGetFurtherNames(t *testing.T) {
 	for path, want := range map[string]string{"/v1/embeddings": "m-passage:{m [p]} m-query:{m [p]}", "/v1/ranking": "", "/v1/chat/completions": ""} {
 		pod := routes{"/v1/models": listOf("organization-owner"), "/v1/health/ready": "200 ready", path: "405"}
-		inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort}).wantModels(t, path, "[{m 0}] map["+want+"]")
+		inspected(t, network{openaiPort: pod}, core.Pod{OpenAI: openaiPort}).wantModels(t, path, "[{m 0}] map["+want+"]")
 	}
 }
 
@@ -71,7 +71,7 @@ func TestKServeGenerativeServer(t *testing.T) {
 		livePath: `200 {"live":true}`, "/v2/health/ready": "200", "/v2/models/m/ready": "200", "/v2/models/m": "500", "/v1/models": `200 {"models":["m"]}`,
 		"/openai/v1/models": listOf(""), "/openai/v1/completions": `200 {"choices":[{}]}`, "/metrics": vllmGauges,
 	}
-	for _, spec := range []regions.Pod{{HTTP: httpPort}, {OpenAI: httpPort, Engine: engine.KServe}} {
+	for _, spec := range []core.Pod{{HTTP: httpPort}, {OpenAI: httpPort, Engine: engine.KServe}} {
 		f := inspected(t, network{httpPort: pod}, spec)
 		f.wantSights(t, "generative", "m:ready")
 		f.wantLoad(t, "m", 3, 2) // on vLLM
@@ -79,12 +79,12 @@ func TestKServeGenerativeServer(t *testing.T) {
 		if f.Prepare(r); r.URL.Path != "/openai/v1/chat/completions" {
 			t.Errorf("a chat goes to %s", r.URL.Path)
 		}
-		if sight, err := f.Canary(t.Context(), *f.pod(), "m", "hi"); sight != regions.SawReady {
+		if sight, err := f.Canary(t.Context(), *f.pod(), "m", "hi"); sight != core.SawReady {
 			t.Errorf("the canary saw %v: %v", sight, err)
 		}
 	}
 	pod["/v2/models/m"] = "200 {}"
-	f := inspected(t, network{httpPort: pod}, regions.Pod{HTTP: httpPort})
+	f := inspected(t, network{httpPort: pod}, core.Pod{HTTP: httpPort})
 	f.configure("m")
 	if f.round(t); !f.Server("p").KServe {
 		t.Error("an encoder has lost /v2")
@@ -93,7 +93,7 @@ func TestKServeGenerativeServer(t *testing.T) {
 
 func TestStatedEngineReplacesDetection(t *testing.T) {
 	pod := routes{"/v1/models": strings.ReplaceAll(sglangModels, "sglang", "acme"), livePath: "200", "/v1/health/ready": "200 ready"}
-	f := inspected(t, network{httpPort: pod}, regions.Pod{HTTP: httpPort, Engine: engine.SGLang})
+	f := inspected(t, network{httpPort: pod}, core.Pod{HTTP: httpPort, Engine: engine.SGLang})
 	if s := f.Server("p"); s.KServe || s.Engine.Name != engine.SGLang {
 		t.Errorf("found %+v", s)
 	}
@@ -103,7 +103,7 @@ func TestStatedEngineReplacesDetection(t *testing.T) {
 
 func TestWrongAddressOrEngineHasARemedy(t *testing.T) {
 	for stated, want := range map[string]string{"": "give the path", engine.VLLM: "the engine is vllm as stated"} {
-		f := inspected(t, network{httpPort: {}}, regions.Pod{HTTP: httpPort, Engine: stated})
+		f := inspected(t, network{httpPort: {}}, core.Pod{HTTP: httpPort, Engine: stated})
 		if shown, _, _ := strings.Cut(fmt.Sprint(f.Problem("p")), "\n"); !strings.Contains(shown, want) {
 			t.Errorf("got %q, want %q in it", shown, want)
 		}
@@ -116,18 +116,18 @@ func TestFullLiteLLMStaysInRotation(t *testing.T) {
 	const health, alive = "/health/liveliness", `200 "I'm alive!"`
 	virtualtime.Test(t, func(t *testing.T) {
 		n := network{openaiPort: {"/v1/models": listOf("openai"), health: alive}}
-		f := inspected(t, n, regions.Pod{HTTP: openaiPort})
-		f.wantProbe(t, "idle", regions.SawReady)
+		f := inspected(t, n, core.Pod{HTTP: openaiPort})
+		f.wantProbe(t, "idle", core.SawReady)
 		n[openaiPort] = routes{anyPath: full, health: alive}
 		<-time.After(inspectEvery)
-		f.wantProbe(t, "full", regions.SawReady)
+		f.wantProbe(t, "full", core.SawReady)
 		if err := f.Problem("p"); err != nil {
 			t.Errorf("the full pod has the problem %v", err)
 		}
 		n[openaiPort] = routes{anyPath: full, health: "503"}
-		f.wantProbe(t, "full and draining", regions.SawPaused)
+		f.wantProbe(t, "full and draining", core.SawPaused)
 		n[openaiPort] = routes{anyPath: "503 no database", health: alive}
-		f.wantProbe(t, "broken", regions.SawNotReady)
+		f.wantProbe(t, "broken", core.SawNotReady)
 	})
 }
 
@@ -135,10 +135,10 @@ func TestWorkerWithoutAPIServesNothing(t *testing.T) {
 	for _, path := range []string{"/rerank", "/predict"} {
 		virtualtime.Test(t, func(t *testing.T) {
 			pod := routes{"/health": "200"}
-			f := inspected(t, network{openaiPort: pod}, regions.Pod{OpenAI: openaiPort})
+			f := inspected(t, network{openaiPort: pod}, core.Pod{OpenAI: openaiPort})
 			f.ExtraPaths = func() []string { return []string{"/predict"} }
 			f.configure("m")
-			f.wantProbe(t, "a worker", regions.SawNotReady)
+			f.wantProbe(t, "a worker", core.SawNotReady)
 			f.wantModels(t, "a worker", "[] map[]")
 			if err := f.Problem("p"); !errors.Is(err, errNoAPI) {
 				t.Errorf("its problem is %v", err)
@@ -159,7 +159,7 @@ func TestServeAs(t *testing.T) {
 	vllm := routes{"/v1/models": strings.ReplaceAll(sglangModels, "sglang", "vllm"), "/health": "200", "/metrics": vllmGauges}
 	for name, c := range map[string]struct {
 		pod         routes
-		stated, own regions.ModelName
+		stated, own core.ModelName
 		problem     string
 	}{
 		"the only model":     {pod: vllm, own: "m"},
@@ -169,7 +169,7 @@ func TestServeAs(t *testing.T) {
 		"several models":     {pod: tritonWith("a", "b"), problem: "OWN=llama"},
 		"a mistyped model":   {pod: vllm, stated: "n", problem: "OWN=llama"},
 	} {
-		f := inspected(t, network{httpPort: c.pod}, regions.Pod{HTTP: httpPort, ServeAs: "llama", OwnName: c.stated})
+		f := inspected(t, network{httpPort: c.pod}, core.Pod{HTTP: httpPort, ServeAs: "llama", OwnName: c.stated})
 		if c.problem != "" {
 			if f.wantModels(t, name, "[] map[]"); !strings.Contains(fmt.Sprint(f.Problem("p")), c.problem) {
 				t.Errorf("%s: the problem is %v", name, f.Problem("p"))
@@ -184,13 +184,13 @@ func TestServeAs(t *testing.T) {
 		f.round(t)
 		f.wantModels(t, name+", configured", "[{llama 0}] map[]")
 	}
-	f := inspected(t, network{httpPort: vllm}, regions.Pod{HTTP: httpPort, ServeAs: "llama"})
+	f := inspected(t, network{httpPort: vllm}, core.Pod{HTTP: httpPort, ServeAs: "llama"})
 	f.wantModels(t, "with an adapter", "[{llama 0}] map[sql:{llama [p]}]")
 	f.wantLoad(t, "llama", 3, 2) // renamed
 }
 
 func TestInfinityIsServedWithAndWithoutItsPrefix(t *testing.T) {
-	for _, spec := range []regions.Pod{{HTTP: httpPort}, {OpenAI: httpPort}, {HTTP: httpPort, Engine: engine.Infinity}} {
+	for _, spec := range []core.Pod{{HTTP: httpPort}, {OpenAI: httpPort}, {HTTP: httpPort, Engine: engine.Infinity}} {
 		n := network{}
 		f := inspected(t, n, spec)
 		for _, prefix := range []string{"", "/v1", ""} {
@@ -214,7 +214,7 @@ func TestInfinityIsServedWithAndWithoutItsPrefix(t *testing.T) {
 func TestTEINamesItsModel(t *testing.T) {
 	for _, c := range []struct {
 		info         string
-		serveAs      regions.ModelName
+		serveAs      core.ModelName
 		engine, want string
 	}{
 		{`"model_id":"org/bge","model_type":{"embedding":{}}`, "", engine.TEI, "[{org/bge 0}]"},
@@ -223,7 +223,7 @@ func TestTEINamesItsModel(t *testing.T) {
 		{`"model_id":"org/bge"`, "", engine.Generic, "[]"},
 	} {
 		pod := routes{"/health": "200", "/info": "200 {" + c.info + "}", "/embed": "422"}
-		f := inspected(t, network{httpPort: pod}, regions.Pod{HTTP: httpPort, ServeAs: c.serveAs})
+		f := inspected(t, network{httpPort: pod}, core.Pod{HTTP: httpPort, ServeAs: c.serveAs})
 		f.wantEngine(t, c.engine)
 		f.wantModels(t, c.info, c.want+" map[]")
 		if err := f.Problem("p"); err != nil {

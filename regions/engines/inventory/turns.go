@@ -3,7 +3,7 @@ package inventory
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // modelsPerRound is how many of a KServe pod's ready models a round asks about, and how many of those that its index does
@@ -14,28 +14,28 @@ const modelsPerRound = 16
 // turns orders a KServe pod's models, beginning with the one that was asked about longest ago. Its slices are never
 // modified.
 type turns struct {
-	ready  []regions.ModelName // passed the last round
-	failed []regions.ModelName // or are yet to be asked about
+	ready  []core.ModelName // passed the last round
+	failed []core.ModelName // or are yet to be asked about
 }
 
 // plan divides a pod's models by what a round does with them.
 type plan struct {
-	due []regions.ModelName
+	due []core.ModelName
 	// inTurn is how many of the first in due are ready models that stand for those in ready.
 	inTurn int
 	// ready and unloaded are not asked about, and keep their last result.
-	ready, unloaded []regions.ModelName
+	ready, unloaded []core.ModelName
 }
 
 // next plans a round. A model is due if it is new, if it is its turn, or if the index, which may be nil, does not confirm its
 // last result.
-func (t turns) next(models []regions.PodModel, index repository) (p plan) {
+func (t turns) next(models []core.PodModel, index repository) (p plan) {
 	left := namesOf(models)
-	take := func(name regions.ModelName) bool {
+	take := func(name core.ModelName) bool {
 		defer delete(left, name)
 		return left[name]
 	}
-	var changed []regions.ModelName
+	var changed []core.ModelName
 	for _, name := range t.ready {
 		switch {
 		case !take(name):
@@ -68,13 +68,13 @@ func (t turns) next(models []regions.PodModel, index repository) (p plan) {
 }
 
 // doubtsReady reports whether a model that stood for the other ready ones is among the failed.
-func (p *plan) doubtsReady(failed []regions.ModelName) bool {
-	return slices.ContainsFunc(failed, func(name regions.ModelName) bool { return slices.Contains(p.due[:p.inTurn], name) })
+func (p *plan) doubtsReady(failed []core.ModelName) bool {
+	return slices.ContainsFunc(failed, func(name core.ModelName) bool { return slices.Contains(p.due[:p.inTurn], name) })
 }
 
 // namesOf returns the set of the models' names.
-func namesOf(models []regions.PodModel) map[regions.ModelName]bool {
-	names := make(map[regions.ModelName]bool, len(models))
+func namesOf(models []core.PodModel) map[core.ModelName]bool {
+	names := make(map[core.ModelName]bool, len(models))
 	for _, m := range models {
 		names[m.Name] = true
 	}

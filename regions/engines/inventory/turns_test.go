@@ -14,8 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const manyModels = 200
@@ -103,27 +103,27 @@ func (p *crowdedPod) respond(path string) (status int, body string, delay time.D
 
 // start lists all the models by hand, and runs the first round.
 func (p *crowdedPod) start(t *testing.T) *crowdedPod {
-	p.t, p.fixture = t, inspected(t, network{}, regions.Pod{HTTP: httpPort})
+	p.t, p.fixture = t, inspected(t, network{}, core.Pod{HTTP: httpPort})
 	p.Inventory.dial = p.dial
-	pod := regions.Pod{ID: "p", HTTP: httpPort}
+	pod := core.Pod{ID: "p", HTTP: httpPort}
 	for i := range manyModels {
-		pod.Models = append(pod.Models, regions.PodModel{Name: regions.ModelName(fmt.Sprint("m", i))})
+		pod.Models = append(pod.Models, core.PodModel{Name: core.ModelName(fmt.Sprint("m", i))})
 	}
-	p.SetPods([]regions.Pod{pod})
+	p.SetPods([]core.Pod{pod})
 	p.run(1)
 	return p
 }
 
 // run runs rounds 500 ms apart, and counts the results of the last. The counters then cover all of them.
-func (p *crowdedPod) run(rounds int) map[regions.Sight]int {
+func (p *crowdedPod) run(rounds int) map[core.Sight]int {
 	var mu sync.Mutex
-	sights := map[regions.Sight]int{}
+	sights := map[core.Sight]int{}
 	p.dials, p.requests, p.indexReadings = 0, 0, 0
 	pod := *p.pod()
 	for range rounds {
 		<-time.After(500 * time.Millisecond)
 		clear(sights)
-		p.Check(p.t.Context(), pod, func(_ regions.ModelName, sight regions.Sight) {
+		p.Check(p.t.Context(), pod, func(_ core.ModelName, sight core.Sight) {
 			mu.Lock()
 			defer mu.Unlock()
 			sights[sight]++
@@ -136,7 +136,7 @@ func (p *crowdedPod) run(rounds int) map[regions.Sight]int {
 
 func (p *crowdedPod) wantReady(rounds int, when string, want int) {
 	p.t.Helper()
-	if got := p.run(rounds); got[regions.SawReady] != want {
+	if got := p.run(rounds); got[core.SawReady] != want {
 		p.t.Errorf("%s: got %v after %d rounds, want %d models ready", when, got, rounds, want)
 	}
 }
@@ -149,7 +149,7 @@ const (
 func TestManyModelsCostFewConnections(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		p := new(crowdedPod).start(t)
-		if got := p.Catalog(nil, nil, &Catalog{}).Versions[regions.Seat{Pod: "p", Model: "m199"}]; fmt.Sprint(got) != "[3]" {
+		if got := p.Catalog(nil, nil, &Catalog{}).Versions[core.Seat{Pod: "p", Model: "m199"}]; fmt.Sprint(got) != "[3]" {
 			t.Errorf("versions %v, want that of the index", got)
 		}
 		for i := 20; i < manyModels; i++ {
@@ -189,7 +189,7 @@ func TestManyModelsTakeTurns(t *testing.T) {
 func TestManyModelsFailTogether(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		p := new(crowdedPod).start(t)
-		for want, fault := range map[regions.Sight]*bool{regions.SawRefused: &p.dead, regions.SawTimeout: &p.hung} {
+		for want, fault := range map[core.Sight]*bool{core.SawRefused: &p.dead, core.SawTimeout: &p.hung} {
 			*fault = true
 			for range 2 {
 				if got := p.run(1); got[want] != manyModels || p.dials > maxSeparateAfterShared+4 {

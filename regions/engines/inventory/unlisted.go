@@ -10,9 +10,9 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/apipath"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/formats/apipath"
 )
 
 // This file handles servers without a model list, whose models come from the configuration, or from another page.
@@ -26,7 +26,7 @@ func lacksList(err error) bool {
 }
 
 // withAddressRemedy adds to such an error the settings that can cause it.
-func withAddressRemedy(pod *regions.Pod, err error) error {
+func withAddressRemedy(pod *core.Pod, err error) error {
 	if pod.Engine != "" {
 		return fmt.Errorf("%w; check the port and path, and that the engine is %s as stated", err, pod.Engine)
 	}
@@ -39,7 +39,7 @@ func showsLife(status int) bool {
 }
 
 // inspectUnlisted identifies a server whose model list has failed with listErr.
-func (inv *Inventory) inspectUnlisted(ctx context.Context, pod *regions.Pod, listErr error) (Server, error) {
+func (inv *Inventory) inspectUnlisted(ctx context.Context, pod *core.Pod, listErr error) (Server, error) {
 	at := pod.OpenAI
 	if pod.Engine == "" || pod.Engine == engine.Infinity {
 		if s, err := inv.inspectInfinity(ctx, at); s.identified() || err != nil {
@@ -72,7 +72,7 @@ func (inv *Inventory) inspectUnlisted(ctx context.Context, pod *regions.Pod, lis
 }
 
 // describeUnlisted tells Text Embeddings Inference, which names its model, from other servers without a list.
-func (inv *Inventory) describeUnlisted(ctx context.Context, pod *regions.Pod) (Server, error) {
+func (inv *Inventory) describeUnlisted(ctx context.Context, pod *core.Pod) (Server, error) {
 	s := Server{Engine: engine.Named(cmp.Or(pod.Engine, engine.Generic)), unlisted: true}
 	if pod.Engine != "" && pod.Engine != engine.TEI {
 		return s, nil
@@ -82,9 +82,9 @@ func (inv *Inventory) describeUnlisted(ctx context.Context, pod *regions.Pod) (S
 		return Server{}, err
 	}
 	var info struct {
-		ID     regions.ModelName `json:"model_id"`
-		Served regions.ModelName `json:"served_model_name"`
-		Type   json.RawMessage   `json:"model_type"`
+		ID     core.ModelName  `json:"model_id"`
+		Served core.ModelName  `json:"served_model_name"`
+		Type   json.RawMessage `json:"model_type"`
 	}
 	if json.Unmarshal(body, &info) == nil && info.ID != "" && info.Type != nil {
 		s.Engine = engine.Named(engine.TEI)
@@ -119,9 +119,9 @@ func (inv *Inventory) findAPI(ctx context.Context, at netip.AddrPort, s Server) 
 
 // recordSignOfLife returns the health that a request for a pod's sign of life has shown. After a failure, every round
 // asks again, unless the pod may only be busy: the health check of Text Embeddings Inference waits for the running batch.
-func (inv *Inventory) recordSignOfLife(e *entry, err error) regions.Sight {
+func (inv *Inventory) recordSignOfLife(e *entry, err error) core.Sight {
 	if showsLife(responseStatus(err)) {
-		return regions.SawReady
+		return core.SawReady
 	}
 	if mayOnlyBeBusy(healthOf(err)) && inv.requests(inv.snapshot(e).pod.ID) > 0 {
 		return healthOf(err)
@@ -133,7 +133,7 @@ func (inv *Inventory) recordSignOfLife(e *entry, err error) regions.Sight {
 }
 
 // configuredList returns the list that a pod without one would have.
-func configuredList(pod *regions.Pod) engine.List {
+func configuredList(pod *core.Pod) engine.List {
 	list := engine.List{Engine: engine.Named(engine.Generic)}
 	for _, m := range pod.Models {
 		list.Models = append(list.Models, engine.Model{Name: m.Name})

@@ -6,15 +6,15 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
 // readVersions returns the versions that a KServe pod has loaded of each of its models. They come from the index or, if
 // that lacks them, from the metadata of a few models in turn. Any other model keeps its last entry.
-func (inv *Inventory) readVersions(ctx context.Context, last *state, found *Server) map[regions.ModelName][]int64 {
-	out := map[regions.ModelName][]int64{}
-	var unknown []regions.ModelName
+func (inv *Inventory) readVersions(ctx context.Context, last *state, found *Server) map[core.ModelName][]int64 {
+	out := map[core.ModelName][]int64{}
+	var unknown []core.ModelName
 	for _, name := range kserveModels(last.pod, found.Models) {
 		versions := found.index[name]
 		if versions == nil && !found.index.lacks(name) {
@@ -41,9 +41,9 @@ func (inv *Inventory) readVersions(ctx context.Context, last *state, found *Serv
 }
 
 // kserveModels returns the names that a pod may serve, other than those of adapters. listed is its list of models.
-func kserveModels(pod regions.Pod, listed []engine.Model) (names []regions.ModelName) {
+func kserveModels(pod core.Pod, listed []engine.Model) (names []core.ModelName) {
 	if own := renamedModel(&pod, &Server{Models: listed}); own != "" {
-		return []regions.ModelName{own}
+		return []core.ModelName{own}
 	}
 	if _, ok := wildcard(pod); ok {
 		for _, m := range listed {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Family is a stock interface for generating text. Its values are the names of the matching profiles.
@@ -91,12 +91,12 @@ func (c *config) repetition() Repetition {
 }
 
 // callee returns the engine that TensorRT-LLM's BLS model calls, or "" for any other model.
-func (c *config) callee() regions.ModelName {
+func (c *config) callee() core.ModelName {
 	const name = "tensorrt_llm_model_name"
 	if _, has := c.Parameters[name]; !has {
 		return ""
 	}
-	return regions.ModelName(cmp.Or(c.parameter(name), "tensorrt_llm"))
+	return core.ModelName(cmp.Or(c.parameter(name), "tensorrt_llm"))
 }
 
 // parameter returns a parameter's value, or "" if it is missing or is a placeholder of NVIDIA's templates.

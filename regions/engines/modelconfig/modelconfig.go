@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -26,9 +26,9 @@ type Layout struct {
 	// Batch is the number of requests that run at once, or 0 if a backend decides that itself.
 	Batch int
 	// Engine is the model that determines Batch: the model itself, or the widest step of an ensemble.
-	Engine regions.ModelName
+	Engine core.ModelName
 	// Steps lists the models in whose queues a request may wait, including the model itself.
-	Steps []regions.ModelName
+	Steps []core.ModelName
 	// Sequences means that a step uses the sequence batcher.
 	Sequences bool
 	// OwnQueue means that the queue of a step has priorities, a timeout or a maximum length.
@@ -36,13 +36,13 @@ type Layout struct {
 	Format   Format
 
 	// A Python model can call others (business logic scripting, or BLS), which its configuration does not list.
-	mentions  []regions.ModelName // the values of its parameters
-	generates bool                // it maps text_input to text_output
+	mentions  []core.ModelName // the values of its parameters
+	generates bool             // it maps text_input to text_output
 }
 
 // Calls returns the one of a pod's LLM engines that the model uses, or "" if there is none or several.
-func (l *Layout) Calls(engines []regions.ModelName) regions.ModelName {
-	named := slices.DeleteFunc(slices.Clone(engines), func(engine regions.ModelName) bool {
+func (l *Layout) Calls(engines []core.ModelName) core.ModelName {
+	named := slices.DeleteFunc(slices.Clone(engines), func(engine core.ModelName) bool {
 		return !slices.Contains(l.Steps, engine) && !slices.Contains(l.mentions, engine)
 	})
 	if len(named) == 0 && l.generates {
@@ -56,8 +56,8 @@ func (l *Layout) Calls(engines []regions.ModelName) regions.ModelName {
 
 // Resolve returns the layout of a model. fetch returns the JSON configuration of that model or of one that it uses.
 // It is called first for the model itself, and then for the others in a fixed order.
-func Resolve(model regions.ModelName, fetch func(regions.ModelName) ([]byte, error)) (Layout, error) {
-	l := Layout{Steps: []regions.ModelName{model}}
+func Resolve(model core.ModelName, fetch func(core.ModelName) ([]byte, error)) (Layout, error) {
+	l := Layout{Steps: []core.ModelName{model}}
 	var configs []*config
 	for i := 0; i < len(l.Steps); i++ {
 		name := l.Steps[i]
@@ -89,7 +89,7 @@ func Resolve(model regions.ModelName, fetch func(regions.ModelName) ([]byte, err
 	return l, nil
 }
 
-func load(name regions.ModelName, fetch func(regions.ModelName) ([]byte, error)) (*config, error) {
+func load(name core.ModelName, fetch func(core.ModelName) ([]byte, error)) (*config, error) {
 	text, err := fetch(name)
 	if err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func load(name regions.ModelName, fetch func(regions.ModelName) ([]byte, error))
 	return c, nil
 }
 
-func (l *Layout) addStep(name regions.ModelName, c *config) {
+func (l *Layout) addStep(name core.ModelName, c *config) {
 	const unbounded = maxBatch + 1
 	if batch := c.batch(); l.Engine == "" || cmp.Or(batch, unbounded) > cmp.Or(l.Batch, unbounded) {
 		l.Engine, l.Batch = name, batch
@@ -141,14 +141,14 @@ type config struct {
 	} `json:"sequence_batching"`
 	Ensemble struct {
 		Step []struct {
-			Model regions.ModelName `json:"model_name"`
+			Model core.ModelName `json:"model_name"`
 		} `json:"step"`
 	} `json:"ensemble_scheduling"`
 	Transactions struct {
 		Decoupled bool `json:"decoupled"`
 	} `json:"model_transaction_policy"`
 	Parameters map[string]struct {
-		Value regions.ModelName `json:"string_value"`
+		Value core.ModelName `json:"string_value"`
 	} `json:"parameters"`
 }
 

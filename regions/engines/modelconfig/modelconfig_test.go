@@ -4,10 +4,10 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-var repository = map[regions.ModelName]string{
+var repository = map[core.ModelName]string{
 	"unbatched": `{"max_batch_size":64,"instance_group":[{"count":2}]}`,
 	"dynamic":   `{"max_batch_size":8,"dynamic_batching":{},"instance_group":[{"count":2,"gpus":[0,1]},{"count":1},{"count":9,"passive":true}]}`,
 	"direct":    `{"max_batch_size":4,"sequence_batching":{},"instance_group":[{"count":2}]}`,
@@ -22,7 +22,7 @@ var repository = map[regions.ModelName]string{
 	"torn":      `{"ensemble_scheduling":{"step":[{"model_name":"absent"}]}}`,
 }
 
-func fetch(name regions.ModelName) ([]byte, error) {
+func fetch(name core.ModelName) ([]byte, error) {
 	if text, ok := repository[name]; ok {
 		return []byte(text), nil
 	}
@@ -32,11 +32,11 @@ func fetch(name regions.ModelName) ([]byte, error) {
 func TestResolve(t *testing.T) {
 	type summary struct {
 		batch        int
-		engine       regions.ModelName
+		engine       core.ModelName
 		sequences    bool
-		ofOne, ofTwo regions.ModelName // the LLM engine that it calls
+		ofOne, ofTwo core.ModelName // the LLM engine that it calls
 	}
-	for name, want := range map[regions.ModelName]summary{
+	for name, want := range map[core.ModelName]summary{
 		"unbatched": {2, "unbatched", false, "", ""},
 		"dynamic":   {40, "dynamic", false, "", ""},
 		"direct":    {8, "direct", true, "", ""},
@@ -50,7 +50,7 @@ func TestResolve(t *testing.T) {
 		"wrapper":   {0, "wrapper", false, "llm", ""},
 	} {
 		l, err := Resolve(name, fetch)
-		engines := []regions.ModelName{"llm", "draft"}
+		engines := []core.ModelName{"llm", "draft"}
 		if got := (summary{l.Batch, l.Engine, l.Sequences, l.Calls(engines[:1]), l.Calls(engines)}); got != want || err != nil {
 			t.Errorf("%s: got %+v and %v, want %+v", name, got, err, want)
 		}
@@ -65,7 +65,7 @@ func FuzzResolve(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		l, _ := Resolve("m", func(regions.ModelName) ([]byte, error) { return text, nil })
+		l, _ := Resolve("m", func(core.ModelName) ([]byte, error) { return text, nil })
 		if l.Batch < 0 || l.Batch > maxBatch || len(l.Steps) > maxSteps {
 			t.Errorf("%+v", l)
 		}
@@ -83,7 +83,7 @@ func TestOwnQueue(t *testing.T) {
 		`{"default_queue_policy":{"allow_timeout_override":true}}`:       true,
 		`{"default_queue_policy":{"max_queue_size":4}}`:                  true,
 	} {
-		l, err := Resolve("m", func(regions.ModelName) ([]byte, error) { return []byte(`{"dynamic_batching":` + batcher + `}`), nil })
+		l, err := Resolve("m", func(core.ModelName) ([]byte, error) { return []byte(`{"dynamic_batching":` + batcher + `}`), nil })
 		if l.OwnQueue != want || err != nil {
 			t.Errorf("%s: %t, %v", batcher, l.OwnQueue, err)
 		}
@@ -92,7 +92,7 @@ func TestOwnQueue(t *testing.T) {
 
 func TestQueueLimitOfTensorRTLLMIsNotTritons(t *testing.T) {
 	for backend, want := range map[string]bool{"tensorrtllm": false, "onnxruntime": true} {
-		got, err := Resolve("m", func(regions.ModelName) ([]byte, error) {
+		got, err := Resolve("m", func(core.ModelName) ([]byte, error) {
 			return []byte(`{"backend":"` + backend + `","dynamic_batching":{"default_queue_policy":{"max_queue_size":4}}}`), nil
 		})
 		if err != nil || got.OwnQueue != want {

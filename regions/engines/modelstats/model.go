@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 )
 
@@ -26,7 +26,7 @@ type Report struct {
 
 // Model holds the statistics of one version of a model.
 type Model struct {
-	Name          regions.ModelName `json:"name"`
+	Name          core.ModelName    `json:"name"`
 	Version       string            `json:"version"`
 	LastInference uint64            `json:"last_inference"`
 	Inferences    uint64            `json:"inference_count"`
@@ -83,7 +83,7 @@ func (r Report) Proto() ([]byte, error) {
 // Sum adds reports by model and version. The result is sorted and shares no memory with them.
 func Sum(reports []Report) Report {
 	type key struct {
-		name    regions.ModelName
+		name    core.ModelName
 		version string
 	}
 	sums := map[key]Model{}

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Backends returns the state of each model at each provider.
@@ -29,7 +29,7 @@ func (s *Set) Backends() (all []backends.Backend) {
 // response's body, or else what went wrong.
 func (s *Set) Probe(ctx context.Context, probe backends.Probe) ([]byte, backends.Reply) {
 	p := (*s.byName.Load())[probe.Provider]
-	model := regions.ModelName(probe.Model)
+	model := core.ModelName(probe.Model)
 	if p == nil || p.Models[model] == "" {
 		return nil, backends.Reply{Error: "the agent has no such provider and model"}
 	}
@@ -47,7 +47,7 @@ func (s *Set) Probe(ctx context.Context, probe backends.Probe) ([]byte, backends
 	if err != nil {
 		c.noteFailure(err.Error())
 	}
-	c.Done(s.opts.Now(), regions.Outcome{End: regions.EndServed})
+	c.Done(s.opts.Now(), core.Outcome{End: core.EndServed})
 	if failed := c.failure.Load(); failed != nil {
 		return nil, backends.Reply{Status: failed.Status, Error: failed.String()}
 	}

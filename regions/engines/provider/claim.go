@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/shape"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/shape"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
@@ -29,7 +29,7 @@ type Claim struct {
 var errTried = errors.New("the provider has failed the request")
 
 // Model returns the fleet's name of the model that the provider is asked for.
-func (c *Claim) Model() regions.ModelName { return c.model }
+func (c *Claim) Model() core.ModelName { return c.model }
 
 // Failed reports whether the provider has sent an error, whatever the status of its response.
 func (c *Claim) Failed() bool { return c.failure.Load() != nil }
@@ -47,16 +47,16 @@ func (c *Claim) Use(now time.Time, tokens int64) {
 func (c *Claim) Route() proxy.Route { return proxy.Route{NoReplay: true, NoResume: true} }
 
 // Regions implements [proxy.Fleet].
-func (c *Claim) Regions() []regions.ID { return []regions.ID{c.Region()} }
+func (c *Claim) Regions() []core.RegionID { return []core.RegionID{c.Region()} }
 
 // HostedTransport implements [proxy.Fleet].
 func (c *Claim) HostedTransport() http.RoundTripper { return c }
 
 // Lost implements [proxy.Fleet]. Without probes, nothing proves that a provider is down.
-func (c *Claim) Lost(context.Context, regions.ID) bool { return false }
+func (c *Claim) Lost(context.Context, core.RegionID) bool { return false }
 
 // Lease implements [proxy.Fleet].
-func (c *Claim) Lease(context.Context, regions.Request, bool) (place.SpillLease, error) {
+func (c *Claim) Lease(context.Context, core.Request, bool) (place.SpillLease, error) {
 	if c.leased {
 		return nil, errTried
 	}
@@ -65,22 +65,22 @@ func (c *Claim) Lease(context.Context, regions.Request, bool) (place.SpillLease,
 }
 
 // Region implements [place.SpillLease].
-func (c *Claim) Region() regions.ID { return regions.ID(c.Name) }
+func (c *Claim) Region() core.RegionID { return core.RegionID(c.Name) }
 
 // Uploaded does nothing, because only links between gateways are timed.
 func (*Claim) Uploaded(time.Time) {}
 
 // Endpoint implements [place.SpillLease].
-func (c *Claim) Endpoint() regions.Endpoint { return c.endpoint }
+func (c *Claim) Endpoint() core.Endpoint { return c.endpoint }
 
 // Done implements [place.SpillLease].
-func (c *Claim) Done(now time.Time, out regions.Outcome) {
-	if out.End == regions.EndPodLost || out.End == regions.EndPodError || out.End == regions.EndTimeout {
+func (c *Claim) Done(now time.Time, out core.Outcome) {
+	if out.End == core.EndPodLost || out.End == core.EndPodError || out.End == core.EndTimeout {
 		c.noteFailure("the response was late or cut short")
 	}
 	failed := c.failure.Load()
-	c.isUnseen = out.End != regions.EndServed && !c.need.Streams
-	if failed == nil && out.End == regions.EndServed {
+	c.isUnseen = out.End != core.EndServed && !c.need.Streams
+	if failed == nil && out.End == core.EndServed {
 		c.health.served(now, c.need.Key)
 	}
 	if failed == nil {
@@ -89,7 +89,7 @@ func (c *Claim) Done(now time.Time, out regions.Outcome) {
 	if failed.blamesRequest() {
 		c.rejection = failed.forClient()
 	}
-	if failed.blamesRequest() || failed.needsOperator() || out.End == regions.EndTimeout { // another try would end alike
+	if failed.blamesRequest() || failed.needsOperator() || out.End == core.EndTimeout { // another try would end alike
 		c.tries = maxTries
 	}
 	if c.health.failed(now, c.need.Key, failed) { // the message is left out, since it may quote the prompt

@@ -13,7 +13,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // ResponseHeader names the provider that served a response.
@@ -30,28 +30,28 @@ type Config struct {
 	// Roots verify the provider's certificate. Nil uses the system's.
 	Roots *x509.CertPool
 	// Models maps the fleet's names of models to the provider's.
-	Models map[regions.ModelName]string
+	Models map[core.ModelName]string
 	// SameModels are those for which the provider has the fleet's own weights. It serves the embeddings of no other.
-	SameModels []regions.ModelName
+	SameModels []core.ModelName
 	// Drop lists the fields that are not sent, and Rename maps fields of chats to the provider's names. Preset names
 	// defaults for both.
 	Preset string
 	Drop   []string
 	Rename map[string]string
-	// Geographies are the labels that a request's [regions.Residency] is checked against.
+	// Geographies are the labels that a request's [core.Residency] is checked against.
 	Geographies []string
 	// Concurrency and TokensPerDay are fleet-wide limits. Zero means none.
 	Concurrency, TokensPerDay int64
 }
 
 // serves reports whether the provider may serve a model, or with embeds its embeddings.
-func (c *Config) serves(model regions.ModelName, embeds bool) bool {
+func (c *Config) serves(model core.ModelName, embeds bool) bool {
 	return c.Models[model] != "" && (!embeds || slices.Contains(c.SameModels, model))
 }
 
 // Validate returns the name of the first invalid setting, and an error of the form "problem; remedy".
 func (c *Config) Validate() (setting string, err error) {
-	if regions.ID(c.Name).Validate() != nil {
+	if core.RegionID(c.Name).Validate() != nil {
 		return "name", fmt.Errorf("%q is not a valid name; use a-z, 0-9 and inner hyphens", c.Name)
 	}
 	base, _, err := c.parseURL()
@@ -61,7 +61,7 @@ func (c *Config) Validate() (setting string, err error) {
 	if last := path.Base(base.Path); last == "completions" || last == "embeddings" {
 		return "url", errors.New("is the URL of one operation; write the API's base URL, like https://api.example.com/v1")
 	}
-	if err := regions.CheckGeographies(c.Geographies); err != nil {
+	if err := core.CheckGeographies(c.Geographies); err != nil {
 		return "geographies", err
 	}
 	if setting, err := c.validateFields(); err != nil {
@@ -82,12 +82,12 @@ func (c *Config) limits() quota.Limits {
 }
 
 // parseURL never quotes the URL in its error, since that may hold a secret.
-func (c *Config) parseURL() (*url.URL, regions.Endpoint, error) {
+func (c *Config) parseURL() (*url.URL, core.Endpoint, error) {
 	base, err := url.Parse(c.URL)
 	if err == nil && base.User == nil && base.Fragment == "" {
-		if endpoint, err := regions.ParseEndpoint(base.Scheme + "://" + base.Host); err == nil {
+		if endpoint, err := core.ParseEndpoint(base.Scheme + "://" + base.Host); err == nil {
 			return base, endpoint, nil
 		}
 	}
-	return nil, regions.Endpoint{}, errors.New("is not an http or https URL without a user; write the API's base URL, like https://api.example.com/v1")
+	return nil, core.Endpoint{}, errors.New("is not an http or https URL without a user; write the API's base URL, like https://api.example.com/v1")
 }

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/sse"
+	"github.com/rhumb-lb/rhumb/internal/formats/sse"
 )
 
 // maxEvent bounds an event, which may hold a generated image.

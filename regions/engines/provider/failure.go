@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/shape"
+	"github.com/rhumb-lb/rhumb/internal/formats/shape"
 )
 
 // failure is a provider's error. Its status is the one that its cause usually has, or 0 without a whole response.

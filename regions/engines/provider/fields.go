@@ -9,8 +9,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 )
 
 // engineFields tune the sampling or scheduling of self-hosted engines. OpenAI's API has none of them.

@@ -7,16 +7,16 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/shape"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/shape"
 )
 
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 func newSet(ledgerWait time.Duration, configs ...Config) *Set {
 	s := NewSet(Options{
-		Ledger: quota.New("a", 1, epoch), LedgerWait: ledgerWait, OnFree: func(regions.ModelName) {},
+		Ledger: quota.New("a", 1, epoch), LedgerWait: ledgerWait, OnFree: func(core.ModelName) {},
 		Now: func() time.Time { return epoch }, Logger: slog.New(slog.DiscardHandler),
 	})
 	s.Update(configs)
@@ -24,11 +24,11 @@ func newSet(ledgerWait time.Duration, configs ...Config) *Set {
 }
 
 func config(name string, geographies ...string) Config {
-	return Config{Name: name, URL: "https://" + name + ".test/v1", Models: map[regions.ModelName]string{"llama": "big"}, Geographies: geographies}
+	return Config{Name: name, URL: "https://" + name + ".test/v1", Models: map[core.ModelName]string{"llama": "big"}, Geographies: geographies}
 }
 
-func need(residency regions.Residency, providers ...string) Need {
-	return Need{Providers: providers, Models: []regions.ModelName{"other", "llama"}, Residency: residency, Size: quota.Size{Input: 10, Choices: 1, Output: 10}}
+func need(residency core.Residency, providers ...string) Need {
+	return Need{Providers: providers, Models: []core.ModelName{"other", "llama"}, Residency: residency, Size: quota.Size{Input: 10, Choices: 1, Output: 10}}
 }
 
 func TestChoiceFollowsKeyResidencyAndRoom(t *testing.T) {
@@ -41,7 +41,7 @@ func TestChoiceFollowsKeyResidencyAndRoom(t *testing.T) {
 	}{
 		{need("eu", "us", "unlabelled"), ""},
 		{need("", "unknown"), ""},
-		{Need{Providers: []string{"eu"}, Models: []regions.ModelName{"other"}}, ""},
+		{Need{Providers: []string{"eu"}, Models: []core.ModelName{"other"}}, ""},
 		{need("eu", "us", "unlabelled", "eu"), "eu"},
 		{need("", "us", "eu"), "us"},
 		{need("", "us", "eu"), "eu"}, // us is now full
@@ -80,7 +80,7 @@ func TestRequestTriesAProviderAFewTimes(t *testing.T) {
 		r, tries := newSet(0, config("a")).For(need("", "a")), 0
 		for ; r.Claim(epoch.Add(retryPause)); tries++ {
 			r.Claimed().failure.Store(failureOf(status, 0))
-			r.Claimed().Done(epoch, regions.Outcome{})
+			r.Claimed().Done(epoch, core.Outcome{})
 			if r.End(); r.Ready(epoch) {
 				t.Error("the request may retry at once")
 			}
@@ -152,7 +152,7 @@ func TestPauseCoversOneModel(t *testing.T) {
 	r := s.For(n)
 	r.Claim(epoch)
 	r.Claimed().failure.Store(failureOf(429, time.Minute))
-	r.Claimed().Done(epoch, regions.Outcome{})
+	r.Claimed().Done(epoch, core.Outcome{})
 	s.Update([]Config{c})
 	if s.For(n).Ready(epoch) {
 		t.Error("the limited model is not paused")
@@ -182,7 +182,7 @@ func TestAbandonedRequestLeavesTheCapToOthers(t *testing.T) {
 			if !s.For(need("", "a")).Ready(epoch) {
 				t.Errorf("%s: the running request blocks others", name)
 			}
-			r.Claimed().Done(epoch, regions.Outcome{End: regions.EndClientGone})
+			r.Claimed().Done(epoch, core.Outcome{End: core.EndClientGone})
 			r.Claimed().Use(epoch, c.choices*c.output)
 		} else if r.Rejection(epoch) != tooManyChoices {
 			t.Errorf("%s: the client learns no reason", name)

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/formats/shape"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/shape"
 )
 
 // A request tries one provider at most maxTries times, at least retryPause apart.
@@ -19,8 +19,8 @@ type Need struct {
 	// Providers are those that the request's key lists, and Models those that may serve it. Both are in order of
 	// preference.
 	Providers []string
-	Models    []regions.ModelName
-	Residency regions.Residency
+	Models    []core.ModelName
+	Residency core.Residency
 	Size      quota.Size
 	Streams   bool
 	// Embeds means that the response has vectors; see [Config.SameModels].
@@ -53,7 +53,7 @@ var tooManyChoices = &shape.Error{
 	Status: http.StatusBadRequest, Param: "n", Text: "the choices together could exceed this API key's token limit at a hosted provider; lower n or max_tokens",
 }
 
-// Resort holds the providers that may serve one request. It implements [regions.LastResort], and is not safe for
+// Resort holds the providers that may serve one request. It implements [core.LastResort], and is not safe for
 // concurrent use.
 type Resort struct {
 	set     *Set
@@ -65,7 +65,7 @@ type Resort struct {
 // choice is a provider and the model that it would serve.
 type choice struct {
 	*provider
-	model     regions.ModelName
+	model     core.ModelName
 	health    *health
 	rejection *shape.Error // why the provider will not serve the request, if the client can change that
 	tries     int
@@ -76,7 +76,7 @@ type choice struct {
 func (s *Set) For(need Need) *Resort {
 	var choices []choice
 	for _, p := range s.allowed(need.Providers, need.Residency) {
-		if i := slices.IndexFunc(need.Models, func(m regions.ModelName) bool { return p.serves(m, need.Embeds) }); i >= 0 {
+		if i := slices.IndexFunc(need.Models, func(m core.ModelName) bool { return p.serves(m, need.Embeds) }); i >= 0 {
 			c := choice{provider: p, model: need.Models[i], health: p.healthOf[need.Models[i]]}
 			if p.TokensPerDay > 0 && need.Size.Choices > 1 && need.Size.Choices > need.allowance()/cmp.Or(need.Size.Output, unstatedOutput) {
 				c.tries = maxTries
@@ -93,7 +93,7 @@ func (s *Set) For(need Need) *Resort {
 
 // Exclude rules out the providers for which isExcluded is true, given the model that each would serve. r may be nil, and
 // must have no claim.
-func (r *Resort) Exclude(isExcluded func(provider string, model regions.ModelName) bool) {
+func (r *Resort) Exclude(isExcluded func(provider string, model core.ModelName) bool) {
 	if r != nil {
 		r.choices = slices.DeleteFunc(r.choices, func(c choice) bool { return isExcluded(c.Name, c.model) })
 	}
@@ -123,14 +123,14 @@ func (r *Resort) open(now time.Time, c *choice) bool {
 	return c.tries < maxTries && !now.Before(c.notBefore) && !isPaused && r.set.knowsUsage(now, c.provider)
 }
 
-// Ready implements [regions.LastResort]. A request does not leave the queue for a silent provider.
+// Ready implements [core.LastResort]. A request does not leave the queue for a silent provider.
 func (r *Resort) Ready(now time.Time) bool {
 	return slices.ContainsFunc(r.choices, func(c choice) bool {
 		return r.open(now, &c) && !c.health.silent(now, r.need.Key) && r.set.opts.Ledger.Check(now, c.account, c.limits(), r.need.reservation()) == ""
 	})
 }
 
-// Claim implements [regions.LastResort]. If it succeeds, the caller must call [Resort.End].
+// Claim implements [core.LastResort]. If it succeeds, the caller must call [Resort.End].
 func (r *Resort) Claim(now time.Time) bool {
 	return r.claimAmong(now, false) || r.claimAmong(now, true)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Options configures a [Set]. All fields but LedgerWait and Dial are required.
@@ -26,7 +26,7 @@ type Options struct {
 	// LedgerWait is how long a new Set waits for [quota.Ledger.Synced] before it uses a provider that has a daily cap.
 	LedgerWait time.Duration
 	// OnFree is called for each model of a provider whose request has ended.
-	OnFree   func(regions.ModelName)
+	OnFree   func(core.ModelName)
 	Dial     func(ctx context.Context, network, address string) (net.Conn, error)
 	Now      func() time.Time
 	Logger   *slog.Logger
@@ -41,7 +41,7 @@ type Set struct {
 	metrics metrics
 
 	mu      sync.Mutex
-	running map[regions.ModelName]int
+	running map[core.ModelName]int
 }
 
 // provider is one version of a provider's settings.
@@ -49,14 +49,14 @@ type provider struct {
 	Config
 	account   string // its ID in the ledger
 	base      *url.URL
-	endpoint  regions.Endpoint
+	endpoint  core.Endpoint
 	transport *http.Transport
-	healthOf  map[regions.ModelName]*health
+	healthOf  map[core.ModelName]*health
 }
 
 // NewSet returns a Set without providers.
 func NewSet(o Options) *Set {
-	s := &Set{opts: o, started: o.Now(), metrics: newMetrics(o.Registry), running: map[regions.ModelName]int{}}
+	s := &Set{opts: o, started: o.Now(), metrics: newMetrics(o.Registry), running: map[core.ModelName]int{}}
 	s.byName.Store(&map[string]*provider{})
 	return s
 }
@@ -73,7 +73,7 @@ func (s *Set) Update(configs []Config) {
 			old = &provider{transport: newTransport(&c, s.opts.Dial)}
 		}
 		p.transport = old.transport
-		p.healthOf = map[regions.ModelName]*health{}
+		p.healthOf = map[core.ModelName]*health{}
 		for model := range c.Models {
 			p.healthOf[model] = cmp.Or(old.healthOf[model], newHealth())
 		}
@@ -84,7 +84,7 @@ func (s *Set) Update(configs []Config) {
 
 // Models returns the models of those among the named providers that a residency allows. With embeds, it returns only
 // those whose embeddings they serve.
-func (s *Set) Models(names []string, residency regions.Residency, embeds bool) (all []regions.ModelName) {
+func (s *Set) Models(names []string, residency core.Residency, embeds bool) (all []core.ModelName) {
 	for _, p := range s.allowed(names, residency) {
 		for model := range p.Models {
 			if p.serves(model, embeds) {
@@ -97,7 +97,7 @@ func (s *Set) Models(names []string, residency regions.Residency, embeds bool) (
 }
 
 // Lists reports whether any provider has a model.
-func Lists(s *Set, model regions.ModelName) bool {
+func Lists(s *Set, model core.ModelName) bool {
 	for _, p := range *s.byName.Load() {
 		if _, listed := p.Models[model]; listed {
 			return true
@@ -106,7 +106,7 @@ func Lists(s *Set, model regions.ModelName) bool {
 	return false
 }
 
-func (s *Set) allowed(names []string, residency regions.Residency) (all []*provider) {
+func (s *Set) allowed(names []string, residency core.Residency) (all []*provider) {
 	for _, name := range names {
 		if p := (*s.byName.Load())[name]; p != nil && residency.Allows("", p.Geographies) {
 			all = append(all, p)
@@ -128,13 +128,13 @@ func (s *Set) CloseIdle() {
 }
 
 // Running returns the number of this agent's requests at providers, by the fleet's name of the model.
-func (s *Set) Running() map[regions.ModelName]int {
+func (s *Set) Running() map[core.ModelName]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return maps.Clone(s.running)
 }
 
-func (s *Set) addRunning(model regions.ModelName, n int) {
+func (s *Set) addRunning(model core.ModelName, n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.running[model] += n; s.running[model] == 0 {

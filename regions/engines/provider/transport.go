@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/sse"
+	"github.com/rhumb-lb/rhumb/internal/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 )
 
@@ -21,11 +21,11 @@ var queueErrors = []string{"Exceeds maximum queue size", "Request timeout expire
 
 // Canary sends a synthetic inference probe that generates one token from text,
 // and returns the result and duration. It detects a server that reports ready
-// while its backend has failed. Every result except [regions.SawReady] comes
+// while its backend has failed. Every result except [core.SawReady] comes
 // with an error:
 //
-//   - [regions.SawNotReady]: status 5xx, or 200 with an error in the body.
-//   - [regions.SawRefused], [regions.SawClosed], [regions.SawTimeout]: as for
+//   - [core.SawNotReady]: status 5xx, or 200 with an error in the body.
+//   - [core.SawRefused], [core.SawClosed], [core.SawTimeout]: as for
 //     [Client.ModelReady].
 //   - zero: inconclusive. Besides the causes in [Client.ModelReady], the model
 //     has no text input, the status was 4xx or 501, or Triton's queue rejected
@@ -35,17 +35,17 @@ var queueErrors = []string{"Exceeds maximum queue size", "Request timeout expire
 // The model's inputs determine the request format. A max_tokens input indicates a TensorRT-LLM
 // ensemble, and sampling_param_max_tokens indicates TensorRT-LLM's LLM API. A model with neither is
 // treated as vLLM.
-func (c *Client) Canary(ctx context.Context, at netip.AddrPort, model regions.ModelName, text string) (regions.Sight, time.Duration, error) {
+func (c *Client) Canary(ctx context.Context, at netip.AddrPort, model core.ModelName, text string) (core.Sight, time.Duration, error) {
 	began := time.Now()
 	sight, err := c.canary(ctx, at, "/v2/models/"+url.PathEscape(string(model)), text)
 	took := time.Since(began)
 	if err != nil {
-		return sight, took, fmt.Errorf("canary probe of pod %s, model %q: %w", regions.PlainAddr(at), string(model), err)
+		return sight, took, fmt.Errorf("canary probe of pod %s, model %q: %w", core.PlainAddr(at), string(model), err)
 	}
 	return sight, took, nil
 }
 
-func (c *Client) canary(ctx context.Context, at netip.AddrPort, path, text string) (regions.Sight, error) {
+func (c *Client) canary(ctx context.Context, at netip.AddrPort, path, text string) (core.Sight, error) {
 	meta, err := c.metadata(ctx, at, path)
 	if err != nil {
 		// An error status from the metadata request is inconclusive; the readiness
@@ -64,18 +64,18 @@ func (c *Client) canary(ctx context.Context, at netip.AddrPort, path, text strin
 }
 
 // classifyCanary converts a canary response to a health observation.
-func classifyCanary(got response) (regions.Sight, error) {
+func classifyCanary(got response) (core.Sight, error) {
 	var decoded struct {
 		Error *string `json:"error"`
 	}
 	isJSON := json.Unmarshal(got.body, &decoded) == nil
 	switch {
 	case got.status == http.StatusOK && (got.truncated || isJSON && decoded.Error == nil):
-		return regions.SawReady, nil // an oversized response still proves generation
+		return core.SawReady, nil // an oversized response still proves generation
 	case got.status == http.StatusOK && isJSON:
-		return regions.SawNotReady, fmt.Errorf("server returned the error %.200q", *decoded.Error)
+		return core.SawNotReady, fmt.Errorf("server returned the error %.200q", *decoded.Error)
 	case got.status == http.StatusOK:
-		return regions.SawNotReady, errors.New("response is not valid JSON")
+		return core.SawNotReady, errors.New("response is not valid JSON")
 	case got.status < http.StatusInternalServerError, got.status == http.StatusNotImplemented:
 		return 0, got.statusError()
 	}
@@ -87,7 +87,7 @@ func classifyCanary(got response) (regions.Sight, error) {
 			return 0, got.statusError()
 		}
 	}
-	return regions.SawNotReady, got.statusError()
+	return core.SawNotReady, got.statusError()
 }
 
 // canaryBody builds the request in the format that the model expects.

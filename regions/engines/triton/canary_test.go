@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 )
@@ -31,16 +31,16 @@ func TestCanary(t *testing.T) {
 		name, about, asked string
 		status             int
 		answer             string
-		want               regions.Sight
+		want               core.Sight
 		err                string
 	}{
-		{"vLLM generates", vllm, askVLLM, 200, `{"text_output":"hi"}`, regions.SawReady, ""},
-		{"TensorRT-LLM generates", trt, askTRT, 200, `{"text_output":"hi"}`, regions.SawReady, ""},
-		{"its LLM API generates", api, askAPI, 200, `{"text_output":"hi"}`, regions.SawReady, ""},
-		{"an error with 200", vllm, askVLLM, 200, `{"error":"engine is dead"}`, regions.SawNotReady, "engine is dead"},
-		{"no JSON", vllm, askVLLM, 200, "data: x", regions.SawNotReady, "not valid JSON"},
-		{"a dead process", vllm, askVLLM, 500, `{"error":"Stub process is not healthy."}`, regions.SawNotReady, "Stub process"},
-		{"exiting", vllm, askVLLM, 503, `{"error":"Server exiting"}`, regions.SawNotReady, "Server exiting"},
+		{"vLLM generates", vllm, askVLLM, 200, `{"text_output":"hi"}`, core.SawReady, ""},
+		{"TensorRT-LLM generates", trt, askTRT, 200, `{"text_output":"hi"}`, core.SawReady, ""},
+		{"its LLM API generates", api, askAPI, 200, `{"text_output":"hi"}`, core.SawReady, ""},
+		{"an error with 200", vllm, askVLLM, 200, `{"error":"engine is dead"}`, core.SawNotReady, "engine is dead"},
+		{"no JSON", vllm, askVLLM, 200, "data: x", core.SawNotReady, "not valid JSON"},
+		{"a dead process", vllm, askVLLM, 500, `{"error":"Stub process is not healthy."}`, core.SawNotReady, "Stub process"},
+		{"exiting", vllm, askVLLM, 503, `{"error":"Server exiting"}`, core.SawNotReady, "Server exiting"},
 		{"a full queue", vllm, askVLLM, 503, `{"error":"[request id: <id_unknown>] Exceeds maximum queue size"}`, 0, "Exceeds maximum"},
 		{"too long in the queue", vllm, askVLLM, 503, `{"error":"Request timeout expired"}`, 0, "timeout expired"},
 		{"a question that was not understood", vllm, askVLLM, 400, `{"error":"missing required input"}`, 0, "missing required"},
@@ -65,7 +65,7 @@ func TestCanary(t *testing.T) {
 		}))
 		got, _, err := triton.New(triton.DefaultOptions()).Canary(t.Context(), netip.MustParseAddrPort(s.Listener.Addr().String()), "llama", `say "hi"`)
 		s.Close()
-		if got != c.want || asked != c.asked || (err == nil) != (c.want == regions.SawReady) || err != nil && !strings.Contains(err.Error(), c.err) {
+		if got != c.want || asked != c.asked || (err == nil) != (c.want == core.SawReady) || err != nil && !strings.Contains(err.Error(), c.err) {
 			t.Errorf("%s: saw %v, %v after %s; want %v, %q after %s", c.name, got, err, asked, c.want, c.err, c.asked)
 		}
 	}
@@ -86,7 +86,7 @@ func TestCanaryOfASimulatedPod(t *testing.T) {
 		}
 		t.Cleanup(pod.Close)
 		c, at := triton.New(triton.DefaultOptions()), netip.MustParseAddrPort(pod.Addr())
-		sees := func(what string, want regions.Sight, within time.Duration) {
+		sees := func(what string, want core.Sight, within time.Duration) {
 			t.Helper()
 			ctx, cancel := context.WithTimeout(t.Context(), within)
 			defer cancel()
@@ -94,25 +94,25 @@ func TestCanaryOfASimulatedPod(t *testing.T) {
 				t.Errorf("flavour %v, %s: saw %v, %v", flavour, what, got, err)
 			}
 		}
-		sees("well", regions.SawReady, patience)
+		sees("well", core.SawReady, patience)
 		for _, how := range []struct {
 			dead   tritontest.Zombie
-			want   regions.Sight
+			want   core.Sight
 			within time.Duration
-		}{{tritontest.Failing, 0, patience}, {tritontest.Hanging, regions.SawTimeout, 50 * time.Millisecond}} {
+		}{{tritontest.Failing, 0, patience}, {tritontest.Hanging, core.SawTimeout, 50 * time.Millisecond}} {
 			pod.Zombie("llama", how.dead)
 			sees("its backend is "+how.dead.String(), how.want, how.within)
-			if got, _, err := c.ModelReady(t.Context(), at, "llama"); got != regions.SawReady {
+			if got, _, err := c.ModelReady(t.Context(), at, "llama"); got != core.SawReady {
 				t.Errorf("its backend is %v, and its health says %v, %v", how.dead, got, err)
 			}
 		}
 		pod.Heal()
-		sees("it is back", regions.SawReady, patience)
+		sees("it is back", core.SawReady, patience)
 		pod.Hang(true)
-		sees("it hangs", regions.SawTimeout, 50*time.Millisecond)
+		sees("it hangs", core.SawTimeout, 50*time.Millisecond)
 		pod.Hang(false)
 		pod.Crash()
-		sees("it is gone", regions.SawRefused, patience)
+		sees("it is gone", core.SawRefused, patience)
 	}
 }
 
@@ -132,11 +132,11 @@ func FuzzCanary(f *testing.F) {
 		}
 		sight, _, err := triton.New(o).Canary(t.Context(), netip.MustParseAddrPort("192.0.2.1:8000"), "llama", "hello")
 		switch {
-		case (sight == regions.SawReady) != (err == nil):
+		case (sight == core.SawReady) != (err == nil):
 			t.Fatalf("saw %v with error %v", sight, err)
-		case sight == regions.SawReady && !strings.HasPrefix(said, "HTTP/"):
+		case sight == core.SawReady && !strings.HasPrefix(said, "HTTP/"):
 			t.Fatalf("well by %q", said)
-		case said == "" && sight != regions.SawClosed:
+		case said == "" && sight != core.SawClosed:
 			t.Fatalf("no response, but saw %v", sight)
 		}
 	})

@@ -18,7 +18,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Options configure a [Client].
@@ -62,23 +62,23 @@ func New(o Options) *Client {
 }
 
 // ModelReady checks whether any version of a model is ready, and returns the
-// result and duration. Every result except [regions.SawReady] comes with an
+// result and duration. Every result except [core.SawReady] comes with an
 // error:
 //
-//   - [regions.SawNotReady]: any status other than 200. Triton returns 400 for
+//   - [core.SawNotReady]: any status other than 200. Triton returns 400 for
 //     a version that is not ready, 404 for an unknown, unloaded or loading
 //     model, and 503 while starting or exiting.
-//   - [regions.SawRefused]: the connection could not be established.
-//   - [regions.SawClosed]: it was closed or reset before the first response
+//   - [core.SawRefused]: the connection could not be established.
+//   - [core.SawClosed]: it was closed or reset before the first response
 //     byte.
-//   - [regions.SawTimeout]: no response within ctx's deadline or
+//   - [core.SawTimeout]: no response within ctx's deadline or
 //     [Options.Timeout].
 //   - zero: inconclusive, because ctx was canceled or this machine ran out of
 //     file descriptors, ports or memory.
-func (c *Client) ModelReady(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Sight, time.Duration, error) {
+func (c *Client) ModelReady(ctx context.Context, at netip.AddrPort, model core.ModelName) (core.Sight, time.Duration, error) {
 	sight, took, err := c.ready(ctx, at, "/v2/models/"+url.PathEscape(string(model))+"/ready")
 	if err != nil {
-		return sight, took, fmt.Errorf("check readiness of pod %s, model %q: %w", regions.PlainAddr(at), string(model), err)
+		return sight, took, fmt.Errorf("check readiness of pod %s, model %q: %w", core.PlainAddr(at), string(model), err)
 	}
 	return sight, took, nil
 }
@@ -86,10 +86,10 @@ func (c *Client) ModelReady(ctx context.Context, at netip.AddrPort, model region
 // ServerReady checks server-wide readiness, with the results of
 // [Client.ModelReady]. It is a poor check for a model: it fails while any model
 // is loading, and passes when all are unloaded.
-func (c *Client) ServerReady(ctx context.Context, at netip.AddrPort) (regions.Sight, time.Duration, error) {
+func (c *Client) ServerReady(ctx context.Context, at netip.AddrPort) (core.Sight, time.Duration, error) {
 	sight, took, err := c.ready(ctx, at, "/v2/health/ready")
 	if err != nil {
-		return sight, took, fmt.Errorf("check readiness of pod %s: %w", regions.PlainAddr(at), err)
+		return sight, took, fmt.Errorf("check readiness of pod %s: %w", core.PlainAddr(at), err)
 	}
 	return sight, took, nil
 }
@@ -97,7 +97,7 @@ func (c *Client) ServerReady(ctx context.Context, at netip.AddrPort) (regions.Si
 // Fetch sends a GET request, or a POST request if body is not empty, and
 // returns the body of a 200 response. Results are classified as in
 // [Client.ModelReady].
-func (c *Client) Fetch(ctx context.Context, at netip.AddrPort, path, body string) ([]byte, regions.Sight, error) {
+func (c *Client) Fetch(ctx context.Context, at netip.AddrPort, path, body string) ([]byte, core.Sight, error) {
 	var got bytes.Buffer
 	sight, err := c.FetchInto(ctx, at, path, body, &got)
 	if err != nil {
@@ -107,27 +107,27 @@ func (c *Client) Fetch(ctx context.Context, at netip.AddrPort, path, body string
 }
 
 // FetchInto is like [Client.Fetch], but replaces the content of a buffer with the response's body.
-func (c *Client) FetchInto(ctx context.Context, at netip.AddrPort, path, body string, into *bytes.Buffer) (regions.Sight, error) {
+func (c *Client) FetchInto(ctx context.Context, at netip.AddrPort, path, body string, into *bytes.Buffer) (core.Sight, error) {
 	method := http.MethodGet
 	if body != "" {
 		method = http.MethodPost
 	}
 	_, err := c.fetch(ctx, at, call{method: method, path: path, body: body, into: into})
 	if err == nil {
-		return regions.SawReady, nil
+		return core.SawReady, nil
 	}
-	sight := regions.SawNotReady
+	sight := core.SawNotReady
 	if f, ok := errors.AsType[*failure](err); ok {
 		sight = f.sight
 	}
-	return sight, fmt.Errorf("%s %s%s: %w", method, regions.PlainAddr(at), c.prepared(at, method).URL.Path+path, err)
+	return sight, fmt.Errorf("%s %s%s: %w", method, core.PlainAddr(at), c.prepared(at, method).URL.Path+path, err)
 }
 
 // Post sends a body of the given type, and returns the body of a 200 response.
 func (c *Client) Post(ctx context.Context, at netip.AddrPort, path, contentType, body string) ([]byte, error) {
 	got, err := c.fetch(ctx, at, call{method: http.MethodPost, path: path, contentType: contentType, body: body})
 	if err != nil {
-		return nil, fmt.Errorf("POST %s%s: %w", regions.PlainAddr(at), c.prepared(at, http.MethodPost).URL.Path+path, err)
+		return nil, fmt.Errorf("POST %s%s: %w", core.PlainAddr(at), c.prepared(at, http.MethodPost).URL.Path+path, err)
 	}
 	return got, nil
 }
@@ -148,7 +148,7 @@ func (c *Client) fetch(ctx context.Context, at netip.AddrPort, req call) ([]byte
 }
 
 // ready sends one GET request and classifies the result.
-func (c *Client) ready(ctx context.Context, at netip.AddrPort, path string) (regions.Sight, time.Duration, error) {
+func (c *Client) ready(ctx context.Context, at netip.AddrPort, path string) (core.Sight, time.Duration, error) {
 	began := time.Now()
 	got, err := c.exchange(ctx, at, call{method: http.MethodGet, path: path, statusOnly: true})
 	took := time.Since(began)
@@ -156,8 +156,8 @@ func (c *Client) ready(ctx context.Context, at netip.AddrPort, path string) (reg
 	case err != nil:
 		return classifyError(err), took, err
 	case got.status == http.StatusOK:
-		return regions.SawReady, took, nil
+		return core.SawReady, took, nil
 	default:
-		return regions.SawNotReady, took, got.statusError()
+		return core.SawNotReady, took, got.statusError()
 	}
 }

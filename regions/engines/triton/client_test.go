@@ -17,7 +17,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
 
@@ -80,33 +80,33 @@ func TestModelReady(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		serve func(*net.TCPConn)
-		want  regions.Sight
+		want  core.Sight
 		err   string
 	}{
-		{"ready", respondsWith("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"), regions.SawReady, ""},
-		{"ready, no length", respondsWith("HTTP/1.1 200 OK\r\n\r\n"), regions.SawReady, ""},
-		{"version not ready", respondsWith("HTTP/1.1 400 Bad Request\r\nContent-Length: 37\r\n\r\n" + `{"error":"Model version not ready"}  `), regions.SawNotReady, `400 Bad Request: "Model version not ready"`},
-		{"400 with an empty body", respondsWith("HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n"), regions.SawNotReady, "400"},
-		{"unknown model", respondsWith("HTTP/1.1 404 Not Found\r\n\r\n" + `{"error":"Request for unknown model: 'llama' is not found"}`), regions.SawNotReady, "unknown model"},
-		{"exiting", respondsWith("HTTP/1.1 503 Service Unavailable\r\n\r\n" + `{"error":"Server exiting"}`), regions.SawNotReady, "Server exiting"},
-		{"restricted", respondsWith("HTTP/1.1 403 Forbidden\r\n\r\n"), regions.SawNotReady, "--http-restricted-api"},
-		{"redirect is not followed", respondsWith("HTTP/1.1 307 Temporary Redirect\r\nLocation: /elsewhere\r\n\r\n"), regions.SawNotReady, "307"},
-		{"error's text cut short", respondsWith("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 100\r\n\r\nhalf"), regions.SawNotReady, "503"},
-		{"error's text without end", respondsWith("HTTP/1.1 400 Bad Request\r\n\r\n" + strings.Repeat("x", 1<<20)), regions.SawNotReady, "400"},
-		{"garbage", respondsWith("\x16\x03\x01 this is no HTTP\r\n\r\n"), regions.SawNotReady, "read response after"},
-		{"broken off in the status line", respondsWith("HTTP/1.1 20"), regions.SawNotReady, "read response after 11 bytes"},
-		{"header without end", respondsWith("HTTP/1.1 200 OK\r\nX: " + strings.Repeat("x", 8<<20)), regions.SawNotReady, "read response"},
-		{"closed after the request", respondsWith(""), regions.SawClosed, "EOF"},
-		{"closed at once", func(*net.TCPConn) {}, regions.SawClosed, ""},
-		{"reset after the request", func(conn *net.TCPConn) { readRequest(conn); _ = conn.SetLinger(0) }, regions.SawClosed, ""},
-		{"closed with the request unread", closeUnread, regions.SawClosed, ""},
-		{"silent", silent(""), regions.SawTimeout, ""},
-		{"silent within the answer", silent("HTTP/1.1 200"), regions.SawTimeout, ""},
+		{"ready", respondsWith("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"), core.SawReady, ""},
+		{"ready, no length", respondsWith("HTTP/1.1 200 OK\r\n\r\n"), core.SawReady, ""},
+		{"version not ready", respondsWith("HTTP/1.1 400 Bad Request\r\nContent-Length: 37\r\n\r\n" + `{"error":"Model version not ready"}  `), core.SawNotReady, `400 Bad Request: "Model version not ready"`},
+		{"400 with an empty body", respondsWith("HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n"), core.SawNotReady, "400"},
+		{"unknown model", respondsWith("HTTP/1.1 404 Not Found\r\n\r\n" + `{"error":"Request for unknown model: 'llama' is not found"}`), core.SawNotReady, "unknown model"},
+		{"exiting", respondsWith("HTTP/1.1 503 Service Unavailable\r\n\r\n" + `{"error":"Server exiting"}`), core.SawNotReady, "Server exiting"},
+		{"restricted", respondsWith("HTTP/1.1 403 Forbidden\r\n\r\n"), core.SawNotReady, "--http-restricted-api"},
+		{"redirect is not followed", respondsWith("HTTP/1.1 307 Temporary Redirect\r\nLocation: /elsewhere\r\n\r\n"), core.SawNotReady, "307"},
+		{"error's text cut short", respondsWith("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 100\r\n\r\nhalf"), core.SawNotReady, "503"},
+		{"error's text without end", respondsWith("HTTP/1.1 400 Bad Request\r\n\r\n" + strings.Repeat("x", 1<<20)), core.SawNotReady, "400"},
+		{"garbage", respondsWith("\x16\x03\x01 this is no HTTP\r\n\r\n"), core.SawNotReady, "read response after"},
+		{"broken off in the status line", respondsWith("HTTP/1.1 20"), core.SawNotReady, "read response after 11 bytes"},
+		{"header without end", respondsWith("HTTP/1.1 200 OK\r\nX: " + strings.Repeat("x", 8<<20)), core.SawNotReady, "read response"},
+		{"closed after the request", respondsWith(""), core.SawClosed, "EOF"},
+		{"closed at once", func(*net.TCPConn) {}, core.SawClosed, ""},
+		{"reset after the request", func(conn *net.TCPConn) { readRequest(conn); _ = conn.SetLinger(0) }, core.SawClosed, ""},
+		{"closed with the request unread", closeUnread, core.SawClosed, ""},
+		{"silent", silent(""), core.SawTimeout, ""},
+		{"silent within the answer", silent("HTTP/1.1 200"), core.SawTimeout, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			at := rawServer(t, c.serve)
 			within := patience
-			if c.want == regions.SawTimeout {
+			if c.want == core.SawTimeout {
 				within = 50 * time.Millisecond
 				t.Cleanup(func() { hold <- struct{}{} })
 			}
@@ -121,7 +121,7 @@ func TestModelReady(t *testing.T) {
 			if took <= 0 {
 				t.Errorf("it took %v", took)
 			}
-			if (err == nil) != (c.want == regions.SawReady) {
+			if (err == nil) != (c.want == core.SawReady) {
 				t.Fatalf("saw %v with error %v", got, err)
 			}
 			if err != nil && (!strings.Contains(err.Error(), c.err) || !strings.Contains(err.Error(), at.String()) || !strings.Contains(err.Error(), "llama")) {
@@ -148,7 +148,7 @@ func TestRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, _, err := triton.New(triton.DefaultOptions()).ServerReady(t.Context(), at)
-	if got != regions.SawRefused || !errors.Is(err, syscall.ECONNREFUSED) {
+	if got != core.SawRefused || !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Fatalf("saw %v, %v", got, err)
 	}
 }
@@ -184,7 +184,7 @@ func TestOwnTimeout(t *testing.T) {
 	at := rawServer(t, func(conn *net.TCPConn) { _, _ = io.Copy(io.Discard, conn) })
 	o := triton.DefaultOptions()
 	o.Timeout = 20 * time.Millisecond
-	if got, _, err := triton.New(o).ModelReady(t.Context(), at, "llama"); got != regions.SawTimeout {
+	if got, _, err := triton.New(o).ModelReady(t.Context(), at, "llama"); got != core.SawTimeout {
 		t.Fatalf("saw %v, %v", got, err)
 	}
 }
@@ -206,7 +206,7 @@ func TestFreshConnections(t *testing.T) {
 	o.Header = http.Header{"X-Key": {"secret"}}
 	c, at := triton.New(o), netip.MustParseAddrPort(s.Listener.Addr().String())
 	for range 3 {
-		if got, _, err := c.ModelReady(t.Context(), at, "Llama 3.1/70b"); got != regions.SawReady {
+		if got, _, err := c.ModelReady(t.Context(), at, "Llama 3.1/70b"); got != core.SawReady {
 			t.Fatal(got, err)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 )
 
@@ -73,7 +73,7 @@ func (e *StatusError) Error() string {
 
 // failure is a transport error with its health classification.
 type failure struct {
-	sight regions.Sight
+	sight core.Sight
 	err   error
 }
 
@@ -81,7 +81,7 @@ func (f *failure) Error() string { return f.err.Error() }
 func (f *failure) Unwrap() error { return f.err }
 
 // classifyError returns the health observation for an error from exchange.
-func classifyError(err error) regions.Sight {
+func classifyError(err error) core.Sight {
 	if f, ok := errors.AsType[*failure](err); ok {
 		return f.sight
 	}
@@ -167,7 +167,7 @@ func (c *Client) request(at netip.AddrPort, req call) []byte {
 
 // prepared returns a request with the host, the headers and the path prefix for a pod.
 func (c *Client) prepared(at netip.AddrPort, method string) *http.Request {
-	r := &http.Request{Method: method, URL: &url.URL{Host: at.String()}, Host: regions.HostHeader(at), Header: http.Header{}}
+	r := &http.Request{Method: method, URL: &url.URL{Host: at.String()}, Host: core.HostHeader(at), Header: http.Header{}}
 	maps.Copy(r.Header, c.options.Header)
 	if c.options.Prepare != nil {
 		c.options.Prepare(r)
@@ -177,7 +177,7 @@ func (c *Client) prepared(at netip.AddrPort, method string) *http.Request {
 
 // dialFailure classifies a failure to connect.
 func dialFailure(ctx context.Context, err error) error {
-	sight := classifyIOError(ctx, err, regions.SawRefused)
+	sight := classifyIOError(ctx, err, core.SawRefused)
 	if link.Scarce(err) { // or an agent without file descriptors would empty every pool
 		sight = 0
 	}
@@ -189,21 +189,21 @@ func dialFailure(ctx context.Context, err error) error {
 // closes with the request unread, so a draining server produces either,
 // depending on timing.
 func noResponseFailure(ctx context.Context, err error) error {
-	return &failure{classifyIOError(ctx, err, regions.SawClosed), err}
+	return &failure{classifyIOError(ctx, err, core.SawClosed), err}
 }
 
 // badResponseFailure classifies a truncated or non-HTTP response. The server is
 // reachable but has not confirmed readiness.
 func badResponseFailure(ctx context.Context, err error) error {
-	return &failure{classifyIOError(ctx, err, regions.SawNotReady), err}
+	return &failure{classifyIOError(ctx, err, core.SawNotReady), err}
 }
 
-func classifyIOError(ctx context.Context, err error, otherwise regions.Sight) regions.Sight {
+func classifyIOError(ctx context.Context, err error, otherwise core.Sight) core.Sight {
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled): // unlike a deadline, this implies nothing about the pod
 		return 0
 	case ctx.Err() != nil, link.TimedOut(err):
-		return regions.SawTimeout
+		return core.SawTimeout
 	default:
 		return otherwise
 	}

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
 )
 
@@ -63,16 +63,16 @@ func (m *metadata) version() (uint32, error) {
 // of the engine that TensorRT-LLM's BLS model calls.
 //
 // The hash is never 0. A status other than 200 yields a [*StatusError].
-func (c *Client) Fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (regions.Fingerprint, error) {
+func (c *Client) Fingerprint(ctx context.Context, at netip.AddrPort, model core.ModelName) (core.Fingerprint, error) {
 	mark, err := c.fingerprint(ctx, at, model)
 	if err != nil {
-		return regions.Fingerprint{}, fmt.Errorf("fetch fingerprint from pod %s, model %q: %w", regions.PlainAddr(at), string(model), err)
+		return core.Fingerprint{}, fmt.Errorf("fetch fingerprint from pod %s, model %q: %w", core.PlainAddr(at), string(model), err)
 	}
 	return mark, nil
 }
 
-func (c *Client) fingerprint(ctx context.Context, at netip.AddrPort, model regions.ModelName) (mark regions.Fingerprint, err error) {
-	_, err = modelconfig.Resolve(model, func(name regions.ModelName) ([]byte, error) {
+func (c *Client) fingerprint(ctx context.Context, at netip.AddrPort, model core.ModelName) (mark core.Fingerprint, err error) {
+	_, err = modelconfig.Resolve(model, func(name core.ModelName) ([]byte, error) {
 		version, config, err := c.describe(ctx, at, "/v2/models/"+url.PathEscape(string(name)))
 		if err != nil {
 			return nil, err
@@ -82,7 +82,7 @@ func (c *Client) fingerprint(ctx context.Context, at netip.AddrPort, model regio
 		if isStep {
 			mark.ConfigHash = hashOf(fmt.Append(nil, mark.ConfigHash, version, hash))
 		} else {
-			mark = regions.Fingerprint{Version: version, ConfigHash: hash}
+			mark = core.Fingerprint{Version: version, ConfigHash: hash}
 		}
 		return config, err
 	})

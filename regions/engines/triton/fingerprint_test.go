@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 )
@@ -34,7 +34,7 @@ const (
 )
 
 func TestFingerprint(t *testing.T) {
-	of := func(about, config string) regions.Fingerprint {
+	of := func(about, config string) core.Fingerprint {
 		t.Helper()
 		c := triton.New(triton.DefaultOptions())
 		got, err := c.Fingerprint(t.Context(), modelServer(t, about, config), "llama")
@@ -97,7 +97,7 @@ func TestNoFingerprint(t *testing.T) {
 		o := triton.DefaultOptions()
 		o.MaxBody = 4 << 20
 		got, err := triton.New(o).Fingerprint(t.Context(), at, "llama")
-		if got != (regions.Fingerprint{}) || err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), at.String()) {
+		if got != (core.Fingerprint{}) || err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), at.String()) {
 			t.Errorf("%s: %+v, %v; want an error with %q and the pod", c.name, got, err, c.want)
 		}
 	}
@@ -107,7 +107,7 @@ func TestNoFingerprint(t *testing.T) {
 // version another.
 func TestSimulatedPodsAgree(t *testing.T) {
 	c := triton.New(triton.DefaultOptions())
-	of := func(m tritontest.Model) regions.Fingerprint {
+	of := func(m tritontest.Model) core.Fingerprint {
 		t.Helper()
 		o := tritontest.DefaultOptions()
 		o.Models = []tritontest.Model{m}
@@ -116,7 +116,7 @@ func TestSimulatedPodsAgree(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(pod.Close)
-		got, err := c.Fingerprint(t.Context(), netip.MustParseAddrPort(pod.Addr()), regions.ModelName(m.Name))
+		got, err := c.Fingerprint(t.Context(), netip.MustParseAddrPort(pod.Addr()), core.ModelName(m.Name))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -153,7 +153,7 @@ func TestFingerprintIncludesSteps(t *testing.T) {
 	for _, outer := range []string{
 		`"ensemble_scheduling":{"step":[{"model_name":"engine"}]}`, `"parameters":{"tensorrt_llm_model_name":{"string_value":"engine"}}`,
 	} {
-		of := func(version, path, tuning string) regions.Fingerprint {
+		of := func(version, path, tuning string) core.Fingerprint {
 			s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				_, _ = io.WriteString(w, map[string]string{
 					"llama":        aboutLlama,

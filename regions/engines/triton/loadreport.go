@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // maxLoad limits a load report's size in bytes. Triton's report takes 90 bytes. The limit fits 64
@@ -18,8 +18,8 @@ const maxLoad = 4 << 10
 // Load is the load report from a response header. Triton's report describes the last of its models
 // that has a KV cache, which need not be the model that was requested.
 type Load struct {
-	KV       regions.Permille // KV cache utilization; -1 if not reported
-	Capacity int64            // KV cache size in tokens; 0 if not reported
+	KV       core.Permille // KV cache utilization; -1 if not reported
+	Capacity int64         // KV cache size in tokens; 0 if not reported
 }
 
 // ParseLoad parses the load report of a response (Open Request Cost Aggregation; see Triton's http_server.cc), which is
@@ -109,7 +109,7 @@ func loadMetric(name string) bool { return name == kvUtilization || name == toke
 func (l *Load) set(name string, v float64) error {
 	switch {
 	case name == kvUtilization && v >= 0 && v <= 1:
-		l.KV = regions.Permille(v * float64(regions.Whole))
+		l.KV = core.Permille(v * float64(core.Whole))
 	case name == tokenCapacity && v >= 0 && v <= maxValue:
 		l.Capacity = int64(v)
 	default: // includes NaN

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 )
@@ -84,7 +84,7 @@ func FuzzParseLoad(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, header string) {
 		l, err := triton.ParseLoad(header)
-		if l.KV < -1 || l.KV > regions.Whole || l.Capacity < 0 {
+		if l.KV < -1 || l.KV > core.Whole || l.Capacity < 0 {
 			t.Fatalf("%+v", l)
 		}
 		if known := l != (triton.Load{KV: -1}); known != (err == nil) {

@@ -11,8 +11,8 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Metrics holds the GPU, queue and backend metrics of a Triton server. Missing
@@ -25,17 +25,17 @@ type Metrics struct {
 	// MemoryUsed and MemoryTotal are in bytes, summed over GPUs. MemoryTotal is
 	// 0 if not reported.
 	MemoryUsed, MemoryTotal int64
-	Models                  map[regions.ModelName]ModelMetrics
+	Models                  map[core.ModelName]ModelMetrics
 }
 
 // ModelMetrics holds one model's metrics, summed over versions and GPUs. Triton
 // counts a request when it finishes and sees only its own queue, not requests
 // waiting for an ensemble or inside a backend such as vLLM.
 type ModelMetrics struct {
-	Pending int64          // requests in Triton's queue; -1 if not reported (before Triton 23.09)
-	Queued  regions.Micros // cumulative time spent in that queue
-	Served  int64          // successful requests; Queued is the total for these
-	Failed  int64          // requests that failed, for whatever reason
+	Pending int64       // requests in Triton's queue; -1 if not reported (before Triton 23.09)
+	Queued  core.Micros // cumulative time spent in that queue
+	Served  int64       // successful requests; Queued is the total for these
+	Failed  int64       // requests that failed, for whatever reason
 	// Batch, KV and Tokens are nil if the backend does not report them.
 	Batch  *Batch
 	KV     *KVCache
@@ -70,14 +70,14 @@ type KVCache struct {
 
 // Full returns the cache utilization, or false if unknown. It prefers Used/Max
 // to Fraction, because only counts can be summed over model versions.
-func (k *KVCache) Full() (regions.Permille, bool) {
+func (k *KVCache) Full() (core.Permille, bool) {
 	switch {
 	case k == nil:
 		return 0, false
 	case k.Max > 0:
-		return regions.Permille(min(1, float64(k.Used)/float64(k.Max)) * float64(regions.Whole)), true
+		return core.Permille(min(1, float64(k.Used)/float64(k.Max)) * float64(core.Whole)), true
 	case k.Fraction >= 0:
-		return regions.Permille(k.Fraction * float64(regions.Whole)), true
+		return core.Permille(k.Fraction * float64(core.Whole)), true
 	default:
 		return 0, false
 	}
@@ -89,19 +89,19 @@ type Tokens struct {
 	Prompt, Generated int64
 	// TTFT is the total time to first token, summed over FirstTokens tokens. PerToken is the total
 	// time between later tokens, summed over LaterTokens tokens.
-	TTFT, PerToken           regions.Micros
+	TTFT, PerToken           core.Micros
 	FirstTokens, LaterTokens int64
 }
 
 // Wait returns the mean time in Triton's queue of the requests that succeeded
 // between two scrapes. It returns false if there were none or the counters were
 // reset.
-func (m ModelMetrics) Wait(before ModelMetrics) (regions.Micros, bool) {
+func (m ModelMetrics) Wait(before ModelMetrics) (core.Micros, bool) {
 	served, queued := m.Served-before.Served, m.Queued-before.Queued
 	if served <= 0 || queued < 0 {
 		return 0, false
 	}
-	return queued / regions.Micros(served), true
+	return queued / core.Micros(served), true
 }
 
 const (
@@ -125,11 +125,11 @@ func (c *Client) Metrics(ctx context.Context, at netip.AddrPort) (Metrics, error
 		err = errors.New("the response is empty; check that this is Triton's metrics port")
 	}
 	if err != nil {
-		return Metrics{}, fmt.Errorf("scrape metrics of pod %s: %w", regions.PlainAddr(at), err)
+		return Metrics{}, fmt.Errorf("scrape metrics of pod %s: %w", core.PlainAddr(at), err)
 	}
 	m, err := DecodeMetrics(page)
 	if err != nil {
-		return Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", regions.PlainAddr(at), err)
+		return Metrics{}, fmt.Errorf("read the metrics of pod %s: %w", core.PlainAddr(at), err)
 	}
 	return m, nil
 }
@@ -147,7 +147,7 @@ func DecodeMetrics(page []byte) (Metrics, error) {
 	if err != nil {
 		return Metrics{}, err
 	}
-	m := Metrics{Models: map[regions.ModelName]ModelMetrics{}}
+	m := Metrics{Models: map[core.ModelName]ModelMetrics{}}
 	series := map[model.LabelValue]int{}
 	for _, family := range families {
 		samples, err := expfmt.ExtractSamples(&expfmt.DecodeOptions{}, family)

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // page is one of a Triton with two versions of a model, a model that only waits
@@ -68,16 +68,16 @@ nv_trt_llm_kv_cache_block_metrics{kv_cache_block_type="max",model="tensorrt_llm"
 `
 
 func TestDecodeMetrics(t *testing.T) {
-	none := map[regions.ModelName]triton.ModelMetrics{}
-	of := func(name regions.ModelName, m triton.ModelMetrics) map[regions.ModelName]triton.ModelMetrics {
-		return map[regions.ModelName]triton.ModelMetrics{name: m}
+	none := map[core.ModelName]triton.ModelMetrics{}
+	of := func(name core.ModelName, m triton.ModelMetrics) map[core.ModelName]triton.ModelMetrics {
+		return map[core.ModelName]triton.ModelMetrics{name: m}
 	}
 	for _, c := range []struct {
 		name, page string
 		want       triton.Metrics
 		err        string
 	}{
-		{"a whole page", page, triton.Metrics{GPUs: 2, Utilization: .75, MemoryUsed: 15e8, MemoryTotal: 16e10, Models: map[regions.ModelName]triton.ModelMetrics{
+		{"a whole page", page, triton.Metrics{GPUs: 2, Utilization: .75, MemoryUsed: 15e8, MemoryTotal: 16e10, Models: map[core.ModelName]triton.ModelMetrics{
 			"llama": {Pending: 5, Queued: 2_000_000, Served: 200, Failed: 4},
 			"vllm 70b": {Served: 7, Tokens: &triton.Tokens{Prompt: 700, Generated: 100,
 				TTFT: 1_250_000, FirstTokens: 7, PerToken: 2_500_000, LaterTokens: 93}},
@@ -127,7 +127,7 @@ func TestKVCacheUtilization(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		kv   *triton.KVCache
-		want regions.Permille
+		want core.Permille
 		is   bool
 	}{
 		{"not told", nil, 0, false},
@@ -149,7 +149,7 @@ func TestQueueTimeBetweenScrapes(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		now  triton.ModelMetrics
-		want regions.Micros
+		want core.Micros
 		is   bool
 	}{
 		{"four waited 2 ms each", triton.ModelMetrics{Served: 104, Queued: 13_000}, 2_000, true},
@@ -216,7 +216,7 @@ func TestMetricsOfASimulatedPod(t *testing.T) {
 	says := func(what string, is func(triton.Metrics) bool) {
 		t.Helper()
 		var last triton.Metrics
-		regionstest.Eventually(t, patience, func() bool {
+		rhumbtest.Eventually(t, patience, func() bool {
 			m, err := c.Metrics(t.Context(), at)
 			if err != nil {
 				t.Error(err)
@@ -293,7 +293,7 @@ func FuzzDecodeMetrics(f *testing.F) {
 			if b := of.Batch; b != nil && min(b.Waiting, b.Active, b.Scheduled, b.Context, b.Max) < -1 {
 				t.Fatalf("%q: %+v", name, b)
 			}
-			if full, is := of.KV.Full(); full < 0 || full > regions.Whole || !is && full != 0 {
+			if full, is := of.KV.Full(); full < 0 || full > core.Whole || !is && full != 0 {
 				t.Fatalf("%q: %+v", name, of.KV)
 			}
 			if k := of.Tokens; k != nil && (min(k.Prompt, k.Generated, k.FirstTokens, k.LaterTokens) < 0 || min(k.TTFT, k.PerToken) < 0) {

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"net/netip"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // ModelState is Triton's state of one model version in a repository.
@@ -19,10 +19,10 @@ const StateReady ModelState = "READY"
 
 // IndexEntry is one version of a model in a server's repository.
 type IndexEntry struct {
-	Name    regions.ModelName `json:"name"`
-	Version string            `json:"version"` // empty for a model that was never loaded
-	State   ModelState        `json:"state"`   // empty for a model that was never loaded
-	Reason  string            `json:"reason"`  // why it is unavailable, such as "unloaded"
+	Name    core.ModelName `json:"name"`
+	Version string         `json:"version"` // empty for a model that was never loaded
+	State   ModelState     `json:"state"`   // empty for a model that was never loaded
+	Reason  string         `json:"reason"`  // why it is unavailable, such as "unloaded"
 }
 
 // Index lists the models in a server's repository, loaded or not, in the
@@ -30,11 +30,11 @@ type IndexEntry struct {
 func (c *Client) Index(ctx context.Context, at netip.AddrPort) ([]IndexEntry, error) {
 	body, err := c.fetch(ctx, at, call{method: http.MethodPost, path: "/v2/repository/index", body: "{}"})
 	if err != nil {
-		return nil, fmt.Errorf("fetch repository index of pod %s: %w", regions.PlainAddr(at), err)
+		return nil, fmt.Errorf("fetch repository index of pod %s: %w", core.PlainAddr(at), err)
 	}
 	entries, err := decodeIndex(body)
 	if err != nil {
-		return nil, fmt.Errorf("read the repository index of pod %s: %w", regions.PlainAddr(at), err)
+		return nil, fmt.Errorf("read the repository index of pod %s: %w", core.PlainAddr(at), err)
 	}
 	return entries, nil
 }

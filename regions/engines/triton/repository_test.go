@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 )
 
@@ -86,13 +86,13 @@ func FuzzAnswer(f *testing.F) {
 		c, at := triton.New(o), netip.MustParseAddrPort("192.0.2.1:8000")
 		sight, _, err := c.ModelReady(t.Context(), at, "llama")
 		switch {
-		case said == "" && sight != regions.SawClosed:
+		case said == "" && sight != core.SawClosed:
 			t.Errorf("no response, but saw %v", sight)
-		case said != "" && sight != regions.SawReady && sight != regions.SawNotReady:
+		case said != "" && sight != core.SawReady && sight != core.SawNotReady:
 			t.Errorf("saw %v, %v", sight, err)
-		case sight == regions.SawReady && !strings.HasPrefix(said, "HTTP/"):
+		case sight == core.SawReady && !strings.HasPrefix(said, "HTTP/"):
 			t.Errorf("ready by %q", said)
-		case (err == nil) != (sight == regions.SawReady):
+		case (err == nil) != (sight == core.SawReady):
 			t.Errorf("saw %v with error %v", sight, err)
 		}
 		entries, err := c.Index(t.Context(), at)

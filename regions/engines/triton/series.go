@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/common/model"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Metric names from Triton's core/metrics.cc and its TensorRT-LLM backend.
@@ -24,7 +24,7 @@ const (
 // it.
 var counters = map[string]func(*ModelMetrics, float64){
 	"nv_inference_pending_request_count": func(m *ModelMetrics, v float64) { m.Pending = max(m.Pending, 0) + int64(v) },
-	metricQueued:                         func(m *ModelMetrics, v float64) { m.Queued += regions.Micros(v) },
+	metricQueued:                         func(m *ModelMetrics, v float64) { m.Queued += core.Micros(v) },
 	"nv_inference_request_success":       func(m *ModelMetrics, v float64) { m.Served += int64(v) },
 	metricFailed:                         func(m *ModelMetrics, v float64) { m.Failed += int64(v) },
 
@@ -37,8 +37,8 @@ var counters = map[string]func(*ModelMetrics, float64){
 }
 
 // micros converts seconds to microseconds, capping implausible values.
-func micros(seconds float64) regions.Micros {
-	return regions.Micros(min(seconds*1e6, maxValue))
+func micros(seconds float64) core.Micros {
+	return core.Micros(min(seconds*1e6, maxValue))
 }
 
 // known reports whether the named metric is one that DecodeMetrics uses.
@@ -79,7 +79,7 @@ func (m *Metrics) add(s *model.Sample) error {
 		}
 		return nil
 	}
-	name := regions.ModelName(s.Metric["model"])
+	name := core.ModelName(s.Metric["model"])
 	if name == "" {
 		return fmt.Errorf("%s has no model label", metric)
 	}

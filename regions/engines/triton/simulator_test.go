@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // TestLifeOfAPod follows a simulated Triton from its loading to its crash.
@@ -31,42 +31,42 @@ func TestLifeOfAPod(t *testing.T) {
 	at := netip.MustParseAddrPort(pod.Addr())
 	c := triton.New(triton.DefaultOptions())
 	// sees waits for a probe result, since loading and shutdown take a moment.
-	sees := func(model regions.ModelName, want regions.Sight, within time.Duration) {
+	sees := func(model core.ModelName, want core.Sight, within time.Duration) {
 		t.Helper()
-		regionstest.Eventually(t, patience, func() bool {
+		rhumbtest.Eventually(t, patience, func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), within)
 			defer cancel()
 			got, _, _ := c.ModelReady(ctx, at, model)
 			return got == want
 		}, string(model)+" to be seen "+want.String())
 	}
-	sees("llama", regions.SawReady, patience)
-	sees("mistral", regions.SawNotReady, patience)
-	sees("stranger", regions.SawNotReady, patience)
-	if got, _, err := c.ServerReady(t.Context(), at); got != regions.SawReady {
+	sees("llama", core.SawReady, patience)
+	sees("mistral", core.SawNotReady, patience)
+	sees("stranger", core.SawNotReady, patience)
+	if got, _, err := c.ServerReady(t.Context(), at); got != core.SawReady {
 		t.Errorf("server: %v, %v", got, err)
 	}
 	wantIndex(t, c, at)
 
 	pod.NotReady("llama", true)
-	sees("llama", regions.SawNotReady, patience)
+	sees("llama", core.SawNotReady, patience)
 	pod.NotReady("llama", false)
 	pod.Exiting(true)
-	sees("llama", regions.SawNotReady, patience)
+	sees("llama", core.SawNotReady, patience)
 	pod.Exiting(false)
 	pod.Hang(true)
-	sees("llama", regions.SawTimeout, 30*time.Millisecond)
+	sees("llama", core.SawTimeout, 30*time.Millisecond)
 	pod.Hang(false)
-	sees("llama", regions.SawReady, patience)
+	sees("llama", core.SawReady, patience)
 
-	drain(t, pod, at, func() { sees("llama", regions.SawClosed, patience) })
-	sees("llama", regions.SawRefused, patience)
+	drain(t, pod, at, func() { sees("llama", core.SawClosed, patience) })
+	sees("llama", core.SawRefused, patience)
 	if err := pod.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	sees("llama", regions.SawReady, patience)
+	sees("llama", core.SawReady, patience)
 	pod.Crash()
-	sees("llama", regions.SawRefused, patience)
+	sees("llama", core.SawRefused, patience)
 }
 
 func wantIndex(t *testing.T, c *triton.Client, at netip.AddrPort) {
@@ -75,7 +75,7 @@ func wantIndex(t *testing.T, c *triton.Client, at netip.AddrPort) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ready := map[regions.ModelName]bool{}
+	ready := map[core.ModelName]bool{}
 	for _, e := range entries {
 		ready[e.Name] = e.State == triton.StateReady
 	}

@@ -4,7 +4,7 @@ package variants
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -18,12 +18,12 @@ const (
 // Pod describes a model on one pod.
 type Pod struct {
 	Source  int // the index of its discovery source
-	Weights regions.Fingerprint
+	Weights core.Fingerprint
 }
 
 // History follows the pods of one model. The zero value is ready to use.
 type History struct {
-	pods           map[regions.PodID]Pod
+	pods           map[core.PodID]Pod
 	began, changed time.Time
 	rolls          bool // there has been a sign that any difference is a rollout's
 	alarmed        bool
@@ -31,11 +31,11 @@ type History struct {
 
 // Observe records the pods whose weights are known, and reports whether they differ for another reason than a rollout.
 // That is clear at once if whole sources have differed from the start. It retains pods.
-func (h *History) Observe(now time.Time, pods map[regions.PodID]Pod) bool {
+func (h *History) Observe(now time.Time, pods map[core.PodID]Pod) bool {
 	if h.began.IsZero() {
 		h.began = now
 	}
-	ofSource, all := map[int]regions.Fingerprint{}, map[regions.Fingerprint]bool{}
+	ofSource, all := map[int]core.Fingerprint{}, map[core.Fingerprint]bool{}
 	for id, p := range pods {
 		if h.pods[id].Weights != p.Weights {
 			h.changed = now

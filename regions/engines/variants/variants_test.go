@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // A step has a letter for each pod's weights, or a dash. A bar separates sources, and "!" expects an alarm.
@@ -22,10 +22,10 @@ func TestObserve(t *testing.T) {
 		var h History
 		for i, step := range strings.Fields(steps) {
 			step, want := strings.CutSuffix(step, "!")
-			pods := map[regions.PodID]Pod{}
+			pods := map[core.PodID]Pod{}
 			for at, c := range step {
 				if c != '|' && c != '-' {
-					pods[regions.PodID(rune('0'+at))] = Pod{strings.Count(step[:at], "|"), regions.Fingerprint{ConfigHash: uint64(c)}}
+					pods[core.PodID(rune('0'+at))] = Pod{strings.Count(step[:at], "|"), core.Fingerprint{ConfigHash: uint64(c)}}
 				}
 			}
 			if got := h.Observe(time.Unix(0, 0).Add(time.Duration(i)*Stalled/2), pods); got != want {

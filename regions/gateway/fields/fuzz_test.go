@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
 )
 
 // chunked is a body that is written in parts of three bytes.

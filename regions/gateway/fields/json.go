@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
 )
 
 // Body is a stored request body.

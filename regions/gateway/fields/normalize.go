@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
 )
 
 // maxEdits bounds the members that are respelled or left out of one body.

@@ -3,9 +3,9 @@ package gatewaytest
 import (
 	"net/http"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/client"
@@ -21,16 +21,16 @@ func (NoPods) BodyLimits() client.Limits {
 }
 
 // Func returns a forwarder that calls forward.
-func Func(forward func(http.ResponseWriter, *http.Request, regions.Request)) gateway.Forwarder {
+func Func(forward func(http.ResponseWriter, *http.Request, core.Request)) gateway.Forwarder {
 	return function{forward: forward}
 }
 
 type function struct {
 	NoPods
-	forward func(http.ResponseWriter, *http.Request, regions.Request)
+	forward func(http.ResponseWriter, *http.Request, core.Request)
 }
 
-func (f function) Forward(w http.ResponseWriter, r *http.Request, req regions.Request) {
+func (f function) Forward(w http.ResponseWriter, r *http.Request, req core.Request) {
 	f.forward(w, r, req)
 }
 
@@ -46,7 +46,7 @@ func Through(p *proxy.Proxy) gateway.Forwarder {
 type deeper struct{ NoPods }
 
 // WithModels returns to with the names of one region's models.
-func WithModels(to gateway.Forwarder, region regions.ID, models ...regions.ModelName) gateway.Forwarder {
+func WithModels(to gateway.Forwarder, region core.RegionID, models ...core.ModelName) gateway.Forwarder {
 	own := make([]listing.Model, len(models))
 	for i, name := range models {
 		own[i].Name = name

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/transport/http1"
-	"github.com/rhumb-lb/rhumb/regions/transport/sock"
+	"github.com/rhumb-lb/rhumb/internal/transport/http1"
+	"github.com/rhumb-lb/rhumb/internal/transport/sock"
 )
 
 // Serve serves l as an agent does, until stop is called or the test ends.

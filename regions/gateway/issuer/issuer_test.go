@@ -18,7 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/issuertest"
 )
 
@@ -141,12 +141,12 @@ func TestGrants(t *testing.T) {
 		{"groups", "ml"}, {"realm.roles", "ops"}, {"https://example.com/tier", "2"}, {"scope", "chat"}, {"admin", "true"},
 		{"kubernetes.io.namespace", "team"}, {"access.app.example.com.roles", "llm"}, {"email", "a@example.com"},
 	} {
-		i.Grants = append(i.Grants, Grant{Claim: g[0], Value: g[1], Key: keyring.Key{Models: []regions.ModelName{regions.ModelName(g[1])}}})
+		i.Grants = append(i.Grants, Grant{Claim: g[0], Value: g[1], Key: keyring.Key{Models: []core.ModelName{core.ModelName(g[1])}}})
 	}
 	v := newClocked(t, "", i)
 	for _, tt := range []struct {
 		claims fields
-		model  regions.ModelName // empty if no grant matches
+		model  core.ModelName // empty if no grant matches
 	}{
 		{fields{"groups": []string{"staff", "ml"}, "admin": true}, "ml"},
 		{fields{"groups": "ml"}, "ml"},
@@ -164,7 +164,7 @@ func TestGrants(t *testing.T) {
 		{nil, ""},
 	} {
 		key, err := v.Check(t.Context(), s.Token(tt.claims), v.now)
-		if tt.model == "" && !errors.Is(err, ErrNoGrant) || tt.model != "" && (err != nil || !slices.Equal(key.Models, []regions.ModelName{tt.model})) {
+		if tt.model == "" && !errors.Is(err, ErrNoGrant) || tt.model != "" && (err != nil || !slices.Equal(key.Models, []core.ModelName{tt.model})) {
 			t.Errorf("%v: got %+v, %v; want the model %q", tt.claims, key, err, tt.model)
 		}
 	}

@@ -20,9 +20,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // maxToken is the length in bytes above which a token is refused without being parsed.
@@ -187,8 +187,8 @@ func (v *Verifier) Named(id string) *keyring.Key {
 }
 
 // HighestClass returns the highest priority among the grants of a team, or the lowest priority if it has none.
-func (v *Verifier) HighestClass(team string) regions.Class {
-	highest := regions.ClassLow
+func (v *Verifier) HighestClass(team string) core.Class {
+	highest := core.ClassLow
 	if v == nil {
 		return highest
 	}

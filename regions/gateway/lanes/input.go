@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 )
 
 // maxLanes is the number of models that one stream may use at a time.

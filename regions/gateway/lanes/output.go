@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/transport/deadlines"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/transport/deadlines"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
 )
 
 // finishTimeout is how long a client may take to accept the end of its stream.

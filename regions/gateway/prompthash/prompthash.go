@@ -7,8 +7,8 @@ package prompthash
 import (
 	"bytes"
 
+	"github.com/rhumb-lb/rhumb/internal/formats/jsontext"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
-	"github.com/rhumb-lb/rhumb/regions/formats/jsontext"
 )
 
 // billingHeader begins a system text that some coding agents change in each request.

@@ -1,5 +1,5 @@
 // Package admit holds every request that waits in a gateway, within one bound on memory. Each model's queue has a section for
-// each [regions.Resource], so that a request never delays those that wait for something else. A section is bounded in
+// each [core.Resource], so that a request never delays those that wait for something else. A section is bounded in
 // length and waiting time.
 //
 // Higher priority classes are served first. Within a class, a free slot goes to the team that holds the fewest slots,
@@ -50,8 +50,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/metricseries"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Admission blocks requests in per-model queues ([Lines]). It is safe for concurrent use.
@@ -83,7 +83,7 @@ func (a *Admission) forget(ended metricseries.Ended) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, byModel := range a.lines.sections {
-		maps.DeleteFunc(byModel, func(m regions.ModelName, l *queue) bool { return ended.Model(m) && l.length == 0 })
+		maps.DeleteFunc(byModel, func(m core.ModelName, l *queue) bool { return ended.Model(m) && l.length == 0 })
 	}
 	for model := range a.lines.shares {
 		a.lines.forgetShares(model)
@@ -104,7 +104,7 @@ func (a *Admission) SetLimits(o Options) Options {
 // Enter claims a slot for req by calling try, and waits in the model's queue if necessary. since is when the request
 // arrived at the gateway. If the request is not admitted, Enter returns a [*RefusedError], [ErrLimited] or the cause
 // of ctx.
-func (a *Admission) Enter(ctx context.Context, req regions.Request, since time.Time, try Try) error {
+func (a *Admission) Enter(ctx context.Context, req core.Request, since time.Time, try Try) error {
 	now := a.opts.Now()
 	t, done, err := a.offer(now, &req, since, try)
 	if t == nil {
@@ -141,7 +141,7 @@ func (a *Admission) await(ctx context.Context, t *Ticket, done <-chan error) err
 }
 
 // timeLeft returns how much longer t may wait in the queue. It first postpones t's deadline if the request has a
-// [regions.Patience], which allows a longer wait while the request's pods are working.
+// [core.Patience], which allows a longer wait while the request's pods are working.
 func (a *Admission) timeLeft(t *Ticket) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -152,7 +152,7 @@ func (a *Admission) timeLeft(t *Ticket) time.Duration {
 
 // offer calls [Lines.Offer] under the lock. If the request must wait, offer returns its ticket and the channel that will
 // receive the result of the wait. Otherwise the ticket is nil, and the error is the result.
-func (a *Admission) offer(now time.Time, req *regions.Request, since time.Time, try Try) (*Ticket, <-chan error, error) {
+func (a *Admission) offer(now time.Time, req *core.Request, since time.Time, try Try) (*Ticket, <-chan error, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t, err := a.lines.offer(now, req, since, try, nil)
@@ -178,14 +178,14 @@ func (a *Admission) withdraw(t *Ticket) error {
 }
 
 // Free signals that a slot for the model may have become free, and admits the queued requests that can claim one.
-func (a *Admission) Free(m regions.ModelName) {
+func (a *Admission) Free(m core.ModelName) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.lines.Free(a.opts.Now(), m)
 }
 
 // poll scans the model's queue periodically until the queue is empty, to find slots that become free without a call to Free.
-func (a *Admission) poll(m regions.ModelName, r regions.Resource) {
+func (a *Admission) poll(m core.ModelName, r core.Resource) {
 	time.AfterFunc(a.opts.PollEvery(r), func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -196,14 +196,14 @@ func (a *Admission) poll(m regions.ModelName, r regions.Resource) {
 }
 
 // Waiting returns the number of requests per model that wait for a slot.
-func (a *Admission) Waiting() map[regions.ModelName]int {
+func (a *Admission) Waiting() map[core.ModelName]int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.lines.Waiting()
 }
 
 // WaitingFor returns the number of requests that wait for a slot of one model.
-func (a *Admission) WaitingFor(m regions.ModelName) int {
+func (a *Admission) WaitingFor(m core.ModelName) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if l := a.lines.byModel[m]; l != nil {
@@ -214,11 +214,11 @@ func (a *Admission) WaitingFor(m regions.ModelName) int {
 
 // Refused returns the number of requests per model that were recently rejected without waiting.
 // See [Lines.Refused].
-func (a *Admission) Refused() map[regions.ModelName]int {
+func (a *Admission) Refused() map[core.ModelName]int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.lines.Refused(a.opts.Now())
 }
 
 // isSpilledIn reports whether another region has sent req here, either as overflow or because that region cannot serve it.
-func isSpilledIn(req *regions.Request) bool { return req.From != "" }
+func isSpilledIn(req *core.Request) bool { return req.From != "" }

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // class is the root of the tree of shares for one priority.
 type class struct {
 	share
-	priority regions.Class
+	priority core.Class
 }
 
 // classes holds the shares of one model, as one tree for each priority.
@@ -20,8 +20,8 @@ type classes struct {
 }
 
 // userOf returns the share of req's user. It creates that share, and those of the user's key, team and class, if necessary.
-func (cs *classes) userOf(req *regions.Request) *share {
-	i, found := slices.BinarySearchFunc(cs.all, req.Class, func(c *class, p regions.Class) int { return cmp.Compare(p, c.priority) })
+func (cs *classes) userOf(req *core.Request) *share {
+	i, found := slices.BinarySearchFunc(cs.all, req.Class, func(c *class, p core.Class) int { return cmp.Compare(p, c.priority) })
 	if !found {
 		cs.all = slices.Insert(cs.all, i, &class{priority: req.Class})
 	}
@@ -68,7 +68,7 @@ func (cs *classes) isIdle() bool {
 
 // position estimates how many queued requests will be served before a new request that has the given priority, belongs to
 // user, and has the rank r in that user's lane.
-func (cs *classes) position(priority regions.Class, user *share, r rank) int {
+func (cs *classes) position(priority core.Class, user *share, r rank) int {
 	ahead := user.lane.position(r)
 	for s := user; s.parent != nil; s = s.parent {
 		ahead = s.aheadInParent(ahead)

@@ -3,7 +3,7 @@ package admit
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // maxIdleModels bounds the memory for the shares of models without requests, because clients can invent model names. Those
@@ -14,7 +14,7 @@ const maxIdleModels = 1024
 // Count adds by to the number of waiting and running requests of req's user, key and team. Fair sharing rests on those
 // numbers. Add 1 before each [Lines.Offer], and -1 when the request is refused or just before it frees its slot. Keys whose
 // requests are not counted are simply served in rotation.
-func (ls *Lines) Count(now time.Time, req *regions.Request, by int) {
+func (ls *Lines) Count(now time.Time, req *core.Request, by int) {
 	if req.Aside {
 		return
 	}
@@ -26,13 +26,13 @@ func (ls *Lines) Count(now time.Time, req *regions.Request, by int) {
 
 // Count adds by to the number of waiting and running requests of req's user, key and team, on which fair sharing rests. Add
 // 1 before each [Admission.Enter], and -1 when the request is refused or just before it frees its slot.
-func (a *Admission) Count(now time.Time, req *regions.Request, by int) {
+func (a *Admission) Count(now time.Time, req *core.Request, by int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.lines.Count(now, req, by)
 }
 
-func (ls *Lines) classesOf(model regions.ModelName) *classes {
+func (ls *Lines) classesOf(model core.ModelName) *classes {
 	cs := ls.shares[model]
 	if cs == nil {
 		cs = &classes{byKey: ls.opts.ShareByKey}
@@ -42,7 +42,7 @@ func (ls *Lines) classesOf(model regions.ModelName) *classes {
 }
 
 // forgetShares frees a model's shares unless the model has requests or a queue.
-func (ls *Lines) forgetShares(model regions.ModelName) {
+func (ls *Lines) forgetShares(model core.ModelName) {
 	if ls.byModel[model] == nil && ls.shares[model].isIdle() {
 		delete(ls.shares, model)
 	}
@@ -51,7 +51,7 @@ func (ls *Lines) forgetShares(model regions.ModelName) {
 // EachUser calls visit for each user of an API key that holds or waits for slots of a model, once for each model and priority,
 // in no particular order. A key's requests that name no user have the user "". running includes requests that were sent to
 // another region. visit must be quick, and must not call the Admission.
-func (a *Admission) EachUser(visit func(model regions.ModelName, key, user string, running, waiting int)) {
+func (a *Admission) EachUser(visit func(model core.ModelName, key, user string, running, waiting int)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for model, cs := range a.lines.shares {

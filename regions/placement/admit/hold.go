@@ -3,7 +3,7 @@ package admit
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // A request may pass up a free slot to wait for a pod that has its prompt cached; its Try then returns [Hold]. The rules in this
@@ -22,7 +22,7 @@ const (
 // mayEnterToHold reports whether the new request req may pass up a free slot to wait for a pod that has its prompt cached.
 // ahead is the number of queued requests before it, and memory is what all queued requests hold. The request may do so if the
 // queue is at most half full, and the request has time to spare. l is nil if the model has no queue yet.
-func (l *queue) mayEnterToHold(now time.Time, req *regions.Request, ahead int, memory int64, o *Options) bool {
+func (l *queue) mayEnterToHold(now time.Time, req *core.Request, ahead int, memory int64, o *Options) bool {
 	if isSpilledIn(req) || len(req.Prefix) == 0 { // only a cached prompt is worth holding for
 		return false
 	}

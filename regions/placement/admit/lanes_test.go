@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
@@ -29,13 +29,13 @@ func TestKeysTakeTurns(t *testing.T) {
 		lines, free := admit.NewLines(o), false
 		var refused, served []string
 		for name := range strings.FieldsSeq(tt.arrive) {
-			req := regions.Request{Model: llama, Key: strings.ToLower(name[:1])}
+			req := core.Request{Model: llama, Key: strings.ToLower(name[:1])}
 			if req.Key != name[:1] {
-				req.Class = regions.ClassHigh
+				req.Class = core.ClassHigh
 			}
 			verdict := admit.Done
 			if strings.HasSuffix(name, "?") {
-				verdict, req.Frontend = admit.Pass, regions.OpenAI
+				verdict, req.Frontend = admit.Pass, core.OpenAI
 			}
 			try := func(time.Time, admit.Line) admit.Verdict {
 				if !free {

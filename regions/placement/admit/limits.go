@@ -5,22 +5,22 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // A queued request reserves nothing of its key's and team's limits. It takes its reservation just before each try, and keeps
-// it only if it leaves the queue. If a limit has no room, the request waits for [regions.ForLimit] instead. Its Try there
+// it only if it leaves the queue. If a limit has no room, the request waits for [core.ForLimit] instead. Its Try there
 // succeeds once it has the reservation, with which it is offered for a slot again.
 
-// ErrLimited ends the wait of a request whose [regions.Quota] could not be reserved.
+// ErrLimited ends the wait of a request whose [core.Quota] could not be reserved.
 var ErrLimited = errors.New("a limit of the API key has no room for the request")
 
 // tryWithin calls try with a reservation of quota, which may be nil.
-func tryWithin(now time.Time, quota regions.Quota, try Try, line Line) Verdict {
+func tryWithin(now time.Time, quota core.Quota, try Try, line Line) Verdict {
 	if quota == nil {
 		return try(now, line)
 	}
-	if quota.Reserve(now) != regions.Reserved {
+	if quota.Reserve(now) != core.Reserved {
 		return limited
 	}
 	verdict := try(now, line)
@@ -45,7 +45,7 @@ func (ls *Lines) FreeLimit(now time.Time, team, key string) {
 	if team != "" && !ls.opts.ShareByKey {
 		party = label{name: team, isTeam: true}
 	}
-	for priority := regions.ClassHigh; priority >= regions.ClassLow; priority-- {
+	for priority := core.ClassHigh; priority >= core.ClassLow; priority-- {
 		for i, left := 0, len(ls.limited); left > 0; left-- {
 			l := ls.limited[i]
 			if l.serveLimited(now, priority, party, team != "" && ls.opts.ShareByKey) {
@@ -76,7 +76,7 @@ func (ls *Lines) pollLimited(now time.Time, l *queue) {
 
 // serveLimited admits the requests of one priority whose limits have room, and reports whether there were any. Unless all is
 // set, it tries only those of party.
-func (l *queue) serveLimited(now time.Time, priority regions.Class, party label, all bool) (served bool) {
+func (l *queue) serveLimited(now time.Time, priority core.Class, party label, all bool) (served bool) {
 	i := slices.IndexFunc(l.classes.all, func(c *class) bool { return c.priority == priority })
 	if i < 0 {
 		return false

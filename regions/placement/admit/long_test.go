@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
@@ -26,9 +26,9 @@ func TestOneKeyCannotFillTheQueueAgainstOthers(t *testing.T) {
 	for body, holds := range map[int64]int{32 << 10: 10_000, 1 << 20: 978} {
 		h := newHall(1, nil)
 		for i := range holds + 1 {
-			h.come(noon, fmt.Sprint(i), regions.Request{Key: "job", Memory: body})
+			h.come(noon, fmt.Sprint(i), core.Request{Key: "job", Memory: body})
 		}
-		h.come(noon, "chat", regions.Request{Key: "user", Memory: body})
+		h.come(noon, "chat", core.Request{Key: "user", Memory: body})
 		h.release(noon, 2)
 		h.wantLog(t, fmt.Sprintf("0s %d queue-full, 0s %d queue-crowded, 0s 0 in, 0s chat in", holds, holds-1))
 	}
@@ -36,9 +36,9 @@ func TestOneKeyCannotFillTheQueueAgainstOthers(t *testing.T) {
 
 func TestFewLargeBodiesYieldToManySmallOnes(t *testing.T) {
 	h := newHall(1, func(o *admit.Options) { o.Memory = 1 << 20 })
-	h.come(noon, "large", regions.Request{Key: "a", Memory: 800 << 10})
+	h.come(noon, "large", core.Request{Key: "a", Memory: 800 << 10})
 	for range 10 {
-		h.come(noon, "small", regions.Request{Key: "b"})
+		h.come(noon, "small", core.Request{Key: "b"})
 	}
 	h.wantLog(t, "0s large queue-crowded")
 }
@@ -46,22 +46,22 @@ func TestFewLargeBodiesYieldToManySmallOnes(t *testing.T) {
 func TestLowTicketsCountOnlyForTheirClass(t *testing.T) {
 	h, later := newHall(1, nil), noon.Add(20*time.Second)
 	for range 6000 {
-		h.come(noon, "low", regions.Request{Class: regions.ClassLow})
+		h.come(noon, "low", core.Request{Class: core.ClassLow})
 	}
-	for _, class := range []regions.Class{regions.ClassLow, regions.ClassNormal, regions.ClassHigh} {
+	for _, class := range []core.Class{core.ClassLow, core.ClassNormal, core.ClassHigh} {
 		var saw []admit.Line
 		try := func(_ time.Time, line admit.Line) admit.Verdict {
 			saw = append(saw, line)
 			return admit.Wait
 		}
 		for range 2 {
-			req := regions.Request{Model: llama, Class: class, MaxWait: time.Second}
+			req := core.Request{Model: llama, Class: class, MaxWait: time.Second}
 			if _, err := h.lines.Offer(later, req, noon.Add(-time.Second), try, nil); err != nil {
 				t.Errorf("%v: %v", class, err)
 			}
 		}
 		h.lines.Free(later, llama)
-		if want := class == regions.ClassLow; len(saw) != 2 || saw[0].Overflow != want || saw[1].Overflow != want {
+		if want := class == core.ClassLow; len(saw) != 2 || saw[0].Overflow != want || saw[1].Overflow != want {
 			t.Errorf("%v saw %+v", class, saw)
 		}
 	}
@@ -71,20 +71,20 @@ func TestNewestFirst(t *testing.T) {
 	const inOrder = "2s a in, 2s other in, 2s b in, 2s retry in, 2s c in, 2s d in"
 	for name, c := range map[string]struct {
 		isSet bool
-		class regions.Class
+		class core.Class
 		bound int
 		want  string
 	}{
-		"off":  {false, regions.ClassNormal, 9, inOrder},
-		"low":  {true, regions.ClassLow, 9, inOrder},
-		"on":   {true, regions.ClassNormal, 9, "2s retry in, 2s other in, 2s d in, 2s c in, 2s a in, 2s b in"},
-		"full": {true, regions.ClassNormal, 5, "1.5s b queue-crowded, 2s retry in, 2s other in, 2s d in, 2s c in, 2s a in"},
+		"off":  {false, core.ClassNormal, 9, inOrder},
+		"low":  {true, core.ClassLow, 9, inOrder},
+		"on":   {true, core.ClassNormal, 9, "2s retry in, 2s other in, 2s d in, 2s c in, 2s a in, 2s b in"},
+		"full": {true, core.ClassNormal, 5, "1.5s b queue-crowded, 2s retry in, 2s other in, 2s d in, 2s c in, 2s a in"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHall(1, func(o *admit.Options) {
-				o.Bound, o.NewestFirst = c.bound, func(regions.ModelName) bool { return c.isSet }
+				o.Bound, o.NewestFirst = c.bound, func(core.ModelName) bool { return c.isSet }
 			})
-			special := map[string]regions.Request{"other": {Key: "other"}, "retry": {Tried: []regions.PodID{"x"}}}
+			special := map[string]core.Request{"other": {Key: "other"}, "retry": {Tried: []core.PodID{"x"}}}
 			for i, name := range []string{"a", "b", "other", "retry", "c", "d"} {
 				req := special[name]
 				req.Class = c.class
@@ -110,7 +110,7 @@ func BenchmarkLongQueue(b *testing.B) {
 			}
 			offer := func() {
 				sent++
-				req := regions.Request{Model: llama, Key: fmt.Sprint(sent % c.keys)}
+				req := core.Request{Model: llama, Key: fmt.Sprint(sent % c.keys)}
 				if _, err := lines.Offer(noon, req, noon, try, func(time.Time, error) {}); err != nil {
 					b.Fatal(err)
 				}

@@ -1,13 +1,13 @@
 package admit
 
-import "github.com/rhumb-lb/rhumb/regions"
+import "github.com/rhumb-lb/rhumb/internal/core"
 
 // WaitingLow returns the number of queued requests of low priority per model.
-func (ls *Lines) WaitingLow() map[regions.ModelName]int {
-	out := map[regions.ModelName]int{}
+func (ls *Lines) WaitingLow() map[core.ModelName]int {
+	out := map[core.ModelName]int{}
 	for m, l := range ls.byModel {
 		for _, c := range l.classes.all {
-			if c.priority < regions.ClassNormal && c.queued > 0 {
+			if c.priority < core.ClassNormal && c.queued > 0 {
 				out[m] += c.queued
 			}
 		}
@@ -17,7 +17,7 @@ func (ls *Lines) WaitingLow() map[regions.ModelName]int {
 
 // Queued returns, for each model, the number of queued requests and how many of those have low priority. Both maps are
 // taken at the same moment.
-func (a *Admission) Queued() (all, low map[regions.ModelName]int) {
+func (a *Admission) Queued() (all, low map[core.ModelName]int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.lines.Waiting(), a.lines.WaitingLow()

@@ -3,7 +3,7 @@ package admit
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // heldMemory counts the bytes that all queued requests hold, whatever their model and whatever they wait for. It has its own
@@ -12,7 +12,7 @@ import (
 type heldMemory struct{ classes }
 
 // shareOf returns the share in which a request's memory is counted.
-func (h *heldMemory) shareOf(req *regions.Request) *share {
+func (h *heldMemory) shareOf(req *core.Request) *share {
 	return h.userOf(req).member(label{name: string(req.Model), awaits: req.Awaits})
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 type metrics struct {
@@ -33,7 +33,7 @@ func newMetrics(registry *prometheus.Registry) *metrics {
 }
 
 // countResult counts a request in the metric of refusals if err says that the request was refused or canceled.
-func (m *metrics) countResult(model regions.ModelName, err error) {
+func (m *metrics) countResult(model core.ModelName, err error) {
 	switch refused, ok := errors.AsType[*RefusedError](err); {
 	case ok:
 		m.ends.WithLabelValues(string(model), refused.Reason.String()).Inc()
@@ -69,7 +69,7 @@ func (g queueGauges) read() []prometheus.Metric {
 	all := []prometheus.Metric{prometheus.MustNewConstMetric(memoryDesc, prometheus.GaugeValue, float64(g.lines.Memory()))}
 	for r, byModel := range g.lines.sections {
 		for model, l := range byModel {
-			all = append(all, prometheus.MustNewConstMetric(waitingDesc, prometheus.GaugeValue, float64(l.length), string(model), regions.Resource(r).String()))
+			all = append(all, prometheus.MustNewConstMetric(waitingDesc, prometheus.GaugeValue, float64(l.length), string(model), core.Resource(r).String()))
 		}
 	}
 	return all

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 )
 
@@ -22,11 +22,11 @@ type Options struct {
 	// request waits for up to LongestWait while its pods are working, but only for StalledWait while they are not.
 	StalledWait time.Duration
 	// Waits sets the queue timeout per model, in place of MaxWait.
-	Waits map[regions.ModelName]time.Duration
+	Waits map[core.ModelName]time.Duration
 	// NewestFirst reports whether a model serves each user's newest request first, once that user has had requests queued
 	// for a second without a break. A key that names no users counts as one user. NewestFirst never applies to low
 	// priority, and may be nil.
-	NewestFirst func(regions.ModelName) bool
+	NewestFirst func(core.ModelName) bool
 	// ShareByKey makes each key of a team compete for slots on its own, instead of within the team's share.
 	ShareByKey bool
 	// A queue starts to overflow, which means that its requests should spill over, when its expected wait exceeds
@@ -68,15 +68,15 @@ func DefaultOptions() Options {
 
 // PollEvery returns the interval at which the requests that wait for a resource are retried. Caches and limits change as
 // often as other gateways report on them.
-func (o *Options) PollEvery(r regions.Resource) time.Duration {
-	return [...]time.Duration{regions.ForSlot: o.Poll, regions.ForCache: conversations.UpdateEvery, regions.ForLimit: quota.Tick}[r]
+func (o *Options) PollEvery(r core.Resource) time.Duration {
+	return [...]time.Duration{core.ForSlot: o.Poll, core.ForCache: conversations.UpdateEvery, core.ForLimit: quota.Tick}[r]
 }
 
 // WaitLimit returns how long req may wait in the queue whether or not its pods are working: its queue timeout if one is
 // set, and otherwise StalledWait.
-func (o *Options) WaitLimit(req regions.Request) time.Duration { return o.waitLimit(&req) }
+func (o *Options) WaitLimit(req core.Request) time.Duration { return o.waitLimit(&req) }
 
-func (o *Options) waitLimit(req *regions.Request) time.Duration {
+func (o *Options) waitLimit(req *core.Request) time.Duration {
 	if limit, isSet := o.timeout(req); isSet {
 		return limit
 	}
@@ -85,7 +85,7 @@ func (o *Options) waitLimit(req *regions.Request) time.Duration {
 
 // BusyWaitLimit returns how long req may wait in the queue while its pods are working. It returns zero if req has a queue
 // timeout, which then applies whatever the pods do.
-func (o *Options) BusyWaitLimit(req regions.Request) time.Duration {
+func (o *Options) BusyWaitLimit(req core.Request) time.Duration {
 	if _, isSet := o.timeout(&req); isSet {
 		return 0
 	}
@@ -94,7 +94,7 @@ func (o *Options) BusyWaitLimit(req regions.Request) time.Duration {
 
 // timeout returns the queue timeout that the client or the operator has set for req. isSet is false if there is none, so
 // that StalledWait and LongestWait apply.
-func (o *Options) timeout(req *regions.Request) (limit time.Duration, isSet bool) {
+func (o *Options) timeout(req *core.Request) (limit time.Duration, isSet bool) {
 	own, has := o.Waits[req.Model]
 	switch {
 	case req.MaxWait > 0:

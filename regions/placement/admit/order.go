@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // standsAfter is how long a lane must have held requests without a break to count as a standing queue, as opposed to a
@@ -41,11 +41,11 @@ func (r rank) compare(other rank) int {
 }
 
 // rankOf returns the rank in this lane of req, which arrived at the time since.
-func (n *lane) rankOf(now time.Time, req *regions.Request, since time.Time, o *Options) rank {
-	if req.Class == regions.ClassLow || o.NewestFirst == nil || !o.NewestFirst(req.Model) {
+func (n *lane) rankOf(now time.Time, req *core.Request, since time.Time, o *Options) rank {
+	if req.Class == core.ClassLow || o.NewestFirst == nil || !o.NewestFirst(req.Model) {
 		return rank{inOrder, since}
 	}
-	if len(req.Tried) > 0 || req.Same != (regions.Fingerprint{}) || now.Sub(since) >= standsAfter {
+	if len(req.Tried) > 0 || req.Same != (core.Fingerprint{}) || now.Sub(since) >= standsAfter {
 		return rank{returning, since}
 	}
 	if len(n.tickets) > 0 && now.Sub(n.formed) >= standsAfter {

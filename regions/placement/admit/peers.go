@@ -8,7 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // The gateways of a region use the same pods, and each gateway gives the slots that its requests free to its own queue.
@@ -37,8 +37,8 @@ func lowBits(n uint64, bits int) uint64 { return n & (1<<bits - 1) }
 // key's ID.
 type holder uint64
 
-func holderOf(class regions.Class, key string) holder {
-	return holder(lowBits(uint64(class-regions.ClassLow), classBits)<<keyBits | lowBits(xxhash.Sum64String(key), keyBits))
+func holderOf(class core.Class, key string) holder {
+	return holder(lowBits(uint64(class-core.ClassLow), classBits)<<keyBits | lowBits(xxhash.Sum64String(key), keyBits))
 }
 
 // inTeam is the value of a holder's class bits that marks a key which belongs to a team. The holder's other bits are then
@@ -56,14 +56,14 @@ func (h holder) isInTeam() bool { return h>>keyBits == inTeam }
 
 func (h holder) isTeammateOf(key holder) bool { return h>>(keyBits/2) == key>>(keyBits/2) }
 
-func (h holder) class() regions.Class { return regions.ClassLow + regions.Class(h>>keyBits) }
+func (h holder) class() core.Class { return core.ClassLow + core.Class(h>>keyBits) }
 
 // holding packs a model, a holder and the number of places that the holder has for that model at one gateway.
 type holding uint64
 
-func modelHash(m regions.ModelName) uint64 { return lowBits(xxhash.Sum64String(string(m)), modelBits) }
+func modelHash(m core.ModelName) uint64 { return lowBits(xxhash.Sum64String(string(m)), modelBits) }
 
-func newHolding(model regions.ModelName, h holder, places int) holding {
+func newHolding(model core.ModelName, h holder, places int) holding {
 	owner := modelHash(model)<<(classBits+keyBits) | uint64(h)
 	return holding(owner<<placesBits | uint64(min(places, 1<<placesBits-1)))
 }
@@ -120,7 +120,7 @@ type elsewhere struct {
 
 // sumPeers recomputes l.elsewhere and each share's places at other gateways, if the peers' reports have changed since the
 // last call. l is the queue of model.
-func (ls *Lines) sumPeers(now time.Time, model regions.ModelName, l *queue) {
+func (ls *Lines) sumPeers(now time.Time, model core.ModelName, l *queue) {
 	e := &l.elsewhere
 	ls.expirePeers(now)
 	if e.peerChanges == ls.peerChanges {

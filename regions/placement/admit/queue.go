@@ -3,7 +3,7 @@ package admit
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // queue holds the requests that wait for one resource of one model. It has no clock or lock.
@@ -26,8 +26,8 @@ type queue struct {
 }
 
 // backlogFor returns the set of tickets that can delay a request of the given class, from which its wait is estimated.
-func (l *queue) backlogFor(class regions.Class) *backlog {
-	if class == regions.ClassLow {
+func (l *queue) backlogFor(class core.Class) *backlog {
+	if class == core.ClassLow {
 		return &l.all
 	}
 	return &l.urgent
@@ -36,7 +36,7 @@ func (l *queue) backlogFor(class regions.Class) *backlog {
 // insert adds t to the queue and to its user's lane, and counts it in its shares. The caller must have made room for t.
 func (l *queue) insert(now time.Time, t *Ticket) {
 	t.inAll = l.all.add(now, t)
-	if t.class != regions.ClassLow {
+	if t.class != core.ClassLow {
 		t.inUrgent = l.urgent.add(now, t)
 	}
 	t.user.lane.insert(t)
@@ -78,7 +78,7 @@ func (l *queue) admit(now time.Time, t *Ticket) {
 	t.user.moveToBack()
 	l.remove(now, t)
 	l.all.drained.serve()
-	if t.class != regions.ClassLow {
+	if t.class != core.ClassLow {
 		l.urgent.drained.serve()
 	}
 	t.finish(now, nil)
@@ -102,7 +102,7 @@ func (l *queue) roomFor(t *Ticket, o *Options) (victim *Ticket, fits bool) {
 // view returns the queue state to pass to the Try of a request with the given queue timeout. A
 // request that would time out before the queue overflows is always told that the queue overflows,
 // since spillover is its only chance to be served.
-func (l *queue) view(now time.Time, class regions.Class, timeout time.Duration, o *Options) Line {
+func (l *queue) view(now time.Time, class core.Class, timeout time.Duration, o *Options) Line {
 	b := l.backlogFor(class)
 	b.updateOverflow(now, o)
 	return Line{Waiting: b.entries.Len(), Overflow: b.overflow || timeout < o.OverflowAbove}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Verdict is the result of a [Try].
@@ -28,8 +28,8 @@ type Line struct {
 	Ahead    int  // the queued requests that this new request would overtake by taking a slot
 	Overflow bool // the request should spill over; see Options
 	MayHold  bool // the Try may return Hold, to wait for a pod that has the prompt cached
-	Owed     bool // the request is due a slot that another gateway holds; see [regions.Request.Owed]
-	Behind   bool // the local slots are for the requests ahead, so this new request can only leave; see [regions.Request.MayLeave]
+	Owed     bool // the request is due a slot that another gateway holds; see [core.Request.Owed]
+	Behind   bool // the local slots are for the requests ahead, so this new request can only leave; see [core.Request.MayLeave]
 }
 
 // Try attempts to claim a slot for one request. It is not called again after returning [Done]
@@ -77,11 +77,11 @@ func (e *RefusedError) Error() string {
 // the time, withdraws expired tickets and polls. Create it with [NewLines].
 type Lines struct {
 	opts     Options
-	sections [regions.Resources]map[regions.ModelName]*queue
-	byModel  map[regions.ModelName]*queue // the section for slots
-	limited  []*queue                     // the sections for limits that have tickets, in the order of their turns
+	sections [core.Resources]map[core.ModelName]*queue
+	byModel  map[core.ModelName]*queue // the section for slots
+	limited  []*queue                  // the sections for limits that have tickets, in the order of their turns
 	held     heldMemory
-	shares   map[regions.ModelName]*classes // by model, including models that have never had a queue
+	shares   map[core.ModelName]*classes // by model, including models that have never had a queue
 
 	peers       map[string]peerReport
 	peerChanges uint64 // incremented whenever the map peers changes
@@ -92,12 +92,12 @@ func NewLines(o Options) *Lines {
 	if o.Rand == nil {
 		o.Rand = rand.N[time.Duration]
 	}
-	ls := &Lines{opts: o, shares: map[regions.ModelName]*classes{}, peers: map[string]peerReport{}}
+	ls := &Lines{opts: o, shares: map[core.ModelName]*classes{}, peers: map[string]peerReport{}}
 	ls.held.byKey = o.ShareByKey
 	for r := range ls.sections {
-		ls.sections[r] = map[regions.ModelName]*queue{}
+		ls.sections[r] = map[core.ModelName]*queue{}
 	}
-	ls.byModel = ls.sections[regions.ForSlot]
+	ls.byModel = ls.sections[core.ForSlot]
 	return ls
 }
 
@@ -106,10 +106,10 @@ func (ls *Lines) newQueue() *queue { return &queue{kinds: kindCounts{}, held: &l
 
 // keep enters a section in ls.sections, and gives it its shares. Only slots are counted in those, so the other resources go
 // to the members in rotation.
-func (ls *Lines) keep(m regions.ModelName, r regions.Resource, l *queue) {
+func (ls *Lines) keep(m core.ModelName, r core.Resource, l *queue) {
 	ls.sections[r][m] = l
 	switch {
-	case r == regions.ForSlot:
+	case r == core.ForSlot:
 		l.classes = ls.classesOf(m)
 	case l.classes == nil:
 		l.classes = &classes{byKey: ls.opts.ShareByKey}
@@ -124,16 +124,16 @@ func (ls *Lines) keep(m regions.ModelName, r regions.Resource, l *queue) {
 // For a queued request, end is called at most once: with nil when try returns Done, with [ErrLimited], or with a
 // [*RefusedError] if the request is evicted from the queue. end must not call back into the Lines. The caller handles
 // timeouts and cancellation with [Lines.Withdraw].
-func (ls *Lines) Offer(now time.Time, req regions.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
+func (ls *Lines) Offer(now time.Time, req core.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
 	return ls.offer(now, &req, since, try, end)
 }
 
 // offer is like Offer, but takes the request by pointer. It is on the deepest call path of a request, so a copy of the
 // request here would enlarge the stack of every stream's goroutine.
-func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
+func (ls *Lines) offer(now time.Time, req *core.Request, since time.Time, try Try, end func(now time.Time, err error)) (*Ticket, error) {
 	l, due := ls.sections[req.Awaits][req.Model], now.Add(ls.opts.waitLimit(req))
 	n, line, passing := 0, Line{Overflow: due.Sub(now) < ls.opts.OverflowAbove}, false
-	if l != nil && req.Awaits != regions.ForLimit { // other accounts' requests are not ahead of one that waits for its own
+	if l != nil && req.Awaits != core.ForLimit { // other accounts' requests are not ahead of one that waits for its own
 		user := l.classes.userOf(req)
 		n = l.classes.position(req.Class, user, user.lane.rankOf(now, req, since, &ls.opts))
 		line, passing = l.view(now, req.Class, due.Sub(now), &ls.opts), l.passing
@@ -185,7 +185,7 @@ func (ls *Lines) offer(now time.Time, req *regions.Request, since time.Time, try
 	}
 	l.polled = true
 	l.insert(now, t)
-	if req.Awaits == regions.ForLimit && !slices.Contains(ls.limited, l) {
+	if req.Awaits == core.ForLimit && !slices.Contains(ls.limited, l) {
 		ls.limited = append(ls.limited, l)
 	}
 	return t, nil
@@ -229,13 +229,13 @@ func (ls *Lines) Withdraw(now time.Time, t *Ticket, why Reason) error {
 
 // Free signals that a slot for the model may be free, and admits the requests that can claim
 // one.
-func (ls *Lines) Free(now time.Time, m regions.ModelName) {
+func (ls *Lines) Free(now time.Time, m core.ModelName) {
 	if l := ls.byModel[m]; l != nil {
 		ls.serve(now, m, l)
 	}
 }
 
-func (ls *Lines) serve(now time.Time, m regions.ModelName, l *queue) {
+func (ls *Lines) serve(now time.Time, m core.ModelName, l *queue) {
 	if l.length > 0 {
 		ls.sumPeers(now, m, l)
 	}
@@ -245,14 +245,14 @@ func (ls *Lines) serve(now time.Time, m regions.ModelName, l *queue) {
 // Poll is like [Lines.Free], for a resource that becomes free without a signal. It reports whether the caller must call
 // Poll again after [Options.PollEvery]. If Offer returns a ticket for which [Ticket.Polls] is true, the caller must
 // make the first call one such interval later.
-func (ls *Lines) Poll(now time.Time, m regions.ModelName, r regions.Resource) bool {
+func (ls *Lines) Poll(now time.Time, m core.ModelName, r core.Resource) bool {
 	l := ls.sections[r][m]
 	switch {
 	case l == nil:
 		return false
-	case r == regions.ForSlot:
+	case r == core.ForSlot:
 		ls.serve(now, m, l)
-	case r == regions.ForCache:
+	case r == core.ForCache:
 		l.serve(now, &ls.opts)
 	default:
 		ls.pollLimited(now, l)
@@ -262,8 +262,8 @@ func (ls *Lines) Poll(now time.Time, m regions.ModelName, r regions.Resource) bo
 }
 
 // Waiting returns the number of requests per model that wait for a slot. More pods would not help those that wait for a limit.
-func (ls *Lines) Waiting() map[regions.ModelName]int {
-	out := make(map[regions.ModelName]int, len(ls.byModel))
+func (ls *Lines) Waiting() map[core.ModelName]int {
+	out := make(map[core.ModelName]int, len(ls.byModel))
 	for m, l := range ls.byModel {
 		out[m] = l.length
 	}
@@ -273,8 +273,8 @@ func (ls *Lines) Waiting() map[regions.ModelName]int {
 // Refused returns how many requests per model were rejected within [RefusedFor] because the
 // queue was full or too slow. Requests that timed out are excluded: they counted as demand
 // while queued.
-func (ls *Lines) Refused(now time.Time) map[regions.ModelName]int {
-	out := map[regions.ModelName]int{}
+func (ls *Lines) Refused(now time.Time) map[core.ModelName]int {
+	out := map[core.ModelName]int{}
 	for m, l := range ls.byModel {
 		if n := l.rejected.recent(now); n > 0 {
 			out[m] = n

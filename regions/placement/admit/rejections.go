@@ -3,7 +3,7 @@ package admit
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // RefusedFor is how long a request rejected without waiting counts as demand in the region's status. It is about as long as
@@ -42,12 +42,12 @@ func (x *rejections) recent(now time.Time) int {
 }
 
 // CountRefused counts a request that was not offered in [Admission.Refused]. The model must be known.
-func (a *Admission) CountRefused(m regions.ModelName) {
+func (a *Admission) CountRefused(m core.ModelName) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	ls := a.lines
 	if ls.byModel[m] == nil {
-		ls.keep(m, regions.ForSlot, ls.newQueue())
+		ls.keep(m, core.ForSlot, ls.newQueue())
 	}
 	*ls.byModel[m].rejected.step(a.opts.Now())++
 }

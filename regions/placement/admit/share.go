@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // maxIdleMembers bounds the members without requests that a share remembers: at most this many more than it has members
@@ -17,7 +17,7 @@ const maxIdleMembers = 64
 type label struct {
 	name   string
 	isTeam bool
-	awaits regions.Resource // set only in [heldMemory]
+	awaits core.Resource // set only in [heldMemory]
 }
 
 // share is the account of one class, team, key or user for a model. Shares form a tree. The members of a priority class are

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
@@ -32,15 +32,15 @@ func newSharedModel(bound int, running string) *sharedModel {
 	return m
 }
 
-func requestOf(party string) *regions.Request {
+func requestOf(party string) *core.Request {
 	key, user, _ := strings.Cut(party, "/")
 	team, key, hasTeam := strings.Cut(key, ":")
 	if !hasTeam {
 		team, key = "", team
 	}
-	req := &regions.Request{Model: llama, Team: team, Key: strings.ToLower(key), User: user}
+	req := &core.Request{Model: llama, Team: team, Key: strings.ToLower(key), User: user}
 	if req.Key != key {
-		req.Class = regions.ClassHigh
+		req.Class = core.ClassHigh
 	}
 	return req
 }
@@ -152,20 +152,20 @@ func TestOnePlaceIsSharedByTime(t *testing.T) {
 func TestWaitInsideAPodIsNoWork(t *testing.T) {
 	const took = 10 * time.Second
 	for name, c := range map[string]struct {
-		out    regions.Outcome
+		out    core.Outcome
 		tokens int64
 		want   string
 	}{
-		"waited":       {regions.Outcome{Took: took}, 10, "b"},
-		"as a stream":  {regions.Outcome{Took: took, TTFT: took * 99 / 100, Parts: true}, 10, "b"},
-		"read slowly":  {regions.Outcome{Took: took, TTFT: took / 100, Parts: true}, 10, "a"},
-		"long prompt":  {regions.Outcome{Took: took, PromptTokens: 100_000}, 10, "a"},
-		"no tokens":    {regions.Outcome{Took: took}, 0, "a"},
-		"absurd count": {regions.Outcome{Took: took}, 1 << 62, "a"},
+		"waited":       {core.Outcome{Took: took}, 10, "b"},
+		"as a stream":  {core.Outcome{Took: took, TTFT: took * 99 / 100, Parts: true}, 10, "b"},
+		"read slowly":  {core.Outcome{Took: took, TTFT: took / 100, Parts: true}, 10, "a"},
+		"long prompt":  {core.Outcome{Took: took, PromptTokens: 100_000}, 10, "a"},
+		"no tokens":    {core.Outcome{Took: took}, 0, "a"},
+		"absurd count": {core.Outcome{Took: took}, 1 << 62, "a"},
 	} {
 		m := newSharedModel(9, "a a b b b b")
 		m.ask("a b")
-		m.Served(m.now, requestOf("a"), &regions.Outcome{Took: took}, 1000)
+		m.Served(m.now, requestOf("a"), &core.Outcome{Took: took}, 1000)
 		m.Served(m.now, requestOf("b"), &c.out, c.tokens)
 		if got := m.open(1); got != c.want {
 			t.Errorf("%s: served %q, want %q", name, got, c.want)
@@ -219,7 +219,7 @@ func TestInventedNamesAreForgotten(t *testing.T) {
 	before := heap()
 	for i := range 50_000 {
 		name := fmt.Sprint(i)
-		for _, req := range []*regions.Request{requestOf("a/" + name), requestOf(name), {Model: regions.ModelName(name)}} {
+		for _, req := range []*core.Request{requestOf("a/" + name), requestOf(name), {Model: core.ModelName(name)}} {
 			m.Count(m.now, req, 1)
 			m.Count(m.now, req, -1)
 		}

@@ -4,7 +4,7 @@ import (
 	"container/list"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // requestMemory estimates the bytes that a waiting request holds apart from its body: its connection, stack and state.
@@ -13,15 +13,15 @@ const requestMemory = 48 << 10
 // Ticket represents a queued request.
 type Ticket struct {
 	queue     *queue
-	class     regions.Class
+	class     core.Class
 	user      *share
 	holder    *share // where its memory is counted
 	namesUser bool
 	needs     needs
 	rank      rank
-	memory    int64         // bytes that the request holds
-	quota     regions.Quota // may be nil
-	patience  regions.Patience
+	memory    int64      // bytes that the request holds
+	quota     core.Quota // may be nil
+	patience  core.Patience
 	timeout   time.Duration // how long the client says that it waits for output, or 0
 	streams   bool
 	enqueued  time.Time // when the request entered the queue
@@ -40,7 +40,7 @@ type Ticket struct {
 // [Ticket.Extend] postpones it.
 func (t *Ticket) Due() time.Time { return t.due }
 
-// Extend postpones the deadline of a queued ticket as far as the request's [regions.Patience] allows, which normally means
+// Extend postpones the deadline of a queued ticket as far as the request's [core.Patience] allows, which normally means
 // while its pods are working. It reports whether the new deadline is in the future, and reports false if the request has no
 // Patience.
 func (t *Ticket) Extend(now time.Time) bool {
@@ -63,19 +63,19 @@ func (t *Ticket) finish(now time.Time, err error) {
 
 // needs holds a request's constraints on the choice of pod or region.
 type needs struct {
-	frontend regions.Frontend
+	frontend core.Frontend
 	engine   string
 	// same is the model fingerprint (version and configuration) that the pod must have, if any.
-	same  regions.Fingerprint
+	same  core.Fingerprint
 	tried bool // the request excludes some pods, such as those that it has already tried
 	// residency and boundKey restrict spillover. boundKey is the ID of the request's API key if that key is bound to
 	// certain regions or the request has a last resort. Otherwise it is empty.
-	residency regions.Residency
+	residency core.Residency
 	boundKey  string
 	resorts   bool // the request has a last resort
 }
 
-func needsOf(req *regions.Request) needs {
+func needsOf(req *core.Request) needs {
 	n := needs{frontend: req.Frontend, same: req.Same, tried: len(req.Tried) > 0 || req.Pods != nil || req.Version != 0, residency: req.Residency}
 	n.engine = req.Engine
 	if n.resorts = req.LastResort != nil; n.resorts || len(req.Only) > 0 {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
@@ -13,28 +13,28 @@ func TestRequestAboutToExpireLetsOthersPass(t *testing.T) {
 	for name, c := range map[string]struct {
 		age, stated time.Duration
 		leavers     []time.Duration
-		nextClass   regions.Class
+		nextClass   core.Class
 		want        string
 	}{
 		"time enough":           {age: 30 * s, stated: 45 * s, want: "old next "},
 		"stated":                {age: 40 * s, stated: 45 * s, want: "next old "},
 		"the client has stayed": {age: 50 * s, stated: 45 * s, want: "old next "},
-		"a lower class":         {age: 40 * s, stated: 45 * s, nextClass: regions.ClassLow, want: "old next "},
+		"a lower class":         {age: 40 * s, stated: 45 * s, nextClass: core.ClassLow, want: "old next "},
 		"inferred":              {age: 40 * s, leavers: []time.Duration{45 * s, 45 * s, 45 * s}, want: "next old "},
 		"unrelated leavers":     {age: 40 * s, leavers: []time.Duration{42 * s, 45 * s, 48 * s}, want: "old next "},
 		"a patient client":      {age: 50 * s, leavers: []time.Duration{45 * s, 45 * s, 45 * s}, want: "old next "},
 	} {
 		lines, now := admit.NewLines(admit.DefaultOptions()), time.Unix(1e9, 0)
 		got, verdict := "", admit.Wait
-		offer := func(label string, req regions.Request, age time.Duration) {
+		offer := func(label string, req core.Request, age time.Duration) {
 			try := func(time.Time, admit.Line) admit.Verdict { return verdict }
 			_, _ = lines.Offer(now, req, now.Add(-age), try, func(time.Time, error) { got += label + " " })
 		}
-		offer("old", regions.Request{Timeout: c.stated}, c.age)
-		offer("next", regions.Request{Class: c.nextClass}, 0)
-		lines.Ended(now, new(regions.Request), 20*s, 10*s, false)
+		offer("old", core.Request{Timeout: c.stated}, c.age)
+		offer("next", core.Request{Class: c.nextClass}, 0)
+		lines.Ended(now, new(core.Request), 20*s, 10*s, false)
 		for _, waited := range c.leavers {
-			lines.Ended(now, new(regions.Request), waited, 0, true)
+			lines.Ended(now, new(core.Request), waited, 0, true)
 		}
 		verdict = admit.Done
 		if lines.Free(now, ""); got != c.want {

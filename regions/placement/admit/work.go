@@ -3,7 +3,7 @@ package admit
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // A pod is sent a few more requests than it runs, so a request may hold a place while it only waits inside the pod. For a
@@ -48,7 +48,7 @@ func (r *ratio) add(amount int64, took, span time.Duration) {
 // Served records the end of an attempt of req on a pod, which generated the given number of tokens. From the tokens, it
 // estimates how much of the attempt's time was work and not a wait inside the pod. Only that part counts against the
 // request's user, key and team in fair sharing. If tokens is 0, all the time counts.
-func (ls *Lines) Served(now time.Time, req *regions.Request, out *regions.Outcome, tokens int64) {
+func (ls *Lines) Served(now time.Time, req *core.Request, out *core.Outcome, tokens int64) {
 	l := ls.byModel[req.Model]
 	if l == nil || out.Took <= 0 {
 		return
@@ -72,7 +72,7 @@ func (ls *Lines) Served(now time.Time, req *regions.Request, out *regions.Outcom
 
 // Served records the end of an attempt of req on a pod, so that fair sharing leaves out the time that the request only
 // waited inside the pod; see [Lines.Served].
-func (a *Admission) Served(now time.Time, req *regions.Request, out *regions.Outcome, tokens int64) {
+func (a *Admission) Served(now time.Time, req *core.Request, out *core.Outcome, tokens int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.lines.Served(now, req, out, tokens)

@@ -1,6 +1,6 @@
 package place
 
-import "github.com/rhumb-lb/rhumb/regions"
+import "github.com/rhumb-lb/rhumb/internal/core"
 
 // HasLargerContext reports whether a pod in rotation, in any region, may hold the request, if that is too long for at.
 func (s *Search) HasLargerContext(at Place) bool {
@@ -21,7 +21,7 @@ func (s *Search) NeedLargerContext(at Place) bool {
 	return smaller != nil
 }
 
-func (s *Search) noLargerRegions(at Place) []regions.ID {
+func (s *Search) noLargerRegions(at Place) []core.RegionID {
 	switch {
 	case !s.mayUsePeers():
 		return nil
@@ -33,7 +33,7 @@ func (s *Search) noLargerRegions(at Place) []regions.ID {
 }
 
 // noLarger counts a larger pod even if it has failed the request, because a smaller pod's error would hide that failure.
-func (s *Search) noLarger(at Place) []regions.PodID {
+func (s *Search) noLarger(at Place) []core.PodID {
 	if at.Pod == nil {
 		return nil
 	}

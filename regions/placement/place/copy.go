@@ -4,13 +4,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
 
 // QueuedCopy returns the request to offer to the queue for a copy. Its original has been admitted, so the copy may wait
 // even if it comes from another region, and for longer than its client allowed.
-func (s *Search) QueuedCopy(limit time.Duration) regions.Request {
+func (s *Search) QueuedCopy(limit time.Duration) core.Request {
 	req := s.local()
 	req.From, req.LastResort, req.MaxWait = "", nil, limit
 	return req

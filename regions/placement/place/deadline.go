@@ -3,13 +3,13 @@ package place
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Queued returns the request to offer to the queue, with MaxWait reduced to what is left of limit.
 // The first call sets a single deadline for all waits, failed connections and refusals by other
 // regions. After the deadline, a request gets a destination only if one is available immediately.
-func (s *Search) Queued(now time.Time, limit time.Duration) regions.Request {
+func (s *Search) Queued(now time.Time, limit time.Duration) core.Request {
 	req := *s.Request
 	if s.deadline.IsZero() {
 		s.deadline, s.limit, s.extended = now.Add(limit), limit, 0
@@ -26,7 +26,7 @@ func (s *Search) Queued(now time.Time, limit time.Duration) regions.Request {
 	return req
 }
 
-// patience is a Search as a [regions.Patience].
+// patience is a Search as a [core.Patience].
 type patience Search
 
 // Extend makes the limit count from when the request's pods last worked, within BusyWait. A request that is leaving those

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Shun rules out a destination that the request leaves as stalled. Unlike one that has only failed it, that is never
@@ -20,22 +20,22 @@ func (s *Search) Shun(at Place) {
 	s.shunPods(at.PodID())
 }
 
-func (s *Search) shunPods(pods ...regions.PodID) { s.shunned = slices.Concat(pods, s.shunned) }
+func (s *Search) shunPods(pods ...core.PodID) { s.shunned = slices.Concat(pods, s.shunned) }
 
 // local returns the request to offer to the local pods.
-func (s *Search) local() regions.Request {
+func (s *Search) local() core.Request {
 	req := *s.Request
 	if s.shunned != nil {
 		req.Tried = slices.Concat(req.Tried, s.shunned)
 	}
 	if s.isElsewhere() {
-		req.Pods = []regions.PodID{}
+		req.Pods = []core.PodID{}
 	}
 	return req
 }
 
 // Fork returns the search for req, which is a copy of the request.
-func (s *Search) Fork(req *regions.Request) Search {
+func (s *Search) Fork(req *core.Request) Search {
 	return Search{Places: s.Places, Request: req, shunned: s.shunned}
 }
 
@@ -69,7 +69,7 @@ func (s *Search) claimWorkingPod(now time.Time) bool {
 			s.found = Place{Pod: lease}
 			return true
 		}
-		lease.Done(now, regions.Outcome{End: regions.EndNotStarted})
+		lease.Done(now, core.Outcome{End: core.EndNotStarted})
 		req.Tried = append(slices.Clip(req.Tried), lease.Pod().ID)
 	}
 	return false

@@ -3,22 +3,22 @@ package place_test
 import (
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 func TestSpareLeavesOnlyLocalSlotsToTheQueue(t *testing.T) {
 	for _, c := range []struct {
 		queued bool
-		room   []regions.ID
+		room   []core.RegionID
 		want   string // empty for no slot
 	}{
-		{false, []regions.ID{"eu"}, "pod a"},
-		{true, []regions.ID{"eu"}, "region eu"},
+		{false, []core.RegionID{"eu"}, "pod a"},
+		{true, []core.RegionID{"eu"}, "region eu"},
 		{true, nil, ""},
 	} {
 		places := &place.Places{Pool: podsOf(1, "a"), Spill: &elsewhere{room: c.room}, Guests: new(place.Guests)}
-		search := place.Search{Places: places, Request: &regions.Request{Model: llama}}
+		search := place.Search{Places: places, Request: &core.Request{Model: llama}}
 		got := ""
 		if to := search.Spare(epoch, c.queued); !to.None() {
 			got = to.String()
@@ -31,15 +31,15 @@ func TestSpareLeavesOnlyLocalSlotsToTheQueue(t *testing.T) {
 
 func TestSpareExceedsBudgetsOnlyWhenLeavingAnotherRegion(t *testing.T) {
 	for _, stalled := range []bool{false, true} {
-		peers := &elsewhere{room: []regions.ID{"ap"}}
+		peers := &elsewhere{room: []core.RegionID{"ap"}}
 		places := &place.Places{Pool: podsOf(1, "a"), Spill: peers, Guests: new(place.Guests)}
-		search := place.Search{Places: places, Request: &regions.Request{Model: llama}}
+		search := place.Search{Places: places, Request: &core.Request{Model: llama}}
 		if first := search.Spare(epoch, true); stalled {
 			search.Shun(first)
 		} else {
 			search.Exclude(first.Region.Region()) // as after a refusal
 		}
-		peers.room = []regions.ID{"eu"}
+		peers.room = []core.RegionID{"eu"}
 		if to := search.Spare(epoch, true); to.None() || peers.must[1] != stalled {
 			t.Errorf("stalled at a peer: %t; got %v, beyond the budgets: %v", stalled, to, peers.must)
 		}

@@ -3,8 +3,8 @@ package place
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -129,13 +129,13 @@ func (s *Search) AfterRefusal(now time.Time, refused Place) Place {
 	if s.Begin(now); !s.spill(now, true, soonest.LocalTrouble) {
 		return Place{}
 	}
-	s.Failed(refused, regions.EndFailed, false)
+	s.Failed(refused, core.EndFailed, false)
 	return s.found
 }
 
 // CanMove reports whether an unpinned request on a stalled pod has somewhere else to go. hasOtherPod means that another
 // local pod could serve it, and begun that the client has received output. It is safe for concurrent use.
-func (p *Places) CanMove(now time.Time, req regions.Request, hasOtherPod, begun bool) bool {
+func (p *Places) CanMove(now time.Time, req core.Request, hasOtherPod, begun bool) bool {
 	// A request from another region can be handed back to it, unless the response has begun.
 	mayLeave := !isSpilledIn(&req) || !begun
 	if hasOtherPod {
@@ -159,12 +159,12 @@ func (s *Search) Leave(begun bool) { s.leaves = !isSpilledIn(s.Request) || !begu
 
 // Failed records that the request failed at a destination that had received it. output means that the response
 // had begun.
-func (s *Search) Failed(at Place, end regions.End, output bool) {
+func (s *Search) Failed(at Place, end core.End, output bool) {
 	if at.Pod == nil {
 		return
 	}
 	s.failedOn, s.result = at.Pod, pool.Erred
-	if output && end != regions.EndFailed {
+	if output && end != core.EndFailed {
 		s.result = pool.Interrupted
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -16,8 +16,8 @@ type judgedPods struct {
 	diverts, working bool
 }
 
-func (p judgedPods) ShouldDivert(time.Time, regions.ModelName) bool      { return p.diverts }
-func (p judgedPods) RespondedRecently(time.Time, regions.ModelName) bool { return p.working }
+func (p judgedPods) ShouldDivert(time.Time, core.ModelName) bool      { return p.diverts }
+func (p judgedPods) RespondedRecently(time.Time, core.ModelName) bool { return p.working }
 
 // judgedPeers is a Spiller with a given health.
 type judgedPeers struct {
@@ -25,7 +25,7 @@ type judgedPeers struct {
 	working bool
 }
 
-func (p *judgedPeers) HasWorkingTarget(time.Time, regions.Request) bool { return p.working }
+func (p *judgedPeers) HasWorkingTarget(time.Time, core.Request) bool { return p.working }
 
 func TestSilentRegionSendsGuestsBack(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -38,7 +38,7 @@ func TestSilentRegionSendsGuestsBack(t *testing.T) {
 		"idle":              {peerWorks: true, want: "pod a"},
 	} {
 		places := &place.Places{Pool: judgedPods{podsOf(1, "a"), c.diverts, c.working}, Spill: &judgedPeers{working: c.peerWorks}}
-		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, From: "ap"}}
+		s := &place.Search{Places: places, Request: &core.Request{Model: llama, From: "ap"}}
 		if got := word(s.Try(epoch, admit.Line{}), s); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
@@ -48,8 +48,8 @@ func TestSilentRegionSendsGuestsBack(t *testing.T) {
 func TestErrorWaitsForAFullPeerOnlyIfTheModelIsFailing(t *testing.T) {
 	for _, failing := range []bool{false, true} {
 		pods := judgedPods{podsOf(2, "a"), failing, true}
-		places := &place.Places{Pool: pods, Spill: &elsewhere{knows: []regions.ModelName{llama}}, Guests: &place.Guests{}}
-		s := &place.Search{Places: places, Request: &regions.Request{Model: llama}}
+		places := &place.Places{Pool: pods, Spill: &elsewhere{knows: []core.ModelName{llama}}, Guests: &place.Guests{}}
+		s := &place.Search{Places: places, Request: &core.Request{Model: llama}}
 		s.Queued(epoch, 30*time.Second)
 		lease, _ := pods.Claim(epoch, *s.Request)
 		if _, retry := s.AfterError(epoch, place.Place{Pod: lease}, true); retry != failing {

@@ -3,8 +3,8 @@ package place
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
@@ -16,12 +16,12 @@ import (
 const MinStay = 2 * time.Second
 
 // HasState reports whether a request must reach the region that served an earlier one, or will serve a later one.
-func HasState(req *regions.Request) bool {
-	return req.State.ID != "" && req.State.Kind != regions.StateRequest
+func HasState(req *core.Request) bool {
+	return req.State.ID != "" && req.State.Kind != core.StateRequest
 }
 
 // IsDuplex reports whether a request is a gRPC stream, which may be impossible to send again.
-func IsDuplex(req *regions.Request) bool { return req.Streams && req.Frontend == regions.GRPC }
+func IsDuplex(req *core.Request) bool { return req.Streams && req.Frontend == core.GRPC }
 
 // GrantTurn lets a request from another region wait in the queue. The request has already waited so long elsewhere.
 func (s *Search) GrantTurn(now time.Time, waited time.Duration) {
@@ -62,7 +62,7 @@ func reasonOf(refusal pool.Refusal) soonest.Reason {
 
 // askLastCopy leases a region that is no spillover target, such as a drained one, if no other can serve the request.
 // That region refuses it unless a slot is free.
-func (s *Search) askLastCopy(now time.Time, req regions.Request) (SpillLease, bool) {
+func (s *Search) askLastCopy(now time.Time, req core.Request) (SpillLease, bool) {
 	if s.hasLocalPods() || s.CanSpill(now) {
 		return nil, false
 	}
@@ -97,7 +97,7 @@ func (s *Search) handsBack(now time.Time, refusal pool.Refusal) bool {
 		return true
 	case refusal != pool.Full:
 		return s.Places.Spill.HasTarget(now, *req)
-	case HasState(req), IsDuplex(req), req.Same != regions.Fingerprint{}:
+	case HasState(req), IsDuplex(req), req.Same != core.Fingerprint{}:
 		return false
 	default:
 		return !now.Before(s.staysUntil) && s.Places.Spill.HasRoom(now, *req)

@@ -16,20 +16,20 @@ package place
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
 // SpillLease is a request's claim on a peer region.
 type SpillLease interface {
 	// Region and Endpoint identify the destination.
-	Region() regions.ID
-	Endpoint() regions.Endpoint
+	Region() core.RegionID
+	Endpoint() core.Endpoint
 	// Uploaded records that the region has confirmed the receipt of the whole body, which shows the speed of its link.
 	Uploaded(now time.Time)
-	// Done releases the lease and is called exactly once. [regions.EndNotStarted] means that the
+	// Done releases the lease and is called exactly once. [core.EndNotStarted] means that the
 	// region was full.
-	Done(now time.Time, out regions.Outcome)
+	Done(now time.Time, out core.Outcome)
 }
 
 // QueueLease is the lease of a request that may wait in the region's queue.
@@ -50,7 +50,7 @@ type Place struct {
 func (p Place) None() bool { return p.Pod == nil && p.Region == nil }
 
 // PodID returns the pod's ID, or "" for a region.
-func (p Place) PodID() regions.PodID {
+func (p Place) PodID() core.PodID {
 	if p.Pod == nil {
 		return ""
 	}
@@ -70,7 +70,7 @@ func (p Place) String() string {
 }
 
 // Address returns the scheme and host for requests of the given API.
-func (p Place) Address(f regions.Frontend) (scheme, host string) {
+func (p Place) Address(f core.Frontend) (scheme, host string) {
 	if p.Pod != nil {
 		pod := p.Pod.Pod()
 		return "http", pod.At(f).String()
@@ -81,15 +81,15 @@ func (p Place) Address(f regions.Frontend) (scheme, host string) {
 
 // Fingerprint identifies the model version and configuration on the pod. It is zero if unknown,
 // and for a region.
-func (p Place) Fingerprint() regions.Fingerprint {
+func (p Place) Fingerprint() core.Fingerprint {
 	if p.Pod == nil {
-		return regions.Fingerprint{}
+		return core.Fingerprint{}
 	}
 	return p.Pod.Fingerprint()
 }
 
 // Done releases the lease. Call it once.
-func (p Place) Done(now time.Time, out regions.Outcome) {
+func (p Place) Done(now time.Time, out core.Outcome) {
 	if p.Pod != nil {
 		p.Pod.Done(now, out)
 		return

@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -19,20 +19,20 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const llama = regions.ModelName("llama")
+const llama = core.ModelName("llama")
 
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func at(ms int) time.Time { return epoch.Add(time.Duration(ms) * time.Millisecond) }
 
 // podsOf is a pool of pods for llama with so many slots each, all of them ready.
-func podsOf(slots int, ids ...regions.PodID) *pool.Pool {
+func podsOf(slots int, ids ...core.PodID) *pool.Pool {
 	p := pool.New(pool.DefaultOptions())
-	var all []regions.Pod
+	var all []core.Pod
 	for i, id := range ids {
-		all = append(all, regions.Pod{
+		all = append(all, core.Pod{
 			ID: id, HTTP: netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), 8000),
-			Models: []regions.PodModel{{Name: llama, Slots: slots}},
+			Models: []core.PodModel{{Name: llama, Slots: slots}},
 		})
 	}
 	p.SetPods(epoch, all)
@@ -45,16 +45,16 @@ func podsOf(slots int, ids ...regions.PodID) *pool.Pool {
 // elsewhere is a fake Spiller.
 type elsewhere struct {
 	place.NoTargets
-	room  []regions.ID
-	knows []regions.ModelName
+	room  []core.RegionID
+	knows []core.ModelName
 	must  []bool // argument of each call
 }
 
-func (e *elsewhere) Knows(m regions.ModelName) bool { return slices.Contains(e.knows, m) }
+func (e *elsewhere) Knows(m core.ModelName) bool { return slices.Contains(e.knows, m) }
 
-func (e *elsewhere) HasTarget(_ time.Time, req regions.Request) bool { return e.Knows(req.Model) }
+func (e *elsewhere) HasTarget(_ time.Time, req core.Request) bool { return e.Knows(req.Model) }
 
-func (e *elsewhere) Spill(_ time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
+func (e *elsewhere) Spill(_ time.Time, req core.Request, must bool) (place.SpillLease, bool) {
 	e.must = append(e.must, must)
 	if len(e.room) == 0 || slices.Contains(req.Not, e.room[0]) {
 		return nil, false
@@ -64,20 +64,20 @@ func (e *elsewhere) Spill(_ time.Time, req regions.Request, must bool) (place.Sp
 	return to, true
 }
 
-func (e *elsewhere) Forward(now time.Time, req regions.Request) (*place.QueueLease, bool) {
+func (e *elsewhere) Forward(now time.Time, req core.Request) (*place.QueueLease, bool) {
 	lease, ok := e.Spill(now, req, true)
 	return &place.QueueLease{SpillLease: lease}, ok
 }
 
-type region regions.ID
+type region core.RegionID
 
-func (r region) Region() regions.ID { return regions.ID(r) }
-func (region) Uploaded(time.Time)   {}
+func (r region) Region() core.RegionID { return core.RegionID(r) }
+func (region) Uploaded(time.Time)      {}
 
-func (r region) Endpoint() regions.Endpoint {
-	return regions.Endpoint{Scheme: "https", Host: string(r), Port: 443}
+func (r region) Endpoint() core.Endpoint {
+	return core.Endpoint{Scheme: "https", Host: string(r), Port: 443}
 }
-func (r region) Done(time.Time, regions.Outcome) {}
+func (r region) Done(time.Time, core.Outcome) {}
 
 func word(v admit.Verdict, s *place.Search) string {
 	switch v {
@@ -96,19 +96,19 @@ func word(v admit.Verdict, s *place.Search) string {
 
 // TestSingleAttempt has one request try once.
 func TestSingleAttempt(t *testing.T) {
-	there := func(knows ...regions.ModelName) func() place.Spiller {
-		return func() place.Spiller { return &elsewhere{room: []regions.ID{"eu"}, knows: knows} }
+	there := func(knows ...core.ModelName) func() place.Spiller {
+		return func() place.Spiller { return &elsewhere{room: []core.RegionID{"eu"}, knows: knows} }
 	}
-	full := func() place.Spiller { return &elsewhere{knows: []regions.ModelName{llama}} }
+	full := func() place.Spiller { return &elsewhere{knows: []core.ModelName{llama}} }
 	none := func() place.Spiller { return nil }
 	long := admit.Line{Waiting: 9, Overflow: true}
 	for what, c := range map[string]struct {
 		slots int // of the only pod; without one 0
 		busy  bool
 		spill func() place.Spiller
-		req   regions.Request
+		req   core.Request
 		line  admit.Line
-		guest regions.ID // source of a running spilled-in request
+		guest core.RegionID // source of a running spilled-in request
 		want  string
 		known bool
 	}{
@@ -117,29 +117,29 @@ func TestSingleAttempt(t *testing.T) {
 		"a busy pod, a long line":           {slots: 1, busy: true, spill: there(llama), line: long, want: "region eu", known: true},
 		"likewise, but that sends here":     {slots: 1, busy: true, spill: there(llama), line: long, guest: "eu", want: "wait", known: true},
 		"likewise, and another does":        {slots: 1, busy: true, spill: there(llama), line: long, guest: "ap", want: "region eu", known: true},
-		"no pod, and that sends here":       {slots: 1, spill: there(llama), req: regions.Request{Frontend: regions.GRPC}, guest: "eu", want: "region eu", known: true},
+		"no pod, and that sends here":       {slots: 1, spill: there(llama), req: core.Request{Frontend: core.GRPC}, guest: "eu", want: "region eu", known: true},
 		"likewise, and no region has room":  {slots: 1, busy: true, spill: full, line: long, want: "wait", known: true},
-		"a busy pod, and one had failed":    {slots: 1, busy: true, spill: none, req: regions.Request{Tried: []regions.PodID{"z"}}, want: "pass", known: true},
-		"a guest's pod":                     {slots: 1, spill: there(llama), req: regions.Request{From: "ap"}, want: "pod a", known: true},
-		"a guest, a busy pod":               {slots: 1, busy: true, spill: there(llama), req: regions.Request{From: "ap"}, line: long, want: "full", known: true},
-		"a guest, no pod for it":            {slots: 1, spill: there(llama), req: regions.Request{From: "ap", Frontend: regions.GRPC}, want: "no-port", known: true},
-		"no pod for it":                     {slots: 1, spill: there(llama), req: regions.Request{Frontend: regions.GRPC}, want: "region eu", known: true},
-		"no pod for it, no region has room": {slots: 1, spill: full, req: regions.Request{Frontend: regions.GRPC}, want: "pass", known: true},
-		"no pod for it anywhere":            {slots: 1, spill: func() place.Spiller { return nil }, req: regions.Request{Frontend: regions.GRPC}, want: "no-port", known: true},
+		"a busy pod, and one had failed":    {slots: 1, busy: true, spill: none, req: core.Request{Tried: []core.PodID{"z"}}, want: "pass", known: true},
+		"a guest's pod":                     {slots: 1, spill: there(llama), req: core.Request{From: "ap"}, want: "pod a", known: true},
+		"a guest, a busy pod":               {slots: 1, busy: true, spill: there(llama), req: core.Request{From: "ap"}, line: long, want: "full", known: true},
+		"a guest, no pod for it":            {slots: 1, spill: there(llama), req: core.Request{From: "ap", Frontend: core.GRPC}, want: "no-port", known: true},
+		"no pod for it":                     {slots: 1, spill: there(llama), req: core.Request{Frontend: core.GRPC}, want: "region eu", known: true},
+		"no pod for it, no region has room": {slots: 1, spill: full, req: core.Request{Frontend: core.GRPC}, want: "pass", known: true},
+		"no pod for it anywhere":            {slots: 1, spill: func() place.Spiller { return nil }, req: core.Request{Frontend: core.GRPC}, want: "no-port", known: true},
 		"unknown":                           {spill: none, want: "unknown-model"},
 		"unknown there, too":                {spill: func() place.Spiller { return &elsewhere{} }, want: "unknown-model"},
-		"a guest of an unknown one":         {spill: there(), req: regions.Request{From: "ap"}, want: "unknown-model"},
-		"a guest of one known there":        {spill: there(llama), req: regions.Request{From: "ap"}, want: "no-pod"},
+		"a guest of an unknown one":         {spill: there(), req: core.Request{From: "ap"}, want: "unknown-model"},
+		"a guest of one known there":        {spill: there(llama), req: core.Request{From: "ap"}, want: "no-pod"},
 		"unknown here":                      {spill: there(llama), want: "region eu", known: true},
 		"unknown here, no room there":       {spill: full, want: "pass"},
 	} {
-		pods := podsOf(c.slots, []regions.PodID{"a"}[:min(c.slots, 1)]...)
+		pods := podsOf(c.slots, []core.PodID{"a"}[:min(c.slots, 1)]...)
 		if c.busy {
-			pods.Claim(epoch, regions.Request{Model: llama})
+			pods.Claim(epoch, core.Request{Model: llama})
 		}
 		guests := &place.Guests{}
 		if c.guest != "" {
-			guests.Count(epoch, &regions.Request{Model: llama, From: c.guest}, 1)
+			guests.Count(epoch, &core.Request{Model: llama, From: c.guest}, 1)
 		}
 		c.req.Model = llama
 		s := place.Search{Places: &place.Places{Pool: pods, Spill: c.spill(), Guests: guests}, Request: &c.req, Rest: time.Second}
@@ -158,44 +158,44 @@ func TestARequestOverTime(t *testing.T) {
 		want string
 	}
 	for what, c := range map[string]struct {
-		pods  []regions.PodID
-		room  []regions.ID
+		pods  []core.PodID
+		room  []core.RegionID
 		same  bool // a resumed request
 		steps []step
 	}{
-		"pods that failed are not tried again": {pods: []regions.PodID{"a", "b"}, steps: []step{
+		"pods that failed are not tried again": {pods: []core.PodID{"a", "b"}, steps: []step{
 			{0, "try", "pod a"}, {1, "lost a", ""}, {2, "try", "pod b"}, {3, "lost b", ""}, {4, "try", "pass"},
 		}},
-		"but a second later they are": {pods: []regions.PodID{"a"}, steps: []step{
+		"but a second later they are": {pods: []core.PodID{"a"}, steps: []step{
 			{0, "try", "pod a"}, {1, "lost a", ""}, {2, "begin", ""}, {3, "try", "pass"}, {1001, "try", "pass"}, {1002, "try", "pass"}, {1003, "try", "pod a"},
 		}},
-		"a kept connection does not reveal the last pod's loss, once": {pods: []regions.PodID{"a"}, steps: []step{
+		"a kept connection does not reveal the last pod's loss, once": {pods: []core.PodID{"a"}, steps: []step{
 			{0, "try", "pod a"}, {1, "cut a", ""}, {2, "begin", ""}, {2, "try", "pod a"}, {3, "lost a", ""}, {4, "begin", ""}, {5, "try", "pass"},
 		}},
-		"nor before another one": {pods: []regions.PodID{"a", "b"}, steps: []step{
+		"nor before another one": {pods: []core.PodID{"a", "b"}, steps: []step{
 			{0, "try", "pod a"}, {1, "cut a", ""}, {2, "begin", ""}, {2, "try", "pod b"}, {3, "lost b", ""}, {4, "begin", ""}, {5, "try", "pod a"},
 		}},
-		"two regions are tried": {room: []regions.ID{"eu", "ap", "us"}, steps: []step{
+		"two regions are tried": {room: []core.RegionID{"eu", "ap", "us"}, steps: []step{
 			{0, "try", "region eu"}, {1, "begin", ""}, {1, "try", "region ap"}, {2, "begin", ""}, {2, "try", "pass"},
 			{3, "renew", ""}, {3, "begin", ""}, {3, "try", "region us"},
 		}},
-		"and more while there is no pod to wait for": {room: []regions.ID{"eu", "ap", "us"}, steps: []step{
+		"and more while there is no pod to wait for": {room: []core.RegionID{"eu", "ap", "us"}, steps: []step{
 			{0, "try", "region eu"}, {1, "begin", ""}, {1, "try", "region ap"}, {2, "begin", ""}, {1000, "try", "pass"}, {1001, "try", "region us"},
 		}},
-		"a second opinion": {pods: []regions.PodID{"a", "b"}, steps: []step{
+		"a second opinion": {pods: []core.PodID{"a", "b"}, steps: []step{
 			{0, "try", "pod a"}, {1, "other a", "pod b"}, {2, "other b", "none"}, {3, "begin", ""}, {3, "try", "pod b"},
 		}},
-		"the rest of an answer is looked for in its time": {pods: []regions.PodID{"a"}, same: true, steps: []step{
+		"the rest of an answer is looked for in its time": {pods: []core.PodID{"a"}, same: true, steps: []step{
 			{0, "try", "pass"}, {999, "try", "pass"}, {1000, "try", "no-pod"},
 		}},
 	} {
 		t.Run(what, func(t *testing.T) {
-			req := regions.Request{Model: llama}
+			req := core.Request{Model: llama}
 			if c.same {
-				req.Same = regions.Fingerprint{Version: 7}
+				req.Same = core.Fingerprint{Version: 7}
 			}
 			s := place.Search{
-				Places:  &place.Places{Pool: podsOf(8, c.pods...), Spill: &elsewhere{room: c.room, knows: []regions.ModelName{llama}}, Guests: &place.Guests{}},
+				Places:  &place.Places{Pool: podsOf(8, c.pods...), Spill: &elsewhere{room: c.room, knows: []core.ModelName{llama}}, Guests: &place.Guests{}},
 				Request: &req, Rest: time.Second,
 			}
 			s.Begin(at(0))
@@ -208,12 +208,12 @@ func TestARequestOverTime(t *testing.T) {
 				case "try":
 					got = word(s.Try(now, admit.Line{}), &s)
 				case "lost", "cut":
-					s.Avoid(regions.PodID(pod), verb == "cut")
+					s.Avoid(core.PodID(pod), verb == "cut")
 				case "renew":
 					s.Renew()
 				case "other":
 					got = "none"
-					if to, ok := s.Another(now, regions.PodID(pod)); ok {
+					if to, ok := s.Another(now, core.PodID(pod)); ok {
 						got = to.String()
 					}
 				}
@@ -227,9 +227,9 @@ func TestARequestOverTime(t *testing.T) {
 
 // TestSpillIsForcedWithoutLocalPods checks that must is set only if there is no local pod.
 func TestSpillIsForcedWithoutLocalPods(t *testing.T) {
-	there := &elsewhere{knows: []regions.ModelName{llama}}
+	there := &elsewhere{knows: []core.ModelName{llama}}
 	pods := podsOf(1, "a")
-	s := place.Search{Places: &place.Places{Pool: pods, Spill: there, Guests: &place.Guests{}}, Request: &regions.Request{Model: llama}}
+	s := place.Search{Places: &place.Places{Pool: pods, Spill: there, Guests: &place.Guests{}}, Request: &core.Request{Model: llama}}
 	pods.Claim(epoch, *s.Request)
 	s.Begin(epoch)
 	if s.Podless() {
@@ -253,7 +253,7 @@ func TestSpilledInRequestsOverTime(t *testing.T) {
 	var g place.Guests
 	for i, step := range []struct {
 		at     int
-		from   regions.ID
+		from   core.RegionID
 		by     int
 		want   string
 		counts string
@@ -263,7 +263,7 @@ func TestSpilledInRequestsOverTime(t *testing.T) {
 		{25_000, "us", -2, "[us]", "map[llama:3]"}, {26_000, "ap", -3, "[]", "map[]"},
 	} {
 		if step.by != 0 {
-			g.Count(at(step.at), &regions.Request{Model: llama, From: step.from}, step.by)
+			g.Count(at(step.at), &core.Request{Model: llama, From: step.from}, step.by)
 		}
 		if got, counts := fmt.Sprint(g.From(at(step.at), llama)), fmt.Sprint(g.Counts()); got != step.want || counts != step.counts {
 			t.Errorf("step %d: from %v, %s", i, got, counts)
@@ -275,12 +275,12 @@ func TestSpilledInRequestsOverTime(t *testing.T) {
 }
 
 func TestQueuedRequestKeepsTryingOtherRegions(t *testing.T) {
-	req := regions.Request{Model: llama}
+	req := core.Request{Model: llama}
 	pods := podsOf(1, "a")
 	if _, refusal := pods.Claim(at(0), req); refusal != pool.Claimed {
 		t.Fatal(refusal)
 	}
-	peers := &elsewhere{room: []regions.ID{"eu", "ap", "us"}, knows: []regions.ModelName{llama}}
+	peers := &elsewhere{room: []core.RegionID{"eu", "ap", "us"}, knows: []core.ModelName{llama}}
 	s := place.Search{Places: &place.Places{Pool: pods, Spill: peers, Guests: &place.Guests{}}, Request: &req}
 	for _, step := range []struct {
 		ms       int

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
@@ -15,25 +15,25 @@ type unlabelled struct {
 	open bool
 }
 
-func (u *unlabelled) Spill(_ time.Time, req regions.Request, _ bool) (place.SpillLease, bool) {
+func (u *unlabelled) Spill(_ time.Time, req core.Request, _ bool) (place.SpillLease, bool) {
 	return region("us"), u.open && req.Residency == "" && len(req.Only) == 0
 }
 
 func TestRestrictedRequestDoesNotKeepOthersFromSpillingOver(t *testing.T) {
-	for _, first := range []regions.Request{{Model: llama, Residency: "eu"}, {Model: llama, Key: "bound", Only: []regions.ID{"eu"}}} {
+	for _, first := range []core.Request{{Model: llama, Residency: "eu"}, {Model: llama, Key: "bound", Only: []core.RegionID{"eu"}}} {
 		peer := new(unlabelled)
 		places := &place.Places{Pool: podsOf(1, "a"), Spill: peer, Guests: new(place.Guests)}
-		places.Pool.Claim(epoch, regions.Request{Model: llama})
+		places.Pool.Claim(epoch, core.Request{Model: llama})
 		queues := admit.NewLines(admit.DefaultOptions())
 		var last *place.Search
-		for i, req := range []regions.Request{first, {Model: llama, Key: first.Key}} {
+		for i, req := range []core.Request{first, {Model: llama, Key: first.Key}} {
 			last = &place.Search{Places: places, Request: &req}
 			if _, err := queues.Offer(at(i), req, at(i), last.Try, func(time.Time, error) {}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		peer.open = true
-		queues.Poll(at(2000), llama, regions.ForSlot)
+		queues.Poll(at(2000), llama, core.ForSlot)
 		if to, _ := last.Found(); to.Region == nil || queues.Waiting()[llama] != 1 {
 			t.Errorf("behind %+v, a request went to %s", first, to)
 		}

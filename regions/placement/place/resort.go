@@ -4,12 +4,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
 
-// resort ends the search if the request's [regions.LastResort] has room. Before it claims that, it returns each spillover
+// resort ends the search if the request's [core.LastResort] has room. Before it claims that, it returns each spillover
 // target once, whatever its budget: a budget is a share of the slots that were free a moment ago.
 func (s *Search) resort(now time.Time) (done bool) {
 	last := s.Request.LastResort
@@ -54,11 +54,11 @@ func (s *Search) askNextRegion(now time.Time) bool {
 	return ok
 }
 
-// Resorted reports whether the search has ended by claiming the request's [regions.LastResort].
+// Resorted reports whether the search has ended by claiming the request's [core.LastResort].
 func (s *Search) Resorted() bool { return s.resorted }
 
 // resortState is what a search remembers for [Search.resort].
 type resortState struct {
-	asked    []regions.ID
+	asked    []core.RegionID
 	resorted bool
 }

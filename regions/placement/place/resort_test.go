@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
@@ -26,9 +26,9 @@ type overBudget struct {
 	ids []string
 }
 
-func (o overBudget) Spill(_ time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
+func (o overBudget) Spill(_ time.Time, req core.Request, must bool) (place.SpillLease, bool) {
 	for _, id := range o.ids {
-		if must && !slices.Contains(req.Not, regions.ID(id)) {
+		if must && !slices.Contains(req.Not, core.RegionID(id)) {
 			return region(id), true
 		}
 	}
@@ -38,8 +38,8 @@ func (o overBudget) Spill(_ time.Time, req regions.Request, must bool) (place.Sp
 func TestEveryRegionIsAskedBeforeTheLastResort(t *testing.T) {
 	free := room(1)
 	places := &place.Places{Pool: podsOf(1, "a"), Spill: overBudget{ids: []string{"x", "y", "z"}}, Guests: new(place.Guests)}
-	places.Pool.Claim(epoch, regions.Request{Model: llama})
-	s := &place.Search{Places: places, Request: &regions.Request{Model: llama, LastResort: &free}}
+	places.Pool.Claim(epoch, core.Request{Model: llama})
+	s := &place.Search{Places: places, Request: &core.Request{Model: llama, LastResort: &free}}
 	if s.Try(epoch, admit.Line{}) == admit.Done {
 		t.Fatal("the request left a short queue")
 	}
@@ -56,10 +56,10 @@ func TestEveryRegionIsAskedBeforeTheLastResort(t *testing.T) {
 func TestLastResortIsReachedPastOtherRequestsInOrder(t *testing.T) {
 	free := room(0)
 	places := &place.Places{Pool: podsOf(1, "a"), Guests: new(place.Guests)}
-	places.Pool.Claim(epoch, regions.Request{Model: llama})
+	places.Pool.Claim(epoch, core.Request{Model: llama})
 	queues := admit.NewLines(admit.DefaultOptions())
-	offer := func(ms int, last regions.LastResort) *place.Search {
-		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, LastResort: last}}
+	offer := func(ms int, last core.LastResort) *place.Search {
+		s := &place.Search{Places: places, Request: &core.Request{Model: llama, LastResort: last}}
 		if _, err := queues.Offer(at(ms), *s.Request, at(ms), s.Try, func(time.Time, error) {}); err != nil {
 			t.Fatal(err)
 		}
@@ -67,10 +67,10 @@ func TestLastResortIsReachedPastOtherRequestsInOrder(t *testing.T) {
 	}
 	offer(0, nil)
 	first := offer(1, &free)
-	queues.Poll(at(1000), llama, regions.ForSlot)
+	queues.Poll(at(1000), llama, core.ForSlot)
 	free = 1
 	second := offer(1001, &free)
-	queues.Poll(at(1002), llama, regions.ForSlot)
+	queues.Poll(at(1002), llama, core.ForSlot)
 	if !first.Resorted() || second.Resorted() || queues.Waiting()[llama] != 2 {
 		t.Errorf("first %t, second %t, and %d wait", first.Resorted(), second.Resorted(), queues.Waiting()[llama])
 	}
@@ -81,19 +81,19 @@ func TestLastResortIsReachedWhenAQuickQueueStops(t *testing.T) {
 	for ms := range 10 {
 		verdict := admit.Wait
 		try := func(time.Time, admit.Line) admit.Verdict { return verdict }
-		if _, err := queues.Offer(at(ms), regions.Request{Model: llama}, at(ms), try, func(time.Time, error) {}); err != nil {
+		if _, err := queues.Offer(at(ms), core.Request{Model: llama}, at(ms), try, func(time.Time, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		verdict = admit.Done
 		queues.Free(at(ms+1), llama)
 	}
 	free := room(1)
-	s := &place.Search{Places: &place.Places{Pool: podsOf(1, "a")}, Request: &regions.Request{Model: llama, LastResort: &free}}
-	s.Places.Pool.Claim(epoch, regions.Request{Model: llama})
+	s := &place.Search{Places: &place.Places{Pool: podsOf(1, "a")}, Request: &core.Request{Model: llama, LastResort: &free}}
+	s.Places.Pool.Claim(epoch, core.Request{Model: llama})
 	if _, err := queues.Offer(at(20), *s.Request, at(20), s.Try, func(time.Time, error) {}); err != nil || s.Resorted() {
 		t.Fatalf("the request did not queue: %v", err)
 	}
-	if queues.Poll(at(600), llama, regions.ForSlot); !s.Resorted() {
+	if queues.Poll(at(600), llama, core.ForSlot); !s.Resorted() {
 		t.Error("the request still waits")
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 )
@@ -14,7 +14,7 @@ import (
 // Before a long prompt looks for a slot, it needs room in a cache. It waits for that in another section of the
 // queue, so that it neither delays short requests nor makes them spill over.
 
-// Announce reports whether the request needs room in a cache; call it after [Search.Begin]. If so, queue it for [regions.ForCache] with
+// Announce reports whether the request needs room in a cache; call it after [Search.Begin]. If so, queue it for [core.ForCache] with
 // [Search.TryRoom]. Go on with [Search.Try] unless that has found a destination or a last resort, and call [Search.Conclude] in any case.
 func (s *Search) Announce(now time.Time) bool {
 	return conversations.Counts(s.Request) && s.announce(now)
@@ -77,7 +77,7 @@ func (s *Search) mustLeave(now time.Time) bool {
 
 // Conclude ends what [Search.Announce] has begun.
 func (s *Search) Conclude(now time.Time) {
-	var movedTo regions.ID
+	var movedTo core.RegionID
 	if s.found.Region != nil {
 		movedTo = s.found.Region.Region()
 	}
@@ -96,8 +96,8 @@ func (s *Search) advice(now time.Time) conversations.Advice {
 
 // avoided returns the regions that the request does not overflow to: those that it excludes, those that overflow to this
 // one, and those that the caches rule out.
-func (s *Search) avoided(now time.Time) []regions.ID {
-	var ruledOut []regions.ID
+func (s *Search) avoided(now time.Time) []core.RegionID {
+	var ruledOut []core.RegionID
 	if s.Request.Announced != 0 {
 		ruledOut = s.advice(now).Avoided
 	}

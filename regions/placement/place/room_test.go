@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
@@ -17,13 +17,13 @@ import (
 // roomyElsewhere is a Spiller whose region eu has empty caches.
 type roomyElsewhere struct{ *comparedPeer }
 
-func (*roomyElsewhere) Rooms(time.Time, *regions.Request) []conversations.Target {
+func (*roomyElsewhere) Rooms(time.Time, *core.Request) []conversations.Target {
 	return []conversations.Target{{Region: "eu", CacheTokens: 1e6}}
 }
 
 func TestConversationWithoutRoomMovesAndStays(t *testing.T) {
 	pods := podsOf(8, "a")
-	pods.SetFacts(epoch, "a", llama, regions.Facts{CacheTokens: 150_000, At: epoch})
+	pods.SetFacts(epoch, "a", llama, core.Facts{CacheTokens: 150_000, At: epoch})
 	peers := &roomyElsewhere{idleEU("eu", "eu")}
 	peers.target.Helps = false
 	places := &place.Places{Pool: pods, Spill: peers, Guests: new(place.Guests)}
@@ -58,19 +58,19 @@ func TestConversationWithoutRoomMovesAndStays(t *testing.T) {
 		if to.String() != turn.want || now.Sub(arrived) != turn.waits {
 			t.Fatalf("%+v went to %v after %v", turn, to, now.Sub(arrived))
 		}
-		to.Done(now, regions.Outcome{End: regions.EndServed})
+		to.Done(now, core.Outcome{End: core.EndServed})
 	}
 }
 
 func TestOutageEndsAWaitForRoomOnlyIfARegionCanServe(t *testing.T) {
 	o := pool.DefaultOptions()
-	o.CacheOverflow = func(regions.ModelName) conversations.Overflow { return conversations.Wait }
+	o.CacheOverflow = func(core.ModelName) conversations.Overflow { return conversations.Wait }
 	pods := pool.New(o)
-	pods.SetPods(epoch, []regions.Pod{{ID: "a", Models: []regions.PodModel{{Name: llama}}}})
+	pods.SetPods(epoch, []core.Pod{{ID: "a", Models: []core.PodModel{{Name: llama}}}})
 	pods.SetChecks(epoch, "a", llama, verdict.Checks{Finding: verdict.Passing})
-	pods.SetFacts(epoch, "a", llama, regions.Facts{CacheTokens: 150_000, At: epoch})
+	pods.SetFacts(epoch, "a", llama, core.Facts{CacheTokens: 150_000, At: epoch})
 	pods.Claim(epoch, *longPrompt("a", 0))
-	peers := &elsewhere{knows: []regions.ModelName{llama}}
+	peers := &elsewhere{knows: []core.ModelName{llama}}
 	s := &place.Search{Places: &place.Places{Pool: pods, Spill: peers}, Request: longPrompt("b", 0)}
 	s.Announce(epoch)
 	if s.TryRoom(epoch, admit.Line{}) != admit.Hold {
@@ -79,14 +79,14 @@ func TestOutageEndsAWaitForRoomOnlyIfARegionCanServe(t *testing.T) {
 	peers.knows = nil
 	pods.SetChecks(epoch, "a", llama, verdict.Checks{Finding: verdict.NotReady})
 	alone := s.TryRoom(at(1000), admit.Line{})
-	peers.knows = []regions.ModelName{llama}
+	peers.knows = []core.ModelName{llama}
 	if inFleet := s.TryRoom(at(2000), admit.Line{}); alone != admit.Hold || inFleet != admit.Done {
 		t.Errorf("verdict %d alone, and %d in a fleet", alone, inFleet)
 	}
 }
 
-func longPrompt(letter string, turn int) *regions.Request {
+func longPrompt(letter string, turn int) *core.Request {
 	var h prefix.Hasher
 	n, _ := h.Write([]byte(strings.Repeat(letter, 400_000+turn)))
-	return &regions.Request{Model: llama, Replayable: true, PromptBytes: n, Prefix: h.Blocks()}
+	return &core.Request{Model: llama, Replayable: true, PromptBytes: n, Prefix: h.Blocks()}
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // RegionTimeout is the default time within which a client's proxy gives up on a silent region. It also bounds how
@@ -16,7 +16,7 @@ const RouteWait = 250 * time.Millisecond
 
 // ChooseRegion returns the region to which a client's proxy sends req: the first in route that req allows and that is
 // not down. If there is none, it returns "", and wait reports whether the request should wait for one to return.
-func ChooseRegion(route []regions.ID, down func(regions.ID) bool, req *regions.Request) (chosen regions.ID, wait bool) {
+func ChooseRegion(route []core.RegionID, down func(core.RegionID) bool, req *core.Request) (chosen core.RegionID, wait bool) {
 	for _, id := range route {
 		if slices.Contains(req.Not, id) || len(req.Only) > 0 && !slices.Contains(req.Only, id) {
 			continue

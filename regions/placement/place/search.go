@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -15,7 +15,7 @@ import (
 // Places holds the sources of destinations that all requests share.
 type Places struct {
 	// Region is the local region.
-	Region regions.ID
+	Region core.RegionID
 	// Pool supplies local pods.
 	Pool Pool
 	// Spill supplies peer regions when Pool has no slot. Nil disables spillover.
@@ -30,7 +30,7 @@ type Places struct {
 }
 
 // hasTarget reports whether a request has another region to go to, even a full one.
-func (p *Places) hasTarget(now time.Time, req *regions.Request) bool {
+func (p *Places) hasTarget(now time.Time, req *core.Request) bool {
 	return p.Spill != nil && p.Spill.HasTarget(now, *req)
 }
 
@@ -55,19 +55,19 @@ type Search struct {
 	// Places supplies the destinations.
 	Places *Places
 	// Request is the request to place. The search adds failed pods to its Tried field.
-	Request *regions.Request
+	Request *core.Request
 	// Rest is how long a resumed request waits while no pod is available that has the same model
 	// fingerprint (version and configuration) as the lost pod.
 	Rest time.Duration
 	// BusyWait, if not zero, is how long the request may wait in all while its pods are working.
 	BusyWait time.Duration
 
-	spills    int           // spillover attempts so far
-	lastSpill time.Time     // time of the latest one
-	again     regions.PodID // pod that failed on a reused connection and may be healthy
-	known     bool          // some region has the model
+	spills    int        // spillover attempts so far
+	lastSpill time.Time  // time of the latest one
+	again     core.PodID // pod that failed on a reused connection and may be healthy
+	known     bool       // some region has the model
 	// shunned holds the pods that the request has left as stalled, or is too long for. Forks share it, so it is never modified.
-	shunned []regions.PodID
+	shunned []core.PodID
 
 	text soonest.Text // set when the request is counted
 
@@ -131,7 +131,7 @@ func (s *Search) CanSpill(now time.Time) bool {
 
 // Exclude rules out a region that can never serve the request. Another region may be
 // tried at once in its place.
-func (s *Search) Exclude(region regions.ID) {
+func (s *Search) Exclude(region core.RegionID) {
 	if !slices.Contains(s.Request.Not, region) {
 		s.Request.Not = append(slices.Clip(s.Request.Not), region)
 		s.spills--
@@ -142,13 +142,13 @@ func (s *Search) Exclude(region regions.ID) {
 func (s *Search) claim(now time.Time, mayHold bool) pool.Refusal {
 	req := s.Request
 	local := s.local()
-	if isContinuation := req.Same != (regions.Fingerprint{}); mayHold && !isContinuation {
+	if isContinuation := req.Same != (core.Fingerprint{}); mayHold && !isContinuation {
 		local.HeldSince = cmp.Or(s.heldSince, now)
 	}
 	lease, refusal := s.Places.Pool.Claim(now, local)
 	if refusal == pool.AllTried && s.again != "" {
 		// The only remaining pod may just have closed an idle connection. Try it on a new one.
-		req.Tried = slices.DeleteFunc(slices.Clone(req.Tried), func(id regions.PodID) bool { return id == s.again })
+		req.Tried = slices.DeleteFunc(slices.Clone(req.Tried), func(id core.PodID) bool { return id == s.again })
 		s.again = ""
 		lease, refusal = s.Places.Pool.Claim(now, s.local())
 	}
@@ -192,7 +192,7 @@ func (s *Search) spillTo(now time.Time, must, back bool, reason soonest.Reason) 
 }
 
 // leaseRegion tries to lease one of the regions that req allows.
-func (s *Search) leaseRegion(now time.Time, req regions.Request, must bool, reason soonest.Reason) bool {
+func (s *Search) leaseRegion(now time.Time, req core.Request, must bool, reason soonest.Reason) bool {
 	lease, ok := s.Places.Spill.Spill(now, req, must)
 	if ok {
 		s.leased(now, lease, reason)
@@ -245,7 +245,7 @@ func (s *Search) Known() bool { return s.known }
 
 // Avoid excludes a pod from the next choice. kept means that it failed on a reused connection,
 // in which case it is tried again if no other pod remains.
-func (s *Search) Avoid(failed regions.PodID, kept bool) {
+func (s *Search) Avoid(failed core.PodID, kept bool) {
 	s.Request.Tried = append(slices.Clip(s.Request.Tried), failed)
 	if kept {
 		s.again = failed
@@ -254,7 +254,7 @@ func (s *Search) Avoid(failed regions.PodID, kept bool) {
 
 // Another claims a pod that has not failed the request, without waiting. If there is none, the
 // failed pod is not excluded.
-func (s *Search) Another(now time.Time, failed regions.PodID) (Place, bool) {
+func (s *Search) Another(now time.Time, failed core.PodID) (Place, bool) {
 	tried := s.Request.Tried
 	s.Avoid(failed, false)
 	s.Begin(now)
@@ -272,7 +272,7 @@ func (s *Search) Renew() {
 	s.announced = time.Time{}
 	s.heldSince = time.Time{}
 	s.leaves, s.shunned = false, nil
-	s.Request.Tried, s.Request.Same = nil, regions.Fingerprint{}
+	s.Request.Tried, s.Request.Same = nil, core.Fingerprint{}
 }
 
 // Probed records that a short request has succeeded which precedes a continuation. That one gets the full wait and all

@@ -3,9 +3,9 @@ package place
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
@@ -16,64 +16,64 @@ import (
 type SameCopies struct{}
 
 // IsElsewhere implements [Directory].
-func (SameCopies) IsElsewhere(*regions.Request) bool { return false }
+func (SameCopies) IsElsewhere(*core.Request) bool { return false }
 
 // NoLarger implements [Directory].
-func (SameCopies) NoLarger(time.Time, *regions.Request, regions.ID) []regions.ID { return nil }
+func (SameCopies) NoLarger(time.Time, *core.Request, core.RegionID) []core.RegionID { return nil }
 
 // HasOtherHolder implements [Directory].
-func (SameCopies) HasOtherHolder(time.Time, regions.Request, regions.ID) bool { return false }
+func (SameCopies) HasOtherHolder(time.Time, core.Request, core.RegionID) bool { return false }
 
 // NoTargets is a [Spiller] that finds no region, but takes every model to exist.
 type NoTargets struct{ SameCopies }
 
 // Spill implements [Spiller].
-func (NoTargets) Spill(time.Time, regions.Request, bool) (SpillLease, bool) { return nil, false }
+func (NoTargets) Spill(time.Time, core.Request, bool) (SpillLease, bool) { return nil, false }
 
 // Forward implements [Spiller].
-func (NoTargets) Forward(time.Time, regions.Request) (*QueueLease, bool) { return nil, false }
+func (NoTargets) Forward(time.Time, core.Request) (*QueueLease, bool) { return nil, false }
 
 // Join implements [Spiller].
-func (NoTargets) Join(time.Time, regions.Request, regions.ID) (*QueueLease, bool) { return nil, false }
+func (NoTargets) Join(time.Time, core.Request, core.RegionID) (*QueueLease, bool) { return nil, false }
 
 // Knows implements [Spiller].
-func (NoTargets) Knows(regions.ModelName) bool { return true }
+func (NoTargets) Knows(core.ModelName) bool { return true }
 
 // HasTarget implements [Spiller].
-func (NoTargets) HasTarget(time.Time, regions.Request) bool { return false }
+func (NoTargets) HasTarget(time.Time, core.Request) bool { return false }
 
 // HasWorkingTarget implements [Spiller].
-func (NoTargets) HasWorkingTarget(time.Time, regions.Request) bool { return false }
+func (NoTargets) HasWorkingTarget(time.Time, core.Request) bool { return false }
 
 // HasRoom implements [Spiller].
-func (NoTargets) HasRoom(time.Time, regions.Request) bool { return false }
+func (NoTargets) HasRoom(time.Time, core.Request) bool { return false }
 
 // Expects implements [Spiller].
-func (NoTargets) Expects(time.Time, regions.Request) bool { return false }
+func (NoTargets) Expects(time.Time, core.Request) bool { return false }
 
 // HealthOf implements [Spiller].
-func (NoTargets) HealthOf(regions.ID, regions.ModelName) evict.Health { return evict.Working }
+func (NoTargets) HealthOf(core.RegionID, core.ModelName) evict.Health { return evict.Working }
 
 // WithoutSparePod implements [Spiller].
-func (NoTargets) WithoutSparePod(*regions.Request) []regions.ID { return nil }
+func (NoTargets) WithoutSparePod(*core.Request) []core.RegionID { return nil }
 
 // Targets implements [Spiller].
-func (NoTargets) Targets(_ time.Time, _ *regions.Request, into []soonest.Region) ([]soonest.Region, bool) {
+func (NoTargets) Targets(_ time.Time, _ *core.Request, into []soonest.Region) ([]soonest.Region, bool) {
 	return into, false
 }
 
 // Rooms implements [Spiller].
-func (NoTargets) Rooms(time.Time, *regions.Request) []conversations.Target { return nil }
+func (NoTargets) Rooms(time.Time, *core.Request) []conversations.Target { return nil }
 
 // MarkKeepers implements [Spiller].
-func (NoTargets) MarkKeepers(regions.ModelName, soonest.Text, soonest.Region, []soonest.Region, bool) bool {
+func (NoTargets) MarkKeepers(core.ModelName, soonest.Text, soonest.Region, []soonest.Region, bool) bool {
 	return false
 }
 
 // SentBefore implements [Spiller].
-func (NoTargets) SentBefore(time.Time, *regions.Request, []soonest.Region) prefix.Match {
+func (NoTargets) SentBefore(time.Time, *core.Request, []soonest.Region) prefix.Match {
 	return prefix.Match{}
 }
 
 // CountRequest implements [Spiller].
-func (NoTargets) CountRequest(time.Time, *regions.Request, soonest.Sample) {}
+func (NoTargets) CountRequest(time.Time, *core.Request, soonest.Sample) {}

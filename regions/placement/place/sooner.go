@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
@@ -20,7 +20,7 @@ const usualTargets = 4
 // still be served here if the other region fails takes that risk.
 func (s *Search) mayChooseRegion() bool {
 	req := s.Request
-	return s.mayLeave() && req.Replayable && req.State.Kind != regions.StateResponse
+	return s.mayLeave() && req.Replayable && req.State.Kind != core.StateResponse
 }
 
 // leaveOnArrival compares the regions once, before the request has tried a local pod. It reports whether it has leased another.
@@ -94,11 +94,11 @@ func (s *Search) compare(now time.Time, wait time.Duration, mayQueue bool) soone
 // countOnce records a request of the region's own clients. Requests of low priority move no clients, so they do not count.
 func (s *Search) countOnce(now time.Time, reliesOnCache bool) {
 	req, peers := s.Request, s.Places.Spill
-	if s.counted || peers == nil || isSpilledIn(req) || req.Aside || req.Class < regions.ClassNormal {
+	if s.counted || peers == nil || isSpilledIn(req) || req.Aside || req.Class < core.ClassNormal {
 		return
 	}
 	s.counted = true
-	peers.CountRequest(now, req, soonest.Sample{Network: regions.TagOf(req.Client), IsPortable: s.mayChooseRegion(), ReliesOnCache: reliesOnCache})
+	peers.CountRequest(now, req, soonest.Sample{Network: core.TagOf(req.Client), IsPortable: s.mayChooseRegion(), ReliesOnCache: reliesOnCache})
 }
 
 func (s *Search) describeCaches(now time.Time, req *soonest.Request, home *soonest.Region, targets []soonest.Region) {
@@ -111,7 +111,7 @@ func (s *Search) describeCaches(now time.Time, req *soonest.Request, home *soone
 	home.Cached = local.Cached
 	home.Continues = local.Longest.Continues
 	home.Evicted = local.Evicted
-	if !s.counted && conversations.Counts(s.Request) && s.Request.Class >= regions.ClassNormal {
+	if !s.counted && conversations.Counts(s.Request) && s.Request.Class >= core.ClassNormal {
 		longest := prefix.Longer(local.Longest, s.Places.Spill.SentBefore(now, s.Request, targets))
 		s.text = s.Places.Pool.AskText(now, s.Request, longest)
 	}
@@ -188,8 +188,8 @@ func (s *Search) leaseChoice(now time.Time, choice soonest.Choice) bool {
 }
 
 // leaseAt tries to lease a slot in one of the request's targets.
-func (s *Search) leaseAt(now time.Time, region regions.ID, must bool, reason soonest.Reason) bool {
+func (s *Search) leaseAt(now time.Time, region core.RegionID, must bool, reason soonest.Reason) bool {
 	req := *s.Request
-	req.Only = []regions.ID{region}
+	req.Only = []core.RegionID{region}
 	return s.leaseRegion(now, req, must, reason)
 }

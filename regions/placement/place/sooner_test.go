@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -20,52 +20,52 @@ type comparedPeer struct {
 }
 
 // idleEU returns a peer that helps, and has slots for the given regions.
-func idleEU(room ...regions.ID) *comparedPeer {
+func idleEU(room ...core.RegionID) *comparedPeer {
 	return &comparedPeer{
 		elsewhere: elsewhere{room: room},
 		target:    soonest.Region{ID: "eu", RTT: 70 * time.Millisecond, Pods: 1, HasSlot: true, MayQueue: true, Helps: true},
 	}
 }
 
-func (p *comparedPeer) Targets(_ time.Time, req *regions.Request, into []soonest.Region) ([]soonest.Region, bool) {
+func (p *comparedPeer) Targets(_ time.Time, req *core.Request, into []soonest.Region) ([]soonest.Region, bool) {
 	if slices.Contains(req.Not, p.target.ID) {
 		return into, true
 	}
 	return append(into, p.target), true
 }
 
-func (*comparedPeer) Join(_ time.Time, _ regions.Request, id regions.ID) (*place.QueueLease, bool) {
+func (*comparedPeer) Join(_ time.Time, _ core.Request, id core.RegionID) (*place.QueueLease, bool) {
 	return &place.QueueLease{SpillLease: region(id), MayWait: true, IsFull: true}, true
 }
 
-func (p *comparedPeer) CountRequest(_ time.Time, req *regions.Request, sample soonest.Sample) {
+func (p *comparedPeer) CountRequest(_ time.Time, req *core.Request, sample soonest.Sample) {
 	p.portable = append(p.portable, sample.IsPortable && !slices.Contains(req.Not, p.target.ID))
 }
 
 // crowdedPods reports a large batch, and frees a slot each second.
 type crowdedPods struct{ *pool.Pool }
 
-func (crowdedPods) Occupancy(time.Time, regions.ModelName) (requests, pods int, service time.Duration) {
+func (crowdedPods) Occupancy(time.Time, core.ModelName) (requests, pods int, service time.Duration) {
 	return 40, 1, 10 * time.Second
 }
 
-func (crowdedPods) SlotInterval(regions.ModelName) time.Duration { return time.Second }
+func (crowdedPods) SlotInterval(core.ModelName) time.Duration { return time.Second }
 
 func TestOnlyAPortableRequestLeavesForAFasterBatch(t *testing.T) {
-	room := []regions.ID{"eu", "eu"}
-	stored := regions.State{Kind: regions.StateResponse, Creates: true}
+	room := []core.RegionID{"eu", "eu"}
+	stored := core.State{Kind: core.StateResponse, Creates: true}
 	for name, c := range map[string]struct {
-		req      regions.Request
-		room     []regions.ID
+		req      core.Request
+		room     []core.RegionID
 		want     string
 		portable []bool
 	}{
-		"a chat":              {regions.Request{Replayable: true}, room, "region eu", []bool{true}},
-		"the region is full":  {regions.Request{Replayable: true}, nil, "pod a", []bool{true}},
-		"a stored response":   {regions.Request{Replayable: true, State: stored}, room, "pod a", []bool{false}},
-		"not repeatable":      {regions.Request{}, room, "pod a", []bool{false}},
-		"without a target":    {regions.Request{Replayable: true, Not: room}, room, "pod a", []bool{false}},
-		"from another region": {regions.Request{Replayable: true, From: "ap"}, room, "pod a", nil},
+		"a chat":              {core.Request{Replayable: true}, room, "region eu", []bool{true}},
+		"the region is full":  {core.Request{Replayable: true}, nil, "pod a", []bool{true}},
+		"a stored response":   {core.Request{Replayable: true, State: stored}, room, "pod a", []bool{false}},
+		"not repeatable":      {core.Request{}, room, "pod a", []bool{false}},
+		"without a target":    {core.Request{Replayable: true, Not: room}, room, "pod a", []bool{false}},
+		"from another region": {core.Request{Replayable: true, From: "ap"}, room, "pod a", nil},
 	} {
 		c.req.Model = llama
 		c.req.PromptBytes = 80_000
@@ -97,11 +97,11 @@ func TestOnlyANewRequestJoinsAShorterQueue(t *testing.T) {
 	} {
 		pods, peer := podsOf(1, "a"), idleEU()
 		if !c.line.Behind { // a request that is behind others must leave even a free slot to them
-			pods.Claim(epoch, regions.Request{Model: llama})
+			pods.Claim(epoch, core.Request{Model: llama})
 		}
 		peer.target.HasSlot, peer.target.Requests, peer.target.Wait = false, 40, 2*time.Second
 		places := &place.Places{Pool: crowdedPods{pods}, Spill: peer, Guests: new(place.Guests)}
-		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, Replayable: true}}
+		s := &place.Search{Places: places, Request: &core.Request{Model: llama, Replayable: true}}
 		s.Begin(epoch)
 		if got := word(s.Try(epoch, c.line), s); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
@@ -112,10 +112,10 @@ func TestOnlyANewRequestJoinsAShorterQueue(t *testing.T) {
 func TestRegionThatOverflowsHereGetsNothingUnlessItHelps(t *testing.T) {
 	for helps, want := range map[bool]string{false: "wait", true: "region eu"} {
 		pods, peer, guests := podsOf(1, "a"), idleEU("eu"), new(place.Guests)
-		pods.Claim(epoch, regions.Request{Model: llama})
-		guests.Count(epoch, &regions.Request{Model: llama, From: "eu"}, 1)
+		pods.Claim(epoch, core.Request{Model: llama})
+		guests.Count(epoch, &core.Request{Model: llama, From: "eu"}, 1)
 		peer.target.Helps = helps
-		s := &place.Search{Places: &place.Places{Pool: crowdedPods{pods}, Spill: peer, Guests: guests}, Request: &regions.Request{Model: llama, Replayable: true}}
+		s := &place.Search{Places: &place.Places{Pool: crowdedPods{pods}, Spill: peer, Guests: guests}, Request: &core.Request{Model: llama, Replayable: true}}
 		s.Begin(epoch)
 		if got := word(s.Try(epoch, admit.Line{}), s); got != want {
 			t.Errorf("helps is %t: got %s, want %s", helps, got, want)
@@ -124,17 +124,17 @@ func TestRegionThatOverflowsHereGetsNothingUnlessItHelps(t *testing.T) {
 }
 
 func TestContinuationStaysWhereItsProbeRan(t *testing.T) {
-	for want, room := range map[string][]regions.ID{"pod a": nil, "region eu": {"eu"}} {
+	for want, room := range map[string][]core.RegionID{"pod a": nil, "region eu": {"eu"}} {
 		peers := idleEU(room...)
 		places := &place.Places{Pool: crowdedPods{podsOf(8, "a")}, Spill: peers, Guests: new(place.Guests)}
-		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, Streams: true, Replayable: true, PromptBytes: 80_000}}
+		s := &place.Search{Places: places, Request: &core.Request{Model: llama, Streams: true, Replayable: true, PromptBytes: 80_000}}
 		for _, step := range []string{"probe", "continuation"} {
 			s.Begin(epoch)
 			if got := word(s.Try(epoch, admit.Line{}), s); got != want {
 				t.Errorf("the %s went to %s, want %s", step, got, want)
 			}
 			s.Probed()
-			peers.room = []regions.ID{"eu"}
+			peers.room = []core.RegionID{"eu"}
 		}
 	}
 }
@@ -143,7 +143,7 @@ func TestNewRequestKnowsThatItOvertakes(t *testing.T) {
 	places := &place.Places{Pool: podsOf(1, "a"), Guests: new(place.Guests)}
 	lines := admit.NewLines(admit.DefaultOptions())
 	for i, want := range []bool{false, false, true} { // the first runs, and the second heads the queue
-		s := &place.Search{Places: places, Request: &regions.Request{Model: llama, Tried: []regions.PodID{"b"}}}
+		s := &place.Search{Places: places, Request: &core.Request{Model: llama, Tried: []core.PodID{"b"}}}
 		s.Begin(epoch)
 		if _, err := lines.Offer(epoch, *s.Request, epoch, s.Try, nil); err != nil || s.Request.Overtakes != want {
 			t.Errorf("request %d: Overtakes is %t; error: %v", i+1, s.Request.Overtakes, err)

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // spillBackDelay is how long to avoid sending overflow to a region that has just spilled requests
@@ -22,8 +22,8 @@ type Guests struct {
 
 // origin is a model and the region that sends requests for it.
 type origin struct {
-	model regions.ModelName
-	from  regions.ID
+	model core.ModelName
+	from  core.RegionID
 }
 
 type guests struct {
@@ -33,7 +33,7 @@ type guests struct {
 
 // Count adjusts the number of requests from req's region. by is negative when they finish. A request of low priority
 // does not show that its region is full for others.
-func (g *Guests) Count(now time.Time, req *regions.Request, by int) {
+func (g *Guests) Count(now time.Time, req *core.Request, by int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	key := origin{req.Model, req.From}
@@ -46,17 +46,17 @@ func (g *Guests) Count(now time.Time, req *regions.Request, by int) {
 		g.of[key] = have
 	}
 	have.n += by
-	if by > 0 && req.Class >= regions.ClassNormal {
+	if by > 0 && req.Class >= core.ClassNormal {
 		have.last = now
 	}
 }
 
 // From returns the sorted regions that recently spilled requests for a model to this one. An
 // old request that is still running does not count.
-func (g *Guests) From(now time.Time, m regions.ModelName) []regions.ID {
+func (g *Guests) From(now time.Time, m core.ModelName) []core.RegionID {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	var out []regions.ID
+	var out []core.RegionID
 	for key, have := range g.of {
 		switch {
 		case now.Sub(have.last) >= spillBackDelay:
@@ -72,7 +72,7 @@ func (g *Guests) From(now time.Time, m regions.ModelName) []regions.ID {
 }
 
 // countFrom returns the number of a model's requests from one region.
-func (g *Guests) countFrom(m regions.ModelName, from regions.ID) int {
+func (g *Guests) countFrom(m core.ModelName, from core.RegionID) int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if have := g.of[origin{m, from}]; have != nil {
@@ -82,10 +82,10 @@ func (g *Guests) countFrom(m regions.ModelName, from regions.ID) int {
 }
 
 // Counts returns the number of spilled-in requests per model.
-func (g *Guests) Counts() map[regions.ModelName]int {
+func (g *Guests) Counts() map[core.ModelName]int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	out := map[regions.ModelName]int{}
+	out := map[core.ModelName]int{}
 	for key, have := range g.of {
 		if have.n > 0 {
 			out[key.model] += have.n
@@ -95,4 +95,4 @@ func (g *Guests) Counts() map[regions.ModelName]int {
 }
 
 // isSpilledIn reports whether another region has sent the request here, as overflow or by forwarding.
-func isSpilledIn(req *regions.Request) bool { return req.From != "" }
+func isSpilledIn(req *core.Request) bool { return req.From != "" }

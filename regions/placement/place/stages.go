@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -17,7 +17,7 @@ func (s *Search) Try(now time.Time, line admit.Line) admit.Verdict {
 	if line.Behind {
 		return s.leaveOrQueue(now, line)
 	}
-	if s.Request.State.Kind == regions.StateResponse {
+	if s.Request.State.Kind == core.StateResponse {
 		line.Overflow = false // follow-up requests could not reach a response that is stored in another region
 	}
 	if verdict, decided := s.leaveBeforeClaim(now); decided {
@@ -152,7 +152,7 @@ func (s *Search) isServedNowhere(now time.Time, refusal pool.Refusal) bool {
 
 // isResumeOverdue reports whether a resumed request has waited for [Search.Rest] and no pod has its model's fingerprint.
 func (s *Search) isResumeOverdue(now time.Time, refusal pool.Refusal) bool {
-	isResumed := s.Request.Same != regions.Fingerprint{}
+	isResumed := s.Request.Same != core.Fingerprint{}
 	return isResumed && refusal != pool.Full && now.Sub(s.begun) >= s.Rest
 }
 
@@ -162,5 +162,5 @@ func (s *Search) blocksQueue(refusal pool.Refusal) bool {
 	if len(req.Only) > 0 || req.Residency != "" {
 		return false // requests further back may have regions to spill over to
 	}
-	return refusal == pool.Full && s.takesAnyPod() && req.Frontend == regions.HTTP && s.allServe()
+	return refusal == pool.Full && s.takesAnyPod() && req.Frontend == core.HTTP && s.allServe()
 }

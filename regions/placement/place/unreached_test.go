@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 )
@@ -12,12 +12,12 @@ import (
 // More requests than any budget allows spill over from a full region to one that drops packets.
 func TestRequestsThatCannotReachAPeerRejoinTheirQueue(t *testing.T) {
 	places := &place.Places{Pool: podsOf(1, "a"), Spill: &elsewhere{}, Guests: new(place.Guests)}
-	if (&place.Search{Places: places, Request: &regions.Request{Model: llama}}).Spare(epoch, false).None() {
+	if (&place.Search{Places: places, Request: &core.Request{Model: llama}}).Spare(epoch, false).None() {
 		t.Fatal("the pod's only slot was not taken")
 	}
 	var budgets retry.Budgets
 	for i := range 100 {
-		search := &place.Search{Places: places, Request: &regions.Request{Model: llama}}
+		search := &place.Search{Places: places, Request: &core.Request{Model: llama}}
 		policy := retry.Policy{Search: search, Tries: retry.Tries{Budgets: &budgets, Model: llama, Misses: 8}, Futility: new(retry.Futility)}
 		result := retry.Result{Dest: place.Place{Region: region("eu")}, At: retry.Peer, Stage: retry.Unsent, Cause: retry.Unreached, Begun: epoch}
 		step := policy.Next(epoch, result, retry.Facts{Rerun: retry.Always})

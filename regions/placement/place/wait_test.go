@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
@@ -24,14 +24,14 @@ type pacedPods struct {
 	interval time.Duration
 }
 
-func (p pacedPods) SlotInterval(regions.ModelName) time.Duration { return p.interval }
+func (p pacedPods) SlotInterval(core.ModelName) time.Duration { return p.interval }
 
 func TestSpillsOnceWaitExceedsRoundTrip(t *testing.T) {
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
 		interval, waited  time.Duration
 		queued, nearSlots int
-		state             regions.State
+		state             core.State
 		want              string
 	}{
 		"a slot is about to be free": {interval: 5 * ms, nearSlots: 1, want: "wait"},
@@ -41,23 +41,23 @@ func TestSpillsOnceWaitExceedsRoundTrip(t *testing.T) {
 		"only far has room":          {interval: 150 * ms, want: "wait"},
 		"even far is sooner":         {interval: 250 * ms, want: "region far"},
 		"the plan is old":            {waited: 4000 * ms, nearSlots: 1, want: "wait"},
-		"its response is stored":     {interval: 250 * ms, state: regions.State{Kind: regions.StateResponse, Creates: true}, want: "wait"},
+		"its response is stored":     {interval: 250 * ms, state: core.State{Kind: core.StateResponse, Creates: true}, want: "wait"},
 	} {
 		peers := spill.New(spill.Options{
-			Region: "a", Snapshot: func() regions.Snapshot { return regions.Snapshot{} },
+			Region: "a", Snapshot: func() core.Snapshot { return core.Snapshot{} },
 			Names: func() *names.Table { return names.Of("") },
-			Trips: func() []regions.Trip {
-				return []regions.Trip{{A: "a", B: "near", RTT: 20_000}, {A: "a", B: "far", RTT: 200_000}}
+			Trips: func() []core.Trip {
+				return []core.Trip{{A: "a", B: "near", RTT: 20_000}, {A: "a", B: "far", RTT: 200_000}}
 			},
 		})
-		peers.Heard(epoch, regions.SpillRow{Source: "a", Model: llama, Lifetime: time.Minute, Targets: []regions.SpillTarget{
-			{Region: "near", Budget: regions.Slots(c.nearSlots)}, {Region: "far", Budget: regions.Slots(1)},
+		peers.Heard(epoch, core.SpillRow{Source: "a", Model: llama, Lifetime: time.Minute, Targets: []core.SpillTarget{
+			{Region: "near", Budget: core.Slots(c.nearSlots)}, {Region: "far", Budget: core.Slots(1)},
 		}})
 		pods := podsOf(1, "a")
-		pods.Claim(epoch, regions.Request{Model: llama})
+		pods.Claim(epoch, core.Request{Model: llama})
 		s := &place.Search{
 			Places:  &place.Places{Pool: pacedPods{pods, c.interval}, Spill: plannedPeers{Spiller: peers}, Guests: new(place.Guests)},
-			Request: &regions.Request{Model: llama, Replayable: true, State: c.state},
+			Request: &core.Request{Model: llama, Replayable: true, State: c.state},
 		}
 		s.Begin(epoch)
 		if got := word(s.Try(epoch.Add(c.waited), admit.Line{Waiting: c.queued}), s); got != c.want {

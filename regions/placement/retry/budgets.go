@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -13,8 +13,8 @@ import (
 // concurrent use.
 type Budgets struct {
 	mu      sync.Mutex
-	byModel map[regions.ModelName]*model // guarded by mu
-	pruned  time.Time                    // guarded by mu
+	byModel map[core.ModelName]*model // guarded by mu
+	pruned  time.Time                 // guarded by mu
 }
 
 // pruneEvery is the shortest time for which an unused budget is kept. Its windows have long been empty by then.
@@ -29,7 +29,7 @@ type model struct {
 }
 
 // begin registers a request. It must precede any other call for the model.
-func (b *Budgets) begin(now time.Time, m regions.ModelName, from sender.ID) {
+func (b *Budgets) begin(now time.Time, m core.ModelName, from sender.ID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	of := b.modelLocked(now, m)
@@ -40,12 +40,12 @@ func (b *Budgets) begin(now time.Time, m regions.ModelName, from sender.ID) {
 }
 
 // modelLocked returns a model's budget, creating it if needed.
-func (b *Budgets) modelLocked(now time.Time, m regions.ModelName) *model {
+func (b *Budgets) modelLocked(now time.Time, m core.ModelName) *model {
 	if of := b.byModel[m]; of != nil {
 		return of
 	}
 	if b.byModel == nil {
-		b.byModel = map[regions.ModelName]*model{}
+		b.byModel = map[core.ModelName]*model{}
 	}
 	b.pruneLocked(now)
 	b.byModel[m] = &model{}
@@ -58,14 +58,14 @@ func (b *Budgets) pruneLocked(now time.Time) {
 		return
 	}
 	b.pruned = now
-	maps.DeleteFunc(b.byModel, func(_ regions.ModelName, of *model) bool { return of.idle })
+	maps.DeleteFunc(b.byModel, func(_ core.ModelName, of *model) bool { return of.idle })
 	for _, of := range b.byModel {
 		of.idle = of.running == 0
 	}
 }
 
 // End unregisters a request.
-func (b *Budgets) End(m regions.ModelName) {
+func (b *Budgets) End(m core.ModelName) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.byModel[m].running--
@@ -73,7 +73,7 @@ func (b *Budgets) End(m regions.ModelName) {
 
 // Death reserves a retry after a lost pod. It calls [Budget.Death] with the
 // model's number of requests in flight.
-func (b *Budgets) Death(now time.Time, m regions.ModelName) bool {
+func (b *Budgets) Death(now time.Time, m core.ModelName) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	of := b.modelLocked(now, m)
@@ -81,7 +81,7 @@ func (b *Budgets) Death(now time.Time, m regions.ModelName) bool {
 }
 
 // doubt reserves a retry after an error that the request may have caused; see [Budget.ReserveDoubtful].
-func (b *Budgets) doubt(now time.Time, m regions.ModelName, from sender.ID) bool {
+func (b *Budgets) doubt(now time.Time, m core.ModelName, from sender.ID) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	of := b.modelLocked(now, m)
@@ -90,7 +90,7 @@ func (b *Budgets) doubt(now time.Time, m regions.ModelName, from sender.ID) bool
 }
 
 // refund returns such a retry if it succeeded; see [Budget.Refund].
-func (b *Budgets) refund(now time.Time, m regions.ModelName, from sender.ID) {
+func (b *Budgets) refund(now time.Time, m core.ModelName, from sender.ID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	of := b.modelLocked(now, m)
@@ -99,7 +99,7 @@ func (b *Budgets) refund(now time.Time, m regions.ModelName, from sender.ID) {
 }
 
 // Error reserves a retry after a pod error; see [Budget.Error].
-func (b *Budgets) Error(now time.Time, m regions.ModelName) bool {
+func (b *Budgets) Error(now time.Time, m core.ModelName) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.modelLocked(now, m).budget.Error(now)

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -13,7 +13,7 @@ func TestUnusedBudgetsAreFreed(t *testing.T) {
 	var ms Budgets
 	ms.begin(time.Unix(0, 0), "long", sender.Agent)
 	for second := range 3600 {
-		name := regions.ModelName(strconv.Itoa(second))
+		name := core.ModelName(strconv.Itoa(second))
 		ms.begin(time.Unix(int64(second), 0), name, sender.Agent)
 		ms.End(name)
 	}

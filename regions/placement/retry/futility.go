@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Futility remembers when a request last failed although it was retried, per known model and kind of failure. Until one
@@ -17,7 +17,7 @@ type Futility struct {
 }
 
 type futileRetry struct {
-	model regions.ModelName
+	model core.ModelName
 	after Cause
 	// confined means that the request may not use every region. Its failure says nothing about one that may.
 	confined bool
@@ -51,7 +51,7 @@ func (f *Futility) none(now time.Time, retry futileRetry) bool {
 }
 
 // Forget frees the records of removed models.
-func (f *Futility) Forget(isRemoved func(regions.ModelName) bool) {
+func (f *Futility) Forget(isRemoved func(core.ModelName) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	maps.DeleteFunc(f.last, func(retry futileRetry, _ time.Time) bool { return isRemoved(retry.model) })

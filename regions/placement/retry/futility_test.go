@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
@@ -13,18 +13,18 @@ import (
 )
 
 func TestFutileRetryInSomeRegionsDoesNotStopOthers(t *testing.T) {
-	retryOf := func(req regions.Request) futileRetry {
+	retryOf := func(req core.Request) futileRetry {
 		p := Policy{Search: &place.Search{Request: &req}}
 		return p.futilityKey(Erred)
 	}
 	now := time.Unix(0, 0)
-	for _, confined := range []regions.Request{{Residency: "eu"}, {Only: []regions.ID{"paris"}}} {
+	for _, confined := range []core.Request{{Residency: "eu"}, {Only: []core.RegionID{"paris"}}} {
 		var f Futility
 		f.record(now, retryOf(confined))
 		if f.none(now, retryOf(confined)) {
 			t.Errorf("%+v: its own futile retry was forgotten", confined)
 		}
-		if !f.none(now, retryOf(regions.Request{})) {
+		if !f.none(now, retryOf(core.Request{})) {
 			t.Errorf("%+v: its futile retry stops a request that may use every region", confined)
 		}
 	}
@@ -33,13 +33,13 @@ func TestFutileRetryInSomeRegionsDoesNotStopOthers(t *testing.T) {
 func TestDroppedRequestNeedsNoBudgetUntilARetryIsFutile(t *testing.T) {
 	now, budgets, futility := time.Unix(0, 0), new(Budgets), new(Futility)
 	pods := pool.New(pool.DefaultOptions())
-	pods.SetPods(now, []regions.Pod{{ID: "a", HTTP: netip.MustParseAddrPort("192.0.2.1:8000"), Models: []regions.PodModel{{Name: "m"}}}})
+	pods.SetPods(now, []core.Pod{{ID: "a", HTTP: netip.MustParseAddrPort("192.0.2.1:8000"), Models: []core.PodModel{{Name: "m"}}}})
 	pods.SetChecks(now, "a", "m", verdict.Checks{Finding: verdict.Passing})
-	lease, _ := pods.Claim(now, regions.Request{Model: "m"})
-	request := func(residency regions.Residency) *Policy {
+	lease, _ := pods.Claim(now, core.Request{Model: "m"})
+	request := func(residency core.Residency) *Policy {
 		budgets.begin(now, "", sender.Agent)
 		return &Policy{
-			Search:   &place.Search{Places: &place.Places{Pool: pods}, Request: &regions.Request{Residency: residency}},
+			Search:   &place.Search{Places: &place.Places{Pool: pods}, Request: &core.Request{Residency: residency}},
 			Tries:    Tries{Budgets: budgets, Replays: 1},
 			Futility: futility,
 		}

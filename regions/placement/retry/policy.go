@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 )
@@ -20,13 +20,13 @@ type Policy struct {
 	Charged func(cause Cause, refund bool)
 
 	kills        kills
-	refusedBy    []regions.PodID // pods that had no room for the request
-	suspect      *pool.Lease     // pod that returned an error; either the pod or the request is at fault
-	errors       int             // errors that were retried
-	retriedAfter Cause           // the first of them
-	doubting     bool            // a retry is charged to the budget for errors that the request may have caused
-	crowded      bool            // a region's queue has turned the request away
-	copyFailed   bool            // a copy of the request has failed on a pod, which counts as its replay
+	refusedBy    []core.PodID // pods that had no room for the request
+	suspect      *pool.Lease  // pod that returned an error; either the pod or the request is at fault
+	errors       int          // errors that were retried
+	retriedAfter Cause        // the first of them
+	doubting     bool         // a retry is charged to the budget for errors that the request may have caused
+	crowded      bool         // a region's queue has turned the request away
+	copyFailed   bool         // a copy of the request has failed on a pod, which counts as its replay
 	leftStalled  bool
 }
 

@@ -3,14 +3,14 @@ package retry_test
 import (
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 )
 
 // arrive registers a request with the given key.
 func arrive(budgets *retry.Budgets, key string) *retry.Tries {
 	t := &retry.Tries{Budgets: budgets, Model: llama, Replays: 1, Misses: 2}
-	t.Begin(at(0), &regions.Request{Model: llama, Key: key})
+	t.Begin(at(0), &core.Request{Model: llama, Key: key})
 	return t
 }
 

@@ -3,14 +3,14 @@ package retry
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
 // Tries counts one request's failed attempts. Budgets and Model are required.
 type Tries struct {
 	Budgets *Budgets
-	Model   regions.ModelName
+	Model   core.ModelName
 	// Replays limits retries after a destination is lost with the request in flight. Misses limits
 	// retries of a request that did not start.
 	Replays, Misses int
@@ -20,7 +20,7 @@ type Tries struct {
 }
 
 // Begin registers the request, until [Budgets.End]. Its retries then count toward its sender's share of the budget.
-func (t *Tries) Begin(now time.Time, req *regions.Request) {
+func (t *Tries) Begin(now time.Time, req *core.Request) {
 	t.from = sender.Of(req)
 	t.Budgets.begin(now, t.Model, t.from)
 }

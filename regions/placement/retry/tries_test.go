@@ -3,7 +3,7 @@ package retry_test
 import (
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 )
 
@@ -33,9 +33,9 @@ func TestEachCauseCountsAgainstItsLimit(t *testing.T) {
 func TestBudgetsArePerModel(t *testing.T) {
 	for _, cause := range []retry.Cause{retry.Lost, retry.Busy, retry.BusyTold, retry.Told, retry.Ailing, retry.Erred} {
 		var budgets retry.Budgets
-		ask := func(m regions.ModelName) bool {
+		ask := func(m core.ModelName) bool {
 			x := &retry.Tries{Budgets: &budgets, Model: m, Replays: 1, Misses: 8}
-			x.Begin(at(0), &regions.Request{Model: m})
+			x.Begin(at(0), &core.Request{Model: m})
 			return x.Charge(at(1), cause)
 		}
 		if n := spend(9, func() bool { return ask(llama) }); n != 3 {

@@ -3,7 +3,7 @@ package spill
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -23,11 +23,11 @@ const (
 type backoff struct {
 	refused time.Time
 	pause   time.Duration
-	held    regions.MilliSlots // this agent's load there after the refusal
+	held    core.MilliSlots // this agent's load there after the refusal
 }
 
 // after returns the backoff after the refusal of a request that was sent at the given time.
-func (b backoff) after(now, sent time.Time, held regions.MilliSlots) backoff {
+func (b backoff) after(now, sent time.Time, held core.MilliSlots) backoff {
 	switch {
 	case !sent.After(b.refused): // it was already on its way, and shows nothing new
 	case sent.Sub(b.refused) < b.pause+rampTime:
@@ -40,7 +40,7 @@ func (b backoff) after(now, sent time.Time, held regions.MilliSlots) backoff {
 
 // allows reports whether the region may be sent another request. During the pause, one may only replace another that has
 // ended. Then one more is tried, and twice as many every fullPause. A request without a local pod waits only for fullPause.
-func (b backoff) allows(now time.Time, inFlight regions.MilliSlots, must bool) bool {
+func (b backoff) allows(now time.Time, inFlight core.MilliSlots, must bool) bool {
 	switch since := now.Sub(b.refused); {
 	case since < fullPause:
 		return false
@@ -49,13 +49,13 @@ func (b backoff) allows(now time.Time, inFlight regions.MilliSlots, must bool) b
 	case since < b.pause:
 		return inFlight < b.held
 	default:
-		return inFlight < b.held+regions.Slots(1<<((since-b.pause)/fullPause))
+		return inFlight < b.held+core.Slots(1<<((since-b.pause)/fullPause))
 	}
 }
 
 // mayAsk reports whether the target may be sent a request. A refusal of low requests says nothing about room for others.
-func (s *usage) mayAsk(now time.Time, class regions.Class, must bool) bool {
-	allowsClass := class >= regions.ClassNormal || s.fullForLow.allows(now, s.lowInFlight, must)
+func (s *usage) mayAsk(now time.Time, class core.Class, must bool) bool {
+	allowsClass := class >= core.ClassNormal || s.fullForLow.allows(now, s.lowInFlight, must)
 	return allowsClass && s.full.allows(now, s.inFlight, must)
 }
 

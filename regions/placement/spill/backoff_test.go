@@ -3,7 +3,7 @@ package spill
 import (
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
@@ -12,7 +12,7 @@ func TestFullRegionIsRarelyAskedAndSoonUsedAgain(t *testing.T) {
 	s.Heard(at(0), rowFrom("us", "llama", room("eu", 20)))
 	take := func(ms int) (leases []place.SpillLease) {
 		for {
-			l, ok := s.Spill(at(ms), regions.Request{Model: "llama"}, false)
+			l, ok := s.Spill(at(ms), core.Request{Model: "llama"}, false)
 			if !ok {
 				return leases
 			}
@@ -21,7 +21,7 @@ func TestFullRegionIsRarelyAskedAndSoonUsedAgain(t *testing.T) {
 	}
 	refuse := func(ms int, leases []place.SpillLease) int {
 		for _, l := range leases {
-			l.Done(at(ms), regions.Outcome{End: regions.EndNotStarted})
+			l.Done(at(ms), core.Outcome{End: core.EndNotStarted})
 		}
 		return len(leases)
 	}
@@ -34,20 +34,20 @@ func TestFullRegionIsRarelyAskedAndSoonUsedAgain(t *testing.T) {
 	if asked < 9 || asked > 13 {
 		t.Errorf("asked %d times in 20 s, want about every 2 s", asked)
 	}
-	first[0].Done(at(20_000), regions.Outcome{End: regions.EndServed})
+	first[0].Done(at(20_000), core.Outcome{End: core.EndServed})
 	if replaced, later := len(take(20_000)), len(take(23_000)); replaced != 1 || later != 19 {
 		t.Errorf("%d requests replace one that ended, and %d follow within 3 s; want 1 and 19", replaced, later)
 	}
 }
 
 func TestLowRefusalDoesNotStopOthers(t *testing.T) {
-	s := usAgent("us/a", known(map[regions.ID]int32{"eu": 10, "ap": 100}))
+	s := usAgent("us/a", known(map[core.RegionID]int32{"eu": 10, "ap": 100}))
 	row := rowFrom("us", "llama", room("eu", 1))
-	row.Further = []regions.SpillTarget{room("ap", 4)}
+	row.Further = []core.SpillTarget{room("ap", 4)}
 	s.Heard(at(0), row)
-	low, user := regions.Request{Model: "llama", Class: regions.ClassLow}, regions.Request{Model: "llama"}
+	low, user := core.Request{Model: "llama", Class: core.ClassLow}, core.Request{Model: "llama"}
 	l, _ := s.Spill(at(0), low, false)
-	l.Done(at(1), regions.Outcome{End: regions.EndNotStarted})
+	l.Done(at(1), core.Outcome{End: core.EndNotStarted})
 	if l, ok := s.Spill(at(2), low, false); !ok || l.Region() != "ap" {
 		t.Error("the low request did not go on to the distant region")
 	}

@@ -3,8 +3,8 @@ package spill
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
@@ -16,7 +16,7 @@ const unknownRTT = 300 * time.Millisecond
 
 // retentionLocked returns the estimate of how long a region keeps the prompts of the request's model or
 // adapter, creating it if needed.
-func (s *Spiller) retentionLocked(region regions.ID, req *regions.Request) *prefix.Retention {
+func (s *Spiller) retentionLocked(region core.RegionID, req *core.Request) *prefix.Retention {
 	key := target{region, nameOf(req)}
 	if s.retention[key] == nil {
 		s.retention[key] = new(prefix.Retention)
@@ -25,7 +25,7 @@ func (s *Spiller) retentionLocked(region regions.ID, req *regions.Request) *pref
 }
 
 // recordPromptLocked records that the lease's region is sent the request's prompt.
-func (l *Lease) recordPromptLocked(now time.Time, req *regions.Request) {
+func (l *Lease) recordPromptLocked(now time.Time, req *core.Request) {
 	if len(req.Prefix) == 0 {
 		return
 	}
@@ -37,7 +37,7 @@ func (l *Lease) recordPromptLocked(now time.Time, req *regions.Request) {
 }
 
 // SentBefore returns the longest part of the request's prompt that any of the targets was sent.
-func (s *Spiller) SentBefore(now time.Time, req *regions.Request, targets []soonest.Region) (longest prefix.Match) {
+func (s *Spiller) SentBefore(now time.Time, req *core.Request, targets []soonest.Region) (longest prefix.Match) {
 	for i := range targets {
 		longest = prefix.Longer(longest, s.opts.Prefixes.Find(now, holder(targets[i].ID), req))
 	}
@@ -45,7 +45,7 @@ func (s *Spiller) SentBefore(now time.Time, req *regions.Request, targets []soon
 }
 
 // MarkKeepers marks the targets that should keep a shared text; see [soonest.Keepers.Mark].
-func (s *Spiller) MarkKeepers(model regions.ModelName, text soonest.Text, home soonest.Region, targets []soonest.Region, isNew bool) (isKeptHere bool) {
+func (s *Spiller) MarkKeepers(model core.ModelName, text soonest.Text, home soonest.Region, targets []soonest.Region, isNew bool) (isKeptHere bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if traffic := s.traffic[model]; traffic != nil {
@@ -55,7 +55,7 @@ func (s *Spiller) MarkKeepers(model regions.ModelName, text soonest.Text, home s
 }
 
 // rtt returns the round-trip time to a region.
-func (s *Spiller) rtt(to regions.ID) time.Duration {
+func (s *Spiller) rtt(to core.RegionID) time.Duration {
 	for _, t := range s.opts.Trips() {
 		if t.A == min(to, s.opts.Region) && t.B == max(to, s.opts.Region) {
 			return t.RTT.Duration()
@@ -65,7 +65,7 @@ func (s *Spiller) rtt(to regions.ID) time.Duration {
 }
 
 // Rooms returns how full the caches of the request's working targets are, best target first.
-func (s *Spiller) Rooms(now time.Time, req *regions.Request) []conversations.Target {
+func (s *Spiller) Rooms(now time.Time, req *core.Request) []conversations.Target {
 	scope := s.scopeOf(req)
 	same := s.sameAs(*req)
 	s.mu.Lock()

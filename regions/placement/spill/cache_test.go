@@ -5,15 +5,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
 // conversation returns a turn whose prompt has that many blocks: 5 KB for 32, and 330 KB for 100.
-func conversation(id uint64, blocks int) regions.Request {
-	req := regions.Request{Model: "llama", PromptBytes: prefix.Bytes(blocks)}
+func conversation(id uint64, blocks int) core.Request {
+	req := core.Request{Model: "llama", PromptBytes: prefix.Bytes(blocks)}
 	for i := range uint64(blocks) {
 		req.Prefix = append(req.Prefix, (id<<8+i)*0x2545f4914f6cdd1d)
 	}
@@ -22,22 +22,22 @@ func conversation(id uint64, blocks int) regions.Request {
 
 // cachingAgent has the targets eu and ap, which are 80 and 150 ms away.
 func cachingAgent() *Spiller {
-	s := New(Options{Region: "us", Names: noNames, Agent: "us/a", Snapshot: known(nil), Prefixes: new(prefix.Index), Trips: func() []regions.Trip {
-		return []regions.Trip{{A: "ap", B: "us", RTT: 150_000}, {A: "eu", B: "us", RTT: 80_000}}
+	s := New(Options{Region: "us", Names: noNames, Agent: "us/a", Snapshot: known(nil), Prefixes: new(prefix.Index), Trips: func() []core.Trip {
+		return []core.Trip{{A: "ap", B: "us", RTT: 150_000}, {A: "eu", B: "us", RTT: 80_000}}
 	}})
 	s.Heard(epoch, rowFrom("us", "llama", room("eu", 8), room("ap", 8)))
 	return s
 }
 
 // serveIn spills a turn over to a region, whose engine reports that cached of 1,000 tokens were cached.
-func serveIn(t *testing.T, s *Spiller, now time.Time, to regions.ID, req regions.Request, cached int) {
+func serveIn(t *testing.T, s *Spiller, now time.Time, to core.RegionID, req core.Request, cached int) {
 	t.Helper()
-	req.Only = []regions.ID{to}
+	req.Only = []core.RegionID{to}
 	l, ok := s.Spill(now, req, false)
 	if !ok {
 		t.Fatalf("no lease in %s", to)
 	}
-	l.Done(now, regions.Outcome{End: regions.EndServed, PromptTokens: 1000, CachedTokens: cached})
+	l.Done(now, core.Outcome{End: core.EndServed, PromptTokens: 1000, CachedTokens: cached})
 }
 
 // localWith describes local pods that were sent a turn of that many blocks 10 s ago.
@@ -47,13 +47,13 @@ func localWith(blocks int) *prefix.Outlook {
 }
 
 // warmest returns the target that the caches favor, or "" for the local region.
-func warmest(s *Spiller, now time.Time, req regions.Request, local *prefix.Outlook) regions.ID {
+func warmest(s *Spiller, now time.Time, req core.Request, local *prefix.Outlook) core.RegionID {
 	home := soonest.Region{Cached: local.Cached, Continues: local.Longest.Continues, Evicted: local.Evicted}
 	targets, _ := s.Targets(now, &req, nil)
 	return chosenID(soonest.Choose(&soonest.Request{BytesPerSecond: local.BytesPerSecond}, &home, targets))
 }
 
-func chosenID(choice soonest.Choice) regions.ID {
+func chosenID(choice soonest.Choice) core.RegionID {
 	if choice.Region == nil {
 		return ""
 	}
@@ -63,13 +63,13 @@ func chosenID(choice soonest.Choice) regions.ID {
 func TestConversationFollowsItsCache(t *testing.T) {
 	for name, c := range map[string]struct {
 		there, here int // blocks of the latest turn in ap, and in the local region
-		not         []regions.ID
-		want        regions.ID
+		not         []core.RegionID
+		want        core.RegionID
 	}{
 		"a long conversation":        {100, 0, nil, "ap"},
 		"quicker to read again":      {32, 0, nil, ""},
 		"most of it is here too":     {100, 99, nil, ""},
-		"the region is not eligible": {100, 0, []regions.ID{"ap"}, ""},
+		"the region is not eligible": {100, 0, []core.RegionID{"ap"}, ""},
 	} {
 		s := cachingAgent()
 		serveIn(t, s, epoch, "ap", conversation(1, c.there), 0)
@@ -86,7 +86,7 @@ func TestConversationFollowsItsCache(t *testing.T) {
 
 func TestConversationsLeaveARegionThatEvictsThem(t *testing.T) {
 	s, now := cachingAgent(), at(10_000)
-	destination := func(blocks int, cached bool, evicted float64) regions.ID {
+	destination := func(blocks int, cached bool, evicted float64) core.RegionID {
 		local := localWith(blocks)
 		local.Evicted = evicted
 		if !cached {
@@ -94,7 +94,7 @@ func TestConversationsLeaveARegionThatEvictsThem(t *testing.T) {
 		}
 		return warmest(s, now, conversation(1, blocks+1), local)
 	}
-	for name, c := range map[string]struct{ got, want regions.ID }{
+	for name, c := range map[string]struct{ got, want core.RegionID }{
 		"without evictions":            {destination(32, true, 0), ""},
 		"a short conversation":         {destination(32, true, 50_000), "eu"},
 		"a long one that is cached":    {destination(100, true, 50_000), ""},
@@ -115,7 +115,7 @@ func TestConversationsLeaveARegionThatEvictsThem(t *testing.T) {
 }
 
 func TestRoomsGiveWhatAllAgentsOfARegionReport(t *testing.T) {
-	reports := append(known(map[regions.ID]int32{"eu": 0})().Reports, known(map[regions.ID]int32{"eu": 0})().Reports...)
+	reports := append(known(map[core.RegionID]int32{"eu": 0})().Reports, known(map[core.RegionID]int32{"eu": 0})().Reports...)
 	reports[1].Status.Agent = "eu/b"
 	for i, newcomers := range []uint64{70, 200} {
 		model := &reports[i].Status.Models[0]
@@ -124,8 +124,8 @@ func TestRoomsGiveWhatAllAgentsOfARegionReport(t *testing.T) {
 		model.NewcomerTokens = newcomers
 	}
 	s := cachingAgent()
-	s.opts.Snapshot = func() regions.Snapshot { return regions.NewSnapshot(reports) }
-	got := s.Rooms(epoch, &regions.Request{Model: "llama"})
+	s.opts.Snapshot = func() core.Snapshot { return core.NewSnapshot(reports) }
+	got := s.Rooms(epoch, &core.Request{Model: "llama"})
 	want := []conversations.Target{{Region: "eu", CacheTokens: 1000, ContextTokens: 400, NewcomerTokens: 200}}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
@@ -135,24 +135,24 @@ func TestRoomsGiveWhatAllAgentsOfARegionReport(t *testing.T) {
 func TestBacklogSpillsOnlyToASoonerRegion(t *testing.T) {
 	for name, c := range map[string]struct {
 		backlog, eu, ap time.Duration // eu and ap are the regions' times to first token
-		only            []regions.ID
+		only            []core.RegionID
 		age             time.Duration // of the director's row
-		want            regions.ID
+		want            core.RegionID
 	}{
 		"a short backlog":          {backlog: 400 * time.Millisecond},
 		"a long backlog":           {backlog: time.Second, want: "eu"},
 		"the nearest is as busy":   {backlog: time.Second, eu: time.Second, want: "ap"},
 		"not worth the round trip": {backlog: time.Second, eu: time.Second, ap: 900 * time.Millisecond},
 		"the directors are silent": {backlog: time.Second, age: 4 * time.Second},
-		"bound to this region":     {backlog: time.Second, only: []regions.ID{"us"}},
+		"bound to this region":     {backlog: time.Second, only: []core.RegionID{"us"}},
 	} {
-		reports := known(map[regions.ID]int32{"ap": 140, "eu": 0})().Reports
-		reports[0].Status.Models[0].TTFT = regions.MicrosOf(c.ap)
-		reports[1].Status.Models[0].TTFT = regions.MicrosOf(c.eu)
+		reports := known(map[core.RegionID]int32{"ap": 140, "eu": 0})().Reports
+		reports[0].Status.Models[0].TTFT = core.MicrosOf(c.ap)
+		reports[1].Status.Models[0].TTFT = core.MicrosOf(c.eu)
 		s := cachingAgent()
-		s.opts.Snapshot = func() regions.Snapshot { return regions.NewSnapshot(reports) }
-		targets, areCurrent := s.Targets(epoch.Add(c.age), &regions.Request{Model: "llama", Only: c.only}, nil)
-		var got regions.ID
+		s.opts.Snapshot = func() core.Snapshot { return core.NewSnapshot(reports) }
+		targets, areCurrent := s.Targets(epoch.Add(c.age), &core.Request{Model: "llama", Only: c.only}, nil)
+		var got core.RegionID
 		if areCurrent {
 			got = chosenID(soonest.Choose(&soonest.Request{}, &soonest.Region{Backlog: c.backlog}, targets))
 		}

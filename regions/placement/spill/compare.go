@@ -3,15 +3,15 @@ package spill
 import (
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 // This file describes the spillover targets for package soonest, which chooses among them.
 
 // Targets appends the regions that a request may go to. areCurrent means that a director has just named them.
-func (s *Spiller) Targets(now time.Time, req *regions.Request, into []soonest.Region) (targets []soonest.Region, areCurrent bool) {
+func (s *Spiller) Targets(now time.Time, req *core.Request, into []soonest.Region) (targets []soonest.Region, areCurrent bool) {
 	scope, same := s.scopeOf(req), s.sameAs(*req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -25,7 +25,7 @@ func (s *Spiller) Targets(now time.Time, req *regions.Request, into []soonest.Re
 			continue
 		}
 		target := s.describeLoadLocked(now, req, &t, i)
-		target.Helps = t.Helps && areCurrent && target.Pods > 0 && req.Class >= regions.ClassNormal && s.linkLocked(t.Region).works()
+		target.Helps = t.Helps && areCurrent && target.Pods > 0 && req.Class >= core.ClassNormal && s.linkLocked(t.Region).works()
 		target.MayQueue = target.MayQueue && scope.holders.IsAble(t.Region)
 		target.OtherWeights = s.hasOtherWeightsLocked(t.Region, req)
 		if len(req.Prefix) > 0 {
@@ -42,10 +42,10 @@ func (s *Spiller) Targets(now time.Time, req *regions.Request, into []soonest.Re
 
 // describeLoadLocked returns a target's reported load, plus what this region has sent there since the report. It assumes that the
 // region's other agents have sent as much as this one. position is the target's place in its row.
-func (s *Spiller) describeLoadLocked(now time.Time, req *regions.Request, t *regions.SpillTarget, position int) soonest.Region {
+func (s *Spiller) describeLoadLocked(now time.Time, req *core.Request, t *core.SpillTarget, position int) soonest.Region {
 	used := s.usageLocked(s.budgetOf(t.Region, nameOf(req)))
-	inRegion := func(load regions.MilliSlots) float64 {
-		return float64(load) / float64(regions.Slots(1)) * float64(max(1, s.agents))
+	inRegion := func(load core.MilliSlots) float64 {
+		return float64(load) / float64(core.Slots(1)) * float64(max(1, s.agents))
 	}
 	target := soonest.Region{ID: t.Region, RTT: s.rttOf(t), Sent: inRegion(used.inFlight), Cold: inRegion(used.cold)}
 	target.Upload = s.linkLocked(t.Region).consider(now, req.BodyBytes)
@@ -63,7 +63,7 @@ func (s *Spiller) describeLoadLocked(now time.Time, req *regions.Request, t *reg
 	target.Wait = m.Wait.Duration()
 	target.Backlog = m.TTFT.Duration()
 	if !target.HasSlot && m.Slots > 0 {
-		slots := float64(m.Slots) / float64(regions.Slots(1))
+		slots := float64(m.Slots) / float64(core.Slots(1))
 		target.Wait = max(target.Wait, time.Duration((target.Requests+1-slots)/slots*float64(target.Service)))
 		target.MayQueue = used.queueFull.allows(now, used.inFlight, false) && m.Failing == 0 && req.LastResort == nil
 	}
@@ -71,14 +71,14 @@ func (s *Spiller) describeLoadLocked(now time.Time, req *regions.Request, t *reg
 }
 
 // statusOf returns what a target has reported about the request's model, or nil. The copy in a row is the more recent.
-func (s *Spiller) statusOf(t *regions.SpillTarget, req *regions.Request) *regions.ModelStatus {
+func (s *Spiller) statusOf(t *core.SpillTarget, req *core.Request) *core.ModelStatus {
 	if t.Status != nil {
 		return t.Status
 	}
 	return s.entryIn(t.Region, s.budgetOf(t.Region, nameOf(req)).model)
 }
 
-func (s *Spiller) rttOf(t *regions.SpillTarget) time.Duration {
+func (s *Spiller) rttOf(t *core.SpillTarget) time.Duration {
 	if t.Status != nil {
 		return t.RTT.Duration()
 	}
@@ -86,7 +86,7 @@ func (s *Spiller) rttOf(t *regions.SpillTarget) time.Duration {
 }
 
 // Join leases a place in the queue of one of the request's targets.
-func (s *Spiller) Join(now time.Time, req regions.Request, region regions.ID) (*place.QueueLease, bool) {
+func (s *Spiller) Join(now time.Time, req core.Request, region core.RegionID) (*place.QueueLease, bool) {
 	scope := s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,7 +102,7 @@ func (s *Spiller) Join(now time.Time, req regions.Request, region regions.ID) (*
 }
 
 // CountRequest records a request of the region's own clients. It is not portable unless it can reach its targets cheaply.
-func (s *Spiller) CountRequest(now time.Time, req *regions.Request, sample soonest.Sample) {
+func (s *Spiller) CountRequest(now time.Time, req *core.Request, sample soonest.Sample) {
 	scope := s.scopeOf(req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -137,12 +137,12 @@ func (s *Spiller) isLinkedLocked(now time.Time, scope scope) bool {
 }
 
 // DescribeTraffic adds what the counted requests show to the statuses of all the agent's models.
-func (s *Spiller) DescribeTraffic(now time.Time, models []regions.ModelStatus) {
+func (s *Spiller) DescribeTraffic(now time.Time, models []core.ModelStatus) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.otherWeights)
 	known := s.traffic
-	s.traffic = make(map[regions.ModelName]*soonest.Traffic, len(models))
+	s.traffic = make(map[core.ModelName]*soonest.Traffic, len(models))
 	for i := range models {
 		m := &models[i]
 		traffic := known[m.Name]

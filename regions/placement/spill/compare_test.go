@@ -5,20 +5,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // helper is a target that helps, and has ten requests on two pods.
-func helper(id regions.ID) regions.SpillTarget {
+func helper(id core.RegionID) core.SpillTarget {
 	t := room(id, 8)
 	t.Helps, t.RTT = true, 70_000
-	t.Status = &regions.ModelStatus{Name: "llama", Pods: regions.PodCounts{Ready: 2}, Slots: regions.Slots(16), InFlight: 10, Residence: 8_000_000}
+	t.Status = &core.ModelStatus{Name: "llama", Pods: core.PodCounts{Ready: 2}, Slots: core.Slots(16), InFlight: 10, Residence: 8_000_000}
 	return t
 }
 
 // describeEU returns the only target, after a row that arrives at now.
-func describeEU(s *Spiller, now time.Time, req regions.Request) soonest.Region {
+func describeEU(s *Spiller, now time.Time, req core.Request) soonest.Region {
 	s.Heard(now, rowFrom("us", "llama", helper("eu")))
 	targets, _ := s.Targets(now, &req, nil)
 	if len(targets) == 0 {
@@ -28,7 +28,7 @@ func describeEU(s *Spiller, now time.Time, req regions.Request) soonest.Region {
 }
 
 func TestTargetsCountWhatWasSentSinceTheReport(t *testing.T) {
-	s, req := usAgent("us/a", known(nil)), regions.Request{Model: "llama"}
+	s, req := usAgent("us/a", known(nil)), core.Request{Model: "llama"}
 	s.agents = 2
 	describeEU(s, epoch, req)
 	for range 4 {
@@ -44,7 +44,7 @@ func TestTargetsCountWhatWasSentSinceTheReport(t *testing.T) {
 }
 
 func TestNoRequestJoinsTheQueueOfASilentOrRefusingRegion(t *testing.T) {
-	req, full := regions.Request{Model: "llama"}, helper("eu")
+	req, full := core.Request{Model: "llama"}, helper("eu")
 	full.Budget = 0
 	mayQueue := func(s *Spiller, now time.Time) bool {
 		s.Heard(now, rowFrom("us", "llama", full))
@@ -55,26 +55,26 @@ func TestNoRequestJoinsTheQueueOfASilentOrRefusingRegion(t *testing.T) {
 		t.Error("a region that is only full has no place in its queue")
 	}
 	forSlot, _ := s.Spill(epoch, req, true)
-	forSlot.Done(epoch, regions.Outcome{End: regions.EndNotStarted})
+	forSlot.Done(epoch, core.Outcome{End: core.EndNotStarted})
 	if !mayQueue(s, epoch) {
 		t.Error("a region that has only refused a slot has no place in its queue")
 	}
 	for _, sent := range []int{0, 300} { // the second refusal doubles the pause
 		lease, _ := s.Join(at(sent), req, "eu")
-		lease.Done(at(sent), regions.Outcome{End: regions.EndNotStarted})
+		lease.Done(at(sent), core.Outcome{End: core.EndNotStarted})
 	}
 	if mayQueue(s, at(700)) || !mayQueue(s, at(900)) {
 		t.Error("want no place in the queue during the pause after a refusal, and one afterwards")
 	}
-	full.Status.Failing = regions.Whole - 1
+	full.Status.Failing = core.Whole - 1
 	if mayQueue(s, at(5000)) {
 		t.Error("a request may wait for silent pods")
 	}
 }
 
 func TestOnlyACurrentTargetHelpsRequestsOfNormalPriority(t *testing.T) {
-	s, req := usAgent("us/a", known(nil)), regions.Request{Model: "llama"}
-	if !describeEU(s, epoch, req).Helps || describeEU(s, epoch, regions.Request{Model: "llama", Class: regions.ClassLow}).Helps {
+	s, req := usAgent("us/a", known(nil)), core.Request{Model: "llama"}
+	if !describeEU(s, epoch, req).Helps || describeEU(s, epoch, core.Request{Model: "llama", Class: core.ClassLow}).Helps {
 		t.Error("want help only for the request of normal priority")
 	}
 	if targets, areCurrent := s.Targets(at(4000), &req, nil); areCurrent || targets[0].Helps {
@@ -85,14 +85,14 @@ func TestOnlyACurrentTargetHelpsRequestsOfNormalPriority(t *testing.T) {
 // BenchmarkTargets shows whether a request's cost grows with the fleet.
 func BenchmarkTargets(b *testing.B) {
 	for _, size := range []int32{20, 200} {
-		places := map[regions.ID]int32{}
+		places := map[core.RegionID]int32{}
 		for i := range size {
-			places[regions.ID(fmt.Sprint("r", i))] = i / 2
+			places[core.RegionID(fmt.Sprint("r", i))] = i / 2
 		}
 		fleet := known(places)()
-		s := usAgent("us/a", func() regions.Snapshot { return fleet })
+		s := usAgent("us/a", func() core.Snapshot { return fleet })
 		s.Heard(epoch, rowFrom("us", "llama", helper("r1"), helper("r2"), helper("r3"), helper("r4")))
-		req, into := regions.Request{Model: "llama"}, make([]soonest.Region, 0, 4)
+		req, into := core.Request{Model: "llama"}, make([]soonest.Region, 0, 4)
 		b.Run(fmt.Sprint(size, " regions"), func(b *testing.B) {
 			for b.Loop() {
 				s.Targets(epoch, &req, into)

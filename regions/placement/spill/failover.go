@@ -3,10 +3,10 @@ package spill
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
-// failoverPeak holds the highest [regions.SpillRow.Failover] of the current and the previous period, each as long as
+// failoverPeak holds the highest [core.SpillRow.Failover] of the current and the previous period, each as long as
 // a row's lifetime. The latest figure would jump between those of directors that have run for different times.
 type failoverPeak struct {
 	current, previous failoverNeed
@@ -15,7 +15,7 @@ type failoverPeak struct {
 }
 
 type failoverNeed struct {
-	slots  regions.MilliSlots
+	slots  core.MilliSlots
 	tokens uint64
 }
 
@@ -24,7 +24,7 @@ func (n failoverNeed) atLeast(other failoverNeed) failoverNeed {
 }
 
 // with returns the peak after a row has arrived.
-func (p failoverPeak) with(now time.Time, row *regions.SpillRow) failoverPeak {
+func (p failoverPeak) with(now time.Time, row *core.SpillRow) failoverPeak {
 	switch {
 	case !row.HasFailover:
 		return p
@@ -40,10 +40,10 @@ func (p failoverPeak) with(now time.Time, row *regions.SpillRow) failoverPeak {
 
 // Failover returns, per model, the capacity that the whole region needs so that the loss of any one region still fits.
 // A model is missing unless a director has recently sent that figure.
-func (s *Spiller) Failover(now time.Time) map[regions.ModelName]regions.MilliSlots {
+func (s *Spiller) Failover(now time.Time) map[core.ModelName]core.MilliSlots {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := map[regions.ModelName]regions.MilliSlots{}
+	out := map[core.ModelName]core.MilliSlots{}
 	for m, row := range s.rows {
 		if now.Before(row.failover.expires) {
 			out[m] = row.failover.current.atLeast(row.failover.previous).slots
@@ -53,7 +53,7 @@ func (s *Spiller) Failover(now time.Time) map[regions.ModelName]regions.MilliSlo
 }
 
 // FailoverContexts is like [Spiller.Failover] for one model, in tokens of cache. It returns 0 without a recent figure.
-func (s *Spiller) FailoverContexts(now time.Time, m regions.ModelName) uint64 {
+func (s *Spiller) FailoverContexts(now time.Time, m core.ModelName) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if peak := s.rows[m].failover; now.Before(peak.expires) {

@@ -3,7 +3,7 @@ package spill
 import (
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestFailover(t *testing.T) {
@@ -28,10 +28,10 @@ func TestFailover(t *testing.T) {
 	} {
 		row, now := rowFrom("us", "llama"), at(1000*step.second)
 		if step.sent != unknown {
-			row.Failover, row.HasFailover = regions.Slots(step.sent), true
+			row.Failover, row.HasFailover = core.Slots(step.sent), true
 		}
 		s.Heard(now, row)
-		if got, ok := s.Failover(now)["llama"]; ok != (step.want != unknown) || ok && got != regions.Slots(step.want) {
+		if got, ok := s.Failover(now)["llama"]; ok != (step.want != unknown) || ok && got != core.Slots(step.want) {
 			t.Errorf("%s: got %d thousandths (known: %v), want %d slots", step.what, got, ok, step.want)
 		}
 	}

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // rowSource returns the row of a model that has one of its own.
-type rowSource func(regions.ModelName) (regions.SpillRow, bool)
+type rowSource func(core.ModelName) (core.SpillRow, bool)
 
 // followers returns the names that regions serve without an entry in their statuses.
 func (s *Spiller) followers() *roster.Index {
@@ -21,10 +21,10 @@ func (s *Spiller) followers() *roster.Index {
 }
 
 // nameOf returns the name under which other regions serve a request: its adapter's, or else its model's.
-func nameOf(req *regions.Request) regions.ModelName { return cmp.Or(req.Adapter, req.Model) }
+func nameOf(req *core.Request) core.ModelName { return cmp.Or(req.Adapter, req.Model) }
 
 // entryIn returns what a region reports about a model, or nil.
-func (s *Spiller) entryIn(id regions.ID, m regions.ModelName) *regions.ModelStatus {
+func (s *Spiller) entryIn(id core.RegionID, m core.ModelName) *core.ModelStatus {
 	r := s.opts.Snapshot().Region(id)
 	if r == nil {
 		return nil
@@ -33,7 +33,7 @@ func (s *Spiller) entryIn(id regions.ID, m regions.ModelName) *regions.ModelStat
 }
 
 // budgetOf returns the budget that requests for a model use in a region. An adapter uses that of its base model.
-func (s *Spiller) budgetOf(region regions.ID, m regions.ModelName) target {
+func (s *Spiller) budgetOf(region core.RegionID, m core.ModelName) target {
 	if h, ok := s.followers().HolderIn(region, m); ok && h.Adapter {
 		return target{region, h.Leader}
 	}
@@ -41,11 +41,11 @@ func (s *Spiller) budgetOf(region regions.ID, m regions.ModelName) target {
 }
 
 // deriveRow returns a follower's row: those targets in the rows of its leaders that serve it.
-func (s *Spiller) deriveRow(name regions.ModelName, rowOf rowSource) (regions.SpillRow, bool) {
+func (s *Spiller) deriveRow(name core.ModelName, rowOf rowSource) (core.SpillRow, bool) {
 	holders := s.followers().Holders(name)
-	out := regions.SpillRow{Source: s.opts.Region, Model: name, Leave: regions.Whole}
-	var leaders []regions.ModelName
-	var targets []regions.SpillTarget
+	out := core.SpillRow{Source: s.opts.Region, Model: name, Leave: core.Whole}
+	var leaders []core.ModelName
+	var targets []core.SpillTarget
 	most := 1
 	for _, h := range holders {
 		row, ok := rowOf(h.Leader)
@@ -59,7 +59,7 @@ func (s *Spiller) deriveRow(name regions.ModelName, rowOf rowSource) (regions.Sp
 		targets = append(targets, s.targetsAmong(&row, holders)...)
 	}
 	if len(leaders) > 1 {
-		slices.SortStableFunc(targets, func(a, b regions.SpillTarget) int { return cmp.Compare(s.rtt(a.Region), s.rtt(b.Region)) })
+		slices.SortStableFunc(targets, func(a, b core.SpillTarget) int { return cmp.Compare(s.rtt(a.Region), s.rtt(b.Region)) })
 		most = len(targets)
 	}
 	most = min(most, len(targets))
@@ -68,7 +68,7 @@ func (s *Spiller) deriveRow(name regions.ModelName, rowOf rowSource) (regions.Sp
 }
 
 // targetsAmong returns the targets of a leader's row in which the holders follow that leader.
-func (s *Spiller) targetsAmong(row *regions.SpillRow, holders []roster.Holder) (out []regions.SpillTarget) {
+func (s *Spiller) targetsAmong(row *core.SpillRow, holders []roster.Holder) (out []core.SpillTarget) {
 	for i, t := range slices.Concat(row.Targets, row.Further) {
 		if !slices.ContainsFunc(holders, func(h roster.Holder) bool { return h.Region == t.Region && h.Leader == row.Model }) {
 			continue
@@ -86,11 +86,11 @@ func (s *Spiller) targetsAmong(row *regions.SpillRow, holders []roster.Holder) (
 }
 
 // Derived returns the row of a name for which directors send none, because it follows other models.
-func (s *Spiller) Derived(now time.Time, m regions.ModelName) (regions.SpillRow, bool) {
+func (s *Spiller) Derived(now time.Time, m core.ModelName) (core.SpillRow, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, own := s.receivedLocked(now, m); own {
-		return regions.SpillRow{}, false
+		return core.SpillRow{}, false
 	}
 	return s.directedLocked(now, m)
 }

@@ -4,14 +4,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // withAdapters returns the spiller of us in a fleet in which the given regions have adapters of llama.
-func withAdapters(t *testing.T, adapters map[regions.ID][]regions.ModelName) *Spiller {
+func withAdapters(t *testing.T, adapters map[core.RegionID][]core.ModelName) *Spiller {
 	t.Helper()
-	s := known(map[regions.ID]int32{"us": 0, "ca": 10, "eu": 70, "ap": 140})()
+	s := known(map[core.RegionID]int32{"us": 0, "ca": 10, "eu": 70, "ap": 140})()
 	var library roster.Library
 	for _, report := range s.Reports {
 		g := roster.Group{Leader: "llama", Adapters: true}
@@ -26,13 +26,13 @@ func withAdapters(t *testing.T, adapters map[regions.ID][]regions.ModelName) *Sp
 		library.Add(r)
 	}
 	library.Sync(s, epoch)
-	return New(Options{Region: "us", Trips: noTrips, Names: noNames, Agent: "us/a", Snapshot: func() regions.Snapshot { return s }, Followers: library.Index})
+	return New(Options{Region: "us", Trips: noTrips, Names: noNames, Agent: "us/a", Snapshot: func() core.Snapshot { return s }, Followers: library.Index})
 }
 
 // leases returns the regions in which a model gets slots, until it gets no more.
-func leases(s *Spiller, ms int, m regions.ModelName) (out []regions.ID) {
+func leases(s *Spiller, ms int, m core.ModelName) (out []core.RegionID) {
 	for {
-		lease, ok := s.Spill(at(ms), regions.Request{Model: m}, false)
+		lease, ok := s.Spill(at(ms), core.Request{Model: m}, false)
 		if !ok {
 			return out
 		}
@@ -41,17 +41,17 @@ func leases(s *Spiller, ms int, m regions.ModelName) (out []regions.ID) {
 }
 
 func TestAdaptersUseTheRowOfTheirBase(t *testing.T) {
-	s := withAdapters(t, map[regions.ID][]regions.ModelName{"us": {"sql"}, "eu": {"sql", "law"}, "ap": {"law"}})
+	s := withAdapters(t, map[core.RegionID][]core.ModelName{"us": {"sql"}, "eu": {"sql", "law"}, "ap": {"law"}})
 	row := rowFrom("us", "llama", room("ca", 1), room("eu", 2))
-	row.Further, row.Leave = []regions.SpillTarget{{Region: "ap", Budget: regions.Slots(1)}}, 100
+	row.Further, row.Leave = []core.SpillTarget{{Region: "ap", Budget: core.Slots(1)}}, 100
 	s.Heard(at(0), row)
 	for _, c := range []struct {
-		model regions.ModelName
-		want  []regions.ID
+		model core.ModelName
+		want  []core.RegionID
 	}{
-		{"sql", []regions.ID{"eu", "eu"}},
-		{"law", []regions.ID{"ap"}}, // the budget in eu is spent
-		{"llama", []regions.ID{"ca"}},
+		{"sql", []core.RegionID{"eu", "eu"}},
+		{"law", []core.RegionID{"ap"}}, // the budget in eu is spent
+		{"llama", []core.RegionID{"ca"}},
 		{"other", nil},
 	} {
 		if got := leases(s, 1, c.model); !slices.Equal(got, c.want) || s.Knows(c.model) != (c.want != nil) {
@@ -60,26 +60,26 @@ func TestAdaptersUseTheRowOfTheirBase(t *testing.T) {
 	}
 	local, _ := s.Derived(at(1), "sql")
 	remote, _ := s.Derived(at(1), "law")
-	if local.Leave != 100 || remote.Leave != regions.Whole || remote.Targets[1].Endpoint.Host != "ap.example.com" {
+	if local.Leave != 100 || remote.Leave != core.Whole || remote.Targets[1].Endpoint.Host != "ap.example.com" {
 		t.Errorf("got the rows %+v and %+v", local, remote)
 	}
 }
 
 func TestOwnRowPrevailsUntilWithdrawn(t *testing.T) {
-	s := withAdapters(t, map[regions.ID][]regions.ModelName{"eu": {"sql"}})
+	s := withAdapters(t, map[core.RegionID][]core.ModelName{"eu": {"sql"}})
 	s.Heard(at(0), rowFrom("us", "llama", room("eu", 1)))
 	s.Heard(at(0), rowFrom("us", "sql", room("ap", 1)))
 	own := leases(s, 1, "sql")
-	s.Heard(at(2), regions.SpillRow{Source: "us", Model: "sql"})
-	if got := append(own, leases(s, 3, "sql")...); !slices.Equal(got, []regions.ID{"ap", "eu"}) {
+	s.Heard(at(2), core.SpillRow{Source: "us", Model: "sql"})
+	if got := append(own, leases(s, 3, "sql")...); !slices.Equal(got, []core.RegionID{"ap", "eu"}) {
 		t.Errorf("got slots in %v", got)
 	}
 }
 
 func TestAdaptersSpillWithoutDirectors(t *testing.T) {
-	s := withAdapters(t, map[regions.ID][]regions.ModelName{"ap": {"law", "sql"}})
+	s := withAdapters(t, map[core.RegionID][]core.ModelName{"ap": {"law", "sql"}})
 	s.Replan(at(0))
-	if got := leases(s, 1, "sql"); len(got) == 0 || got[0] != "ap" || s.Offered(at(1), at(0), regions.Request{Model: "sql"}) {
+	if got := leases(s, 1, "sql"); len(got) == 0 || got[0] != "ap" || s.Offered(at(1), at(0), core.Request{Model: "sql"}) {
 		t.Errorf("got slots in %v, want some in ap that no director has offered", got)
 	}
 }
@@ -87,7 +87,7 @@ func TestAdaptersSpillWithoutDirectors(t *testing.T) {
 func TestAnyRowConfirmsTheOthers(t *testing.T) {
 	s := withAdapters(t, nil)
 	s.Heard(at(0), rowFrom("us", "llama", room("eu", 1)))
-	req := regions.Request{Model: "llama"}
+	req := core.Request{Model: "llama"}
 	if s.Offered(at(6000), at(3000), req) {
 		t.Error("offered although the directors are silent")
 	}
@@ -102,19 +102,19 @@ func TestAnyRowConfirmsTheOthers(t *testing.T) {
 }
 
 func TestFollowersOutlastTheRowOfTheirLeader(t *testing.T) {
-	s := withAdapters(t, map[regions.ID][]regions.ModelName{"eu": {"sql"}})
+	s := withAdapters(t, map[core.RegionID][]core.ModelName{"eu": {"sql"}})
 	s.Heard(at(0), rowFrom("us", "llama", room("eu", 1)))
-	s.Heard(at(1), regions.SpillRow{Source: "us", Model: "llama"})
+	s.Heard(at(1), core.SpillRow{Source: "us", Model: "llama"})
 	if leader, follower := leases(s, 2, "llama"), leases(s, 2, "sql"); len(leader) != 0 || len(follower) != 1 {
 		t.Errorf("the leader got slots in %v, and its follower in %v", leader, follower)
 	}
 }
 
 func TestLocalAdapterHasOnlyItsOwnTargets(t *testing.T) {
-	s := withAdapters(t, map[regions.ID][]regions.ModelName{"us": {"law", "sql"}, "eu": {"sql"}})
+	s := withAdapters(t, map[core.RegionID][]core.ModelName{"us": {"law", "sql"}, "eu": {"sql"}})
 	s.Heard(at(0), rowFrom("us", "llama", room("eu", 1)))
-	for adapter, want := range map[regions.ModelName]bool{"law": false, "sql": true} {
-		if got := s.HasTarget(at(1), regions.Request{Model: "llama", Adapter: adapter}); got != want {
+	for adapter, want := range map[core.ModelName]bool{"law": false, "sql": true} {
+		if got := s.HasTarget(at(1), core.Request{Model: "llama", Adapter: adapter}); got != want {
 			t.Errorf("%s has a target: %t, want %t", adapter, got, want)
 		}
 	}

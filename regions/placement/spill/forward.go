@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
@@ -19,7 +19,7 @@ const cautiousRounds = 2
 
 // Forward leases the region in which a request that no local pod can serve takes its turn, or returns false. It prefers a
 // free slot, then the shortest queue, then a region that is drained or stopping, and last one without pods.
-func (s *Spiller) Forward(now time.Time, req regions.Request) (*place.QueueLease, bool) {
+func (s *Spiller) Forward(now time.Time, req core.Request) (*place.QueueLease, bool) {
 	scope := s.scopeOf(&req)
 	scope.forwards = true
 	s.mu.Lock()
@@ -34,7 +34,7 @@ func (s *Spiller) Forward(now time.Time, req regions.Request) (*place.QueueLease
 }
 
 // forwardLocked returns the target for [Spiller.Forward], or the zero value.
-func (s *Spiller) forwardLocked(now time.Time, scope scope) (to regions.SpillTarget, isFull bool) {
+func (s *Spiller) forwardLocked(now time.Time, scope scope) (to core.SpillTarget, isFull bool) {
 	req, candidates := scope.req, s.candidatesLocked(now, scope)
 	if place.HasState(req) && len(candidates) > 0 { // the choice must depend on neither load nor listings
 		return slices.MinFunc(candidates, s.byDistance), false
@@ -47,19 +47,19 @@ func (s *Spiller) forwardLocked(now time.Time, scope scope) (to regions.SpillTar
 		return free, false
 	}
 	if s.holdsBackLocked(req, queues) {
-		return regions.SpillTarget{}, true
+		return core.SpillTarget{}, true
 	}
-	cost := func(t regions.SpillTarget) int {
+	cost := func(t core.SpillTarget) int {
 		if s.usageLocked(s.budgetOf(t.Region, nameOf(req))).hasJustRefused(now) {
 			return math.MaxInt // it would otherwise look idle
 		}
 		return s.roundsLocked(req, t.Region)
 	}
-	return slices.MinFunc(queues, func(a, b regions.SpillTarget) int { return cmp.Compare(cost(a), cost(b)) }), true
+	return slices.MinFunc(queues, func(a, b core.SpillTarget) int { return cmp.Compare(cost(a), cost(b)) }), true
 }
 
 // chooseWithoutQueueLocked chooses among regions without a listing: a target as for overflow, or else a last copy.
-func (s *Spiller) chooseWithoutQueueLocked(now time.Time, scope scope, candidates []regions.SpillTarget) regions.SpillTarget {
+func (s *Spiller) chooseWithoutQueueLocked(now time.Time, scope scope, candidates []core.SpillTarget) core.SpillTarget {
 	if to := s.chooseLocked(now, scope, true); to.Region != "" {
 		return to
 	}
@@ -68,20 +68,20 @@ func (s *Spiller) chooseWithoutQueueLocked(now time.Time, scope scope, candidate
 			return t
 		}
 	}
-	return regions.SpillTarget{}
+	return core.SpillTarget{}
 }
 
 // onlyReplacesLocked reports whether a request is within a target's budget only because another has left its queue.
-func (s *Spiller) onlyReplacesLocked(scope scope, t regions.SpillTarget) bool {
+func (s *Spiller) onlyReplacesLocked(scope scope, t core.SpillTarget) bool {
 	return t.Budget == 0 && scope.holders.IsAble(t.Region) && s.roundsLocked(scope.req, t.Region) > 0
 }
 
 // byDistance orders regions by their locations, which unlike measured round trips do not vary.
-func (s *Spiller) byDistance(a, b regions.SpillTarget) int {
+func (s *Spiller) byDistance(a, b core.SpillTarget) int {
 	return cmp.Or(cmp.Compare(s.distance(a.Region), s.distance(b.Region)), cmp.Compare(a.Region, b.Region))
 }
 
-func (s *Spiller) distance(to regions.ID) regions.Micros {
+func (s *Spiller) distance(to core.RegionID) core.Micros {
 	fleet := s.opts.Snapshot()
 	here, there := fleet.Region(s.opts.Region), fleet.Region(to)
 	if here == nil || there == nil {
@@ -91,33 +91,33 @@ func (s *Spiller) distance(to regions.ID) regions.Micros {
 }
 
 // roundsLocked returns how many times over this agent's requests fill a region's slots, without those that req would pass.
-func (s *Spiller) roundsLocked(req *regions.Request, region regions.ID) int {
+func (s *Spiller) roundsLocked(req *core.Request, region core.RegionID) int {
 	used := s.usageLocked(s.budgetOf(region, nameOf(req)))
 	ahead := used.inFlight
-	if req.Class >= regions.ClassNormal {
+	if req.Class >= core.ClassNormal {
 		ahead -= used.lowInFlight
 	}
 	return int(ahead / s.slotsIn(region, req))
 }
 
 // slotsIn returns a region's slots for a request's model, and at least one.
-func (s *Spiller) slotsIn(region regions.ID, req *regions.Request) regions.MilliSlots {
+func (s *Spiller) slotsIn(region core.RegionID, req *core.Request) core.MilliSlots {
 	if m := s.entryIn(region, nameOf(req)); m != nil {
-		return max(regions.Slots(1), m.Slots)
+		return max(core.Slots(1), m.Slots)
 	}
-	return regions.Slots(1)
+	return core.Slots(1)
 }
 
 // isCautious reports whether [cautiousRounds] applies to a request.
-func isCautious(req *regions.Request) bool {
+func isCautious(req *core.Request) bool {
 	goesAtOnce := req.Replayable || req.Aside || place.IsDuplex(req)
 	return req.LastResort != nil || !goesAtOnce
 }
 
 // holdsBackLocked applies [cautiousRounds].
-func (s *Spiller) holdsBackLocked(req *regions.Request, queues []regions.SpillTarget) bool {
+func (s *Spiller) holdsBackLocked(req *core.Request, queues []core.SpillTarget) bool {
 	if req.LastResort != nil && len(queues) > 0 {
-		var room regions.MilliSlots // other requests do not count, or a job would keep these from their turn
+		var room core.MilliSlots // other requests do not count, or a job would keep these from their turn
 		for _, t := range queues {
 			room += cautiousRounds*s.slotsIn(t.Region, req) - s.usageLocked(s.budgetOf(t.Region, nameOf(req))).withResort
 		}
@@ -126,25 +126,25 @@ func (s *Spiller) holdsBackLocked(req *regions.Request, queues []regions.SpillTa
 	if !isCautious(req) || len(queues) < 2 {
 		return false
 	}
-	return !slices.ContainsFunc(queues, func(t regions.SpillTarget) bool {
+	return !slices.ContainsFunc(queues, func(t core.SpillTarget) bool {
 		return !s.hasPods(t.Region, req) || s.roundsLocked(req, t.Region) < cautiousRounds
 	})
 }
 
-func (s *Spiller) hasPods(region regions.ID, req *regions.Request) bool {
+func (s *Spiller) hasPods(region core.RegionID, req *core.Request) bool {
 	return roster.HasPods(s.followers(), s.opts.Snapshot().Region(region), nameOf(req))
 }
 
 // withQueues removes the regions without a listing, which get requests only for free slots.
-func (c scope) withQueues(candidates []regions.SpillTarget) []regions.SpillTarget {
-	return slices.DeleteFunc(slices.Clone(candidates), func(t regions.SpillTarget) bool { return !c.holders.IsAble(t.Region) })
+func (c scope) withQueues(candidates []core.SpillTarget) []core.SpillTarget {
+	return slices.DeleteFunc(slices.Clone(candidates), func(t core.SpillTarget) bool { return !c.holders.IsAble(t.Region) })
 }
 
 // candidatesLocked returns the regions to which a request could be forwarded: the directors' targets, or else the last copies.
-func (s *Spiller) candidatesLocked(now time.Time, scope scope) []regions.SpillTarget {
+func (s *Spiller) candidatesLocked(now time.Time, scope scope) []core.SpillTarget {
 	req, same := scope.req, s.sameAs(*scope.req)
 	row, isPlanned := s.rowLocked(now, nameOf(req))
-	var targets, serving, podless []regions.SpillTarget
+	var targets, serving, podless []core.SpillTarget
 	for _, t := range scope.targets(&row) {
 		if same(t.Region) && !s.failedLocked(t.Region, now) {
 			targets = append(targets, t)
@@ -157,7 +157,7 @@ func (s *Spiller) candidatesLocked(now time.Time, scope scope) []regions.SpillTa
 	planFindsNone := isPlanned && len(row.Targets) == 0 && !req.Aside
 	for peer := range s.holdersOf(now, scope) {
 		isPaused := s.failedLocked(peer.ID, now) && !req.Aside // it may just have restarted
-		switch t := (regions.SpillTarget{Region: peer.ID, Endpoint: peer.Endpoints[0]}); {
+		switch t := (core.SpillTarget{Region: peer.ID, Endpoint: peer.Endpoints[0]}); {
 		case !same(peer.ID), isPaused:
 		case !s.hasPods(peer.ID, req):
 			podless = append(podless, t)
@@ -177,8 +177,8 @@ func (s *Spiller) candidatesLocked(now time.Time, scope scope) []regions.SpillTa
 }
 
 // holdersOf yields the other regions that can serve a request, unless they are ruled out or have long been silent.
-func (s *Spiller) holdersOf(now time.Time, scope scope) iter.Seq[*regions.Region] {
-	return func(yield func(*regions.Region) bool) {
+func (s *Spiller) holdersOf(now time.Time, scope scope) iter.Seq[*core.Region] {
+	return func(yield func(*core.Region) bool) {
 		for _, id := range scope.holders.Regions() {
 			peer := scope.fleet.Region(id)
 			if id != s.opts.Region && !slices.Contains(scope.req.Not, id) && MayBeUp(peer, now) && !yield(peer) {
@@ -190,7 +190,7 @@ func (s *Spiller) holdersOf(now time.Time, scope scope) iter.Seq[*regions.Region
 
 // Expects reports whether [Spiller.Forward] will later have a region for a request: one is working
 // through earlier requests, or its agent is restarting.
-func (s *Spiller) Expects(now time.Time, req regions.Request) bool {
+func (s *Spiller) Expects(now time.Time, req core.Request) bool {
 	scope := s.scopeOf(&req)
 	scope.forwards = true
 	s.mu.Lock()
@@ -203,14 +203,14 @@ func (s *Spiller) Expects(now time.Time, req regions.Request) bool {
 		}
 	}
 	// A region counts even if it has room by now, because the queue notices that only at its next poll.
-	isWorking := func(t regions.SpillTarget) bool {
+	isWorking := func(t core.SpillTarget) bool {
 		return s.hasPods(t.Region, &req) && s.usageLocked(s.budgetOf(t.Region, nameOf(&req))).inFlight > 0
 	}
 	return isCautious(&req) && slices.ContainsFunc(scope.withQueues(s.candidatesLocked(now, scope)), isWorking)
 }
 
 // HasRoom reports whether a target has a free slot for the request.
-func (s *Spiller) HasRoom(now time.Time, req regions.Request) bool {
+func (s *Spiller) HasRoom(now time.Time, req core.Request) bool {
 	row, _ := s.Row(now, nameOf(&req))
 	for _, t := range s.scopeOf(&req).targets(&row) {
 		if t.Budget > 0 {

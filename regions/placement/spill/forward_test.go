@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
@@ -21,19 +21,19 @@ func TestOnlyAClosedLastCopyIsExpectedBack(t *testing.T) {
 func checkLastCopy(t *testing.T, isDescribed bool) {
 	t.Helper()
 	table := names.Build(names.Sources{Agents: []names.Source{{Region: "eu", Listing: onlyLlama, Described: isDescribed}}}, epoch)
-	fleet := regions.NewSnapshot([]regions.Report{{Heard: epoch, Status: &regions.Status{
-		Agent: "eu/a", Region: "eu", Draining: true, Endpoints: []regions.Endpoint{{Host: "eu"}},
-		Models: []regions.ModelStatus{{Name: "llama", Pods: regions.PodCounts{Ready: 1}}},
+	fleet := core.NewSnapshot([]core.Report{{Heard: epoch, Status: &core.Status{
+		Agent: "eu/a", Region: "eu", Draining: true, Endpoints: []core.Endpoint{{Host: "eu"}},
+		Models: []core.ModelStatus{{Name: "llama", Pods: core.PodCounts{Ready: 1}}},
 	}}})
-	for end, want := range map[regions.End]bool{regions.EndPodLost: true, regions.EndNotStarted: false} {
-		s := usAgent("us/a", func() regions.Snapshot { return fleet })
+	for end, want := range map[core.End]bool{core.EndPodLost: true, core.EndNotStarted: false} {
+		s := usAgent("us/a", func() core.Snapshot { return fleet })
 		s.opts.Names = func() *names.Table { return table }
-		req := regions.Request{Model: "llama"}
+		req := core.Request{Model: "llama"}
 		lease, ok := s.Forward(epoch, req)
 		if !ok {
 			t.Fatal("the drained region takes no request")
 		}
-		lease.Done(epoch, regions.Outcome{End: end})
+		lease.Done(epoch, core.Outcome{End: end})
 		soon, late := s.Expects(epoch.Add(30*time.Second), req), s.Expects(epoch.Add(time.Minute), req)
 		if soon != want || late {
 			t.Errorf("after %v, it is expected at 30 s: %t, and at 60 s: %t", end, soon, late)
@@ -42,16 +42,16 @@ func checkLastCopy(t *testing.T, isDescribed bool) {
 }
 
 func TestSequenceKeepsItsRegionWhileOthersAreUpgraded(t *testing.T) {
-	step := regions.Request{Model: "llama", State: regions.State{Kind: regions.StateSequence, ID: "7"}}
-	for _, upgraded := range [][]regions.ID{nil, {"eu"}, {"jp"}, {"eu", "jp"}} {
+	step := core.Request{Model: "llama", State: core.State{Kind: core.StateSequence, ID: "7"}}
+	for _, upgraded := range [][]core.RegionID{nil, {"eu"}, {"jp"}, {"eu", "jp"}} {
 		table := names.Build(names.Sources{Agents: []names.Source{
 			{Region: "eu", Listing: onlyLlama, Described: slices.Contains(upgraded, "eu")},
 			{Region: "jp", Listing: onlyLlama, Described: slices.Contains(upgraded, "jp")},
 		}}, epoch)
-		s := New(Options{Region: "us", Trips: noTrips, Agent: "us/a", Snapshot: func() regions.Snapshot { return regions.NewSnapshot(nil) }})
-		s.Heard(epoch, regions.SpillRow{
+		s := New(Options{Region: "us", Trips: noTrips, Agent: "us/a", Snapshot: func() core.Snapshot { return core.NewSnapshot(nil) }})
+		s.Heard(epoch, core.SpillRow{
 			Source: "us", Model: "llama", Lifetime: time.Minute,
-			Targets: []regions.SpillTarget{{Region: "eu"}, {Region: "jp", Budget: regions.Slots(8)}},
+			Targets: []core.SpillTarget{{Region: "eu"}, {Region: "jp", Budget: core.Slots(8)}},
 		})
 		s.opts.Names = func() *names.Table { return table }
 		lease, ok := s.Forward(epoch, step)
@@ -62,19 +62,19 @@ func TestSequenceKeepsItsRegionWhileOthersAreUpgraded(t *testing.T) {
 }
 
 // twoRemoteRegions returns the spiller of a region without pods.
-func twoRemoteRegions(pods regions.PodCounts) *Spiller {
+func twoRemoteRegions(pods core.PodCounts) *Spiller {
 	var sources names.Sources
-	var reports []regions.Report
-	row := regions.SpillRow{Source: "us", Model: "llama", Lifetime: time.Minute}
-	for _, id := range []regions.ID{"eu", "jp"} {
+	var reports []core.Report
+	row := core.SpillRow{Source: "us", Model: "llama", Lifetime: time.Minute}
+	for _, id := range []core.RegionID{"eu", "jp"} {
 		sources.Agents = append(sources.Agents, names.Source{Region: id, Listing: onlyLlama, Described: true})
-		row.Targets = append(row.Targets, regions.SpillTarget{Region: id})
-		reports = append(reports, regions.Report{Heard: epoch, Status: &regions.Status{
-			Agent: regions.AgentID(id + "/a"), Region: id, Endpoints: []regions.Endpoint{{Host: string(id)}},
-			Models: []regions.ModelStatus{{Name: "llama", Pods: pods}},
+		row.Targets = append(row.Targets, core.SpillTarget{Region: id})
+		reports = append(reports, core.Report{Heard: epoch, Status: &core.Status{
+			Agent: core.AgentID(id + "/a"), Region: id, Endpoints: []core.Endpoint{{Host: string(id)}},
+			Models: []core.ModelStatus{{Name: "llama", Pods: pods}},
 		}})
 	}
-	spiller := New(Options{Region: "us", Trips: noTrips, Agent: "us/a", Snapshot: func() regions.Snapshot { return regions.NewSnapshot(reports) }})
+	spiller := New(Options{Region: "us", Trips: noTrips, Agent: "us/a", Snapshot: func() core.Snapshot { return core.NewSnapshot(reports) }})
 	spiller.Heard(epoch, row)
 	spiller.opts.Names = func() *names.Table { return names.Build(sources, epoch) }
 	return spiller
@@ -82,8 +82,8 @@ func twoRemoteRegions(pods regions.PodCounts) *Spiller {
 
 // A queued request's deadline can fall between the end of another request and the next poll of the queue.
 func TestBusyRegionsAreExpectedWhenRoomAppears(t *testing.T) {
-	s := twoRemoteRegions(regions.PodCounts{Ready: 1})
-	req := regions.Request{Model: "llama"}
+	s := twoRemoteRegions(core.PodCounts{Ready: 1})
+	req := core.Request{Model: "llama"}
 	var running []*place.QueueLease
 	for range 10 {
 		if lease, ok := s.Forward(epoch, req); ok {
@@ -93,17 +93,17 @@ func TestBusyRegionsAreExpectedWhenRoomAppears(t *testing.T) {
 	if len(running) != 2*cautiousRounds {
 		t.Fatalf("two regions of one slot got %d requests", len(running))
 	}
-	if s.Expects(epoch, regions.Request{Model: "llama", Replayable: true}) {
+	if s.Expects(epoch, core.Request{Model: "llama", Replayable: true}) {
 		t.Error("a request that is never held back may wait here")
 	}
-	if !s.Expects(epoch, regions.Request{Model: "llama", Not: []regions.ID{"jp"}}) {
+	if !s.Expects(epoch, core.Request{Model: "llama", Not: []core.RegionID{"jp"}}) {
 		t.Error("the last region is not expected")
 	}
 	for ended, lease := range running {
 		if !s.Expects(epoch, req) {
 			t.Errorf("no region is expected after %d requests have ended", ended)
 		}
-		lease.Done(epoch, regions.Outcome{End: regions.EndServed})
+		lease.Done(epoch, core.Outcome{End: core.EndServed})
 	}
 	if s.Expects(epoch, req) {
 		t.Error("regions that hold no request extend the wait")
@@ -117,15 +117,15 @@ func (fullProvider) Claim(time.Time) bool { return false }
 
 func TestOnlyRegionsThatReportPodsAreExpected(t *testing.T) {
 	for name, c := range map[string]struct {
-		pods    regions.PodCounts
+		pods    core.PodCounts
 		silence time.Duration
 		want    bool
 	}{
-		"working":      {pods: regions.PodCounts{Ready: 1}, want: true},
+		"working":      {pods: core.PodCounts{Ready: 1}, want: true},
 		"without pods": {},
-		"stalled":      {pods: regions.PodCounts{Ready: 1}, silence: 2 * time.Minute},
+		"stalled":      {pods: core.PodCounts{Ready: 1}, silence: 2 * time.Minute},
 	} {
-		for _, req := range []regions.Request{{Model: "llama"}, {Model: "llama", Replayable: true, LastResort: fullProvider{}}} {
+		for _, req := range []core.Request{{Model: "llama"}, {Model: "llama", Replayable: true, LastResort: fullProvider{}}} {
 			s := twoRemoteRegions(c.pods)
 			if _, ok := s.Forward(epoch, req); !ok {
 				t.Fatalf("%s: the first request is held back", name)
@@ -139,20 +139,20 @@ func TestOnlyRegionsThatReportPodsAreExpected(t *testing.T) {
 
 func TestRemovedModelIsFreedAfterItsLastRequest(t *testing.T) {
 	table := names.Of("eu", listing.Model{Name: "llama"})
-	s := usAgent("us/a", func() regions.Snapshot { return regions.NewSnapshot(nil) })
+	s := usAgent("us/a", func() core.Snapshot { return core.NewSnapshot(nil) })
 	s.opts.Names = func() *names.Table { return table }
 	s.Heard(epoch, rowFrom("us", "llama", room("eu", 1)))
-	lease, ok := s.Spill(epoch, regions.Request{Model: "llama"}, true)
+	lease, ok := s.Spill(epoch, core.Request{Model: "llama"}, true)
 	if !ok {
 		t.Fatal("the request did not spill")
 	}
-	table = names.Build(names.Sources{Retired: []regions.ModelName{"llama"}}, epoch)
-	s.Heard(epoch, regions.SpillRow{Source: "us", Model: "llama"})
+	table = names.Build(names.Sources{Retired: []core.ModelName{"llama"}}, epoch)
+	s.Heard(epoch, core.SpillRow{Source: "us", Model: "llama"})
 	later := epoch.Add(time.Hour)
 	if s.Replan(later); len(s.usage) != 1 {
 		t.Error("the running request is no longer counted")
 	}
-	lease.Done(later, regions.Outcome{End: regions.EndServed})
+	lease.Done(later, core.Outcome{End: core.EndServed})
 	if s.Replan(later); len(s.usage)+len(s.rows) > 0 {
 		t.Errorf("%v and %v are left", s.usage, s.rows)
 	}

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // RelayedFor is how long a status that was relayed through gossip counts as evidence that its
@@ -15,23 +15,23 @@ import (
 const RelayedFor = 45 * time.Second
 
 // MayBeUp reports whether a region, which may be nil, has an address and a recent status.
-func MayBeUp(peer *regions.Region, now time.Time) bool {
+func MayBeUp(peer *core.Region, now time.Time) bool {
 	return peer != nil && len(peer.Endpoints) > 0 && now.Sub(peer.Heard) < RelayedFor
 }
 
 // Replaced reports whether the plan moves all of this region's clients for the request's model, and another region that
 // the request may use can serve them. A plan that was made before this region's trouble began does not move them,
 // so regions that fail together do not count on each other.
-func (s *Spiller) Replaced(now time.Time, req regions.Request) bool {
+func (s *Spiller) Replaced(now time.Time, req core.Request) bool {
 	row, _ := s.Row(now, nameOf(&req))
 	for range s.scopeOf(&req).targets(&row) {
-		return row.Leave == regions.Whole
+		return row.Leave == core.Whole
 	}
 	return false
 }
 
 // HasWorkingTarget reports whether the request's model has a target that is not known to be silent or failing.
-func (s *Spiller) HasWorkingTarget(now time.Time, req regions.Request) bool {
+func (s *Spiller) HasWorkingTarget(now time.Time, req core.Request) bool {
 	row, _ := s.Row(now, nameOf(&req))
 	same := s.sameAs(req)
 	for _, t := range s.scopeOf(&req).targets(&row) {
@@ -43,7 +43,7 @@ func (s *Spiller) HasWorkingTarget(now time.Time, req regions.Request) bool {
 }
 
 // HealthOf returns what another region reports about its pods for a model.
-func (s *Spiller) HealthOf(region regions.ID, model regions.ModelName) evict.Health {
+func (s *Spiller) HealthOf(region core.RegionID, model core.ModelName) evict.Health {
 	if m := s.entryIn(region, model); m != nil {
 		model = cmp.Or(m.Follows, model)
 	}
@@ -51,7 +51,7 @@ func (s *Spiller) HealthOf(region regions.ID, model regions.ModelName) evict.Hea
 }
 
 // Offered reports whether a director has named a target for the request, or confirmed it, after the given time.
-func (s *Spiller) Offered(now, after time.Time, req regions.Request) bool {
+func (s *Spiller) Offered(now, after time.Time, req core.Request) bool {
 	s.mu.Lock()
 	row, directed := s.directedLocked(now, nameOf(&req))
 	confirmed := s.heard.After(after)
@@ -64,7 +64,7 @@ func (s *Spiller) Offered(now, after time.Time, req regions.Request) bool {
 
 // Alone reports whether the agent hears from no director and no other region.
 func (s *Spiller) Alone(now time.Time) bool {
-	return s.stale(now) && !slices.ContainsFunc(s.opts.Snapshot().Regions(), func(r regions.Region) bool {
+	return s.stale(now) && !slices.ContainsFunc(s.opts.Snapshot().Regions(), func(r core.Region) bool {
 		return r.ID != s.opts.Region && now.Sub(r.Heard) < RelayedFor
 	})
 }

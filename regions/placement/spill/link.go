@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // This file keeps what is known about the link to each region. Directors do not notice a link that is broken or slow only
@@ -54,7 +54,7 @@ type link struct {
 	isWanted       bool // a request with a large body has considered the link since it was timed
 }
 
-func (s *Spiller) linkLocked(to regions.ID) *link {
+func (s *Spiller) linkLocked(to core.RegionID) *link {
 	if s.links[to] == nil {
 		s.links[to] = new(link)
 	}
@@ -97,15 +97,15 @@ func (l *link) consider(now time.Time, bytes int) time.Duration {
 }
 
 // failedLocked reports whether no request should try a region.
-func (s *Spiller) failedLocked(region regions.ID, now time.Time) bool {
+func (s *Spiller) failedLocked(region core.RegionID, now time.Time) bool {
 	l := s.linkLocked(region)
 	return now.Sub(l.failed) < lostPause || l.isBlocked(now)
 }
 
 // Probe is a request that tests the link to a region.
 type Probe struct {
-	Region   regions.ID
-	Endpoint regions.Endpoint
+	Region   core.RegionID
+	Endpoint core.Endpoint
 	// Bytes is the size of the body, or 0 for a mere check. Set it to 0 if the region has answered without receiving the body.
 	Bytes int
 	// Sent is when the body began to be sent. Advance it by the time that a new connection took.
@@ -176,7 +176,7 @@ func (s *Spiller) Probed(now time.Time, p Probe, ok bool) {
 
 // Trouble describes a link that is blocked or slow.
 type Trouble struct {
-	Region  regions.ID
+	Region  core.RegionID
 	Blocked bool
 	// BytesPerSecond is the speed of one upload, if the link is not blocked.
 	BytesPerSecond float64
@@ -200,7 +200,7 @@ func (s *Spiller) Links(now time.Time) (troubles []Trouble) {
 
 // BlockedHolders returns the regions that could serve a request, if the links to all of them are blocked. Otherwise it returns
 // nil. isHeldHere reports whether this region could serve the request too, once it has a pod.
-func (s *Spiller) BlockedHolders(now time.Time, req regions.Request) (blocked []regions.ID, isHeldHere bool) {
+func (s *Spiller) BlockedHolders(now time.Time, req core.Request) (blocked []core.RegionID, isHeldHere bool) {
 	req.Not = nil // it holds the regions that the request has failed to reach
 	scope := s.scopeOf(&req)
 	s.mu.Lock()

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // linkToEU runs the probes of a link with a round trip of 70 ms, in virtual time.
@@ -40,7 +40,7 @@ func (l *linkToEU) run(d time.Duration, bodyBytes int) {
 	}
 }
 
-func withBody(bytes int) regions.Request { return regions.Request{Model: "llama", BodyBytes: bytes} }
+func withBody(bytes int) core.Request { return core.Request{Model: "llama", BodyBytes: bytes} }
 
 func (l *linkToEU) describe(bodyBytes int) soonest.Region {
 	return describeEU(l.Spiller, l.now, withBody(bodyBytes))
@@ -105,7 +105,7 @@ func TestASlowLinkIsFoundAgainWithoutUsers(t *testing.T) {
 		lease, _ := l.Spill(l.now, withBody(400e3), false)
 		l.now = l.now.Add(l.took(400e3))
 		lease.Uploaded(l.now)
-		lease.Done(l.now, regions.Outcome{End: regions.EndServed})
+		lease.Done(l.now, core.Outcome{End: core.EndServed})
 	}
 	l.wantUpload(t, "after two slow uploads", 400e3, 4*time.Second)
 	l.probedBytes = 0
@@ -125,7 +125,7 @@ func TestAnAnswerWithoutAConfirmationIsNoUploadTime(t *testing.T) {
 	for range 3 {
 		lease, _ := l.Spill(l.now, withBody(1e6), false)
 		l.now = l.now.Add(time.Minute)
-		lease.Done(l.now, regions.Outcome{End: regions.EndServed})
+		lease.Done(l.now, core.Outcome{End: core.EndServed})
 		l.describe(0) // renews the row
 	}
 	l.Spill(l.now, withBody(1e6), false)
@@ -154,7 +154,7 @@ func TestOnlyACheapUploadIsPortable(t *testing.T) {
 		want           bool
 	}{{100e6, 20e6, true}, {1e6, 3e6, false}, {100e3, 400e3, false}, {100e3, 2000, true}, {0, 2000, false}} {
 		l := newLinkToEU(c.bytesPerSecond)
-		models, req := []regions.ModelStatus{{Name: "llama"}}, withBody(c.bodyBytes)
+		models, req := []core.ModelStatus{{Name: "llama"}}, withBody(c.bodyBytes)
 		l.DescribeTraffic(l.now, models)
 		for range 20 {
 			l.CountRequest(l.now, &req, soonest.Sample{IsPortable: true})
@@ -171,7 +171,7 @@ func TestPortableRequestsReachMostOfTheTargetsPods(t *testing.T) {
 		far.Status.Pods.Ready = farPods
 		l.Heard(l.now, rowFrom("us", "llama", helper("eu"), far))
 		l.Probed(l.now.Add(10*time.Second), Probe{Region: "ap", Bytes: ProbeBytes, Sent: l.now}, true)
-		models, req := []regions.ModelStatus{{Name: "llama"}}, withBody(400e3)
+		models, req := []core.ModelStatus{{Name: "llama"}}, withBody(400e3)
 		l.DescribeTraffic(l.now, models)
 		for range 20 {
 			l.CountRequest(l.now, &req, soonest.Sample{IsPortable: true})
@@ -186,7 +186,7 @@ func TestAShortFailureBlocksNoLink(t *testing.T) {
 	l := newLinkToEU(10e6)
 	for range 3 {
 		lease, _ := l.Spill(l.now, withBody(0), false)
-		lease.Done(l.now, regions.Outcome{End: regions.EndPodLost})
+		lease.Done(l.now, core.Outcome{End: core.EndPodLost})
 		l.bytesPerSecond = 0
 		if l.run(blockedAfter-time.Second, 0); l.Links(l.now) != nil {
 			t.Errorf("reported %+v", l.Links(l.now))
@@ -198,9 +198,9 @@ func TestAShortFailureBlocksNoLink(t *testing.T) {
 
 func TestChecksDoNotGrowWithTheNumberOfLinks(t *testing.T) {
 	for _, links := range []int{4, 19} {
-		s, row, checks := usAgent("us/a", known(nil)), rowFrom("us", "llama"), map[regions.ID]int{}
+		s, row, checks := usAgent("us/a", known(nil)), rowFrom("us", "llama"), map[core.RegionID]int{}
 		for i := range links {
-			row.Targets = append(row.Targets, room(regions.ID(rune('a'+i)), 8))
+			row.Targets = append(row.Targets, room(core.RegionID(rune('a'+i)), 8))
 		}
 		for now := epoch; now.Before(epoch.Add(time.Hour)); now = now.Add(time.Second) {
 			s.Heard(now, row)

@@ -7,20 +7,20 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 )
 
 // partOf returns one agent's share of a spillover budget, in whole slots. place is the agent's
 // index, and the argument "of" is the number of agents. The remainder goes to the lowest indexes.
 // Callers rotate the index by target, so that no agent gets every remainder.
-func partOf(budget regions.MilliSlots, place, of int) regions.MilliSlots {
+func partOf(budget core.MilliSlots, place, of int) core.MilliSlots {
 	if of <= 1 {
 		return budget
 	}
 	whole := int(budget / 1000)
-	return regions.Slots((whole + of - 1 - place%of) / of)
+	return core.Slots((whole + of - 1 - place%of) / of)
 }
 
 // Divide updates the number of live agents in the region and this agent's index, which determine
@@ -38,7 +38,7 @@ func (s *Spiller) Divide(now time.Time) {
 	s.index, s.agents = place, of
 }
 
-// Replan computes this region's spillover rows ([regions.SpillRow]) locally, as a fallback, if all
+// Replan computes this region's spillover rows ([core.SpillRow]) locally, as a fallback, if all
 // rows from directors have expired. Call it periodically, off the request path.
 func (s *Spiller) Replan(now time.Time) {
 	s.forgetRemoved(now)
@@ -72,7 +72,7 @@ func (s *Spiller) forgetRemoved(now time.Time) {
 	isRemoved := s.opts.Names().WasRemoved
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.rows, func(m regions.ModelName, row receivedRow) bool {
+	maps.DeleteFunc(s.rows, func(m core.ModelName, row receivedRow) bool {
 		return row.withdrawn && now.Sub(row.received) >= row.Lifetime && isRemoved(m)
 	})
 	maps.DeleteFunc(s.usage, func(to target, used *usage) bool { return used.inFlight == 0 && isRemoved(to.model) })
@@ -93,13 +93,13 @@ func (s *Spiller) stale(now time.Time) bool {
 
 // plan runs the director's planner on this agent's snapshot. It plans only the cell for clients of
 // unknown location, because spillover depends on where the source region is, not the client.
-func (s *Spiller) plan(now time.Time) map[regions.ModelName]regions.SpillRow {
+func (s *Spiller) plan(now time.Time) map[core.ModelName]core.SpillRow {
 	snapshot, _ := roster.Project(s.opts.Snapshot(), s.followers(), nil, nil)
-	in := director.Inputs{Snapshot: snapshot, Cells: []regions.Cell{{ID: regions.UnknownCell}}}
+	in := director.Inputs{Snapshot: snapshot, Cells: []core.Cell{{ID: core.UnknownCell}}}
 	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), s.opts.Trips())
 	in.Verdicts = director.JudgeRelayed(in.Snapshot, now, RelayedFor)
 	table, _ := director.Plan(in, now)
-	out := map[regions.ModelName]regions.SpillRow{}
+	out := map[core.ModelName]core.SpillRow{}
 	for _, row := range director.SpillRows(table, in.Latency, s.opts.Region) {
 		out[row.Model] = row
 	}

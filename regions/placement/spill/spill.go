@@ -1,5 +1,5 @@
 // Package spill chooses a peer region for requests that no local pod can take. It follows the
-// directors' latest spillover rows. A row ([regions.SpillRow]) lists, for one model, the target
+// directors' latest spillover rows. A row ([core.SpillRow]) lists, for one model, the target
 // regions and the budget of each: the number of slots that this region may use there. If the rows
 // expire, it runs the same planner on the agent's own view of the fleet.
 //
@@ -18,10 +18,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/routing/soonest"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
@@ -29,16 +29,16 @@ import (
 // Options configures a [Spiller]. All fields but Followers and Prefixes are required.
 type Options struct {
 	// Region and Agent identify the local agent.
-	Region regions.ID
-	Agent  regions.AgentID
+	Region core.RegionID
+	Agent  core.AgentID
 	// Snapshot returns the agent's view of the fleet. It must not block.
-	Snapshot func() regions.Snapshot
+	Snapshot func() core.Snapshot
 	// Names returns the fleet's models, and the regions that have each. It must not block.
 	Names func() *names.Table
 	// Followers returns the names that regions serve without an entry in their statuses. It must not block.
 	Followers func() *roster.Index
 	// Trips returns the measured RTTs between regions.
-	Trips func() []regions.Trip
+	Trips func() []core.Trip
 	// Prefixes, if not nil, records which prompts each region was sent.
 	Prefixes *prefix.Index
 }
@@ -53,22 +53,22 @@ type Spiller struct {
 	opts Options
 
 	mu        sync.Mutex
-	rows      map[regions.ModelName]receivedRow
-	heard     time.Time                              // when the latest row arrived, which confirms the others
-	fallback  map[regions.ModelName]regions.SpillRow // fallback rows computed locally
-	planned   time.Time                              // when those were computed
-	links     map[regions.ID]*link
+	rows      map[core.ModelName]receivedRow
+	heard     time.Time                        // when the latest row arrived, which confirms the others
+	fallback  map[core.ModelName]core.SpillRow // fallback rows computed locally
+	planned   time.Time                        // when those were computed
+	links     map[core.RegionID]*link
 	usage     map[target]*usage
 	retention map[target]*prefix.Retention
 	index     int // this agent's index among the region's live agents
 	agents    int // number of live agents; 0 before Divide
 
-	traffic      map[regions.ModelName]*soonest.Traffic // of the models in the agent's last status
-	otherWeights map[target]bool                        // what has been compared since that status
+	traffic      map[core.ModelName]*soonest.Traffic // of the models in the agent's last status
+	otherWeights map[target]bool                     // what has been compared since that status
 }
 
 type receivedRow struct {
-	regions.SpillRow
+	core.SpillRow
 	received time.Time
 	failover failoverPeak
 	// withdrawn is set once the model has no plan of its own. The row still serves the followers of a former leader,
@@ -77,22 +77,22 @@ type receivedRow struct {
 }
 
 type target struct {
-	region regions.ID
-	model  regions.ModelName
+	region core.RegionID
+	model  core.ModelName
 }
 
 // New returns a Spiller with no spillover targets. [Spiller.Heard] supplies them.
 func New(o Options) *Spiller {
 	return &Spiller{
-		opts: o, rows: map[regions.ModelName]receivedRow{},
-		usage: map[target]*usage{}, retention: map[target]*prefix.Retention{}, links: map[regions.ID]*link{},
+		opts: o, rows: map[core.ModelName]receivedRow{},
+		usage: map[target]*usage{}, retention: map[target]*prefix.Retention{}, links: map[core.RegionID]*link{},
 		otherWeights: map[target]bool{},
 	}
 }
 
 // Heard stores a spillover row received from a director. Directors compute the same plan, so the
 // latest row wins regardless of its sender. One without a lifetime withdraws the model's row.
-func (s *Spiller) Heard(now time.Time, row regions.SpillRow) {
+func (s *Spiller) Heard(now time.Time, row core.SpillRow) {
 	if row.Source != s.opts.Region {
 		return
 	}
@@ -109,7 +109,7 @@ func (s *Spiller) Heard(now time.Time, row regions.SpillRow) {
 }
 
 // countLocked updates, for each target, the usage that a new row already accounts for.
-func (s *Spiller) countLocked(now time.Time, row regions.SpillRow) {
+func (s *Spiller) countLocked(now time.Time, row core.SpillRow) {
 	for _, t := range slices.Concat(row.Targets, row.Further) {
 		s.usageLocked(s.budgetOf(t.Region, row.Model)).count(now)
 	}
@@ -121,7 +121,7 @@ func (s *Spiller) countLocked(now time.Time, row regions.SpillRow) {
 // are spent, it picks the target that is proportionally least over budget; a full region rejects
 // the request before starting it. A resumed request goes only to regions with the same model
 // fingerprint.
-func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (place.SpillLease, bool) {
+func (s *Spiller) Spill(now time.Time, req core.Request, must bool) (place.SpillLease, bool) {
 	scope := s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,12 +133,12 @@ func (s *Spiller) Spill(now time.Time, req regions.Request, must bool) (place.Sp
 }
 
 // chooseLocked returns the target for [Spiller.Spill], or the zero value.
-func (s *Spiller) chooseLocked(now time.Time, scope scope, must bool) regions.SpillTarget {
+func (s *Spiller) chooseLocked(now time.Time, scope scope, must bool) core.SpillTarget {
 	req, same := scope.req, s.sameAs(*scope.req)
 	row, _ := s.rowLocked(now, nameOf(req))
-	var best, least regions.SpillTarget // Region is empty until one is found
-	cached := 0                         // prompt bytes that best probably has
-	var over regions.MilliSlots         // load of least, in permille of its budget
+	var best, least core.SpillTarget // Region is empty until one is found
+	cached := 0                      // prompt bytes that best probably has
+	var over core.MilliSlots         // load of least, in permille of its budget
 	for i, t := range scope.targets(&row) {
 		if !same(t.Region) || s.failedLocked(t.Region, now) || !s.usageLocked(s.budgetOf(t.Region, nameOf(req))).mayAsk(now, req.Class, must) {
 			continue
@@ -162,11 +162,11 @@ func (s *Spiller) chooseLocked(now time.Time, scope scope, must bool) regions.Sp
 }
 
 // holder returns a region's name in the prefix index, which also holds pod IDs.
-func holder(id regions.ID) string { return "region " + string(id) }
+func holder(id core.RegionID) string { return "region " + string(id) }
 
 // HasTarget reports whether the request may be sent to some reachable region, even if
 // that region is full at the moment.
-func (s *Spiller) HasTarget(now time.Time, req regions.Request) bool {
+func (s *Spiller) HasTarget(now time.Time, req core.Request) bool {
 	same, scope := s.sameAs(req), s.scopeOf(&req)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -181,13 +181,13 @@ func (s *Spiller) HasTarget(now time.Time, req regions.Request) bool {
 
 // sameAs returns a filter for regions that can resume req: those whose latest status shows its
 // fingerprint on all of the model's pods.
-func (s *Spiller) sameAs(req regions.Request) func(regions.ID) bool {
-	if req.Same == (regions.Fingerprint{}) {
-		return func(regions.ID) bool { return true }
+func (s *Spiller) sameAs(req core.Request) func(core.RegionID) bool {
+	if req.Same == (core.Fingerprint{}) {
+		return func(core.RegionID) bool { return true }
 	}
 	reports, followers := s.opts.Snapshot().Reports, s.followers()
-	return func(id regions.ID) bool {
-		return slices.ContainsFunc(reports, func(r regions.Report) bool {
+	return func(id core.RegionID) bool {
+		return slices.ContainsFunc(reports, func(r core.Report) bool {
 			if r.Status.Region != id {
 				return false
 			}
@@ -198,45 +198,45 @@ func (s *Spiller) sameAs(req regions.Request) func(regions.ID) bool {
 }
 
 // Row returns the spillover row in effect for a model.
-func (s *Spiller) Row(now time.Time, m regions.ModelName) (regions.SpillRow, bool) {
+func (s *Spiller) Row(now time.Time, m core.ModelName) (core.SpillRow, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.rowLocked(now, m)
 }
 
-func (s *Spiller) rowLocked(now time.Time, m regions.ModelName) (regions.SpillRow, bool) {
+func (s *Spiller) rowLocked(now time.Time, m core.ModelName) (core.SpillRow, bool) {
 	if row, ok := s.directedLocked(now, m); ok {
 		return row, true
 	}
 	if row, ok := s.fallback[m]; ok {
 		return row, true
 	}
-	return s.deriveRow(m, func(leader regions.ModelName) (regions.SpillRow, bool) {
+	return s.deriveRow(m, func(leader core.ModelName) (core.SpillRow, bool) {
 		row, ok := s.fallback[leader]
 		return row, ok
 	})
 }
 
 // directedLocked returns a model's row as directors have planned it, unless that has expired.
-func (s *Spiller) directedLocked(now time.Time, m regions.ModelName) (regions.SpillRow, bool) {
+func (s *Spiller) directedLocked(now time.Time, m core.ModelName) (core.SpillRow, bool) {
 	if row, ok := s.receivedLocked(now, m); ok {
 		return row, true
 	}
-	return s.deriveRow(m, func(leader regions.ModelName) (regions.SpillRow, bool) {
+	return s.deriveRow(m, func(leader core.ModelName) (core.SpillRow, bool) {
 		row := s.rows[leader]
 		return row.SpillRow, now.Sub(row.received) < row.Lifetime
 	})
 }
 
 // receivedLocked returns the row that a director has sent for a model, unless it has expired or been withdrawn.
-func (s *Spiller) receivedLocked(now time.Time, m regions.ModelName) (regions.SpillRow, bool) {
+func (s *Spiller) receivedLocked(now time.Time, m core.ModelName) (core.SpillRow, bool) {
 	row := s.rows[m]
 	return row.SpillRow, !row.withdrawn && now.Sub(row.received) < row.Lifetime
 }
 
 // Knows reports whether any region has or recently had the model. Directors send
 // a row for every model that is not a follower, and unlike a withdrawn row, an expired one shows that the model exists.
-func (s *Spiller) Knows(m regions.ModelName) bool {
+func (s *Spiller) Knows(m core.ModelName) bool {
 	if s.followers().Knows(m) {
 		return true
 	}
@@ -249,19 +249,19 @@ func (s *Spiller) Knows(m regions.ModelName) bool {
 }
 
 // Out returns the slots that this agent holds in peer regions, per model, for requests that more local pods could serve.
-func (s *Spiller) Out() map[regions.ModelName]regions.MilliSlots {
-	return s.sum(func(x *usage) regions.MilliSlots { return x.out })
+func (s *Spiller) Out() map[core.ModelName]core.MilliSlots {
+	return s.sum(func(x *usage) core.MilliSlots { return x.out })
 }
 
 // LowOut returns the part of [Spiller.Out] that has low priority.
-func (s *Spiller) LowOut() map[regions.ModelName]regions.MilliSlots {
-	return s.sum(func(x *usage) regions.MilliSlots { return x.lowOut })
+func (s *Spiller) LowOut() map[core.ModelName]core.MilliSlots {
+	return s.sum(func(x *usage) core.MilliSlots { return x.lowOut })
 }
 
-func (s *Spiller) sum(load func(*usage) regions.MilliSlots) map[regions.ModelName]regions.MilliSlots {
+func (s *Spiller) sum(load func(*usage) core.MilliSlots) map[core.ModelName]core.MilliSlots {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	sum := map[regions.ModelName]regions.MilliSlots{}
+	sum := map[core.ModelName]core.MilliSlots{}
 	for k, x := range s.usage {
 		if load(x) > 0 {
 			sum[k.model] += load(x)
@@ -272,13 +272,13 @@ func (s *Spiller) sum(load func(*usage) regions.MilliSlots) map[regions.ModelNam
 
 // Diverted returns this agent's share of the load that directors send to other regions for lack of
 // pods here, per model. The shares of a region's agents add up to the whole.
-func (s *Spiller) Diverted(now time.Time) map[regions.ModelName]regions.MilliSlots {
+func (s *Spiller) Diverted(now time.Time) map[core.ModelName]core.MilliSlots {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := map[regions.ModelName]regions.MilliSlots{}
+	out := map[core.ModelName]core.MilliSlots{}
 	for m, row := range s.rows {
 		if row.Diverted > 0 && !row.withdrawn && now.Sub(row.received) < row.Lifetime {
-			out[m] = row.Diverted / regions.MilliSlots(max(1, s.agents))
+			out[m] = row.Diverted / core.MilliSlots(max(1, s.agents))
 		}
 	}
 	return out

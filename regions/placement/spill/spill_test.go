@@ -12,8 +12,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
@@ -27,37 +27,37 @@ var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 func at(ms int) time.Time { return epoch.Add(time.Duration(ms) * time.Millisecond) }
 
 // usAgent is the spiller of an agent of the region us.
-func usAgent(agent regions.AgentID, snapshot func() regions.Snapshot) *Spiller {
+func usAgent(agent core.AgentID, snapshot func() core.Snapshot) *Spiller {
 	return New(Options{Region: "us", Trips: noTrips, Names: noNames, Agent: agent, Snapshot: snapshot})
 }
 
 // endpointOf returns a dummy endpoint.
-func endpointOf(id regions.ID) regions.Endpoint {
-	return regions.Endpoint{Scheme: "https", Host: string(id) + ".example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
+func endpointOf(id core.RegionID) core.Endpoint {
+	return core.Endpoint{Scheme: "https", Host: string(id) + ".example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
 }
 
 // room is a target of a row, with a budget in slots.
-func room(id regions.ID, slots int) regions.SpillTarget {
-	return regions.SpillTarget{Region: id, Endpoint: endpointOf(id), Budget: regions.Slots(slots)}
+func room(id core.RegionID, slots int) core.SpillTarget {
+	return core.SpillTarget{Region: id, Endpoint: endpointOf(id), Budget: core.Slots(slots)}
 }
 
-func rowFrom(source regions.ID, m regions.ModelName, targets ...regions.SpillTarget) regions.SpillRow {
-	return regions.SpillRow{Source: source, Model: m, Targets: targets, Lifetime: director.SpillLifetime}
+func rowFrom(source core.RegionID, m core.ModelName, targets ...core.SpillTarget) core.SpillRow {
+	return core.SpillRow{Source: source, Model: m, Targets: targets, Lifetime: director.SpillLifetime}
 }
 
 // known is a snapshot of regions on a line of latitude, at their degrees of
 // longitude, each with 8 slots of llama.
-func known(places map[regions.ID]int32) func() regions.Snapshot {
-	return func() regions.Snapshot {
-		var all []regions.Report
+func known(places map[core.RegionID]int32) func() core.Snapshot {
+	return func() core.Snapshot {
+		var all []core.Report
 		for id, degrees := range places {
-			all = append(all, regions.Report{Heard: epoch, Status: &regions.Status{
-				Agent: regions.AgentID(id + "/a"), Region: id, Location: regions.Location{Lon: degrees * 1_000_000},
-				Endpoints: []regions.Endpoint{endpointOf(id)},
-				Models:    []regions.ModelStatus{{Name: "llama", Slots: regions.Slots(8), Pods: regions.PodCounts{Ready: 1}}},
+			all = append(all, core.Report{Heard: epoch, Status: &core.Status{
+				Agent: core.AgentID(id + "/a"), Region: id, Location: core.Location{Lon: degrees * 1_000_000},
+				Endpoints: []core.Endpoint{endpointOf(id)},
+				Models:    []core.ModelStatus{{Name: "llama", Slots: core.Slots(8), Pods: core.PodCounts{Ready: 1}}},
 			}})
 		}
-		return regions.NewSnapshot(all)
+		return core.NewSnapshot(all)
 	}
 }
 
@@ -65,14 +65,14 @@ func known(places map[regions.ID]int32) func() regions.Snapshot {
 func TestSpillOverTime(t *testing.T) {
 	type step struct {
 		at   int // ms
-		row  *regions.SpillRow
-		from regions.ID // lease a slot and expect this region, or "none"
-		end  regions.ID // release the oldest lease in this region
-		lost bool       // by losing it
-		part bool       // after a part of the answer
-		m    regions.ModelName
+		row  *core.SpillRow
+		from core.RegionID // lease a slot and expect this region, or "none"
+		end  core.RegionID // release the oldest lease in this region
+		lost bool          // by losing it
+		part bool          // after a part of the answer
+		m    core.ModelName
 	}
-	us := func(targets ...regions.SpillTarget) *regions.SpillRow {
+	us := func(targets ...core.SpillTarget) *core.SpillRow {
 		r := rowFrom("us", "llama", targets...)
 		return &r
 	}
@@ -80,7 +80,7 @@ func TestSpillOverTime(t *testing.T) {
 	mistral := rowFrom("us", "mistral", room("ap", 1))
 	for _, c := range []struct {
 		what  string
-		knows map[regions.ID]int32
+		knows map[core.RegionID]int32
 		steps []step
 	}{
 		{"the row's first has room, then the next, then the nearest is as good as any", nil, []step{
@@ -92,7 +92,7 @@ func TestSpillOverTime(t *testing.T) {
 			{at: 11, end: "eu"}, {at: 12, end: "eu"}, {at: 13, from: "eu"}, {at: 14, from: "eu"},
 		}},
 		{"a part of a slot is no room", nil, []step{
-			{at: 0, row: us(regions.SpillTarget{Region: "eu", Endpoint: endpointOf("eu"), Budget: 999}, room("ap", 1))},
+			{at: 0, row: us(core.SpillTarget{Region: "eu", Endpoint: endpointOf("eu"), Budget: 999}, room("ap", 1))},
 			{at: 1, from: "ap"}, {at: 2, from: "eu"},
 		}},
 		{"the newest row counts", nil, []step{
@@ -104,21 +104,21 @@ func TestSpillOverTime(t *testing.T) {
 			{at: 0, row: &other}, {at: 1, from: "none"},
 			{at: 2, row: &mistral}, {at: 3, from: "none"}, {at: 4, m: "mistral", from: "ap"},
 		}},
-		{"an empty row is an answer too", map[regions.ID]int32{"us": 0, "eu": 70}, []step{
+		{"an empty row is an answer too", map[core.RegionID]int32{"us": 0, "eu": 70}, []step{
 			{at: 0, row: us()}, {at: 1, from: "none"},
 		}},
-		{"an old row gives way to the own plan", map[regions.ID]int32{"us": 0, "eu": 70, "ap": 140}, []step{
+		{"an old row gives way to the own plan", map[core.RegionID]int32{"us": 0, "eu": 70, "ap": 140}, []step{
 			{at: 0, row: us(room("ap", 9))},
 			{at: 1, from: "ap"},
 			{at: 29_999, from: "ap"},
 			{at: 30_000, from: "eu"}, {at: 30_001, from: "eu"},
 			{at: 31_000, row: us(room("ap", 9))}, {at: 31_001, from: "ap"},
 		}},
-		{"no row ever", map[regions.ID]int32{"us": 0, "eu": 70, "ap": 140}, []step{
+		{"no row ever", map[core.RegionID]int32{"us": 0, "eu": 70, "ap": 140}, []step{
 			{at: 0, from: "eu"}, {at: 1, m: "mistral", from: "none"},
 		}},
-		{"no other region is known", map[regions.ID]int32{"us": 0}, []step{{at: 0, from: "none"}}},
-		{"this region is not known either", map[regions.ID]int32{"eu": 0}, []step{{at: 0, from: "none"}}},
+		{"no other region is known", map[core.RegionID]int32{"us": 0}, []step{{at: 0, from: "none"}}},
+		{"this region is not known either", map[core.RegionID]int32{"eu": 0}, []step{{at: 0, from: "none"}}},
 		{"a lost region is passed over for three seconds", nil, []step{
 			{at: 0, row: us(room("eu", 9), room("ap", 9))},
 			{at: 1, from: "eu"}, {at: 2, from: "eu"},
@@ -144,7 +144,7 @@ func TestSpillOverTime(t *testing.T) {
 			{at: 5, from: "none"},
 			{at: 3002, from: "eu"},
 		}},
-		{"a lost region is passed over in the own plan too", map[regions.ID]int32{"us": 0, "eu": 70, "ap": 140}, []step{
+		{"a lost region is passed over in the own plan too", map[core.RegionID]int32{"us": 0, "eu": 70, "ap": 140}, []step{
 			{at: 0, from: "eu"}, {at: 1, end: "eu", lost: true}, {at: 2, from: "ap"}, {at: 3001, from: "eu"},
 		}},
 		{"beyond all budgets, a lost region is still passed over", nil, []step{
@@ -155,18 +155,18 @@ func TestSpillOverTime(t *testing.T) {
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			s := usAgent("us/a", known(c.knows))
-			held := map[regions.ID][]place.SpillLease{}
+			held := map[core.RegionID][]place.SpillLease{}
 			for _, step := range c.steps {
 				now := at(step.at)
 				switch {
 				case step.row != nil:
 					s.Heard(now, *step.row)
 				case step.end != "":
-					end := regions.EndServed
+					end := core.EndServed
 					if step.lost {
-						end = regions.EndPodLost
+						end = core.EndPodLost
 					}
-					held[step.end][0].Done(now, regions.Outcome{End: end, SawBytes: step.part})
+					held[step.end][0].Done(now, core.Outcome{End: end, SawBytes: step.part})
 					held[step.end] = held[step.end][1:]
 				default:
 					m := step.m
@@ -174,8 +174,8 @@ func TestSpillOverTime(t *testing.T) {
 						m = "llama"
 					}
 					s.Replan(now)
-					lease, ok := s.Spill(now, regions.Request{Model: m}, true)
-					got := regions.ID("none")
+					lease, ok := s.Spill(now, core.Request{Model: m}, true)
+					got := core.RegionID("none")
 					if ok {
 						got = lease.Region()
 						held[got] = append(held[got], lease)
@@ -191,8 +191,8 @@ func TestSpillOverTime(t *testing.T) {
 			// Release every lease twice. No slot may stay counted.
 			for _, leases := range held {
 				for _, l := range leases {
-					l.Done(at(99_000), regions.Outcome{End: regions.EndServed})
-					l.Done(at(99_000), regions.Outcome{End: regions.EndPodLost})
+					l.Done(at(99_000), core.Outcome{End: core.EndServed})
+					l.Done(at(99_000), core.Outcome{End: core.EndPodLost})
 				}
 			}
 			if len(s.Out()) != 0 {
@@ -205,19 +205,19 @@ func TestSpillOverTime(t *testing.T) {
 // TestOwnPlanIsRenewed checks that fallback rows follow the snapshot while no director is
 // reachable.
 func TestOwnPlanIsRenewed(t *testing.T) {
-	places := map[regions.ID]int32{"us": 0, "eu": 70}
+	places := map[core.RegionID]int32{"us": 0, "eu": 70}
 	calls := 0
-	s := usAgent("us/a", func() regions.Snapshot { return known(places)() })
-	s.opts.Trips = func() []regions.Trip { // each plan reads them once
+	s := usAgent("us/a", func() core.Snapshot { return known(places)() })
+	s.opts.Trips = func() []core.Trip { // each plan reads them once
 		calls++
 		return nil
 	}
-	spill := func(ms int) regions.ID {
-		lease, ok := s.Spill(at(ms), regions.Request{Model: "llama"}, true)
+	spill := func(ms int) core.RegionID {
+		lease, ok := s.Spill(at(ms), core.Request{Model: "llama"}, true)
 		if !ok {
 			return "none"
 		}
-		lease.Done(at(ms), regions.Outcome{End: regions.EndServed})
+		lease.Done(at(ms), core.Outcome{End: core.EndServed})
 		return lease.Region()
 	}
 	if got := spill(0); got != "none" || calls != 0 {
@@ -254,22 +254,22 @@ func TestOwnPlanIsRenewed(t *testing.T) {
 // that any excess goes to the least overloaded.
 func TestSpillKeepsToBudgets(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		ids := []regions.ID{"ap", "br", "eu", "za"}[:rapid.IntRange(1, 4).Draw(t, "regions")]
-		budget := map[regions.ID]int{}
-		row := regions.SpillRow{Source: "us", Model: "llama", Lifetime: director.SpillLifetime}
+		ids := []core.RegionID{"ap", "br", "eu", "za"}[:rapid.IntRange(1, 4).Draw(t, "regions")]
+		budget := map[core.RegionID]int{}
+		row := core.SpillRow{Source: "us", Model: "llama", Lifetime: director.SpillLifetime}
 		for _, id := range ids {
 			budget[id] = rapid.IntRange(0, 3).Draw(t, "slots")
 			row.Targets = append(row.Targets, room(id, budget[id]))
 		}
 		s := usAgent("us/a", known(nil))
 		s.Heard(epoch, row)
-		used := map[regions.ID]int{}
+		used := map[core.RegionID]int{}
 		var held []place.SpillLease
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			if len(held) > 0 && rapid.Bool().Draw(t, "end one") {
 				i := rapid.IntRange(0, len(held)-1).Draw(t, "which")
 				used[held[i].Region()]--
-				held[i].Done(epoch, regions.Outcome{End: regions.EndServed})
+				held[i].Done(epoch, core.Outcome{End: core.EndServed})
 				held = slices.Delete(held, i, i+1)
 				continue
 			}
@@ -283,7 +283,7 @@ func TestSpillKeepsToBudgets(t *testing.T) {
 					want, least = id, over
 				}
 			}
-			lease, ok := s.Spill(epoch, regions.Request{Model: "llama"}, true)
+			lease, ok := s.Spill(epoch, core.Request{Model: "llama"}, true)
 			if !ok || lease.Region() != want {
 				t.Fatalf("got %v, want %s of %v with %v used", lease, want, budget, used)
 			}
@@ -291,7 +291,7 @@ func TestSpillKeepsToBudgets(t *testing.T) {
 			held = append(held, lease)
 		}
 		for _, l := range held {
-			l.Done(epoch, regions.Outcome{End: regions.EndServed})
+			l.Done(epoch, core.Outcome{End: core.EndServed})
 		}
 		if len(s.Out()) != 0 {
 			t.Fatalf("still in flight: %v", s.Out())
@@ -300,7 +300,7 @@ func TestSpillKeepsToBudgets(t *testing.T) {
 }
 
 func TestConcurrentSpill(t *testing.T) {
-	s := usAgent("us/a", known(map[regions.ID]int32{"us": 0, "eu": 70, "ap": 140}))
+	s := usAgent("us/a", known(map[core.RegionID]int32{"us": 0, "eu": 70, "ap": 140}))
 	s.Heard(epoch, rowFrom("us", "llama", room("eu", 2), room("ap", 2)))
 	var wg sync.WaitGroup
 	for i := range 8 {
@@ -310,12 +310,12 @@ func TestConcurrentSpill(t *testing.T) {
 				if i == 0 && k%10 == 0 {
 					s.Heard(now, rowFrom("us", "llama", room("ap", 1), room("eu", 1)))
 				}
-				if lease, ok := s.Spill(now, regions.Request{Model: "llama"}, true); ok {
-					end := regions.EndServed
+				if lease, ok := s.Spill(now, core.Request{Model: "llama"}, true); ok {
+					end := core.EndServed
 					if k%50 == i {
-						end = regions.EndPodLost
+						end = core.EndPodLost
 					}
-					lease.Done(now, regions.Outcome{End: end})
+					lease.Done(now, core.Outcome{End: end})
 				}
 			}
 		})
@@ -329,14 +329,14 @@ func TestConcurrentSpill(t *testing.T) {
 // TestBudgetSplitsEvenly checks that the agents' shares are even and add up to the budget.
 func TestBudgetSplitsEvenly(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		budget := regions.MilliSlots(rapid.Int64Range(0, 1_000_000).Draw(t, "budget"))
+		budget := core.MilliSlots(rapid.Int64Range(0, 1_000_000).Draw(t, "budget"))
 		agents, target := rapid.IntRange(2, 50).Draw(t, "agents"), rapid.IntRange(0, 16).Draw(t, "target")
-		sum, least, most := regions.MilliSlots(0), budget, regions.MilliSlots(0)
+		sum, least, most := core.MilliSlots(0), budget, core.MilliSlots(0)
 		for i := range agents {
 			part := partOf(budget, i+target, agents)
 			sum, least, most = sum+part, min(least, part), max(most, part)
 		}
-		if sum != budget/1000*1000 || most-least > regions.Slots(1) {
+		if sum != budget/1000*1000 || most-least > core.Slots(1) {
 			t.Fatalf("%d agents have %d of %d, from %d to %d", agents, sum, budget, least, most)
 		}
 	})
@@ -347,13 +347,13 @@ func TestBudgetSplitsEvenly(t *testing.T) {
 
 // TestAgentsShareARow checks that a region's live agents together stay within the budgets.
 func TestAgentsShareARow(t *testing.T) {
-	heard := map[regions.AgentID]time.Time{"us/a": epoch, "us/b": epoch, "us/c": epoch, "eu/a": epoch, "ap/a": epoch}
-	snapshot := func() regions.Snapshot {
-		var all []regions.Report
+	heard := map[core.AgentID]time.Time{"us/a": epoch, "us/b": epoch, "us/c": epoch, "eu/a": epoch, "ap/a": epoch}
+	snapshot := func() core.Snapshot {
+		var all []core.Report
 		for agent, at := range heard {
-			all = append(all, regions.Report{Heard: at, Status: &regions.Status{Agent: agent, Region: regions.ID(agent[:2])}})
+			all = append(all, core.Report{Heard: at, Status: &core.Status{Agent: agent, Region: core.RegionID(agent[:2])}})
 		}
-		return regions.NewSnapshot(all)
+		return core.NewSnapshot(all)
 	}
 	agents := []*Spiller{usAgent("us/a", snapshot), usAgent("us/b", snapshot), usAgent("us/c", snapshot)}
 	row := rowFrom("us", "llama", room("eu", 7), room("ap", 1))
@@ -361,12 +361,12 @@ func TestAgentsShareARow(t *testing.T) {
 		s.Heard(epoch, row)
 	}
 	// spent returns the leases that the agents get within budget, by region.
-	spent := func(ms int, agents ...*Spiller) map[regions.ID]int {
-		sum := map[regions.ID]int{}
+	spent := func(ms int, agents ...*Spiller) map[core.RegionID]int {
+		sum := map[core.RegionID]int{}
 		for _, s := range agents {
 			s.Divide(at(ms))
 			for {
-				l, ok := s.Spill(at(ms), regions.Request{Model: "llama"}, false)
+				l, ok := s.Spill(at(ms), core.Request{Model: "llama"}, false)
 				if !ok {
 					break
 				}
@@ -401,33 +401,33 @@ func TestAgentsShareARow(t *testing.T) {
 // again.
 func TestAFullRegionIsPassedOver(t *testing.T) {
 	s := usAgent("us/a", known(nil))
-	for _, m := range []regions.ModelName{"llama", "mistral"} {
+	for _, m := range []core.ModelName{"llama", "mistral"} {
 		s.Heard(epoch, rowFrom("us", m, room("eu", 9), room("ap", 9)))
 	}
 	for _, step := range []struct {
 		at   int
-		m    regions.ModelName
-		end  regions.End
-		want regions.ID
+		m    core.ModelName
+		end  core.End
+		want core.RegionID
 	}{
-		{0, "llama", regions.EndNotStarted, "eu"},
-		{1, "llama", regions.EndServed, "ap"},
-		{1, "mistral", regions.EndServed, "eu"},
-		{249, "llama", regions.EndServed, "ap"},
-		{250, "llama", regions.EndServed, "eu"},
+		{0, "llama", core.EndNotStarted, "eu"},
+		{1, "llama", core.EndServed, "ap"},
+		{1, "mistral", core.EndServed, "eu"},
+		{249, "llama", core.EndServed, "ap"},
+		{250, "llama", core.EndServed, "eu"},
 	} {
-		l, ok := s.Spill(at(step.at), regions.Request{Model: step.m}, false)
+		l, ok := s.Spill(at(step.at), core.Request{Model: step.m}, false)
 		if !ok || l.Region() != step.want {
 			t.Errorf("at %d ms %s goes to %v, want %s", step.at, step.m, l, step.want)
 			continue
 		}
-		l.Done(at(step.at), regions.Outcome{End: step.end})
+		l.Done(at(step.at), core.Outcome{End: step.end})
 	}
 }
 
 // TestModelStaysKnownAfterRowExpires checks that a model stays known after its row expires.
 func TestModelStaysKnownAfterRowExpires(t *testing.T) {
-	s := usAgent("us/a", known(map[regions.ID]int32{"us": 0, "eu": 70}))
+	s := usAgent("us/a", known(map[core.RegionID]int32{"us": 0, "eu": 70}))
 	if s.Knows("llama") {
 		t.Error("a model is known before any status lists it")
 	}
@@ -445,8 +445,8 @@ func TestModelStaysKnownAfterRowExpires(t *testing.T) {
 func TestSpillRespectsRegionRestriction(t *testing.T) {
 	s := usAgent("us/a", known(nil))
 	s.Heard(at(0), rowFrom("us", "llama", room("ap", 9), room("eu", 0)))
-	for only, want := range map[regions.ID]regions.ID{"eu": "eu", "sa": ""} {
-		lease, ok := s.Spill(at(1), regions.Request{Model: "llama", Only: []regions.ID{only}}, true)
+	for only, want := range map[core.RegionID]core.RegionID{"eu": "eu", "sa": ""} {
+		lease, ok := s.Spill(at(1), core.Request{Model: "llama", Only: []core.RegionID{only}}, true)
 		if ok != (want != "") || ok && lease.Region() != want {
 			t.Errorf("one that only %s may serve is sent on: %v", only, ok)
 		}
@@ -458,7 +458,7 @@ func TestConversationReturnsToItsRegion(t *testing.T) {
 	for i, step := range []struct {
 		eu, ap int // budgets
 		blocks []uint64
-		want   regions.ID
+		want   core.RegionID
 	}{
 		{0, 9, []uint64{1, 2}, "ap"},
 		{9, 9, []uint64{1, 2, 3}, "ap"}, // although eu comes first and has room again
@@ -466,11 +466,11 @@ func TestConversationReturnsToItsRegion(t *testing.T) {
 		{9, 0, []uint64{1, 2, 3, 6}, "eu"}, // a cached prefix does not override a budget
 	} {
 		s.Heard(epoch, rowFrom("us", "llama", room("eu", step.eu), room("ap", step.ap)))
-		lease, ok := s.Spill(epoch, regions.Request{Model: "llama", Prefix: step.blocks}, false)
+		lease, ok := s.Spill(epoch, core.Request{Model: "llama", Prefix: step.blocks}, false)
 		if !ok || lease.Region() != step.want {
 			t.Fatalf("step %d: got %+v, want %s", i, lease, step.want)
 		}
-		lease.Done(epoch, regions.Outcome{End: regions.EndServed})
+		lease.Done(epoch, core.Outcome{End: core.EndServed})
 	}
 }
 
@@ -478,4 +478,4 @@ var emptyTable = names.Of("")
 
 func noNames() *names.Table { return emptyTable }
 
-func noTrips() []regions.Trip { return nil }
+func noTrips() []core.Trip { return nil }

@@ -4,31 +4,31 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // scope decides which targets of a row one request may use.
 type scope struct {
-	req      *regions.Request
-	fleet    regions.Snapshot
+	req      *core.Request
+	fleet    core.Snapshot
 	permits  names.Scope
 	holders  names.Holders
 	forwards bool // no local pod can serve the request
 }
 
-func (s *Spiller) scopeOf(req *regions.Request) scope {
+func (s *Spiller) scopeOf(req *core.Request) scope {
 	permits := names.NewScope(req.Only, req.Residency, s.geographiesOf)
 	return scope{req: req, fleet: s.opts.Snapshot(), permits: permits, holders: s.opts.Names().Holders(req, permits)}
 }
 
 // targets yields the request's targets, best first, with their positions in the row. Each target that the request's
-// restrictions exclude is replaced by the next of [regions.SpillRow.Further] that they allow. A request that is
+// restrictions exclude is replaced by the next of [core.SpillRow.Further] that they allow. A request that is
 // forwarded or has low priority may use them all.
-func (c scope) targets(row *regions.SpillRow) iter.Seq2[int, regions.SpillTarget] {
-	return func(yield func(int, regions.SpillTarget) bool) {
+func (c scope) targets(row *core.SpillRow) iter.Seq2[int, core.SpillTarget] {
+	return func(yield func(int, core.SpillTarget) bool) {
 		missing := 0
-		if c.forwards || c.req.Class < regions.ClassNormal {
+		if c.forwards || c.req.Class < core.ClassNormal {
 			missing = len(row.Further)
 		}
 		for i, t := range row.Targets {
@@ -54,10 +54,10 @@ func (c scope) targets(row *regions.SpillRow) iter.Seq2[int, regions.SpillTarget
 }
 
 // allows reports whether the request's restrictions and needs allow a region.
-func (c scope) allows(id regions.ID) bool { return c.permits(id) && !c.holders.IsUnable(id) }
+func (c scope) allows(id core.RegionID) bool { return c.permits(id) && !c.holders.IsUnable(id) }
 
 // geographiesOf returns a region's geographies. One that has not reported has none.
-func (s *Spiller) geographiesOf(id regions.ID) []string {
+func (s *Spiller) geographiesOf(id core.RegionID) []string {
 	if peer := s.opts.Snapshot().Region(id); peer != nil {
 		return peer.Geographies
 	}

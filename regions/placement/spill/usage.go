@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // unseenFor and seenFor give the period whose load a spillover row (a director's spillover plan for
@@ -18,27 +18,27 @@ const (
 
 // usage tracks this agent's recent requests in flight to one region and model.
 type usage struct {
-	inFlight  regions.MilliSlots
-	uploading regions.MilliSlots // the part of inFlight that the region has not received, and so cannot report
-	counted   regions.MilliSlots // load that the latest row accounts for
-	levels    []level            // oldest first, at most one per millisecond; the first predates the averaging window
+	inFlight  core.MilliSlots
+	uploading core.MilliSlots // the part of inFlight that the region has not received, and so cannot report
+	counted   core.MilliSlots // load that the latest row accounts for
+	levels    []level         // oldest first, at most one per millisecond; the first predates the averaging window
 
-	lowInFlight      regions.MilliSlots // the part of inFlight that has low priority
-	out, lowOut      regions.MilliSlots // the parts of those that more local pods could serve
-	withResort       regions.MilliSlots // the part of inFlight that a hosted provider could serve
-	cold             regions.MilliSlots // the part of inFlight whose long prompts were new to the region
-	full, fullForLow backoff            // after refusals of a slot
-	queueFull        backoff            // after refusals of a place in the queue
+	lowInFlight      core.MilliSlots // the part of inFlight that has low priority
+	out, lowOut      core.MilliSlots // the parts of those that more local pods could serve
+	withResort       core.MilliSlots // the part of inFlight that a hosted provider could serve
+	cold             core.MilliSlots // the part of inFlight whose long prompts were new to the region
+	full, fullForLow backoff         // after refusals of a slot
+	queueFull        backoff         // after refusals of a place in the queue
 }
 
 // level is the load that the region has from a time onward.
 type level struct {
 	from time.Time
-	load regions.MilliSlots
+	load core.MilliSlots
 }
 
 // change adds by, which may be negative, to the load in flight.
-func (s *usage) change(now time.Time, by regions.MilliSlots) {
+func (s *usage) change(now time.Time, by core.MilliSlots) {
 	s.inFlight += by
 	if n := len(s.levels); n == 0 || now.Sub(s.levels[n-1].from) >= time.Millisecond {
 		s.levels = append(s.levels, level{from: now})
@@ -53,15 +53,15 @@ func (s *usage) change(now time.Time, by regions.MilliSlots) {
 // the minimum load instead would give too low a value for short requests, so this agent would
 // consider its budget spent and leave the target idle every other second.
 func (s *usage) count(now time.Time) {
-	var sum regions.MilliSlots // weighted by nanoseconds
+	var sum core.MilliSlots // weighted by nanoseconds
 	newer := unseenFor
 	for _, l := range slices.Backward(s.levels) {
 		age := min(max(now.Sub(l.from), unseenFor), unseenFor+seenFor)
-		sum += l.load * regions.MilliSlots(age-newer)
+		sum += l.load * core.MilliSlots(age-newer)
 		newer = age
 	}
-	s.counted = sum / regions.MilliSlots(seenFor)
+	s.counted = sum / core.MilliSlots(seenFor)
 }
 
 // withOneMore returns the budget that would be in use with one more request.
-func (s *usage) withOneMore() regions.MilliSlots { return s.inFlight + regions.Slots(1) - s.counted }
+func (s *usage) withOneMore() core.MilliSlots { return s.inFlight + core.Slots(1) - s.counted }

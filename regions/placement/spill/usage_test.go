@@ -4,15 +4,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 )
 
 // TestBudgetExcludesReportedLoad checks that load that a row already reflects is not charged to its
 // budget.
 func TestBudgetExcludesReportedLoad(t *testing.T) {
-	s := usAgent("us/a", func() regions.Snapshot { return regions.Snapshot{} })
-	req := regions.Request{Model: "llama"}
+	s := usAgent("us/a", func() core.Snapshot { return core.Snapshot{} })
+	req := core.Request{Model: "llama"}
 	var leases []place.SpillLease
 	spill := func(ms int) (n int) {
 		for {
@@ -36,7 +36,7 @@ func TestBudgetExcludesReportedLoad(t *testing.T) {
 	} {
 		s.Heard(at(step.ms), rowFrom("us", "llama", room("eu", step.budget)))
 		for range step.end {
-			leases[0].Done(at(step.ms), regions.Outcome{End: regions.EndServed})
+			leases[0].Done(at(step.ms), core.Outcome{End: core.EndServed})
 			leases = leases[1:]
 		}
 		if got := spill(step.ms); got != step.want {
@@ -51,9 +51,9 @@ func TestBudgetExcludesReportedLoad(t *testing.T) {
 func TestOldBurstIsNotCounted(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	var u usage
-	u.change(start, regions.Slots(100))
-	u.change(start.Add(200*time.Millisecond), -regions.Slots(100))
-	u.change(start.Add(10*time.Second), regions.Slots(1))
+	u.change(start, core.Slots(100))
+	u.change(start.Add(200*time.Millisecond), -core.Slots(100))
+	u.change(start.Add(10*time.Second), core.Slots(1))
 	u.count(start.Add(10 * time.Second))
 	if u.counted != 0 {
 		t.Errorf("%d milli-slots are counted, ten seconds after a burst", u.counted)
@@ -62,9 +62,9 @@ func TestOldBurstIsNotCounted(t *testing.T) {
 
 func TestBurstJustBeforeTheWindowIsNotCounted(t *testing.T) {
 	var u usage
-	u.change(at(0), regions.Slots(100))
-	u.change(at(100), -regions.Slots(97))
-	u.change(at(200), -regions.Slots(3))
+	u.change(at(0), core.Slots(100))
+	u.change(at(100), -core.Slots(97))
+	u.change(at(200), -core.Slots(3))
 	u.count(at(4100))
 	if u.counted != 100 {
 		t.Errorf("%d millislots are counted, want 100: three slots for a thirtieth of the window", u.counted)

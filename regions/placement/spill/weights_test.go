@@ -3,20 +3,20 @@ package spill
 import (
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestTargetsFollowARolloutOfOtherWeights(t *testing.T) {
-	source := func(region regions.ID, path string) names.Source {
+	source := func(region core.RegionID, path string) names.Source {
 		models := []listing.Model{{Name: "llama", Weights: []listing.Weights{{Path: path}}}}
 		return names.Source{Region: region, Listing: &listing.Listing{Models: models}, Described: true}
 	}
 	var table *names.Table
 	s := usAgent("us/a", known(nil))
 	s.opts.Names = func() *names.Table { return table }
-	req := regions.Request{Model: "llama"}
+	req := core.Request{Model: "llama"}
 	for _, step := range []struct {
 		path    string
 		isOther bool

@@ -3,7 +3,7 @@ package balance
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // CacheAware is the default algorithm. If no candidate has any of the prompt cached, it is [LeastConnections], and among idle
@@ -65,7 +65,7 @@ const (
 )
 
 // Select implements [Selector].
-func (CacheAware) Select(now time.Time, req regions.Request, among []Candidate) int {
+func (CacheAware) Select(now time.Time, req core.Request, among []Candidate) int {
 	switch {
 	case len(req.Prefix) == 0:
 		return LeastConnections{}.Select(now, req, among)
@@ -103,13 +103,13 @@ func emptiestLike(among []Candidate, chosen int) int {
 type placement struct {
 	promptBytes int
 	streams     bool
-	holder      *Candidate         // the least loaded of the candidates that have the most bytes cached
-	copies      int                // the candidates that have most of the shared text
-	largest     regions.MilliSlots // the highest weight
-	meanRecent  float64            // of recentPerSlot
+	holder      *Candidate      // the least loaded of the candidates that have the most bytes cached
+	copies      int             // the candidates that have most of the shared text
+	largest     core.MilliSlots // the highest weight
+	meanRecent  float64         // of recentPerSlot
 }
 
-func newPlacement(req *regions.Request, among []Candidate) placement {
+func newPlacement(req *core.Request, among []Candidate) placement {
 	p := placement{promptBytes: req.PromptBytes, streams: req.Streams, holder: &among[0]}
 	for i := range among {
 		c := &among[i]
@@ -131,14 +131,14 @@ func recentPerSlot(c *Candidate) float64 { return float64(c.RecentBytes) / float
 
 // slowness returns a pod's relative service time, which is at least 1.
 func slowness(c *Candidate) float64 {
-	return float64(max(c.Pace, regions.Whole)) / float64(regions.Whole)
+	return float64(max(c.Pace, core.Whole)) / float64(core.Whole)
 }
 
 // cost returns the time that the request and the others would lose on a candidate.
 func (p *placement) cost(c *Candidate) float64 {
 	service := float64(c.ServiceBytes)
 	reading := float64(max(1, p.promptBytes-p.holder.Cached)) * (1 + churnWeight*p.churn(c))
-	slotShare := float64(regions.Slots(1)) / float64(p.largest)
+	slotShare := float64(core.Slots(1)) / float64(p.largest)
 	crowding := service * (crowdingWeight*slotShare + float64(p.promptBytes)/halvingBytes)
 	delayed := slowness(c) * (load(c)*float64(p.largest) + laterRequests)
 

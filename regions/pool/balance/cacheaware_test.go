@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestCacheAwareIsLeastConnectionsWithNothingCached(t *testing.T) {
@@ -15,11 +15,11 @@ func TestCacheAwareIsLeastConnectionsWithNothingCached(t *testing.T) {
 		among := make([]Candidate, 4)
 		for i := range among {
 			among[i] = Candidate{
-				InFlight: number(), ModelSlots: regions.Slots(number()), Pace: regions.Permille(number()),
+				InFlight: number(), ModelSlots: core.Slots(number()), Pace: core.Permille(number()),
 				Prefill: number(), RecentBytes: number(), ServiceBytes: number(), Parallel: number(),
 			}
 		}
-		req := regions.Request{Prefix: []uint64{1}, PromptBytes: number(), Streams: rapid.Bool().Draw(t, "streams")}
+		req := core.Request{Prefix: []uint64{1}, PromptBytes: number(), Streams: rapid.Bool().Draw(t, "streams")}
 		if got, want := (CacheAware{}).Select(time.Time{}, req, among), (LeastConnections{}).Select(time.Time{}, req, among); got != want {
 			t.Fatalf("got candidate %d, want %d", got, want)
 		}
@@ -41,14 +41,14 @@ func TestTextIsCopiedWhereThatEvensOutTheUse(t *testing.T) {
 		"one document of many":               {onHolder: 500_000, onOther: 400_000, uses: 2},
 		"a common system prompt":             {onHolder: 500_000, onOther: 400_000, uses: 100, wantCopy: true},
 	} {
-		holder := Candidate{ModelSlots: regions.Slots(64), ServiceBytes: 100_000, SharedUses: c.uses}
+		holder := Candidate{ModelSlots: core.Slots(64), ServiceBytes: 100_000, SharedUses: c.uses}
 		if c.uses > 0 {
 			holder.SharedBytes = 50_000
 		}
 		other := holder
 		holder.InFlight, holder.RecentBytes, holder.Cached = 10, c.onHolder, 50_000
 		other.InFlight, other.RecentBytes, other.Prefill = 4, c.onOther, c.unread
-		req := regions.Request{Prefix: []uint64{1}, PromptBytes: 52_000}
+		req := core.Request{Prefix: []uint64{1}, PromptBytes: 52_000}
 		if copied := (CacheAware{}).Select(time.Time{}, req, []Candidate{holder, other}) == 1; copied != c.wantCopy {
 			t.Errorf("%s: copied is %t", name, copied)
 		}
@@ -56,17 +56,17 @@ func TestTextIsCopiedWhereThatEvensOutTheUse(t *testing.T) {
 }
 
 func TestNewTextGoesToTheEmptiestOfEqualIdlePods(t *testing.T) {
-	used := Candidate{ModelSlots: regions.Slots(2), RecentBytes: 50_000}
+	used := Candidate{ModelSlots: core.Slots(2), RecentBytes: 50_000}
 	for name, c := range map[string]struct {
 		empty Candidate
 		want  int
 	}{
-		"equal":   {Candidate{ModelSlots: regions.Slots(2), LastClaim: 1}, 1},
-		"busy":    {Candidate{ModelSlots: regions.Slots(2), InFlight: 1}, 0},
-		"smaller": {Candidate{ModelSlots: regions.Slots(1)}, 0},
-		"slower":  {Candidate{ModelSlots: regions.Slots(2), Pace: 2 * regions.Whole}, 0},
+		"equal":   {Candidate{ModelSlots: core.Slots(2), LastClaim: 1}, 1},
+		"busy":    {Candidate{ModelSlots: core.Slots(2), InFlight: 1}, 0},
+		"smaller": {Candidate{ModelSlots: core.Slots(1)}, 0},
+		"slower":  {Candidate{ModelSlots: core.Slots(2), Pace: 2 * core.Whole}, 0},
 	} {
-		req := regions.Request{Prefix: []uint64{1}, PromptBytes: 200}
+		req := core.Request{Prefix: []uint64{1}, PromptBytes: 200}
 		if got := (CacheAware{}).Select(time.Time{}, req, []Candidate{used, c.empty}); got != c.want {
 			t.Errorf("%s: got candidate %d, want %d", name, got, c.want)
 		}

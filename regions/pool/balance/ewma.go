@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // PeakEWMA picks two random pods and chooses the cheaper. Cost is the peak-sensitive moving average
@@ -21,7 +21,7 @@ func NewPeakEWMA(rng *rand.Rand) *PeakEWMA { return &PeakEWMA{rng} }
 const unknownCost = 1e12
 
 // Select implements [Selector].
-func (p *PeakEWMA) Select(now time.Time, _ regions.Request, among []Candidate) int {
+func (p *PeakEWMA) Select(now time.Time, _ core.Request, among []Candidate) int {
 	if len(among) == 1 {
 		return 0
 	}

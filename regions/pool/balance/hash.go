@@ -6,7 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Hash sends requests with the same key to the same pod while it has capacity.
@@ -17,17 +17,17 @@ import (
 type Hash struct {
 	// Key returns the hash of the request's affinity key. Requests without one
 	// use [LeastConnections].
-	Key func(regions.Request) (key uint64, has bool)
+	Key func(core.Request) (key uint64, has bool)
 }
 
-func clientKey(r regions.Request) (uint64, bool) {
+func clientKey(r core.Request) (uint64, bool) {
 	a := r.Client.As16() // IPv4 is mapped into IPv6
 	return xxhash.Sum64(a[:]), r.Client.IsValid()
 }
 
-func uriKey(r regions.Request) (uint64, bool) { return xxhash.Sum64String(r.URI), r.URI != "" }
+func uriKey(r core.Request) (uint64, bool) { return xxhash.Sum64String(r.URI), r.URI != "" }
 
-func affinityKey(r regions.Request) (uint64, bool) {
+func affinityKey(r core.Request) (uint64, bool) {
 	return xxhash.Sum64String(r.Affinity), r.Affinity != ""
 }
 
@@ -36,7 +36,7 @@ func affinityKey(r regions.Request) (uint64, bool) {
 const boundNum, boundDen = 5, 4
 
 // Select implements [Selector].
-func (h Hash) Select(now time.Time, req regions.Request, among []Candidate) int {
+func (h Hash) Select(now time.Time, req core.Request, among []Candidate) int {
 	key, has := h.Key(req)
 	if !has {
 		return LeastConnections{}.Select(now, req, among)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Lanes classifies the pods with the most in-flight requests per slot as hot and the others as
@@ -24,14 +24,14 @@ const hotQuantile = 0.84
 func NewLanes() *Lanes { return &Lanes{} }
 
 // Select implements [Selector].
-func (l *Lanes) Select(now time.Time, _ regions.Request, among []Candidate) int {
+func (l *Lanes) Select(now time.Time, _ core.Request, among []Candidate) int {
 	l.loads = l.loads[:0]
 	for i := range among {
 		l.loads = append(l.loads, relativeLoad(&among[i]))
 	}
 	slices.Sort(l.loads)
 	theta := l.loads[int(hotQuantile*float64(len(l.loads)-1))]
-	best, least := -1, regions.Permille(math.MaxInt32)
+	best, least := -1, core.Permille(math.MaxInt32)
 	for i := range among {
 		c := &among[i]
 		if relativeLoad(c) > theta {
@@ -53,7 +53,7 @@ func relativeLoad(c *Candidate) float64 {
 // pace returns a candidate's expected time to first byte relative to the pool.
 // A pod without samples ranks best while idle, and worst while its first
 // request is pending.
-func pace(now time.Time, c *Candidate) regions.Permille {
+func pace(now time.Time, c *Candidate) core.Permille {
 	if pace, known := c.Record.paceAt(now, c.ModelInFlight); known {
 		return pace
 	}

@@ -3,7 +3,7 @@ package balance
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // LeastConnections chooses the pod with the lowest load after adding the request. Ties go to the
@@ -21,14 +21,14 @@ import (
 type LeastConnections struct{}
 
 // Select implements [Selector].
-func (LeastConnections) Select(_ time.Time, req regions.Request, among []Candidate) int {
+func (LeastConnections) Select(_ time.Time, req core.Request, among []Candidate) int {
 	own := max(1, req.PromptBytes)
 	return cheapest(among, func(c *Candidate) float64 {
 		reading := own
 		if req.Streams {
 			reading += c.Prefill
 		}
-		return load(c) * float64(reading) * float64(max(c.Pace, regions.Whole))
+		return load(c) * float64(reading) * float64(max(c.Pace, core.Whole))
 	})
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Record is the recent times to first byte of one model on one pod, by which [Lanes] and [PeakEWMA] choose. It stores each
@@ -26,7 +26,7 @@ type Record struct {
 type cachedPace struct {
 	count, inFlight int
 	when            time.Time
-	pace            regions.Permille
+	pace            core.Permille
 	known           bool
 }
 
@@ -37,7 +37,7 @@ const cacheTTL = time.Second
 // sample is one request's time to first byte, relative to the pool's mean for
 // similar requests.
 type sample struct {
-	pace     regions.Permille
+	pace     core.Permille
 	inFlight int // other requests on the pod when this one was assigned
 	at       time.Time
 }
@@ -54,7 +54,7 @@ const (
 	// failurePace is the relative latency recorded for a failed request, so that
 	// a pod that fails immediately does not look fast. Ten times the mean ranks
 	// it behind any usable pod.
-	failurePace = 10 * regions.Whole
+	failurePace = 10 * core.Whole
 
 	// decay is the time constant of the peak EWMA, as in linkerd. A peak falls
 	// to about a third in ten seconds.
@@ -66,7 +66,7 @@ func (r *Record) Claimed() { r.pending++ }
 
 // Answered records a request's relative time to first byte. inFlight is the
 // number of other requests that were on the pod when it was assigned.
-func (r *Record) Answered(now time.Time, pace regions.Permille, inFlight int) {
+func (r *Record) Answered(now time.Time, pace core.Permille, inFlight int) {
 	r.Dropped()
 	r.add(now, pace, inFlight)
 }
@@ -89,7 +89,7 @@ func (r *Record) Dropped() { r.pending = max(0, r.pending-1) }
 // Waited returns the number of requests awaiting their first byte.
 func (r *Record) Waited() int { return r.pending }
 
-func (r *Record) add(now time.Time, pace regions.Permille, inFlight int) {
+func (r *Record) add(now time.Time, pace core.Permille, inFlight int) {
 	r.recent[r.count%recentSamples] = sample{pace, inFlight, now}
 	r.count++
 	r.observe(now, float64(pace))
@@ -121,7 +121,7 @@ const nearestSamples = 5
 
 // paceAt returns the median relative latency observed with about inFlight other
 // requests on the pod, or false without recent samples.
-func (r *Record) paceAt(now time.Time, inFlight int) (regions.Permille, bool) {
+func (r *Record) paceAt(now time.Time, inFlight int) (core.Permille, bool) {
 	if r == nil {
 		return 0, false
 	}
@@ -133,7 +133,7 @@ func (r *Record) paceAt(now time.Time, inFlight int) (regions.Permille, bool) {
 	return f.pace, f.known
 }
 
-func (r *Record) nearest(now time.Time, inFlight int) (regions.Permille, bool) {
+func (r *Record) nearest(now time.Time, inFlight int) (core.Permille, bool) {
 	var buf [recentSamples]sample
 	fresh := buf[:0]
 	for _, s := range r.recent[:min(r.count, recentSamples)] {

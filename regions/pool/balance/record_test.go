@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // epoch is where the tests' time begins.
@@ -17,12 +17,12 @@ func at(d time.Duration) time.Time { return epoch.Add(d) }
 // fleet simulates idle 8-slot pods with given relative latencies.
 type fleet struct {
 	among []Candidate
-	pace  []regions.Permille // relative latency; 0 means failure
+	pace  []core.Permille // relative latency; 0 means failure
 	got   []int
 	claim uint64
 }
 
-func newFleet(paces ...regions.Permille) *fleet {
+func newFleet(paces ...core.Permille) *fleet {
 	f := &fleet{pace: paces, got: make([]int, len(paces)), among: candidates(len(paces), 8)}
 	for i := range f.among {
 		f.among[i].Record = &Record{}
@@ -33,7 +33,7 @@ func newFleet(paces ...regions.Permille) *fleet {
 // send gives one request to a pod, which is answered at once but held if hold is
 // true.
 func (f *fleet) send(now time.Time, s Selector, hold bool) int {
-	i := s.Select(now, regions.Request{}, f.among)
+	i := s.Select(now, core.Request{}, f.among)
 	c := &f.among[i]
 	f.claim++
 	c.LastClaim = f.claim
@@ -112,7 +112,7 @@ func TestLoadCountsAtOnce(t *testing.T) {
 			f.got[i] = 0
 		}
 		for range 40 {
-			i := s.Select(at(time.Second), regions.Request{}, f.among)
+			i := s.Select(at(time.Second), core.Request{}, f.among)
 			f.among[i].InFlight++
 			f.among[i].ModelInFlight++
 			f.among[i].Record.Claimed()
@@ -139,7 +139,7 @@ func TestNewPodGetsOneRequest(t *testing.T) {
 		f.among[2].InFlight, f.among[2].ModelInFlight = 1, 1
 		got := 0
 		for range 60 {
-			if i := s.Select(at(time.Second), regions.Request{}, f.among); i == 1 {
+			if i := s.Select(at(time.Second), core.Request{}, f.among); i == 1 {
 				got++
 				f.among[1].InFlight, f.among[1].ModelInFlight = 1, 1
 				f.among[1].Record.Claimed()
@@ -157,7 +157,7 @@ func TestSlowPodGetsLessLoad(t *testing.T) {
 	all[1].Pace, all[2].Pace = 3000, 1000
 	got := [3]int{}
 	for range 49 {
-		i := LeastConnections{}.Select(epoch, regions.Request{}, all)
+		i := LeastConnections{}.Select(epoch, core.Request{}, all)
 		all[i].InFlight++
 		all[i].ModelInFlight++
 		got[i]++
@@ -175,7 +175,7 @@ func TestRandomTieBreak(t *testing.T) {
 		all[i].Draw = uint32((i + 2) % 4)
 	}
 	for name, s := range map[string]Selector{"least-connections": LeastConnections{}, "round-robin": RoundRobin{}} {
-		if got := s.Select(epoch, regions.Request{}, all); got != 2 {
+		if got := s.Select(epoch, core.Request{}, all); got != 2 {
 			t.Errorf("%s: %d, want the one that was drawn first", name, got)
 		}
 	}
@@ -188,7 +188,7 @@ func TestHashOnAffinity(t *testing.T) {
 	}
 	all, homes := candidates(8, 8), map[int]bool{}
 	for k := range 100 {
-		req := regions.Request{Affinity: fmt.Sprint("session-", k), URI: "/a"}
+		req := core.Request{Affinity: fmt.Sprint("session-", k), URI: "/a"}
 		home := s.Select(epoch, req, all)
 		req.URI = "/b"
 		if again := s.Select(at(time.Hour), req, all); again != home {
@@ -200,7 +200,7 @@ func TestHashOnAffinity(t *testing.T) {
 		t.Errorf("%d of 8 pods are used", len(homes))
 	}
 	all[3].InFlight, all[3].ModelInFlight = 7, 7
-	if got := s.Select(epoch, regions.Request{}, all); got == 3 {
+	if got := s.Select(epoch, core.Request{}, all); got == 3 {
 		t.Error("a request without affinity must go to the least loaded pod")
 	}
 }
@@ -213,7 +213,7 @@ func TestHashMovesFewKeys(t *testing.T) {
 	moved := 0
 	const keys = 4000
 	for k := range keys {
-		req := regions.Request{Affinity: fmt.Sprint(k)}
+		req := core.Request{Affinity: fmt.Sprint(k)}
 		old, now := s.Select(epoch, req, before), s.Select(epoch, req, after)
 		if old == now {
 			continue
@@ -231,7 +231,7 @@ func TestHashMovesFewKeys(t *testing.T) {
 
 func TestRecordIsAMedianOfTheRecent(t *testing.T) {
 	var r Record
-	for i, pace := range []regions.Permille{900, 1000, 1100, 9000, 1000} {
+	for i, pace := range []core.Permille{900, 1000, 1100, 9000, 1000} {
 		r.Claimed()
 		r.Answered(at(time.Duration(i)*time.Second), pace, i)
 	}
@@ -243,7 +243,7 @@ func TestRecordIsAMedianOfTheRecent(t *testing.T) {
 	}
 	for i := range 100 {
 		r.Claimed()
-		r.Answered(at(time.Minute), regions.Permille(500+10*i), i)
+		r.Answered(at(time.Minute), core.Permille(500+10*i), i)
 	}
 	if pace, _ := r.paceAt(at(time.Minute), 85); pace != 1360 {
 		t.Errorf("at 85 in flight pace %d, want that of 84 to 88", pace)
@@ -291,10 +291,10 @@ func BenchmarkSelect(b *testing.B) {
 			for i := range all {
 				all[i].Record = &Record{}
 				for n := range recentSamples {
-					all[i].Record.Answered(epoch, regions.Permille(900+13*i%200), n)
+					all[i].Record.Answered(epoch, core.Permille(900+13*i%200), n)
 				}
 			}
-			req := regions.Request{Affinity: "session-7", Client: netip.MustParseAddr("192.0.2.7"), URI: "/v2/models/llama/generate"}
+			req := core.Request{Affinity: "session-7", Client: netip.MustParseAddr("192.0.2.7"), URI: "/v2/models/llama/generate"}
 			b.ReportAllocs()
 			for b.Loop() {
 				s.Select(epoch, req, all)
@@ -310,14 +310,14 @@ func TestClientAddressHashing(t *testing.T) {
 	for last := range byte(20) {
 		plain := netip.AddrFrom4([4]byte{192, 0, 2, last})
 		mapped := netip.AddrFrom16(plain.As16())
-		if a, b := s.Select(epoch, regions.Request{Client: plain}, all), s.Select(epoch, regions.Request{Client: mapped}, all); a != b {
+		if a, b := s.Select(epoch, core.Request{Client: plain}, all), s.Select(epoch, core.Request{Client: mapped}, all); a != b {
 			t.Errorf("%v is at pod %d, and mapped at %d", plain, a, b)
 		}
 	}
 	for i := range all {
 		all[i].InFlight, all[i].ModelInFlight = i+1, i+1
 	}
-	if got := s.Select(epoch, regions.Request{}, all); got != 0 {
+	if got := s.Select(epoch, core.Request{}, all); got != 0 {
 		t.Errorf("an unknown client went to pod %d, not the least loaded", got)
 	}
 }

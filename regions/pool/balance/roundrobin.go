@@ -3,7 +3,7 @@ package balance
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // RoundRobin chooses the least recently used pod, regardless of load. This
@@ -12,7 +12,7 @@ import (
 type RoundRobin struct{}
 
 // Select implements [Selector].
-func (RoundRobin) Select(_ time.Time, _ regions.Request, among []Candidate) int {
+func (RoundRobin) Select(_ time.Time, _ core.Request, among []Candidate) int {
 	best := 0
 	for i := range among {
 		if older(&among[i], &among[best]) {
@@ -27,17 +27,17 @@ func (RoundRobin) Select(_ time.Time, _ regions.Request, among []Candidate) int 
 // pod gains credit equal to its slots, and the pod with the most is chosen and
 // loses the total gained.
 type Weighted struct {
-	credit map[regions.PodID]int64 // in milli-slots, for the previous call's candidates
-	next   map[regions.PodID]int64
+	credit map[core.PodID]int64 // in milli-slots, for the previous call's candidates
+	next   map[core.PodID]int64
 }
 
 // NewWeighted makes a selector for one pool.
 func NewWeighted() *Weighted {
-	return &Weighted{credit: map[regions.PodID]int64{}, next: map[regions.PodID]int64{}}
+	return &Weighted{credit: map[core.PodID]int64{}, next: map[core.PodID]int64{}}
 }
 
 // Select implements [Selector].
-func (w *Weighted) Select(_ time.Time, _ regions.Request, among []Candidate) int {
+func (w *Weighted) Select(_ time.Time, _ core.Request, among []Candidate) int {
 	best, total := 0, int64(0)
 	clear(w.next)
 	for i := range among {

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Selector chooses a pod for a request. It belongs to one model's pool.
@@ -20,24 +20,24 @@ type Selector interface {
 	// Select returns the index of the chosen candidate. among is not empty and
 	// all its entries are eligible. Select runs under the pool's lock, so it
 	// must be fast, and it must not retain the slice.
-	Select(now time.Time, req regions.Request, among []Candidate) int
+	Select(now time.Time, req core.Request, among []Candidate) int
 }
 
 // Candidate describes an eligible pod before the request is added to it.
 type Candidate struct {
-	Pod regions.PodID
+	Pod core.PodID
 	// InFlight counts the pod's requests across all models and agents, since
 	// they share its GPU.
 	InFlight int
 	// Slots is the pod's capacity across all models in rotation. It is reduced
 	// during slow start and is always positive.
-	Slots regions.MilliSlots
+	Slots core.MilliSlots
 	// ModelInFlight and ModelSlots cover only the requested model.
 	ModelInFlight int
-	ModelSlots    regions.MilliSlots
-	// Pace is the pod's service time relative to the pool. [regions.Whole] and
+	ModelSlots    core.MilliSlots
+	// Pace is the pod's service time relative to the pool. [core.Whole] and
 	// zero both mean typical; twice Whole means twice as slow.
-	Pace regions.Permille
+	Pace core.Permille
 	// Prefill is the number of prompt bytes that the pod has yet to read. It is the total uncached
 	// prompt size of all agents' streams that await their first token on the pod.
 	Prefill int
@@ -76,7 +76,7 @@ func older(a, b *Candidate) bool {
 }
 
 // CacheAwareName is the configuration name of [CacheAware], the only algorithm that needs
-// [regions.Request.Prefix].
+// [core.Request.Prefix].
 const CacheAwareName = "cache-aware"
 
 // choices maps configuration names to selector constructors.

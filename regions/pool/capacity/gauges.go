@@ -3,7 +3,7 @@ package capacity
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 	lastingPlateau = 3
 
 	// roomyKV is the utilization of the KV cache below which a pod without a queue is tried with more requests.
-	roomyKV regions.Permille = 850
+	roomyKV core.Permille = 850
 
 	// roomFor is how long a pod keeps the higher limit that it got for showing free memory and no queue at its limit, unless
 	// another report renews that higher limit.
@@ -37,7 +37,7 @@ const (
 type Report struct {
 	// Load has the engine's counts of running and waiting requests. Each is -1 if the engine does not report it.
 	Load
-	KV regions.Permille
+	KV core.Permille
 	// Known counts the agents' requests on the pod.
 	Known int
 }
@@ -118,7 +118,7 @@ func (e *Estimator) findRoom(now time.Time, size Size, r Report) {
 // queue at its maximum batch size or at a lasting plateau.
 func (e *Estimator) countQueue(now time.Time, r Report) {
 	load := r.Load
-	hasMemory := r.KV < regions.Whole/2
+	hasMemory := r.KV < core.Whole/2
 	if hasMemory {
 		load.Service = 0 // with memory to spare, a higher limit shows its effect at once, so it may rise sooner
 	}

@@ -3,14 +3,14 @@ package capacity
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
 	// fullKV is the KV cache utilization at which a pod is full. The remaining 10% lets running
 	// sequences grow; without that room the engine would preempt them and compute their tokens
 	// again.
-	fullKV regions.Permille = 900
+	fullKV core.Permille = 900
 
 	// sizeHalfLife is the half-life of the mean memory per sequence. It spans a few long generations,
 	// so that a burst of young, small sequences does not hide how large they will become.
@@ -59,7 +59,7 @@ type Limit struct {
 
 // Memory returns the limit after a report that running sequences use the fraction kv of the pod's KV
 // cache. The limit is those sequences plus as many average ones as fit in the free memory.
-func (l Limit) Memory(running int, kv regions.Permille, now time.Time) Limit {
+func (l Limit) Memory(running int, kv core.Permille, now time.Time) Limit {
 	if running <= 0 || kv <= 0 {
 		l.byMemory = l.fitting(0, 0)
 		return l
@@ -75,7 +75,7 @@ func (l Limit) Memory(running int, kv regions.Permille, now time.Time) Limit {
 }
 
 // fitting returns how many sequences fit in memory, or 0 if their size is unknown.
-func (l Limit) fitting(running int, kv regions.Permille) int {
+func (l Limit) fitting(running int, kv core.Permille) int {
 	if l.kv == 0 {
 		return 0
 	}

@@ -4,14 +4,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/capacity"
 )
 
 func TestLimit(t *testing.T) {
 	type report struct {
 		at, running, waiting int // at is in seconds
-		kv                   regions.Permille
+		kv                   core.Permille
 		want                 int // of at most 256 slots
 	}
 	for name, reports := range map[string][]report{

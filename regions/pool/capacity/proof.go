@@ -3,7 +3,7 @@ package capacity
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Proof is how many requests a pod is known to run at once, because the pod has shown it or because its size is stated.
@@ -133,13 +133,13 @@ const (
 
 	// provingShare is the least share of a guessed size that requests of low priority may fill. A guess is twice the proof,
 	// so this share exceeds the proof and lets the pod prove more.
-	provingShare regions.Permille = 750
+	provingShare core.Permille = 750
 )
 
 // Share returns the load at which the pod gets no more requests of low priority. If the pod's size is known, that load is the
 // fraction share of the size. While the size is unknown or due to be tested again, the load is high enough to reveal it.
-func (e *Estimator) Share(now time.Time, g Given, size Size, share regions.Permille) int {
-	part := func(whole int, share regions.Permille) int { return max(1, whole*int(share)/int(regions.Whole)) }
+func (e *Estimator) Share(now time.Time, g Given, size Size, share core.Permille) int {
+	part := func(whole int, share core.Permille) int { return max(1, whole*int(share)/int(core.Whole)) }
 	isStale := g.stated() == 0 && g.Batch == 0 && e.proof.Full && now.Sub(e.proof.confirmed) >= retestAfter
 	switch proof := e.Proof(g, size); {
 	case proof.Full && !isStale:

@@ -3,7 +3,7 @@ package verdict
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // OutlierPolicy holds the thresholds of passive health checking: slow start for new pods, ejection for errors,
@@ -15,7 +15,7 @@ type OutlierPolicy struct {
 	SlowStart time.Duration
 	// FirstShare is the fraction of slots usable when slow start begins. At least one slot is
 	// always usable.
-	FirstShare regions.Permille
+	FirstShare core.Permille
 	// Errors is the number of consecutive failures that ejects a pod. Zero
 	// disables ejection for errors.
 	Errors int

@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 )
 
@@ -27,7 +27,7 @@ const slots = 8
 
 func show(s *verdict.OutlierState) string {
 	text := s.Pod().String()
-	if s.Pod() == regions.PodWarming {
+	if s.Pod() == core.PodWarming {
 		text += fmt.Sprint(" ", s.Open(slots))
 	}
 	if s.Trial() {
@@ -234,10 +234,10 @@ func TestOpenIsBounded(t *testing.T) {
 			kind := verdict.EventKind(rapid.IntRange(int(verdict.EventTick), int(verdict.EventPardoned)).Draw(t, "kind"))
 			s = p.Step(s, verdict.Event{Kind: kind, Slots: n, Waited: rapid.Bool().Draw(t, "waited")}, now)
 			open := s.Open(n)
-			if s.Pod().Takes() != (open > 0) || open > n || s.Pod() == regions.PodReady && open != n {
+			if s.Pod().Takes() != (open > 0) || open > n || s.Pod() == core.PodReady && open != n {
 				t.Fatalf("%v with %d of %d open", s.Pod(), open, n)
 			}
-			if s.Pod() == regions.PodEjected && !s.Until().After(now) {
+			if s.Pod() == core.PodEjected && !s.Until().After(now) {
 				t.Fatalf("ejected until %v, at %v", s.Until(), now)
 			}
 		}

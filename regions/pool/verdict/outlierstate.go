@@ -3,7 +3,7 @@ package verdict
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // EventKind is the type of an [Event].
@@ -36,10 +36,10 @@ type Event struct {
 // OutlierState is the passive health state of one model on one pod. The zero value is
 // out of rotation.
 type OutlierState struct {
-	pod    regions.PodState // gone, warming, ready or ejected
-	opened int64            // slow start capacity, in millionths of a slot
-	at     time.Time        // time of the last update
-	waited bool             // a request has been awaiting its first byte since the last update
+	pod    core.PodState // gone, warming, ready or ejected
+	opened int64         // slow start capacity, in millionths of a slot
+	at     time.Time     // time of the last update
+	waited bool          // a request has been awaiting its first byte since the last update
 
 	errors    int // consecutive failures
 	refusals  int // consecutive EventRefused events; reset by EventAnswered
@@ -54,7 +54,7 @@ const slot = 1_000_000
 
 // Pod returns the state according to request results: gone, warming, ready or
 // ejected.
-func (s *OutlierState) Pod() regions.PodState { return s.pod }
+func (s *OutlierState) Pod() core.PodState { return s.pod }
 
 // Trial reports whether the pod is on trial: it was readmitted after an ejection and has not
 // completed a request since.
@@ -66,9 +66,9 @@ func (s *OutlierState) Until() time.Time { return s.until }
 // Open returns how many of the pod's slots are currently usable.
 func (s *OutlierState) Open(slots int) int {
 	switch s.pod {
-	case regions.PodReady:
+	case core.PodReady:
 		return slots
-	case regions.PodWarming:
+	case core.PodWarming:
 		return max(1, min(int(s.opened/slot), slots))
 	default:
 		return 0
@@ -99,12 +99,12 @@ func (p OutlierPolicy) Step(s OutlierState, e Event, now time.Time) OutlierState
 	case EventDown:
 		s = OutlierState{at: now} // a pod that returns is a new process
 	case EventKnown:
-		if s.pod == regions.PodGone {
-			s = OutlierState{pod: regions.PodReady, at: now, waited: e.Waited}
+		if s.pod == core.PodGone {
+			s = OutlierState{pod: core.PodReady, at: now, waited: e.Waited}
 		}
 	case EventUp:
-		if s.pod == regions.PodGone || s.pod == regions.PodReady {
-			s = OutlierState{pod: regions.PodWarming, opened: p.initialCapacity(e.Slots), at: now, waited: e.Waited}
+		if s.pod == core.PodGone || s.pod == core.PodReady {
+			s = OutlierState{pod: core.PodWarming, opened: p.initialCapacity(e.Slots), at: now, waited: e.Waited}
 		}
 	case EventAnswered:
 		s.opened += slot
@@ -120,12 +120,12 @@ func (p OutlierPolicy) Step(s OutlierState, e Event, now time.Time) OutlierState
 	case EventEjected:
 		s = p.eject(s, now)
 	case EventPardoned:
-		if s.pod == regions.PodEjected {
+		if s.pod == core.PodEjected {
 			s = s.readmit(now)
 		}
 	}
-	if s.pod == regions.PodWarming && s.opened >= int64(e.Slots)*slot {
-		s.pod = regions.PodReady
+	if s.pod == core.PodWarming && s.opened >= int64(e.Slots)*slot {
+		s.pod = core.PodReady
 	}
 	return s
 }
@@ -136,7 +136,7 @@ func (p OutlierPolicy) initialCapacity(slots int) int64 {
 	if p.SlowStart <= 0 {
 		return int64(slots) * slot
 	}
-	return max(slot, int64(slots)*slot*int64(p.FirstShare)/int64(regions.Whole))
+	return max(slot, int64(slots)*slot*int64(p.FirstShare)/int64(core.Whole))
 }
 
 // passTime ends an expired ejection or advances slow start.
@@ -147,9 +147,9 @@ func (p OutlierPolicy) passTime(s OutlierState, slots int, now time.Time) Outlie
 	}
 	s.at = s.at.Add(passed)
 	switch {
-	case s.pod == regions.PodEjected && !now.Before(s.until):
+	case s.pod == core.PodEjected && !now.Before(s.until):
 		return s.readmit(now)
-	case s.pod != regions.PodWarming || s.waited:
+	case s.pod != core.PodWarming || s.waited:
 	case passed >= p.SlowStart:
 		s.opened = int64(slots) * slot
 	default:
@@ -161,7 +161,7 @@ func (p OutlierPolicy) passTime(s OutlierState, slots int, now time.Time) Outlie
 
 // readmit returns an ejected pod to rotation with one slot.
 func (s OutlierState) readmit(now time.Time) OutlierState {
-	s.pod, s.opened, s.trial, s.errors, s.refusals, s.until, s.at = regions.PodWarming, slot, true, 0, 0, now, now
+	s.pod, s.opened, s.trial, s.errors, s.refusals, s.until, s.at = core.PodWarming, slot, true, 0, 0, now, now
 	return s
 }
 
@@ -174,7 +174,7 @@ func (p OutlierPolicy) eject(s OutlierState, now time.Time) OutlierState {
 		s.ejections = max(0, s.ejections-int(now.Sub(s.until)/p.Forget))
 	}
 	s.ejections++
-	s.pod, s.opened, s.trial, s.errors, s.refusals = regions.PodEjected, 0, false, 0, 0
+	s.pod, s.opened, s.trial, s.errors, s.refusals = core.PodEjected, 0, false, 0, 0
 	s.until = now.Add(p.hold(s.ejections))
 	return s
 }

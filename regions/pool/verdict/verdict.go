@@ -8,7 +8,7 @@ package verdict
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Kind is the condition of a pod.
@@ -31,8 +31,8 @@ func (k Kind) String() string {
 // Verdict is the judgement of one model on one pod.
 type Verdict struct {
 	Kind Kind
-	// State says whether the pod is in rotation; see [regions.PodState.Takes].
-	State regions.PodState
+	// State says whether the pod is in rotation; see [core.PodState.Takes].
+	State core.PodState
 	// Fenced keeps a pod that is in rotation from getting requests that another pod could serve.
 	Fenced bool
 	// Why is the reason. It is empty if nothing is amiss.
@@ -102,7 +102,7 @@ type Evidence struct {
 	Delivering bool
 	// Requests is the state that the outcomes of requests have earned: ready, warming, or ejected for the reason in
 	// Ejection. It is gone from when the checks find the pod down until they pass again.
-	Requests regions.PodState
+	Requests core.PodState
 	Ejection string
 	// Stalled means that the pod has accepted work and produces nothing, not even for a canary. AllStalled means
 	// that so have the model's other pods in rotation.
@@ -122,20 +122,20 @@ func (e *Evidence) Responsive() bool { return ofChecks(e).Kind == Serving }
 // outcomes of requests, then progress, then load.
 func Of(e *Evidence) Verdict {
 	if e.Removed {
-		return out(Paused, regions.PodDraining, "removed by discovery")
+		return out(Paused, core.PodDraining, "removed by discovery")
 	}
 	checked := ofChecks(e)
 	switch {
-	case e.Terminating && checked.State != regions.PodGone:
-		return out(Paused, regions.PodDraining, "terminating")
+	case e.Terminating && checked.State != core.PodGone:
+		return out(Paused, core.PodDraining, "terminating")
 	case checked.Kind != Serving:
 		return checked
-	case e.Requests == regions.PodEjected:
-		return out(Failing, regions.PodEjected, e.Ejection)
+	case e.Requests == core.PodEjected:
+		return out(Failing, core.PodEjected, e.Ejection)
 	case e.Stalled:
 		return ofStall(e)
 	case e.StandsBy && checked.State.Takes():
-		checked.State, checked.Why = regions.PodWarming, "not ready in Kubernetes: it gets only the requests that the ready pods cannot take"
+		checked.State, checked.Why = core.PodWarming, "not ready in Kubernetes: it gets only the requests that the ready pods cannot take"
 	}
 	switch {
 	case e.RefusesIdle:
@@ -168,31 +168,31 @@ func ofChecks(e *Evidence) Verdict {
 	case Passing:
 		return Verdict{Kind: Serving, State: e.Requests}
 	case Unanswered:
-		if e.Delivering && e.Requests != regions.PodGone {
+		if e.Delivering && e.Requests != core.PodGone {
 			return Verdict{Kind: Serving, State: e.Requests, Why: "busy: health checks time out, but it delivers tokens"}
 		}
-		return out(Paused, regions.PodGone, "health checks time out, and it delivers nothing")
+		return out(Paused, core.PodGone, "health checks time out, and it delivers nothing")
 	case Suspended:
 		if e.Delivering {
-			return out(Paused, regions.PodDraining, "the engine accepts no work, and is finishing its requests")
+			return out(Paused, core.PodDraining, "the engine accepts no work, and is finishing its requests")
 		}
-		return out(Paused, regions.PodGone, "the engine is asleep, paused, starting or draining")
+		return out(Paused, core.PodGone, "the engine is asleep, paused, starting or draining")
 	case Closing:
-		return out(Paused, regions.PodDraining, "new connections are closed without a response: draining or dead")
+		return out(Paused, core.PodDraining, "new connections are closed without a response: draining or dead")
 	case NotReady:
-		return out(Dead, regions.PodGone, "the engine or the model is not ready")
+		return out(Dead, core.PodGone, "the engine or the model is not ready")
 	case Refused:
-		return out(Dead, regions.PodGone, "connection refused")
+		return out(Dead, core.PodGone, "connection refused")
 	case LosingRequests:
-		return out(Failing, regions.PodEjected, "requests lose their connections")
+		return out(Failing, core.PodEjected, "requests lose their connections")
 	case FailingCanary:
-		return out(Failing, regions.PodGone, "canaries fail: it reports ready, but does not generate")
+		return out(Failing, core.PodGone, "canaries fail: it reports ready, but does not generate")
 	default:
-		return out(Paused, regions.PodGone, "no health check has passed yet")
+		return out(Paused, core.PodGone, "no health check has passed yet")
 	}
 }
 
 // out returns the verdict on a pod that is out of rotation.
-func out(kind Kind, state regions.PodState, why string) Verdict {
+func out(kind Kind, state core.PodState, why string) Verdict {
 	return Verdict{Kind: kind, State: state, Why: why}
 }

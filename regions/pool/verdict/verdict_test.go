@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestOf(t *testing.T) {
 	const (
-		ready, warming, ejected = regions.PodReady, regions.PodWarming, regions.PodEjected
-		draining, gone          = regions.PodDraining, regions.PodGone
+		ready, warming, ejected = core.PodReady, core.PodWarming, core.PodEjected
+		draining, gone          = core.PodDraining, core.PodGone
 	)
 	for name, c := range map[string]struct {
 		evidence Evidence
@@ -70,7 +70,7 @@ func TestDelivering(t *testing.T) {
 }
 
 func TestUntroubledAgreesWithOf(t *testing.T) {
-	for _, requests := range []regions.PodState{regions.PodGone, regions.PodWarming, regions.PodReady, regions.PodEjected} {
+	for _, requests := range []core.PodState{core.PodGone, core.PodWarming, core.PodReady, core.PodEjected} {
 		for finding := range FailingCanary + 1 {
 			for flags := range 1 << 6 {
 				set := func(bit int) bool { return flags>>bit&1 == 1 }

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/formats/keepalive"
+	"github.com/rhumb-lb/rhumb/internal/formats/resumeoffer"
+	"github.com/rhumb-lb/rhumb/internal/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/formats/keepalive"
-	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
-	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 

@@ -3,7 +3,7 @@ package answer
 import (
 	"io"
 
-	"github.com/rhumb-lb/rhumb/regions/transport/spool"
+	"github.com/rhumb-lb/rhumb/internal/transport/spool"
 )
 
 // expansion reads an outline's text with the original values in the place of their placeholders.

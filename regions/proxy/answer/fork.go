@@ -3,7 +3,7 @@ package answer
 import (
 	"bytes"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/sse"
+	"github.com/rhumb-lb/rhumb/internal/formats/sse"
 )
 
 // Fork returns an Answer that goes on from the same point with another pod, or nil for [Calls]. The two may then be used

@@ -7,8 +7,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/jsontext"
-	"github.com/rhumb-lb/rhumb/regions/transport/spool"
+	"github.com/rhumb-lb/rhumb/internal/formats/jsontext"
+	"github.com/rhumb-lb/rhumb/internal/transport/spool"
 )
 
 const (

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/formats/keepalive"
+	"github.com/rhumb-lb/rhumb/internal/formats/ollama"
+	"github.com/rhumb-lb/rhumb/internal/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/engines/ollama"
-	"github.com/rhumb-lb/rhumb/regions/formats/keepalive"
-	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/rhumb-lb/rhumb/regions/transport/spool"
+	"github.com/rhumb-lb/rhumb/internal/transport/spool"
 )
 
 func TestAnnouncedLargeBodyLeavesMemoryEarly(t *testing.T) {

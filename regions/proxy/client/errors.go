@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
-	"github.com/rhumb-lb/rhumb/regions/transport/spool"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/transport/spool"
 )
 
 // sizeError is [ErrTooLarge] with the limit in bytes.

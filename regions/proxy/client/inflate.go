@@ -9,9 +9,9 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
-	"github.com/rhumb-lb/rhumb/regions/transport/rpc"
-	"github.com/rhumb-lb/rhumb/regions/transport/spool"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
+	"github.com/rhumb-lb/rhumb/internal/transport/rpc"
+	"github.com/rhumb-lb/rhumb/internal/transport/spool"
 )
 
 // Inflate returns the gRPC messages of body uncompressed, and removes

@@ -4,7 +4,7 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/rhumb-lb/rhumb/regions/transport/spool"
+	"github.com/rhumb-lb/rhumb/internal/transport/spool"
 )
 
 // Replace gives r a new whole body with the content that write produces, as if [Read] had received it.

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/transport/deadlines"
-	"github.com/rhumb-lb/rhumb/regions/transport/sock"
+	"github.com/rhumb-lb/rhumb/internal/transport/deadlines"
+	"github.com/rhumb-lb/rhumb/internal/transport/sock"
 )
 
 // writeStep is the number of bytes that a client must accept to restart the

@@ -10,14 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestCallsDialLabeledAddressesUnchanged(t *testing.T) {
 	for _, address := range []string{"192.0.2.1:8001", "[2001:db8::1]:8001", "[fe80::1%eth0]:8001"} {
 		plain := netip.MustParseAddrPort(address)
-		labeled := regions.LabelPod(regions.Pod{GRPC: plain, Host: "GPU.test", Path: "/a:b/c"}).GRPC
-		if labeled == plain || regions.PlainAddr(labeled) != plain {
+		labeled := core.LabelPod(core.Pod{GRPC: plain, Host: "GPU.test", Path: "/a:b/c"}).GRPC
+		if labeled == plain || core.PlainAddr(labeled) != plain {
 			t.Errorf("%s is labeled as %s", plain, labeled)
 		}
 		dial := func(_ context.Context, _, addr string) (net.Conn, error) { return nil, errors.New(addr) }

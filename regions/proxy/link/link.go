@@ -15,10 +15,10 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/transport/grpcunary"
+	"github.com/rhumb-lb/rhumb/internal/transport/http1"
+	"github.com/rhumb-lb/rhumb/internal/transport/sock"
 	"github.com/rhumb-lb/rhumb/regions/tenants/outage"
-	"github.com/rhumb-lb/rhumb/regions/transport/grpcunary"
-	"github.com/rhumb-lb/rhumb/regions/transport/http1"
-	"github.com/rhumb-lb/rhumb/regions/transport/sock"
 )
 
 const (

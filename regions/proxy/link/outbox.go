@@ -9,7 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/rhumb-lb/rhumb/regions/transport/sock"
+	"github.com/rhumb-lb/rhumb/internal/transport/sock"
 )
 
 // This file lets uploads share an HTTP/2 connection with running streams. A connection of their own would cost them two

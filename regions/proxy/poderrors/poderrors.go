@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/overload"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -25,7 +25,7 @@ const (
 
 // Attempt is one request on one pod.
 type Attempt struct {
-	regions.Seat
+	core.Seat
 	By     sender.ID
 	Ended  time.Time
 	Result Result
@@ -36,7 +36,7 @@ type Attempt struct {
 type Pods struct {
 	any     atomic.Bool
 	mu      sync.Mutex
-	watched map[regions.Seat]*history
+	watched map[core.Seat]*history
 }
 
 // Any reports whether a pod is being watched. If not, [Pods.Add] ignores served requests.
@@ -59,10 +59,10 @@ func (p *Pods) Add(a Attempt) {
 	}
 }
 
-func (p *Pods) watchLocked(now time.Time, at regions.Seat) *history {
+func (p *Pods) watchLocked(now time.Time, at core.Seat) *history {
 	p.expireLocked(now)
 	if p.watched == nil {
-		p.watched = map[regions.Seat]*history{}
+		p.watched = map[core.Seat]*history{}
 	}
 	p.watched[at] = new(history)
 	p.any.Store(true)
@@ -70,7 +70,7 @@ func (p *Pods) watchLocked(now time.Time, at regions.Seat) *history {
 }
 
 func (p *Pods) expireLocked(now time.Time) {
-	maps.DeleteFunc(p.watched, func(_ regions.Seat, h *history) bool { return periodOf(now) >= h.lastFailure+keptPeriods })
+	maps.DeleteFunc(p.watched, func(_ core.Seat, h *history) bool { return periodOf(now) >= h.lastFailure+keptPeriods })
 	p.any.Store(len(p.watched) > 0)
 }
 

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/sse"
+	"github.com/rhumb-lb/rhumb/internal/formats/sse"
 )
 
 // A stream of the Messages or Responses API is a series of blocks, each of which is opened, extended by deltas and

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/formats/resumeoffer"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
-	"github.com/rhumb-lb/rhumb/regions/formats/resumeoffer"
 )
 
 // RefusalError reports that a stream cannot be resumed.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/sse"
+	"github.com/rhumb-lb/rhumb/internal/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/sse"
+	"github.com/rhumb-lb/rhumb/internal/formats/sse"
 )
 
 // ErrAnswer is returned if the response that a [Gathering] assembles from events exceeds

@@ -3,7 +3,7 @@ package resume
 import (
 	"bytes"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/sse"
+	"github.com/rhumb-lb/rhumb/internal/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/tenants/meter"
 )
 

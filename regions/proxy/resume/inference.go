@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/proxy/tensors"
 )
 

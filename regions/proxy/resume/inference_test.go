@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rhumb-lb/rhumb/internal/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/jsontext"
+	"github.com/rhumb-lb/rhumb/internal/formats/jsontext"
 )
 
 // maxMembers is how many keys a JSON object may have. Typical requests and

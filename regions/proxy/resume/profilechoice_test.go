@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/engines/modelconfig"
 )
 
@@ -23,7 +23,7 @@ func TestChooseProfile(t *testing.T) {
 		trtllm    = "text_input max_tokens stream"
 		vllm      = "text_input stream sampling_parameters exclude_input_in_output"
 	)
-	configs := map[regions.ModelName]string{
+	configs := map[core.ModelName]string{
 		"tensorrt_llm": modelConfig("input_ids", decoupled+`,"backend":"tensorrtllm","parameters":{"exclude_input_in_output":{"string_value":"True"}}`),
 		"ensemble":     modelConfig(trtllm+asks, steps),
 		"old-ensemble": modelConfig(trtllm, steps),
@@ -54,7 +54,7 @@ func TestChooseProfile(t *testing.T) {
 	} {
 		var formats []modelconfig.Format
 		for name := range strings.FieldsSeq(c.pods) {
-			l, err := modelconfig.Resolve(regions.ModelName(name), func(m regions.ModelName) ([]byte, error) { return []byte(configs[m]), nil })
+			l, err := modelconfig.Resolve(core.ModelName(name), func(m core.ModelName) ([]byte, error) { return []byte(configs[m]), nil })
 			if err != nil {
 				t.Fatal(err)
 			}

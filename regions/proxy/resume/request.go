@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/jsontext"
+	"github.com/rhumb-lb/rhumb/internal/formats/jsontext"
 )
 
 // maxStops is the maximum number of stop strings in a resumable request, and maxStop the maximum

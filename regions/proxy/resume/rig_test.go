@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/formats/sse"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
 )
 

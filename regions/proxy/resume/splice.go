@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/sse"
+	"github.com/rhumb-lb/rhumb/internal/formats/sse"
 )
 
 // A continuation's reasoning and text go into the blocks that the client already has. Engines differ in how they open

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -17,7 +17,7 @@ const forgetAfter = 10 * time.Minute
 
 // Request is a request on a pod.
 type Request struct {
-	regions.Seat
+	core.Seat
 	By    sender.ID
 	Begun time.Time
 }
@@ -25,7 +25,7 @@ type Request struct {
 // Pool is the pool of a request that has failed.
 type Pool interface {
 	// HasOther reports whether any pod but the given ones could have taken the request.
-	HasOther(than []regions.PodID) bool
+	HasOther(than []core.PodID) bool
 	// Eject asks for the ejection of the request's pod, and reports whether that took place. senders is the number of clients
 	// that got errors from the pod, and errors is the total. contrasts counts the errors that followed a success on another pod.
 	Eject(now time.Time, senders, errors, contrasts int) bool
@@ -36,7 +36,7 @@ type Pods struct {
 	any atomic.Bool
 
 	mu     sync.Mutex
-	models map[regions.ModelName]map[regions.PodID]*suspicion
+	models map[core.ModelName]map[core.PodID]*suspicion
 	swept  time.Time
 }
 
@@ -67,7 +67,7 @@ func (p *Pods) Served(now time.Time, r Request) {
 
 // Erred records an error that the pod or the request may have caused.
 func (p *Pods) Erred(now time.Time, r Request, pool Pool) {
-	if !pool.HasOther([]regions.PodID{r.Pod}) {
+	if !pool.HasOther([]core.PodID{r.Pod}) {
 		return // the client has chosen the pod, or there is no peer to compare with
 	}
 	p.mu.Lock()
@@ -92,12 +92,12 @@ func (p *Pods) Erred(now time.Time, r Request, pool Pool) {
 }
 
 // suspectLocked returns a pod's suspicion, which it creates if needed.
-func (p *Pods) suspectLocked(now time.Time, at regions.Seat) *suspicion {
+func (p *Pods) suspectLocked(now time.Time, at core.Seat) *suspicion {
 	if p.models == nil {
-		p.models = map[regions.ModelName]map[regions.PodID]*suspicion{}
+		p.models = map[core.ModelName]map[core.PodID]*suspicion{}
 	}
 	if p.models[at.Model] == nil {
-		p.models[at.Model] = map[regions.PodID]*suspicion{}
+		p.models[at.Model] = map[core.PodID]*suspicion{}
 	}
 	if p.models[at.Model][at.Pod] == nil {
 		p.models[at.Model][at.Pod] = &suspicion{first: now, jitter: *rand.NewPCG(uint64(now.UnixNano()), 0)}
@@ -113,7 +113,7 @@ func (p *Pods) sweepLocked(now time.Time) {
 	}
 	p.swept = now
 	for model, suspects := range p.models {
-		maps.DeleteFunc(suspects, func(_ regions.PodID, s *suspicion) bool { return now.Sub(s.latest) > forgetAfter })
+		maps.DeleteFunc(suspects, func(_ core.PodID, s *suspicion) bool { return now.Sub(s.latest) > forgetAfter })
 		if len(suspects) == 0 {
 			delete(p.models, model)
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/tenants/sender"
 )
 
@@ -15,17 +15,17 @@ import (
 type rotation struct {
 	Pods
 	now     time.Time
-	taking  []regions.PodID // the one used last is at the end
-	ejected []regions.PodID
+	taking  []core.PodID // the one used last is at the end
+	ejected []core.PodID
 	failed  int
 }
 
-func newRotation(pods ...regions.PodID) *rotation {
+func newRotation(pods ...core.PodID) *rotation {
 	return &rotation{now: time.Unix(1e9, 0), taking: pods}
 }
 
-func (p *rotation) HasOther(than []regions.PodID) bool {
-	return slices.ContainsFunc(p.taking, func(pod regions.PodID) bool { return !slices.Contains(than, pod) })
+func (p *rotation) HasOther(than []core.PodID) bool {
+	return slices.ContainsFunc(p.taking, func(pod core.PodID) bool { return !slices.Contains(than, pod) })
 }
 
 func (p *rotation) Eject(time.Time, int, int, int) bool {
@@ -34,7 +34,7 @@ func (p *rotation) Eject(time.Time, int, int, int) bool {
 	return true
 }
 
-func (p *rotation) send(by sender.ID, fails func(regions.PodID) bool) {
+func (p *rotation) send(by sender.ID, fails func(core.PodID) bool) {
 	r := Request{By: by, Begun: p.now}
 	for range p.taking {
 		r.Pod = p.taking[0]
@@ -52,17 +52,17 @@ func (p *rotation) send(by sender.ID, fails func(regions.PodID) bool) {
 
 func TestBrokenPodsAreEjected(t *testing.T) {
 	for name, c := range map[string]struct {
-		healthy, broken            []regions.PodID
+		healthy, broken            []core.PodID
 		senders, badOneIn, mayFail int
 	}{
-		"one of two":       {[]regions.PodID{"a"}, []regions.PodID{"x"}, 1, 1e9, 7},
-		"two of four":      {[]regions.PodID{"a", "b"}, []regions.PodID{"x", "y"}, 1, 1e9, 18},
-		"many senders":     {[]regions.PodID{"a"}, []regions.PodID{"x"}, 500, 1e9, 9},
-		"among bad inputs": {[]regions.PodID{"a"}, []regions.PodID{"x"}, 1, 10, 100 + 20},
+		"one of two":       {[]core.PodID{"a"}, []core.PodID{"x"}, 1, 1e9, 7},
+		"two of four":      {[]core.PodID{"a", "b"}, []core.PodID{"x", "y"}, 1, 1e9, 18},
+		"many senders":     {[]core.PodID{"a"}, []core.PodID{"x"}, 500, 1e9, 9},
+		"among bad inputs": {[]core.PodID{"a"}, []core.PodID{"x"}, 1, 10, 100 + 20},
 	} {
 		p := newRotation(slices.Concat(c.broken, c.healthy)...)
 		for i := 1; i <= 1000; i++ {
-			p.send(sender.ID(1+i%c.senders), func(pod regions.PodID) bool { return i%c.badOneIn == 0 || slices.Contains(c.broken, pod) })
+			p.send(sender.ID(1+i%c.senders), func(pod core.PodID) bool { return i%c.badOneIn == 0 || slices.Contains(c.broken, pod) })
 		}
 		if slices.Sort(p.ejected); !slices.Equal(p.ejected, c.broken) || p.failed > c.mayFail {
 			t.Errorf("%s: ejected %v, and %d failed", name, p.ejected, p.failed)
@@ -83,9 +83,9 @@ func TestBadInputsEjectNoPod(t *testing.T) {
 	}
 	for name, isBad := range inputs {
 		for pods := 2; pods <= 4; pods++ {
-			p := newRotation([]regions.PodID{"a", "b", "c", "d"}[:pods]...)
+			p := newRotation([]core.PodID{"a", "b", "c", "d"}[:pods]...)
 			for i := range 2000 {
-				p.send(1, func(regions.PodID) bool { return isBad(i) })
+				p.send(1, func(core.PodID) bool { return isBad(i) })
 			}
 			if p.ejected != nil {
 				t.Errorf("%s, %d pods: ejected %v", name, pods, p.ejected)
@@ -96,9 +96,9 @@ func TestBadInputsEjectNoPod(t *testing.T) {
 
 func TestWhoSkipsASuspectAndForHowLong(t *testing.T) {
 	p := newRotation("x", "a")
-	p.send(1, func(regions.PodID) bool { return true })
+	p.send(1, func(core.PodID) bool { return true })
 	skips := func(by sender.ID, after time.Duration) bool {
-		return p.Skips(Request{Seat: regions.Seat{Pod: "x"}, By: by, Begun: p.now.Add(after)})
+		return p.Skips(Request{Seat: core.Seat{Pod: "x"}, By: by, Begun: p.now.Add(after)})
 	}
 	if got := []bool{skips(2, 0), skips(1, 2*skipFor), skips(1, 0), skips(1, 0)}; !slices.Equal(got, []bool{false, false, true, false}) {
 		t.Errorf("another sender, much later, at once, and again: %v", got)
@@ -110,7 +110,7 @@ func TestWhoSkipsASuspectAndForHowLong(t *testing.T) {
 
 func TestErrorsOnTheOnlyPossiblePodDoNotCount(t *testing.T) {
 	p := newRotation("x")
-	if p.send(1, func(regions.PodID) bool { return true }); p.Any() {
+	if p.send(1, func(core.PodID) bool { return true }); p.Any() {
 		t.Error("the pod is suspected")
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/jsontext"
+	"github.com/rhumb-lb/rhumb/internal/formats/jsontext"
 )
 
 // This file splits JSON into its parts without copying them. encoding/json would validate and copy a prompt again at

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Account is a request's record while the request runs. The gateway passes it to the proxy in the
@@ -30,14 +30,14 @@ type Account struct {
 	// are not added to Record.
 	Progress func(Progress)
 	// SetPrompt, if not nil, makes req describe the prompt of a later message on a gRPC stream. Any goroutine may use it.
-	SetPrompt func(req *regions.Request, message []byte)
+	SetPrompt func(req *core.Request, message []byte)
 
 	cache atomic.Value // holds a Cache once a response is relayed; see cache.go
 
 	// Permit, if not nil, is the right by which the request was accepted. Any goroutine may use it.
 	Permit Permit
 	// Quota, if not nil, must be reserved before the request starts.
-	Quota regions.Quota
+	Quota core.Quota
 	// Recall, if not nil, is called now and then, on another goroutine, while the request waits without any output. If it returns
 	// true, the proxy refuses the request, so that the caller can send it to another model.
 	Recall func() bool
@@ -47,7 +47,7 @@ type Account struct {
 	IsCheck bool
 
 	// ArrivedFor and FailedFor are the models under which the proxy has counted the request's arrival and its failure, if any.
-	ArrivedFor, FailedFor regions.ModelName
+	ArrivedFor, FailedFor core.ModelName
 
 	// Declined means that a request from another region was returned there unstarted, which is no failure.
 	Declined bool

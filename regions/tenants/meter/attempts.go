@@ -3,7 +3,7 @@ package meter
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // maxAttempts bounds the attempts that an account keeps. A full pod may be asked again many times.
@@ -15,7 +15,7 @@ type Attempt struct {
 	// Start counts from the request's arrival. FirstOutput, which is 0 if there was none, and Took count from Start.
 	Start, FirstOutput, Took time.Duration
 	Status                   int16 // 0 if no response began
-	End                      regions.End
+	End                      core.End
 	Spilled, Hosted          bool
 	Moved                    bool   // the stream left a pod that was about to stop
 	AfterGap                 bool   // the attempts before this one were dropped

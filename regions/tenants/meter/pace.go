@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -25,14 +25,14 @@ const (
 // concurrent use, and the zero value is ready to use.
 type Paces struct {
 	mu      sync.Mutex
-	byModel map[regions.ModelName]*pace
+	byModel map[core.ModelName]*pace
 }
 
 // pace holds sums over recent requests.
 type pace struct{ tokens, seconds float64 }
 
 // Observe records that a pod has generated a choice with the given output in the given time.
-func (p *Paces) Observe(model regions.ModelName, output int64, took time.Duration) {
+func (p *Paces) Observe(model core.ModelName, output int64, took time.Duration) {
 	if output < minPaceTokens || took <= 0 {
 		return
 	}
@@ -42,7 +42,7 @@ func (p *Paces) Observe(model regions.ModelName, output int64, took time.Duratio
 	sums := p.byModel[model]
 	if sums == nil {
 		if p.byModel == nil {
-			p.byModel = map[regions.ModelName]*pace{}
+			p.byModel = map[core.ModelName]*pace{}
 		}
 		sums = new(pace)
 		p.byModel[model] = sums
@@ -53,7 +53,7 @@ func (p *Paces) Observe(model regions.ModelName, output int64, took time.Duratio
 
 // Output estimates the tokens of one choice that a model generates in the given time. low and high are equal
 // once the model's pace has been measured.
-func (p *Paces) Output(model regions.ModelName, took time.Duration) (low, high int64) {
+func (p *Paces) Output(model core.ModelName, took time.Duration) (low, high int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	sums := p.byModel[model]
@@ -65,8 +65,8 @@ func (p *Paces) Output(model regions.ModelName, took time.Duration) (low, high i
 }
 
 // Forget frees the measurements of removed models.
-func (p *Paces) Forget(isRemoved func(regions.ModelName) bool) {
+func (p *Paces) Forget(isRemoved func(core.ModelName) bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.byModel, func(m regions.ModelName, _ *pace) bool { return isRemoved(m) })
+	maps.DeleteFunc(p.byModel, func(m core.ModelName, _ *pace) bool { return isRemoved(m) })
 }

@@ -3,7 +3,7 @@ package meter
 import (
 	"cmp"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/jsontext"
+	"github.com/rhumb-lb/rhumb/internal/formats/jsontext"
 )
 
 // maxCount is the largest token count that is believed. It keeps sums far from overflow.

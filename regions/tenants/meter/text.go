@@ -5,7 +5,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions/formats/jsontext"
+	"github.com/rhumb-lb/rhumb/internal/formats/jsontext"
 )
 
 // attachmentBytes is the size at which an attachment counts in an estimate. It corresponds to 1,024

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/transport/sock"
+	"github.com/rhumb-lb/rhumb/internal/transport/sock"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func connectedPair(t *testing.T) (client, server net.Conn) {
@@ -84,7 +84,7 @@ func TestUnacknowledgedOnASocketThatDropsPackets(t *testing.T) {
 	if _, err := io.WriteString(server, "token"); err != nil {
 		t.Fatal(err)
 	}
-	regionstest.Eventually(t, time.Minute, func() bool { return Unacknowledged(server) > 0 }, "the silence is noticed")
+	rhumbtest.Eventually(t, time.Minute, func() bool { return Unacknowledged(server) > 0 }, "the silence is noticed")
 	_ = server.Close()
 	if got := Unacknowledged(server); got != 0 {
 		t.Errorf("got %s for a closed connection", got)

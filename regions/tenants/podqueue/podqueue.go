@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -78,11 +78,11 @@ func (h *History) Width(now time.Time) int {
 }
 
 // ReportedWidth returns how many requests an engine says that it runs at once while it holds r, or 0 if it does not say.
-func ReportedWidth(f *regions.Facts, r Request) int {
+func ReportedWidth(f *core.Facts, r Request) int {
 	switch isCurrent := f.At.After(r.Sent) && r.Ended.Sub(f.At) <= reportLasts; {
 	case isCurrent && f.Waiting > 0 && f.Active > 0:
 		return f.Active
-	case f.Source == regions.SlotsReported:
+	case f.Source == core.SlotsReported:
 		return f.Slots
 	default:
 		return 0

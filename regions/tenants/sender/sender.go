@@ -7,7 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // ID is a hash of a sender's identity.
@@ -18,10 +18,10 @@ const Agent ID = 0
 
 // Of returns the ID of a request's API key, or else of the region that forwarded it, or else of the client's network.
 // A key is thus one sender through however many regions it comes.
-func Of(req *regions.Request) ID {
+func Of(req *core.Request) ID {
 	if name := cmp.Or(req.Key, string(req.From)); name != "" {
 		return ID(xxhash.Sum64String(name) | 1)
 	}
-	network := regions.Unit(req.Client).Addr().As16()
+	network := core.Unit(req.Client).Addr().As16()
 	return ID(xxhash.Sum64(network[:]) | 1)
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -210,7 +210,7 @@ func TestOpenOutlastsAnUnreadableDisk(t *testing.T) {
 func TestHungDiskBlocksNeitherAddNorClose(t *testing.T) {
 	f, err := Open(options(t.TempDir()))
 	must(t, err)
-	regionstest.HangWrites(t, &f.disk, f.totalsPath()+".new")
+	rhumbtest.HangWrites(t, &f.disk, f.totalsPath()+".new")
 	for range 10 { // enough for a rotation, which saves the totals
 		f.Add(&record)
 	}

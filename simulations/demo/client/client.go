@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
@@ -21,7 +21,7 @@ import (
 type Home struct {
 	Name    string
 	Addr    netip.Addr
-	Nearest regions.ID
+	Nearest core.RegionID
 }
 
 // Homes lists client locations on three continents.
@@ -55,10 +55,10 @@ const queryTimeout = 2 * time.Second
 
 // Ask resolves name at a director, passing the client's location in EDNS Client Subnet,
 // and returns the region. The answer must contain exactly one gateway address.
-func (c *Client) Ask(ctx context.Context, director int, tcp bool, name string, from Home) (regions.ID, error) {
+func (c *Client) Ask(ctx context.Context, director int, tcp bool, name string, from Home) (core.RegionID, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	reply, err := dnstest.Ask(ctx, dnstest.Query{Server: c.layout.DNS(director), TCP: tcp, Name: name, Subnet: regions.Unit(from.Addr)})
+	reply, err := dnstest.Ask(ctx, dnstest.Query{Server: c.layout.DNS(director), TCP: tcp, Name: name, Subnet: core.Unit(from.Addr)})
 	if err != nil {
 		return "", err
 	}
@@ -90,7 +90,7 @@ func (c *Client) Refer(ctx context.Context, director int, from Home) (status int
 
 // Redirected returns the region to which a director redirects the client. Any response
 // other than a 307 to a gateway is an error.
-func (c *Client) Redirected(ctx context.Context, director int, from Home) (regions.ID, error) {
+func (c *Client) Redirected(ctx context.Context, director int, from Home) (core.RegionID, error) {
 	status, head, err := c.Refer(ctx, director, from)
 	if err != nil {
 		return "", err
@@ -103,7 +103,7 @@ func (c *Client) Redirected(ctx context.Context, director int, from Home) (regio
 }
 
 // regionFromURL returns the region whose gateway a URL points to.
-func (c *Client) regionFromURL(location string) (regions.ID, error) {
+func (c *Client) regionFromURL(location string) (core.RegionID, error) {
 	to, err := url.Parse(location)
 	if err != nil {
 		return "", err

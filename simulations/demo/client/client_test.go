@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -21,28 +21,28 @@ func TestWaitForFailover(t *testing.T) {
 	broken := errors.New("SERVFAIL")
 	for _, tt := range []struct {
 		name    string
-		answers []regions.ID
+		answers []core.RegionID
 		err     error
 		after   time.Duration
 		want    string // error substring; empty for success
 	}{
-		{"at once", []regions.ID{Heir}, nil, 0, ""},
-		{"later", []regions.ID{Victim, Victim, Heir}, nil, 2 * PollEvery, ""},
-		{"back once", []regions.ID{Heir, Heir, Victim, Heir}, nil, 3 * PollEvery, ""},
-		{"never", []regions.ID{Victim}, nil, 0, "still routing to"},
-		{"to a third region", []regions.ID{Victim, "ap-northeast"}, nil, 0, "failed over to ap-northeast"},
-		{"no answer", []regions.ID{Victim, ""}, broken, 0, "SERVFAIL"},
+		{"at once", []core.RegionID{Heir}, nil, 0, ""},
+		{"later", []core.RegionID{Victim, Victim, Heir}, nil, 2 * PollEvery, ""},
+		{"back once", []core.RegionID{Heir, Heir, Victim, Heir}, nil, 3 * PollEvery, ""},
+		{"never", []core.RegionID{Victim}, nil, 0, "still routing to"},
+		{"to a third region", []core.RegionID{Victim, "ap-northeast"}, nil, 0, "failed over to ap-northeast"},
+		{"no answer", []core.RegionID{Victim, ""}, broken, 0, "SERVFAIL"},
 	} {
 		virtualtime.Test(t, func(t *testing.T) {
 			left := tt.answers
-			after, err := waitForFailover(t.Context(), time.Now(), func(context.Context) (regions.ID, error) {
+			after, err := waitForFailover(t.Context(), time.Now(), func(context.Context) (core.RegionID, error) {
 				id := left[0]
 				left = left[min(1, len(left)-1):]
 				if id == "" {
 					return "", tt.err
 				}
 				return id, nil
-			}, []regions.ID{Heir})
+			}, []core.RegionID{Heir})
 			if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) || after != tt.after {
 				t.Errorf("%s: %v, %v, want %v, %q", tt.name, after, err, tt.after, tt.want)
 			}
@@ -54,8 +54,8 @@ func TestWaitForVictim(t *testing.T) {
 	virtualtime.Test(t, func(t *testing.T) {
 		recovers := time.Now().Add(Patience + time.Second)
 		lookups := []lookup{
-			{"ns1", func(context.Context) (regions.ID, error) { return Victim, nil }},
-			{"ns2", func(context.Context) (regions.ID, error) {
+			{"ns1", func(context.Context) (core.RegionID, error) { return Victim, nil }},
+			{"ns2", func(context.Context) (core.RegionID, error) {
 				if time.Now().Before(recovers) {
 					return Heir, nil
 				}

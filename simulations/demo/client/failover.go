@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
@@ -36,7 +36,7 @@ type Measurement struct {
 // lookup is one way to find a client's region: by DNS or by redirect, at one director.
 type lookup struct {
 	by      string
-	resolve func(context.Context) (regions.ID, error)
+	resolve func(context.Context) (core.RegionID, error)
 }
 
 func (c *Client) lookups() []lookup {
@@ -44,10 +44,10 @@ func (c *Client) lookups() []lookup {
 	for d := range layout.Directors {
 		name := layout.DirectorName(d)
 		out = append(out,
-			lookup{name + " DNS", func(ctx context.Context) (regions.ID, error) {
+			lookup{name + " DNS", func(ctx context.Context) (core.RegionID, error) {
 				return c.Ask(ctx, d, false, layout.Zone, Homes[0])
 			}},
-			lookup{name + " redirect", func(ctx context.Context) (regions.ID, error) { return c.Redirected(ctx, d, Homes[0]) }})
+			lookup{name + " redirect", func(ctx context.Context) (core.RegionID, error) { return c.Redirected(ctx, d, Homes[0]) }})
 	}
 	return out
 }
@@ -59,7 +59,7 @@ func (c *Client) lookups() []lookup {
 // It polls directors directly, so it measures failure detection alone ("rhumb demo
 // --failover"). For the impact on clients, which includes DNS caching and spillover, see
 // FailoverTimes in package stage ("rhumb drill failover").
-func (c *Client) Failover(ctx context.Context, inject func() error, fallbacks ...regions.ID) ([]Measurement, error) {
+func (c *Client) Failover(ctx context.Context, inject func() error, fallbacks ...core.RegionID) ([]Measurement, error) {
 	lookups := c.lookups()
 	if err := waitForVictim(ctx, lookups); err != nil {
 		return nil, fmt.Errorf("before the fault: %w", err)
@@ -103,7 +103,7 @@ func waitForVictim(ctx context.Context, lookups []lookup) error {
 // waitForFailover polls until stablePolls consecutive answers avoid Victim. It returns the time of
 // the first of those answers, relative to at. A failed lookup or an unexpected region is an error,
 // because directors must keep answering during a failover.
-func waitForFailover(ctx context.Context, at time.Time, resolve func(context.Context) (regions.ID, error), fallbacks []regions.ID) (time.Duration, error) {
+func waitForFailover(ctx context.Context, at time.Time, resolve func(context.Context) (core.RegionID, error), fallbacks []core.RegionID) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
 	var first time.Time

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 
@@ -57,7 +57,7 @@ func (q Question) request(ctx context.Context, base string) (*http.Request, erro
 
 // Generation summarizes a response as the client received it.
 type Generation struct {
-	Region regions.ID // the region that served the request
+	Region core.RegionID // the region that served the request
 	Events int
 }
 
@@ -78,7 +78,7 @@ func (c *Client) Generate(ctx context.Context, base string, q Question, onFirst 
 		return g, err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	g.Region = regions.ID(resp.Header.Get(proxy.RegionHeader))
+	g.Region = core.RegionID(resp.Header.Get(proxy.RegionHeader))
 	if resp.StatusCode != http.StatusOK {
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
 		return g, fmt.Errorf("request rejected: %s: %s", resp.Status, text)

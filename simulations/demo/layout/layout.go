@@ -10,7 +10,7 @@ import (
 	"net"
 	"net/netip"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Zone is the demo's DNS zone. The .test domain is never delegated (RFC 6761).
@@ -38,16 +38,16 @@ const PodsPerRegion = 3
 
 // Place is one of the demo's regions.
 type Place struct {
-	ID     regions.ID
-	At     regions.Location
+	ID     core.RegionID
+	At     core.Location
 	Models []string
 }
 
 // Places lists the demo's regions in subnet order.
 var Places = []Place{
-	{"us-east", regions.Location{Lat: 38_940_000, Lon: -77_450_000}, []string{"llama", "mistral"}},
-	{"eu-west", regions.Location{Lat: 53_350_000, Lon: -6_260_000}, []string{"llama", "mistral"}},
-	{"ap-northeast", regions.Location{Lat: 35_680_000, Lon: 139_690_000}, []string{"llama"}},
+	{"us-east", core.Location{Lat: 38_940_000, Lon: -77_450_000}, []string{"llama", "mistral"}},
+	{"eu-west", core.Location{Lat: 53_350_000, Lon: -6_260_000}, []string{"llama", "mistral"}},
+	{"ap-northeast", core.Location{Lat: 35_680_000, Lon: 139_690_000}, []string{"llama"}},
 }
 
 // Layout determines a cluster's addresses. Net is a loopback /16. Port is the gateway
@@ -129,7 +129,7 @@ func (l Layout) PodMetrics(region, pod int) netip.AddrPort {
 }
 
 // RegionAt returns the region whose gateway has the given address.
-func (l Layout) RegionAt(addr netip.Addr) (regions.ID, error) {
+func (l Layout) RegionAt(addr netip.Addr) (core.RegionID, error) {
 	for r, p := range Places {
 		if l.Gateway(r).Addr() == addr {
 			return p.ID, nil
@@ -207,4 +207,4 @@ func tryBind(ctx context.Context, at netip.AddrPort, networks ...string) (err er
 func DirectorName(director int) string { return fmt.Sprintf("ns%d", director+1) }
 
 // PodName returns the name of a region's pod, indexed from 0.
-func PodName(region regions.ID, pod int) string { return fmt.Sprintf("%s-%d", region, pod) }
+func PodName(region core.RegionID, pod int) string { return fmt.Sprintf("%s-%d", region, pod) }

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 	"github.com/rhumb-lb/rhumb/simulations/demo/process"
@@ -113,7 +113,7 @@ func (w *World) Welcome(out io.Writer) {
 		printf("  pid %-8d %s %s", p.PID(), filepath.Base(p.Bin), strings.Join(p.Args, " "))
 	}
 	printf("\nQuery as a client in London, then kill -9 or kill -STOP a process and query again:")
-	printf("  dig @%s -p %d %s A +subnet=%s +short", l.DNS(0).Addr(), l.DNS(0).Port(), layout.Zone, regions.Unit(client.Homes[0].Addr))
+	printf("  dig @%s -p %d %s A +subnet=%s +short", l.DNS(0).Addr(), l.DNS(0).Port(), layout.Zone, core.Unit(client.Homes[0].Addr))
 	printf("  curl -s http://%s/api/v1/regions", l.Admin(0))
 	printf("%s", cluster.OperatorCommands(l.Admin(0), w.opts.Dir))
 	printf("\nA process that exits is restarted after %v. Press Ctrl-C to stop the demo.", restartDelay)

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
@@ -138,7 +138,7 @@ func fakeCheckout(t *testing.T, at layout.Layout) string {
 	t.Helper()
 	root := t.TempDir()
 	example := filepath.Join(root, "deploy", "example")
-	makefile := fmt.Sprintf("build:\n\tmkdir bin && ln -s %q bin/rhumb\n", regionstest.Binary(t))
+	makefile := fmt.Sprintf("build:\n\tmkdir bin && ln -s %q bin/rhumb\n", rhumbtest.Binary(t))
 	if err := errors.Join(
 		os.MkdirAll(example, 0o700),
 		(&World{opts: Options{Dir: example, Layout: at}}).writeConfigs(),

@@ -5,18 +5,18 @@ import (
 	"errors"
 	"syscall"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 )
 
 // regionProcesses returns a region's agent and pods.
-func (w *World) regionProcesses(id regions.ID) []*process.Process {
+func (w *World) regionProcesses(id core.RegionID) []*process.Process {
 	r := regionIndex(id)
 	return append([]*process.Process{w.agents[r]}, w.pods[r]...)
 }
 
 // Kill sends SIGKILL to a region's agent and pods.
-func (w *World) Kill(id regions.ID) error {
+func (w *World) Kill(id core.RegionID) error {
 	var errs []error
 	for _, p := range w.regionProcesses(id) {
 		errs = append(errs, p.Kill())
@@ -26,7 +26,7 @@ func (w *World) Kill(id regions.ID) error {
 
 // Freeze sends SIGSTOP to a region's agent and pods. The kernel still accepts
 // connections, but nothing responds.
-func (w *World) Freeze(id regions.ID) error {
+func (w *World) Freeze(id core.RegionID) error {
 	var errs []error
 	for _, p := range w.regionProcesses(id) {
 		_, err := p.Signal(syscall.SIGSTOP, false)

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 	"github.com/rhumb-lb/rhumb/simulations/demo/process"
@@ -29,7 +29,7 @@ var kills = flag.Int("kills", 5, "number of times TestKills kills a director")
 func TestKills(t *testing.T) {
 	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
-	w, err := newAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
+	w, err := newAnywhere(t.Context(), Options{Bin: rhumbtest.Binary(t), Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

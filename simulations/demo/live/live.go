@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/deploy/example"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 	"github.com/rhumb-lb/rhumb/simulations/demo/process"
@@ -152,6 +152,6 @@ func (w *World) End(ctx context.Context) error {
 }
 
 // regionIndex returns the index of a region in layout.Places.
-func regionIndex(id regions.ID) int {
+func regionIndex(id core.RegionID) int {
 	return slices.IndexFunc(layout.Places, func(p layout.Place) bool { return p.ID == id })
 }

@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestMain(m *testing.M) {
@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 func TestTour(t *testing.T) {
 	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
-	w, err := newAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir(), noHoldDown: true})
+	w, err := newAnywhere(t.Context(), Options{Bin: rhumbtest.Binary(t), Dir: t.TempDir(), noHoldDown: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestTour(t *testing.T) {
 func TestUnexpectedExit(t *testing.T) {
 	slowtest.SkipShort(t, "it runs a fleet in real time")
 	t.Parallel()
-	w, err := newAnywhere(t.Context(), Options{Bin: regionstest.Binary(t), Dir: t.TempDir()})
+	w, err := newAnywhere(t.Context(), Options{Bin: rhumbtest.Binary(t), Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 	"github.com/rhumb-lb/rhumb/simulations/internal/jsonapi"
 	"github.com/rhumb-lb/rhumb/simulations/internal/tour"
@@ -43,7 +43,7 @@ func (w *World) checkDirector(ctx context.Context, d int) error {
 		return fmt.Errorf("the director sees %d regions, want %d", len(have), len(layout.Places))
 	}
 	for _, s := range have {
-		if s.State != "ready" || len(s.Models) != len(layout.Places[regionIndex(regions.ID(s.ID))].Models) {
+		if s.State != "ready" || len(s.Models) != len(layout.Places[regionIndex(core.RegionID(s.ID))].Models) {
 			return fmt.Errorf("region %s is %s with %d models, want ready with all of its models",
 				s.ID, s.State, len(s.Models))
 		}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 	"github.com/rhumb-lb/rhumb/simulations/internal/tour"
@@ -228,7 +228,7 @@ func (w *World) restartWithoutState(ctx context.Context) (string, error) {
 	err := client.Until(polling, func() error {
 		short, cancel := context.WithTimeout(polling, 200*time.Millisecond)
 		defer cancel()
-		reply, err := dnstest.Ask(short, dnstest.Query{Server: w.opts.Layout.DNS(1), Name: "mistral." + layout.Zone, Subnet: regions.Unit(client.Homes[0].Addr)})
+		reply, err := dnstest.Ask(short, dnstest.Query{Server: w.opts.Layout.DNS(1), Name: "mistral." + layout.Zone, Subnet: core.Unit(client.Homes[0].Addr)})
 		switch {
 		case err != nil:
 			unready++

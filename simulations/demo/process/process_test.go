@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // start runs a shell script and waits for its first output. An unexpected exit fails the test.
@@ -24,7 +24,7 @@ func start(t *testing.T, script string) *Process {
 	}
 	must(t, p.Start())
 	t.Cleanup(func() { _ = p.Kill() })
-	regionstest.Eventually(t, time.Minute, func() bool { return p.LastWords() != "" }, "the script's first output")
+	rhumbtest.Eventually(t, time.Minute, func() bool { return p.LastWords() != "" }, "the script's first output")
 	return p
 }
 
@@ -38,7 +38,7 @@ func must(t *testing.T, err error) {
 // waitState waits until a process is in one of the given proc(5) states. X matches a reaped process.
 func waitState(t *testing.T, pid int, states string) {
 	t.Helper()
-	regionstest.Eventually(t, time.Minute, func() bool {
+	rhumbtest.Eventually(t, time.Minute, func() bool {
 		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		_, state, found := strings.Cut(string(stat), ") ")
 		if !found {
@@ -60,7 +60,7 @@ func TestKillAndRestart(t *testing.T) {
 		t.Errorf("second Kill = %v with PID %d, want ErrNotRunning and 0", err, p.PID())
 	}
 	must(t, p.Start())
-	regionstest.Eventually(t, time.Minute, func() bool { return p.LastWords() == "up\nup" }, "both runs in the log")
+	rhumbtest.Eventually(t, time.Minute, func() bool { return p.LastWords() == "up\nup" }, "both runs in the log")
 }
 
 func TestSignalsReachChildren(t *testing.T) {

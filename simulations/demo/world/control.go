@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 	"github.com/rhumb-lb/rhumb/simulations/internal/jsonapi"
 )
@@ -27,8 +27,8 @@ type Order struct {
 	Region string `json:"region,omitempty"`
 	Pod    int    `json:"pod,omitempty"`
 	// Delay and Loss apply to all gossip links. Only "weather" uses them.
-	Delay time.Duration    `json:"delay,omitempty"` // ns
-	Loss  regions.Permille `json:"loss,omitempty"`
+	Delay time.Duration `json:"delay,omitempty"` // ns
+	Loss  core.Permille `json:"loss,omitempty"`
 }
 
 // Do executes a command.

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 	"github.com/rhumb-lb/rhumb/simulations/internal/background"
@@ -103,10 +103,10 @@ func (w *World) Welcome(out io.Writer) {
 	}
 	printf("\nQuery as a client in London, Tokyo and California:")
 	for _, h := range client.Homes {
-		printf("  dig @%s -p %d %s A +subnet=%s +short", l.DNS(0).Addr(), l.DNS(0).Port(), layout.Zone, regions.Unit(h.Addr))
+		printf("  dig @%s -p %d %s A +subnet=%s +short", l.DNS(0).Addr(), l.DNS(0).Port(), layout.Zone, core.Unit(h.Addr))
 	}
 	printf("Explain the routing decision:")
-	printf("  dig @%s -p %d _why.%s TXT +subnet=%s +short", l.DNS(1).Addr(), l.DNS(1).Port(), layout.Zone, regions.Unit(client.Homes[0].Addr))
+	printf("  dig @%s -p %d _why.%s TXT +subnet=%s +short", l.DNS(1).Addr(), l.DNS(1).Port(), layout.Zone, core.Unit(client.Homes[0].Addr))
 	printf("Stream a completion from the nearest region:")
 	printf(`  curl -sN -L -H 'X-Forwarded-For: %s' http://%s/v2/models/llama/generate_stream -d '{"text_input":"hi","parameters":{"stream":true,"max_tokens":8}}'`, client.Homes[0].Addr, l.Redirect(0))
 	printf("Look into pods and requests:")

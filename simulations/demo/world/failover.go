@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 )
 
@@ -52,7 +52,7 @@ func (x scenario) measure(ctx context.Context, w *World) ([]client.Measurement, 
 	}
 	c := client.New(w.opts.Layout)
 	defer c.Close()
-	fallbacks := []regions.ID{client.Heir}
+	fallbacks := []core.RegionID{client.Heir}
 	if x.lossy {
 		// Once members have measured the added delay, all regions are equally far apart, so
 		// either remaining region is a valid fallback.

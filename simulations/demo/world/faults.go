@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/sockets"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Crash crashes one pod of a region, counting from 0.
@@ -59,8 +59,8 @@ func (w *World) Drain(region string, on bool) error {
 }
 
 // Weather sets the delay and packet loss of all gossip links.
-func (w *World) Weather(delay time.Duration, loss regions.Permille) error {
-	if delay < 0 || delay > time.Second || loss < 0 || loss > regions.Whole {
+func (w *World) Weather(delay time.Duration, loss core.Permille) error {
+	if delay < 0 || delay > time.Second || loss < 0 || loss > core.Whole {
 		return errors.New("delay must be 0s to 1s and loss must be 0 to 1000 permille")
 	}
 	w.impairment.Store(&sockets.Impairment{Delay: delay, Loss: loss})

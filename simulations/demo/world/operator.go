@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 )
 
@@ -43,7 +43,7 @@ func (w *World) overrideDrain(ctx context.Context, region string, on bool) error
 	if err := api.Call(ctx, http.MethodGet, url, nil, &active); err != nil {
 		return fmt.Errorf("read the overrides: %w", err)
 	}
-	o, _ := active.Answer(override.Override{Do: override.Drain, Region: regions.ID(region), Lifts: !on, Owner: cluster.Operator}, time.Now())
+	o, _ := active.Answer(override.Override{Do: override.Drain, Region: core.RegionID(region), Lifts: !on, Owner: cluster.Operator}, time.Now())
 	if on {
 		o.Reason, o.Expires = "demo", o.At.Time().Add(certLifetime)
 	} else if o.Seen == 0 {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 	"github.com/rhumb-lb/rhumb/simulations/internal/tour"
 )
@@ -29,7 +29,7 @@ func (w *World) checkReady() error {
 				return fmt.Errorf("%s does not see %s as %s", layout.DirectorName(d), p.ID, director.Ready)
 			}
 			for _, m := range p.Models {
-				if !servesModel(t, regions.ModelName(m), p.ID) {
+				if !servesModel(t, core.ModelName(m), p.ID) {
 					return fmt.Errorf("%s sees no serving pod in %s for model %s", layout.DirectorName(d), p.ID, m)
 				}
 			}
@@ -38,7 +38,7 @@ func (w *World) checkReady() error {
 	return nil
 }
 
-func servesModel(t *director.Table, m regions.ModelName, id regions.ID) bool {
+func servesModel(t *director.Table, m core.ModelName, id core.RegionID) bool {
 	s := t.Services[m]
 	i := slices.IndexFunc(t.Regions, func(p director.Place) bool { return p.ID == id })
 	return i >= 0 && s != nil && s.Supply[i].Tier == director.Fit

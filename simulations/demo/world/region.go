@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
@@ -72,9 +72,9 @@ type site struct {
 // errShutDown is returned for commands that arrive after shutdown.
 var errShutDown = errors.New("the demo has shut down; start a new one")
 
-func (s *site) endpoint() regions.Endpoint {
+func (s *site) endpoint() core.Endpoint {
 	at := s.where.Gateway(s.index)
-	return regions.Endpoint{Scheme: "http", Host: at.Addr().String(), Port: at.Port(), Addrs: []netip.Addr{at.Addr()}}
+	return core.Endpoint{Scheme: "http", Host: at.Addr().String(), Port: at.Port(), Addrs: []netip.Addr{at.Addr()}}
 }
 
 // makePods creates the region's pods without starting them.
@@ -143,18 +143,18 @@ func (s *site) start(ctx context.Context) error {
 func (s *site) options() agent.Options {
 	o := agent.DefaultOptions()
 	o.Region, o.Location = s.ID, s.At
-	o.Endpoints = []regions.Endpoint{s.endpoint()}
-	var pods []regions.Pod
+	o.Endpoints = []core.Endpoint{s.endpoint()}
+	var pods []core.Pod
 	for k := range layout.PodsPerRegion {
-		p := regions.Pod{ID: regions.PodID(layout.PodName(s.ID, k)), HTTP: s.where.PodHTTP(s.index, k), Metrics: s.where.PodMetrics(s.index, k),
+		p := core.Pod{ID: core.PodID(layout.PodName(s.ID, k)), HTTP: s.where.PodHTTP(s.index, k), Metrics: s.where.PodMetrics(s.index, k),
 			GRPC: s.where.PodGRPC(s.index, k), OpenAI: s.where.PodOpenAI(s.index, k)}
 		for _, m := range s.Models {
-			p.Models = append(p.Models, regions.PodModel{Name: regions.ModelName(m), Slots: podSlots})
+			p.Models = append(p.Models, core.PodModel{Name: core.ModelName(m), Slots: podSlots})
 		}
 		pods = append(pods, p)
 	}
 	for _, m := range s.Models {
-		o.Models = append(o.Models, agent.Model{Name: regions.ModelName(m), Route: proxy.Route{Profile: resumeProfile(m)}})
+		o.Models = append(o.Models, agent.Model{Name: core.ModelName(m), Route: proxy.Route{Profile: resumeProfile(m)}})
 	}
 	source, err := discovery.NewStatic(pods)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"net/http/httptrace"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 	"github.com/rhumb-lb/rhumb/simulations/internal/tour"
@@ -123,7 +123,7 @@ func checkIdle(s *site) error {
 func (t *smokeTest) checkPartialModel(ctx context.Context) (string, error) {
 	// Tokyo's own region does not serve mistral. Of the other two, eu-west (Dublin) is nearer by
 	// great-circle distance, but us-east (Ashburn) is nearer by cable and should be chosen.
-	tokyo, want := client.Homes[1], regions.ID("us-east")
+	tokyo, want := client.Homes[1], core.RegionID("us-east")
 	if err := t.check.DNS(ctx, "mistral."+layout.Zone, tokyo, want); err != nil {
 		return "", err
 	}

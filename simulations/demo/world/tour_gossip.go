@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/director/node"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
@@ -18,8 +18,8 @@ import (
 // The delay and packet loss added to gossip links. They model a badly degraded intercontinental
 // path.
 const (
-	lossyDelay                     = 100 * time.Millisecond
-	lossyDropRate regions.Permille = 100
+	lossyDelay                  = 100 * time.Millisecond
+	lossyDropRate core.Permille = 100
 )
 
 // lossyDuration is how long gossip stays impaired: eight times the age at which a status becomes
@@ -36,7 +36,7 @@ const minObservedLoss = 20
 // ones from the gaps between them. A status is missed if it is lost, or delayed until the director
 // has fetched a newer one by probing the agent.
 type statusCounter struct {
-	lastSent         map[regions.ID]time.Time
+	lastSent         map[core.RegionID]time.Time
 	received, missed int
 	oldest           time.Duration
 }
@@ -50,7 +50,7 @@ func (b *statusCounter) read(n *node.Node) {
 		b.lastSent[r.ID] = r.Said
 		if gap := r.Said.Sub(last); ok && gap > 0 {
 			b.received++
-			b.missed += max(0, int((gap+regions.StatusEvery/2)/regions.StatusEvery)-1)
+			b.missed += max(0, int((gap+core.StatusEvery/2)/core.StatusEvery)-1)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func (b *statusCounter) read(n *node.Node) {
 // delayed status, later probes can overtake all that follow.
 func (b *statusCounter) finish(now time.Time) {
 	for _, last := range b.lastSent {
-		b.missed += max(0, int(min(now.Sub(last), lossyDuration)/regions.StatusEvery)-1)
+		b.missed += max(0, int(min(now.Sub(last), lossyDuration)/core.StatusEvery)-1)
 	}
 }
 
@@ -70,7 +70,7 @@ func (w *World) countStatuses(period context.Context) (statusCounter, error) {
 	var all statusCounter
 	each := make([]statusCounter, layout.Directors)
 	for d := range each {
-		each[d].lastSent = map[regions.ID]time.Time{}
+		each[d].lastSent = map[core.RegionID]time.Time{}
 	}
 	for range wakeup.Every(period, client.PollEvery) {
 		for d, n := range w.directors {
@@ -117,7 +117,7 @@ func (t *smokeTest) impairGossip(ctx context.Context) (string, error) {
 	if err := g.Wait(); err != nil {
 		return "", err
 	}
-	if due := counts.received + counts.missed; counts.missed*int(regions.Whole) < due*minObservedLoss {
+	if due := counts.received + counts.missed; counts.missed*int(core.Whole) < due*minObservedLoss {
 		return "", fmt.Errorf("impairment had no effect: only %d of %d statuses were lost, want at least %d permille",
 			counts.missed, due, minObservedLoss)
 	}

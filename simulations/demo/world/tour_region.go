@@ -10,7 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
@@ -182,7 +182,7 @@ func (t *smokeTest) killAllRegions(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for d := range layout.Directors {
-		reply, err := dnstest.Ask(ctx, dnstest.Query{Server: t.l.DNS(d), Name: layout.Zone, Subnet: regions.Unit(client.Homes[0].Addr)})
+		reply, err := dnstest.Ask(ctx, dnstest.Query{Server: t.l.DNS(d), Name: layout.Zone, Subnet: core.Unit(client.Homes[0].Addr)})
 		if err != nil {
 			return "", err
 		}

@@ -31,8 +31,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/sockets"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 )
@@ -154,7 +154,7 @@ func (w *World) makeSites(authority *fleet.Authority, common gossip.Options, now
 		s.listen = s.gate.listen
 		var err error
 		s.identity, err = authority.Issue(fleet.Request{
-			Role: fleet.RoleRegion, Name: string(p.ID), Grant: fleet.Grant{Endpoints: []regions.Endpoint{s.endpoint()}},
+			Role: fleet.RoleRegion, Name: string(p.ID), Grant: fleet.Grant{Endpoints: []core.Endpoint{s.endpoint()}},
 		}, now)
 		if err != nil {
 			return err

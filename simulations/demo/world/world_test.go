@@ -13,9 +13,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
@@ -88,30 +88,30 @@ func TestGossipPartitionKeepsRegionInService(t *testing.T) {
 		t.Fatal(err)
 	}
 	since := time.Now()
-	known := func(what string, is func(*regions.Region, director.Verdict) bool) {
+	known := func(what string, is func(*core.Region, director.Verdict) bool) {
 		t.Helper()
 		for _, d := range w.directors {
-			regionstest.Eventually(t, client.Patience, func() bool {
+			rhumbtest.Eventually(t, client.Patience, func() bool {
 				all := d.Regions()
-				i := slices.IndexFunc(all, func(r regions.Region) bool { return r.ID == muted })
+				i := slices.IndexFunc(all, func(r core.Region) bool { return r.ID == muted })
 				return i >= 0 && is(&all[i], d.Table().Place(muted).Verdict)
 			}, what)
 		}
 	}
-	known("the region is ready after its gossiped status has gone stale", func(r *regions.Region, v director.Verdict) bool {
-		return r.Heard.After(since.Add(director.StaleAfter)) && v.State == director.Ready && v.Confidence == regions.Whole
+	known("the region is ready after its gossiped status has gone stale", func(r *core.Region, v director.Verdict) bool {
+		return r.Heard.After(since.Add(director.StaleAfter)) && v.State == director.Ready && v.Confidence == core.Whole
 	})
 	if err := w.Crash(muted, 0); err != nil {
 		t.Fatal(err)
 	}
-	known("the pod crash is seen", func(r *regions.Region, _ director.Verdict) bool {
+	known("the pod crash is seen", func(r *core.Region, _ director.Verdict) bool {
 		m := r.Model("llama")
 		return m != nil && m.Pods.Ready == layout.PodsPerRegion-1
 	})
 	if err := w.Drain(muted, true); err != nil {
 		t.Fatal(err)
 	}
-	known("the drain is seen", func(_ *regions.Region, v director.Verdict) bool { return v.State == director.Draining })
+	known("the drain is seen", func(_ *core.Region, v director.Verdict) bool { return v.State == director.Draining })
 }
 
 func TestControlCommands(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // lastMile is the lognormal sigma of last-mile latency. For personal devices, the p95 RTT is
@@ -80,7 +80,7 @@ func New(o Options) *Network {
 
 // Spot is a location on the network.
 type Spot struct {
-	At    regions.Location
+	At    core.Location
 	Known bool
 	Code  string // cloud region, like "aws/eu-west-1"; otherwise empty
 }
@@ -92,8 +92,8 @@ func (n *Network) Client(cell, region int) time.Duration {
 
 // Shortest returns the minimum RTT that a region would measure to a client over about a dozen samples.
 // Being a minimum, it includes only a quarter of the median last-mile delay.
-func (n *Network) Shortest(cell, region int) regions.Micros {
-	return regions.MicrosOf(n.Clients[cell][region] + n.jitter/4 + 2*n.Weather[region].Delay)
+func (n *Network) Shortest(cell, region int) core.Micros {
+	return core.MicrosOf(n.Clients[cell][region] + n.jitter/4 + 2*n.Weather[region].Delay)
 }
 
 // Asker returns the RTT between a resolver in a cell and a director.

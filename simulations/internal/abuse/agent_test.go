@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 )
 
@@ -53,7 +53,7 @@ agent:
 
 func startAgent(t *testing.T, pod string, l limits) *agent {
 	t.Helper()
-	bin := regionstest.Binary(t)
+	bin := rhumbtest.Binary(t)
 	c := cluster.New(bin, t.TempDir())
 	if err := c.GenerateKeys(t.Context(), nil, map[string]netip.AddrPort{"here": netip.MustParseAddrPort("127.0.0.1:80")}); err != nil {
 		t.Fatal(err)

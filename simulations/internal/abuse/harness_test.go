@@ -24,22 +24,22 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/transport/guard"
+	"github.com/rhumb-lb/rhumb/internal/transport/heads"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
 	"github.com/rhumb-lb/rhumb/regions/gateway/gatewaytest"
-	"github.com/rhumb-lb/rhumb/regions/gateway/guard"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/verdict"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
-	"github.com/rhumb-lb/rhumb/regions/transport/heads"
 )
 
 var heavy = flag.Bool("heavy", false, "run at full scale against an agent process")
 
 func TestMain(m *testing.M) {
-	regionstest.MinParallel(3) // the parallel tests wait for the gateway's timeouts
+	rhumbtest.MinParallel(3) // the parallel tests wait for the gateway's timeouts
 	// net/http sleeps for 500 ms before it closes a connection with an unread body, which is longer than goleak waits.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait"))
 }
@@ -82,7 +82,7 @@ type victim struct {
 
 	registry *prometheus.Registry // nil with an agent process
 	mu       sync.Mutex
-	seen     []regions.Sight // recorded pod failures; guarded by mu
+	seen     []core.Sight // recorded pod failures; guarded by mu
 }
 
 // attack starts a gateway. tune may be nil.
@@ -105,7 +105,7 @@ func attack(t *testing.T, tune func(*limits)) *victim {
 	kept.Registry = v.registry
 	pods := pool.New(kept)
 	now := time.Now()
-	pods.SetPods(now, []regions.Pod{{ID: "a", HTTP: netip.MustParseAddrPort(v.pod.addr), Models: []regions.PodModel{{Name: "llama", Slots: 4000}}}})
+	pods.SetPods(now, []core.Pod{{ID: "a", HTTP: netip.MustParseAddrPort(v.pod.addr), Models: []core.PodModel{{Name: "llama", Slots: 4000}}}})
 	pods.SetChecks(now, "a", "llama", verdict.Checks{Finding: verdict.Passing})
 	o := proxy.DefaultOptions("here", pods)
 	o.Limits.BodyStall, o.Limits.ClientStall, o.Limits.Body = l.bodyStall, l.clientStall, l.body
@@ -128,8 +128,8 @@ func attack(t *testing.T, tune func(*limits)) *victim {
 	return v
 }
 
-func (v *victim) observe(o regions.Observation) {
-	if o.Sight != regions.SawServed {
+func (v *victim) observe(o core.Observation) {
+	if o.Sight != core.SawServed {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.seen = append(v.seen, o.Sight)

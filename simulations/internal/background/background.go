@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
@@ -38,7 +38,7 @@ const (
 
 // countries lists where requests come from, in turn. Neighbors in the list are far apart, which keeps each region's
 // load even. Its length has no factor in common with mistralEvery, so every country uses both models.
-var countries = []regions.CellID{
+var countries = []core.CellID{
 	"US", "DE", "JP", "BR", "GB", "IN", "US", "FR", "KR", "MX", "ZA", "AU", "US", "SE", "JP", "CA", "NG", "ID", "AR", "ES", "SG", "US", "DE",
 }
 
@@ -52,7 +52,7 @@ func Run(ctx context.Context, at layout.Layout, keys Tokens) error {
 	if err != nil {
 		return err
 	}
-	networks := earth.Samples(func(regions.CellID) int { return 1 }, 0)
+	networks := earth.Samples(func(core.CellID) int { return 1 }, 0)
 	withoutMistral := slices.IndexFunc(layout.Places, func(p layout.Place) bool { return !slices.Contains(p.Models, "mistral") })
 	c := client.New(at)
 	defer c.Close()

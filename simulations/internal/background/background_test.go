@@ -12,7 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/director/geo"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
 
@@ -24,7 +24,7 @@ func TestRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	networks := earth.Samples(func(regions.CellID) int { return 1 }, 0)
+	networks := earth.Samples(func(core.CellID) int { return 1 }, 0)
 	for _, country := range countries {
 		if len(networks[country]) == 0 {
 			t.Fatalf("the built-in map has no network in %s", country)

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 )
 
@@ -49,7 +49,7 @@ func TestDrill(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := startFleet(t)
-			regionstest.Eventually(t, startTimeout, func() bool {
+			rhumbtest.Eventually(t, startTimeout, func() bool {
 				addrs, _ := lookUp(t.Context())
 				return slices.Equal(addrs, balancers[:2]) && generate(t.Context(), addrs[0]) == nil && generate(t.Context(), usAddr) == nil
 			}, "both regions serve")

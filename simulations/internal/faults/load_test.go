@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/requester"
 )
@@ -105,7 +105,7 @@ func (c *clients) send(r *request, key string) {
 	if r.Bound {
 		prompt += " " + marker
 	}
-	r.PromptTokens = int64(core.CountTokens(prompt))
+	r.PromptTokens = int64(executor.CountTokens(prompt))
 	r.Want = strings.Join(tritontest.Tokens(r.Model, prompt, int(r.OutputTokens)), "")
 
 	ctx, cancel := context.WithCancel(f.Context())

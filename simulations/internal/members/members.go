@@ -21,9 +21,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
 )
 
@@ -58,10 +58,10 @@ type Fleet struct {
 type Member struct {
 	*gossip.Node
 	Name   string
-	Region regions.ID // set for agents
+	Region core.RegionID // set for agents
 	Place  *gossiptest.Transport
 
-	endpoint regions.Endpoint
+	endpoint core.Endpoint
 	draining atomic.Bool
 	changed  chan struct{} // signals that draining has changed; has capacity 1
 }
@@ -86,7 +86,7 @@ func Run(t *testing.T, o Options, f func(*Fleet)) {
 			w.director(i)
 		}
 		for i := range o.Agents {
-			w.agent(len(o.Directors)+i, regions.ID(fmt.Sprintf("r%d", i%len(o.Regions))))
+			w.agent(len(o.Directors)+i, core.RegionID(fmt.Sprintf("r%d", i%len(o.Regions))))
 		}
 		f(w)
 	})
@@ -158,11 +158,11 @@ func (w *Fleet) publishPlans(m *Member) {
 	}
 }
 
-func (w *Fleet) agent(i int, region regions.ID) {
+func (w *Fleet) agent(i int, region core.RegionID) {
 	w.t.Helper()
 	m := &Member{Name: fmt.Sprintf("%s/a%d", region, i), Region: region, changed: make(chan struct{}, 1)}
-	m.endpoint = regions.Endpoint{Scheme: "https", Host: string(region) + ".example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
-	w.start(m, i, fleet.Request{Role: fleet.RoleRegion, Name: string(region), Grant: fleet.Grant{Endpoints: []regions.Endpoint{m.endpoint}}})
+	m.endpoint = core.Endpoint{Scheme: "https", Host: string(region) + ".example.com", Port: 443, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}
+	w.start(m, i, fleet.Request{Role: fleet.RoleRegion, Name: string(region), Grant: fleet.Grant{Endpoints: []core.Endpoint{m.endpoint}}})
 	w.Agents = append(w.Agents, m)
 	w.all.Go(func() { w.publishStatuses(m) })
 }
@@ -194,18 +194,18 @@ func (w *Fleet) start(m *Member, i int, r fleet.Request) {
 	})
 }
 
-// publishStatuses publishes an agent's status every [regions.StatusEvery] and on change, like a
+// publishStatuses publishes an agent's status every [core.StatusEvery] and on change, like a
 // real agent. It stores the publication time in the otherwise unused TTFT field, where [Fleet.Said]
 // reads it.
 func (w *Fleet) publishStatuses(m *Member) {
-	tick := time.NewTicker(regions.StatusEvery)
+	tick := time.NewTicker(core.StatusEvery)
 	defer tick.Stop()
 	for {
-		s := regions.Status{Region: m.Region, Endpoints: []regions.Endpoint{m.endpoint}, Draining: m.draining.Load()}
-		for _, name := range []regions.ModelName{"llama", "mistral", "qwen"} {
-			s.Models = append(s.Models, regions.ModelStatus{
-				Name: name, Slots: regions.Slots(64), SlotsSource: regions.SlotsConfigured, InFlight: 40, Queued: 2,
-				TTFT: regions.Micros(time.Since(w.began) / time.Microsecond), Arrivals: 1e6, Completions: 1e6,
+		s := core.Status{Region: m.Region, Endpoints: []core.Endpoint{m.endpoint}, Draining: m.draining.Load()}
+		for _, name := range []core.ModelName{"llama", "mistral", "qwen"} {
+			s.Models = append(s.Models, core.ModelStatus{
+				Name: name, Slots: core.Slots(64), SlotsSource: core.SlotsConfigured, InFlight: 40, Queued: 2,
+				TTFT: core.Micros(time.Since(w.began) / time.Microsecond), Arrivals: 1e6, Completions: 1e6,
 			})
 		}
 		if err := m.PublishStatus(s); err != nil {
@@ -222,7 +222,7 @@ func (w *Fleet) publishStatuses(m *Member) {
 
 // Said returns the time at which a status was published. It is exact for the first hour of a run;
 // later times overflow the TTFT field that carries them.
-func (w *Fleet) Said(s *regions.Status) time.Time { return w.began.Add(s.Models[0].TTFT.Duration()) }
+func (w *Fleet) Said(s *core.Status) time.Time { return w.began.Add(s.Models[0].TTFT.Duration()) }
 
 // Drain sets the agent's draining flag and publishes its status.
 func (m *Member) Drain(on bool) {
@@ -232,13 +232,13 @@ func (m *Member) Drain(on bool) {
 
 // Of returns the latest report that m has received from agent. The report's Status is nil if there
 // is none.
-func (m *Member) Of(agent *Member) regions.Report {
+func (m *Member) Of(agent *Member) core.Report {
 	for _, r := range m.Snapshot().Reports {
-		if r.Status.Agent == regions.AgentID(agent.Name) {
+		if r.Status.Agent == core.AgentID(agent.Name) {
 			return r
 		}
 	}
-	return regions.Report{}
+	return core.Report{}
 }
 
 // Settle waits until all members see each other alive and every director has every agent's

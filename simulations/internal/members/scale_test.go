@@ -11,7 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/internal/members"
 )
 
@@ -129,9 +129,9 @@ var (
 // TestScale checks the bounds on a small fleet and, with -whole, on large lossy ones. It prints
 // rows for simulations/MEASUREMENTS.md.
 func TestScale(t *testing.T) {
-	sizes, losses, over, rounds := []int{12}, []regions.Permille{0}, time.Minute, 24
+	sizes, losses, over, rounds := []int{12}, []core.Permille{0}, time.Minute, 24
 	if *whole {
-		sizes, losses, over, rounds = []int{20, 100, 200}, []regions.Permille{0, 100, 300}, 40*time.Minute, 160
+		sizes, losses, over, rounds = []int{20, 100, 200}, []core.Permille{0, 100, 300}, 40*time.Minute, 160
 	}
 	for _, size := range sizes {
 		members.Run(t, fleetOf(size), func(w *members.Fleet) {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/geo/geotest"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 )
 
@@ -52,7 +52,7 @@ func TestLoadGenerator(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, rate := range []int{0, 1000} {
-		regionstest.Eventually(t, time.Minute, func() bool {
+		rhumbtest.Eventually(t, time.Minute, func() bool {
 			report, err := o.runLoad(t.Context(), r, 200*time.Millisecond, rate)
 			if err != nil || report.Wrong > 0 || len(report.Told) > 1 || report.Told["192.0.2.1"] != report.Answered {
 				t.Fatalf("at a rate of %d: %+v, %v", rate, report, err)
@@ -141,7 +141,7 @@ func (o *Options) clients() error {
 		}
 		for random := rand.New(rand.NewPCG(1, 2)); len(units) < count; {
 			addr := netip.AddrFrom4([4]byte{byte(1 + random.IntN(223)), byte(random.IntN(256)), byte(random.IntN(256)), 0})
-			if found := earth.Locate(addr); found.Cell != regions.UnknownCell {
+			if found := earth.Locate(addr); found.Cell != core.UnknownCell {
 				units = append(units, found.Unit)
 			}
 		}

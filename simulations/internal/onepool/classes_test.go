@@ -8,14 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
 
 // A class is the users of one kind in one place.
 type class struct {
-	place regions.CellID
+	place core.CellID
 	kind  string
 }
 
@@ -61,7 +61,7 @@ func (o outcomes) all() summary {
 }
 
 // helps reports whether at least a twentieth of the requests that a region served came from other places.
-func (o outcomes) helps(region int, place regions.CellID) bool {
+func (o outcomes) helps(region int, place core.CellID) bool {
 	served, guests := 0, 0
 	for c, requests := range o {
 		n := summarize(requests).servedBy[region]

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
@@ -47,7 +47,7 @@ func (v verdict) ratio() float64 { return v.fleet.over(v.full, v.pool) }
 type trial struct {
 	drills      []simulations.Drill // the same fleet with each seed of its requests
 	fleet, full outcomes
-	pools       map[regions.CellID]*poolRuns
+	pools       map[core.CellID]*poolRuns
 }
 
 // judge returns the verdict on the class of a fleet that fares worst. While that is in doubt, the fleet gets other
@@ -58,7 +58,7 @@ func judge(t *testing.T, drill simulations.Drill) verdict {
 	if *chance {
 		policy = onlyWhenFull
 	}
-	tried := trial{fleet: outcomes{}, full: outcomes{}, pools: map[regions.CellID]*poolRuns{}}
+	tried := trial{fleet: outcomes{}, full: outcomes{}, pools: map[core.CellID]*poolRuns{}}
 	var verdicts []verdict
 	for len(verdicts) == 0 || verdicts[0].ratio() > doubtfulRatio && len(tried.drills) < mostRuns {
 		tried.drills = append(tried.drills, drill)
@@ -95,7 +95,7 @@ type poolRuns struct {
 }
 
 // poolAt returns the outcomes of the trial's requests in one pool at the given place.
-func (r *trial) poolAt(t *testing.T, place regions.CellID) outcomes {
+func (r *trial) poolAt(t *testing.T, place core.CellID) outcomes {
 	t.Helper()
 	if r.pools[place] == nil {
 		r.pools[place] = &poolRuns{outcomes: outcomes{}}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -93,7 +93,7 @@ func (g generator) addClients() {
 		c.Places = append(c.Places, simulations.Place{At: r.At, Weight: int64(10 * g.between(1, 5))})
 	}
 	c.SDK.Name, c.SDK.Reuse, c.SDK.Retries = "zone", 5*time.Second, 2
-	c.Resolvers = []simulations.Resolver{{Share: regions.Whole, ECS: true}}
+	c.Resolvers = []simulations.Resolver{{Share: core.Whole, ECS: true}}
 	if g.IntN(4) == 0 {
 		*g.drill = withOneServer(*g.drill)
 	}
@@ -114,9 +114,9 @@ func (g generator) addLinks() {
 }
 
 // link draws a link of 5 to 1,000 Mbit/s. Half of the links lose up to 2% of their packets.
-func (g generator) link(a, b regions.ID) simulations.Fault {
+func (g generator) link(a, b core.RegionID) simulations.Fault {
 	return simulations.Fault{
-		Do: simulations.Link, Region: a, To: string(b), Mbit: g.between(5, 1000), Loss: regions.Permille(g.IntN(2) * (1 + g.IntN(20))),
+		Do: simulations.Link, Region: a, To: string(b), Mbit: g.between(5, 1000), Loss: core.Permille(g.IntN(2) * (1 + g.IntN(20))),
 	}
 }
 
@@ -176,7 +176,7 @@ func leastCapacity(d *simulations.Drill) float64 {
 }
 
 // slowdownAt returns how many times slower than podSpeed a region's pods are at the given time.
-func slowdownAt(d *simulations.Drill, region regions.ID, at time.Duration) float64 {
+func slowdownAt(d *simulations.Drill, region core.RegionID, at time.Duration) float64 {
 	for _, f := range slices.Backward(d.Timeline) {
 		if f.Do == simulations.Slow && f.Region == region && f.At <= at {
 			return f.By

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/pool/balance"
 )
@@ -43,7 +43,7 @@ func (c trial) run(t *testing.T, algorithm string, seed uint64) *run {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o.Selector = func(regions.ModelName) balance.Selector { return selector }
+		o.Selector = func(core.ModelName) balance.Selector { return selector }
 		o.Prefixes = nil // the pods cache nothing
 	})
 	rng := rand.New(rand.NewPCG(seed, 3))

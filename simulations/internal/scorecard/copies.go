@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -33,7 +33,7 @@ func (g *gateway) checkSuspicions() {
 func (g *gateway) sendCanary(c pool.Canary) {
 	r, p := g.run, g.run.pod(c.Pod.ID)
 	j := &job{call: call{prompt: 2, tokens: 1}}
-	report := func(sight regions.Sight) {
+	report := func(sight core.Sight) {
 		if !j.gone {
 			j.gone = true
 			g.pool.CanaryDone(r.clock.Time(), c, sight)
@@ -44,8 +44,8 @@ func (g *gateway) sendCanary(c pool.Canary) {
 		report(0)
 		return
 	}
-	r.forward(p, j, func() { report(regions.SawReady) })
-	r.clock.After(pool.CanaryTimeout, func() { report(regions.SawTimeout) })
+	r.forward(p, j, func() { report(core.SawReady) })
+	r.clock.After(pool.CanaryTimeout, func() { report(core.SawTimeout) })
 }
 
 // review starts a copy if the request is in doubt. A copy also stands in for a move.
@@ -102,7 +102,7 @@ func (a *attempt) prevail() {
 	original := a.current
 	a.current, a.copy, a.copies = a, nil, 0
 	a.gateway.copies.End(a.now(), a.request.Model, true)
-	original.release(regions.EndClientGone)
+	original.release(core.EndClientGone)
 }
 
 func (x *exchange) dropCopy() {
@@ -118,5 +118,5 @@ func (x *exchange) dropCopy() {
 			g.run.needless += c.job.made
 		}
 	}
-	c.release(regions.EndClientGone)
+	c.release(core.EndClientGone)
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/pool"
@@ -28,7 +28,7 @@ type exchange struct {
 type attempt struct {
 	*exchange
 	job         job
-	request     regions.Request
+	request     core.Request
 	search      place.Search
 	ticket      *admit.Ticket
 	lease       *pool.Lease
@@ -56,13 +56,13 @@ func (g *gateway) send(c call, to listener) (hangUp func()) {
 	return func() {
 		x.dropCopy()
 		x.current.reportWait(x.current.first == 0)
-		x.current.release(regions.EndClientGone)
+		x.current.release(core.EndClientGone)
 	}
 }
 
-func (r *run) request(c call) regions.Request {
-	req := regions.Request{
-		Model: modelName(c.model), Frontend: regions.OpenAI, Key: "job", Replayable: true,
+func (r *run) request(c call) core.Request {
+	req := core.Request{
+		Model: modelName(c.model), Frontend: core.OpenAI, Key: "job", Replayable: true,
 		Streams: c.streamed, PromptBytes: c.prompt * bytesPerToken,
 	}
 	if r.StatesTimeout {
@@ -80,9 +80,9 @@ func (r *run) request(c call) regions.Request {
 	}
 	switch {
 	case c.chat && r.Clients == HighChat:
-		req.Class = regions.ClassHigh
+		req.Class = core.ClassHigh
 	case !c.chat && r.Clients == LowJob:
-		req.Class = regions.ClassLow
+		req.Class = core.ClassLow
 	}
 	r.requests++
 	if r.Engine.generates() {
@@ -94,7 +94,7 @@ func (r *run) request(c call) regions.Request {
 
 func (x *exchange) now() time.Time { return x.gateway.run.clock.Time() }
 
-func (a *attempt) queued() regions.Request {
+func (a *attempt) queued() core.Request {
 	return a.search.Queued(a.now(), a.gateway.limits.WaitLimit(a.request))
 }
 
@@ -102,7 +102,7 @@ func (a *attempt) queued() regions.Request {
 func (a *attempt) awaitRoom() {
 	g := a.gateway
 	g.loadChanged()
-	a.wait(regions.ForCache, a.queued(), a.search.TryRoom, func(err error) {
+	a.wait(core.ForCache, a.queued(), a.search.TryRoom, func(err error) {
 		g.run.longestHold = max(g.run.longestHold, a.now().Sub(a.arrived))
 		if err != nil || a.job.gone {
 			a.dispatch(err)
@@ -119,13 +119,13 @@ func (a *attempt) conclude() {
 }
 
 // enter waits for a slot.
-func (a *attempt) enter(req regions.Request, try admit.Try) {
+func (a *attempt) enter(req core.Request, try admit.Try) {
 	a.count(1)
-	a.wait(regions.ForSlot, req, try, a.dispatch)
+	a.wait(core.ForSlot, req, try, a.dispatch)
 }
 
 // wait waits in a queue, as [admit.Admission.Enter] does.
-func (a *attempt) wait(resource regions.Resource, req regions.Request, try admit.Try, then func(error)) {
+func (a *attempt) wait(resource core.Resource, req core.Request, try admit.Try, then func(error)) {
 	queues, poll := a.gateway.queues, a.gateway.limits.PollEvery(resource)
 	req.Awaits = resource
 	clock := &a.gateway.run.clock
@@ -173,7 +173,7 @@ func (a *attempt) dispatch(err error) {
 	switch {
 	case a.job.gone && found.None():
 	case a.job.gone:
-		found.Done(a.now(), regions.Outcome{End: regions.EndClientGone})
+		found.Done(a.now(), core.Outcome{End: core.EndClientGone})
 	case found.None() && a == a.copy:
 		a.copy = nil
 	case found.None():
@@ -206,7 +206,7 @@ func (a *attempt) complete() {
 	a.lease.Progress().Mark()
 	a.lease.RecordResult(a.now(), &a.request, pool.Served)
 	a.reportWait(false)
-	a.release(regions.EndServed)
+	a.release(core.EndServed)
 	a.to.hit(a.job.cached)
 	a.to.done()
 }
@@ -218,7 +218,7 @@ func (a *attempt) reportWait(left bool) {
 	}
 }
 
-func (a *attempt) release(end regions.End) {
+func (a *attempt) release(end core.End) {
 	g := a.gateway
 	a.job.gone = true
 	a.conclude()
@@ -233,8 +233,8 @@ func (a *attempt) release(end regions.End) {
 	i := slices.Index(g.attempts[a.pod], a)
 	g.attempts[a.pod] = slices.Delete(g.attempts[a.pod], i, i+1)
 	g.run.work += a.job.made
-	out := regions.Outcome{End: end, TTFT: a.first, Took: a.now().Sub(a.sent), Parts: a.job.streamed, Prompt: a.request.PromptBytes}
-	if end == regions.EndServed {
+	out := core.Outcome{End: end, TTFT: a.first, Took: a.now().Sub(a.sent), Parts: a.job.streamed, Prompt: a.request.PromptBytes}
+	if end == core.EndServed {
 		const envelope = 300
 		out.TTFT, out.Answer = cmp.Or(a.first, out.Took), envelope+a.job.tokens*bytesPerToken
 		out.PromptTokens = a.job.prompt

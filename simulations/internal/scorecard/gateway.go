@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/signals"
 	"github.com/rhumb-lb/rhumb/regions/caches/conversations"
 	"github.com/rhumb-lb/rhumb/regions/caches/prefix"
@@ -39,9 +39,9 @@ func (r *run) newGateway(policy Policy) *gateway {
 	o.Infer = true
 	o.Seed = r.rng.Uint64()
 	o.Prefixes = &g.prefixes
-	o.CacheOverflow = func(regions.ModelName) conversations.Overflow { return r.Overflow }
-	o.OnFree = func(m regions.ModelName) { g.queues.Free(r.clock.Time(), m) }
-	o.WantGauges = func(id regions.PodID) { r.clock.After(scrapeTime, func() { g.scrape(r.pod(id)) }) }
+	o.CacheOverflow = func(core.ModelName) conversations.Overflow { return r.Overflow }
+	o.OnFree = func(m core.ModelName) { g.queues.Free(r.clock.Time(), m) }
+	o.WantGauges = func(id core.PodID) { r.clock.After(scrapeTime, func() { g.scrape(r.pod(id)) }) }
 	for _, tune := range r.tune {
 		tune(&o)
 	}
@@ -53,7 +53,7 @@ func (r *run) newGateway(policy Policy) *gateway {
 	r.repeat(pool.TickEvery, func() { g.pool.Tick(r.clock.Time()) })
 	r.repeat(pool.CanariesEvery, g.checkSuspicions)
 	if r.Gateways > 1 {
-		r.repeat(regions.StatusEvery, g.shareStatus)
+		r.repeat(core.StatusEvery, g.shareStatus)
 	}
 	return g
 }
@@ -65,7 +65,7 @@ func (r *run) repeat(every time.Duration, do func()) {
 	})
 }
 
-func (r *run) pod(id regions.PodID) *pod {
+func (r *run) pod(id core.PodID) *pod {
 	return r.pods[slices.IndexFunc(r.pods, func(p *pod) bool { return p.id == id })]
 }
 
@@ -74,15 +74,15 @@ func (g *gateway) podsChanged() { g.discover(true) }
 // discover gives the pool the listed pods. New ones enter in the given state.
 func (g *gateway) discover(startSlowly bool) {
 	r, now := g.run, g.run.clock.Time()
-	var specs []regions.Pod
-	engines := map[regions.PodID]string{}
+	var specs []core.Pod
+	engines := map[core.PodID]string{}
 	for i, p := range r.pods {
 		if !p.listed {
 			continue
 		}
-		spec := regions.Pod{ID: p.id, OpenAI: netip.AddrPortFrom(netip.IPv6Loopback(), uint16(1+i))}
+		spec := core.Pod{ID: p.id, OpenAI: netip.AddrPortFrom(netip.IPv6Loopback(), uint16(1+i))}
 		for model := range r.Models {
-			spec.Models = append(spec.Models, regions.PodModel{Name: modelName(model), Slots: g.configuredSlots(p)})
+			spec.Models = append(spec.Models, core.PodModel{Name: modelName(model), Slots: g.configuredSlots(p)})
 		}
 		specs, engines[p.id] = append(specs, spec), r.engineName()
 	}
@@ -128,7 +128,7 @@ const scrapeTime = 10 * time.Millisecond
 
 func (g *gateway) scrape(p *pod) {
 	if g.run.Engine == OnDemand {
-		g.pool.SetLoadedModels(g.run.clock.Time(), p.id, []regions.ModelName{modelName(p.schedulers[0].loaded)})
+		g.pool.SetLoadedModels(g.run.clock.Time(), p.id, []core.ModelName{modelName(p.schedulers[0].loaded)})
 	}
 	for model := range g.run.Models {
 		g.pool.SetFacts(g.run.clock.Time(), p.id, modelName(model), g.run.facts(p, model))
@@ -142,7 +142,7 @@ func (g *gateway) peers() []*gateway {
 func (g *gateway) shareStatus() {
 	now := g.run.clock.Time()
 	for _, other := range g.peers() {
-		other.pool.ShareReserves(now, &regions.Region{Models: g.pool.Models(now, nil)})
+		other.pool.ShareReserves(now, &core.Region{Models: g.pool.Models(now, nil)})
 	}
 }
 

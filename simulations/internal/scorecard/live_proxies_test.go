@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/loopback"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 type object = map[string]any
@@ -55,7 +55,7 @@ func (l *live) startProxy(t *testing.T, cmd *exec.Cmd, config []byte, readyPath 
 			t.Logf("%v\n%s", l.Workload, &output)
 		}
 	})
-	regionstest.Eventually(t, time.Minute, func() bool {
+	rhumbtest.Eventually(t, time.Minute, func() bool {
 		res, err := liveClient.Get("http://" + l.front + readyPath)
 		return err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK
 	}, cmd.String()+" is ready")
@@ -87,7 +87,7 @@ func (l *live) behind(t *testing.T, rhumb string) *live {
 		return made.Token
 	}
 	keygen("pepper")
-	priorities := map[regions.Class]string{regions.ClassLow: "low", regions.ClassNormal: "normal", regions.ClassHigh: "high"}
+	priorities := map[core.Class]string{core.ClassLow: "low", core.ClassNormal: "normal", core.ClassHigh: "high"}
 	for _, chat := range []bool{false, true} {
 		req := l.request(call{chat: chat})
 		l.keys[chat] = keygen("key", req.Key, "--keys", "keys.yaml", "--priority", priorities[req.Class])

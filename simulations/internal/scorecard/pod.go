@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // job is one attempt at a call, inside a pod.
@@ -21,7 +21,7 @@ type job struct {
 
 // pod is a server with one or more schedulers.
 type pod struct {
-	id         regions.PodID
+	id         core.PodID
 	slots      int
 	schedulers []*scheduler
 	slowdown   int // a factor
@@ -44,7 +44,7 @@ func (w Workload) replicas() int {
 func (w Workload) kv(slots int) int { return max(minKV, slots/w.replicas()*w.KVPerSlot) }
 
 func (r *run) newPod(slots int) *pod {
-	p := &pod{id: regions.PodID(fmt.Sprintf("p%02d", len(r.pods))), slots: slots, slowdown: 1, listed: true}
+	p := &pod{id: core.PodID(fmt.Sprintf("p%02d", len(r.pods))), slots: slots, slowdown: 1, listed: true}
 	kv := r.kv(slots)
 	if len(r.pods)%2 == 1 {
 		kv *= max(1, r.LargerCaches)
@@ -105,8 +105,8 @@ func (w Workload) engineName() string {
 }
 
 // facts returns what an agent reads from the pod about a model.
-func (r *run) facts(p *pod, model int) regions.Facts {
-	f := regions.Facts{Active: -1, Waiting: -1}
+func (r *run) facts(p *pod, model int) core.Facts {
+	f := core.Facts{Active: -1, Waiting: -1}
 	switch {
 	case r.Tells == TellsNothing, r.Tells == TellsKind:
 	case !r.Engine.generates():
@@ -115,9 +115,9 @@ func (r *run) facts(p *pod, model int) regions.Facts {
 			f.Waiting, f.At = p.pending(model), r.clock.Time()
 		}
 	case r.Tells == TellsConfig:
-		f.Slots, f.Source = p.slots, regions.SlotsReported
+		f.Slots, f.Source = p.slots, core.SlotsReported
 	default:
-		f = regions.Facts{At: r.clock.Time(), CacheOff: r.Cache == NoCache}
+		f = core.Facts{At: r.clock.Time(), CacheOff: r.Cache == NoCache}
 		for _, s := range p.schedulers {
 			f.Active += s.gauges.running
 			f.Waiting += s.gauges.waiting
@@ -127,12 +127,12 @@ func (r *run) facts(p *pod, model int) regions.Facts {
 				f.CacheHits += s.hits
 			}
 			f.Generated += s.generated
-			f.KV += regions.Permille(s.gauges.used * int(regions.Whole) / s.kv / len(p.schedulers))
+			f.KV += core.Permille(s.gauges.used * int(core.Whole) / s.kv / len(p.schedulers))
 		}
 	}
 	return f
 }
 
-var modelNames = []regions.ModelName{"m0", "m1", "m2", "m3"}
+var modelNames = []core.ModelName{"m0", "m1", "m2", "m3"}
 
-func modelName(model int) regions.ModelName { return modelNames[model] }
+func modelName(model int) core.ModelName { return modelNames[model] }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Fleet describes a synthetic fleet for benchmarking the planner.
@@ -44,29 +44,29 @@ const largestCell = 30_000_000
 // inhabited latitudes.
 func (f Fleet) Inputs(now time.Time) director.Inputs {
 	g := rand.New(rand.NewPCG(1, 2))
-	place := func() regions.Location {
-		return regions.Location{Lat: int32(g.IntN(80_000_000) - 20_000_000), Lon: int32(g.IntN(360_000_000) - 180_000_000)}
+	place := func() core.Location {
+		return core.Location{Lat: int32(g.IntN(80_000_000) - 20_000_000), Lon: int32(g.IntN(360_000_000) - 180_000_000)}
 	}
-	in := director.Inputs{TTL: 20 * time.Second, Hold: director.DefaultHold, Cells: []regions.Cell{{ID: regions.UnknownCell}}}
+	in := director.Inputs{TTL: 20 * time.Second, Hold: director.DefaultHold, Cells: []core.Cell{{ID: core.UnknownCell}}}
 	for c := range cells {
-		in.Cells = append(in.Cells, regions.Cell{ID: regions.CellID(fmt.Sprintf("c%04d", c)), Location: place(), Known: true, Weight: largestCell / int64(c+1)})
+		in.Cells = append(in.Cells, core.Cell{ID: core.CellID(fmt.Sprintf("c%04d", c)), Location: place(), Known: true, Weight: largestCell / int64(c+1)})
 	}
-	var reports []regions.Report
+	var reports []core.Report
 	for r := range f.Regions {
-		s := &regions.Status{
-			Agent: regions.AgentID(fmt.Sprintf("r%04d/a", r)), Region: regions.ID(fmt.Sprintf("r%04d", r)), Epoch: 1, Version: 1, Location: place(),
-			Endpoints: []regions.Endpoint{{Scheme: "https", Host: "r.test", Port: 443, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(r)})}}},
+		s := &core.Status{
+			Agent: core.AgentID(fmt.Sprintf("r%04d/a", r)), Region: core.RegionID(fmt.Sprintf("r%04d", r)), Epoch: 1, Version: 1, Location: place(),
+			Endpoints: []core.Endpoint{{Scheme: "https", Host: "r.test", Port: 443, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(r)})}}},
 		}
 		for m := range f.Models {
 			load := uint32(g.IntN(10))
 			if f.Full {
 				load = uint32((r + m) % 2 * 120)
 			}
-			s.Models = append(s.Models, regions.ModelStatus{Name: regions.ModelName(fmt.Sprintf("m%02d", m)), PoolID: uint64(m), Slots: regions.Slots(80), InFlight: load, Pods: regions.PodCounts{Ready: 10}})
+			s.Models = append(s.Models, core.ModelStatus{Name: core.ModelName(fmt.Sprintf("m%02d", m)), PoolID: uint64(m), Slots: core.Slots(80), InFlight: load, Pods: core.PodCounts{Ready: 10}})
 		}
-		reports = append(reports, regions.Report{Heard: now, Status: s})
+		reports = append(reports, core.Report{Heard: now, Status: s})
 	}
-	in.Snapshot = regions.NewSnapshot(reports)
+	in.Snapshot = core.NewSnapshot(reports)
 	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), nil)
 	in.Verdicts = director.Judge(in, now)
 	_, in.Control = director.Plan(in, now)

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
@@ -59,7 +59,7 @@ func (s Size) Drill() (*simulations.Drill, error) {
 	d.World.Regions = nil
 	for i := range s.Regions {
 		d.World.Regions = append(d.World.Regions, simulations.Region{
-			Name: regions.ID(fmt.Sprintf("r%03d", i)), At: clouds[i*len(clouds)/s.Regions].Code, Agents: 1, Models: []simulations.Model{model},
+			Name: core.RegionID(fmt.Sprintf("r%03d", i)), At: clouds[i*len(clouds)/s.Regions].Code, Agents: 1, Models: []simulations.Model{model},
 		})
 	}
 	for i := range d.World.Directors {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 )
@@ -88,7 +88,7 @@ func TestUnderGdnsd(t *testing.T) {
 
 func (f *fleet) awaitHealth(r *region, want string) {
 	f.Helper()
-	regionstest.Eventually(f, patience, func() bool { return healthOf(f.Context(), r.url()) == want }, r.name+" reports "+want)
+	rhumbtest.Eventually(f, patience, func() bool { return healthOf(f.Context(), r.url()) == want }, r.name+" reports "+want)
 }
 
 func (f *fleet) startGdnsd(preferred, other *region) {
@@ -102,7 +102,7 @@ func (f *fleet) startGdnsd(preferred, other *region) {
 	p := f.cluster.Process("gdnsd", program, "-c", f.cluster.Path("gdnsd"), "start")
 	f.all = append(f.all, p)
 	f.must(p.Start())
-	regionstest.Eventually(f, patience, func() bool { return askGdnsd(f.Context()) != nil }, "gdnsd answers")
+	rhumbtest.Eventually(f, patience, func() bool { return askGdnsd(f.Context()) != nil }, "gdnsd answers")
 }
 
 func askGdnsd(ctx context.Context) *dns.A {
@@ -160,7 +160,7 @@ func (c *dnsClients) await(when string, r *region) {
 	c.mu.Lock()
 	clear(c.servedAt[:])
 	c.mu.Unlock()
-	regionstest.Eventually(c, patience, func() bool {
+	rhumbtest.Eventually(c, patience, func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		for _, url := range c.servedAt {

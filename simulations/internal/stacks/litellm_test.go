@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 )
 
@@ -45,7 +45,7 @@ func TestLiteLLM(t *testing.T) {
 		_, err := r.agent.Signal(syscall.SIGHUP, false)
 		f.must(err)
 	}
-	regionstest.Eventually(t, patience, func() bool {
+	rhumbtest.Eventually(t, patience, func() bool {
 		_, err := f.ask("check", "backends")
 		return err == nil
 	}, "the check passes")
@@ -54,7 +54,7 @@ func TestLiteLLM(t *testing.T) {
 	}
 	f.expectOnly("as the pods die", "200 acme", 40, f.chatWithField, 2*len(f.regions))
 	for command, want := range map[string]string{"status": `acme +llama +\S+ +serving +400`, "usage": `PROVIDER`} {
-		regionstest.Eventually(t, patience, func() bool {
+		rhumbtest.Eventually(t, patience, func() bool {
 			out, _ = f.ask(command)
 			return regexp.MustCompile(want).MatchString(out)
 		}, command+" shows the provider")
@@ -71,7 +71,7 @@ func (f *fleet) startLiteLLM() {
 		"--config", f.cluster.Path("litellm.yaml"), "--host", providerIP, "--port", "4000", "--telemetry", "False")
 	f.all = append(f.all, server)
 	f.must(server.Start())
-	regionstest.Eventually(f, 5*patience, func() bool {
+	rhumbtest.Eventually(f, 5*patience, func() bool {
 		f.must(f.cluster.PollExit())
 		health, _ := get(f.Context(), liteLLMURL+"/health/liveliness")
 		return strings.Contains(health, "alive")

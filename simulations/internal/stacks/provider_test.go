@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
@@ -108,17 +108,17 @@ func startFleetWithProvider(t *testing.T, providers string, regions ...*region) 
 	})
 	f.must(cluster.StartAll(f.all))
 	for _, r := range regions {
-		regionstest.Eventually(t, patience, func() bool {
+		rhumbtest.Eventually(t, patience, func() bool {
 			route, _ := get(t.Context(), redirector+"/v1/route")
 			return strings.Contains(route, r.name) && f.chat(t.Context(), r.url(), "free", true, "1s") == "200 "+r.name
 		}, r.name+" serves")
 	}
-	regionstest.Eventually(t, patience, func() bool {
+	rhumbtest.Eventually(t, patience, func() bool {
 		health, _ := get(t.Context(), "http://"+providerIP+":8000/health")
 		return strings.Contains(health, "ok")
 	}, "llama-server has loaded its model")
 	f.startConnect()
-	regionstest.Eventually(t, patience, func() bool { return strings.HasPrefix(f.chat(t.Context(), connectURL, "free", true, "1s"), "200") }, "connect serves")
+	rhumbtest.Eventually(t, patience, func() bool { return strings.HasPrefix(f.chat(t.Context(), connectURL, "free", true, "1s"), "200") }, "connect serves")
 	return f
 }
 
@@ -154,7 +154,7 @@ func (f *fleet) fillFleet() {
 	if log := f.file("access.log"); log != "" {
 		f.Errorf("the provider got requests while a region had a slot:\n%s", log)
 	}
-	regionstest.Eventually(f, patience, func() bool { return f.chat(ctx, at, "paid", true, "20s") == "200 acme" }, "the provider serves when the fleet is full")
+	rhumbtest.Eventually(f, patience, func() bool { return f.chat(ctx, at, "paid", true, "20s") == "200 acme" }, "the provider serves when the fleet is full")
 	if got := f.chat(ctx, at, "free", true, "1s"); got != "429 paris" {
 		f.Errorf("a key without providers got %s from a full fleet", got)
 	}
@@ -183,12 +183,12 @@ func (f *fleet) loseRegions() {
 	f.expectBoundRefused("a drain", senders)
 	f.operate("undrain", drained.name)
 	f.must(lost.agent.Kill())
-	regionstest.Eventually(f, patience, func() bool {
+	rhumbtest.Eventually(f, patience, func() bool {
 		return strings.Contains(f.file("ns1.log"), "to=lost")
 	}, "the director notices the loss")
 	f.expectBoundRefused("region loss", senders)
 	f.must(lost.agent.Start())
-	regionstest.Eventually(f, patience, func() bool { return f.chat(f.Context(), lost.url(), "paid", true, "7s") == "200 acme" }, lost.name+" is back")
+	rhumbtest.Eventually(f, patience, func() bool { return f.chat(f.Context(), lost.url(), "paid", true, "7s") == "200 acme" }, lost.name+" is back")
 }
 
 // killAllPods sends requests in every way, from the moment that the pods die until after the fleet has noticed.
@@ -234,7 +234,7 @@ func (f *fleet) exhaustCap() {
 	}
 	f.must(last.agent.Kill())
 	f.must(last.agent.Start())
-	regionstest.Eventually(f, patience, func() bool { return strings.HasPrefix(f.chat(f.Context(), last.url(), "paid", true, "7s"), "503") }, "a restarted agent refuses")
+	rhumbtest.Eventually(f, patience, func() bool { return strings.HasPrefix(f.chat(f.Context(), last.url(), "paid", true, "7s"), "503") }, "a restarted agent refuses")
 	metrics, err := get(f.Context(), "http://"+providerIP+":8000/metrics")
 	f.must(err)
 	var used int64

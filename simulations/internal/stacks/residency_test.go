@@ -16,8 +16,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 )
 
@@ -56,13 +56,13 @@ func TestResidency(t *testing.T) {
 	}
 	f := startFleet(t, append([]*region{near, far}, outside...)...)
 	for _, r := range f.regions {
-		regionstest.Eventually(t, patience, func() bool {
+		rhumbtest.Eventually(t, patience, func() bool {
 			route, _ := get(t.Context(), redirector+"/v1/route")
 			return strings.Contains(route, r.name) && f.send(t.Context(), sender{key: "any", url: r.url()}, plainPrompt).served()
 		}, r.name+" serves")
 	}
 	f.startConnect()
-	regionstest.Eventually(t, patience, func() bool { return f.send(t.Context(), sender{key: "any", url: connectURL}, plainPrompt).served() }, "connect serves")
+	rhumbtest.Eventually(t, patience, func() bool { return f.send(t.Context(), sender{key: "any", url: connectURL}, plainPrompt).served() }, "connect serves")
 
 	for _, r := range outside {
 		if got := f.send(t.Context(), sender{key: "eu", url: r.url()}, marker); got.status != http.StatusMisdirectedRequest || got.served() {
@@ -81,7 +81,7 @@ func TestResidency(t *testing.T) {
 
 	far.pod.Crash()
 	for _, s := range senders[3:] {
-		regionstest.Eventually(t, patience, func() bool {
+		rhumbtest.Eventually(t, patience, func() bool {
 			got := f.send(t.Context(), s, marker)
 			return got.status == http.StatusServiceUnavailable && got.reason != ""
 		}, s.name+" gets a typed error when the geography has no pod")
@@ -142,12 +142,12 @@ func (f *fleet) phase(name string, clients int, from []sender, fault func()) {
 			return len(served) == len(from) && slices.Min(slices.Collect(maps.Values(served))) >= times
 		}
 	}
-	regionstest.Eventually(f, patience, allServed(1), name+": every sender is served before the fault")
+	rhumbtest.Eventually(f, patience, allServed(1), name+": every sender is served before the fault")
 	fault()
 	mu.Lock()
 	clear(served)
 	mu.Unlock()
-	regionstest.Eventually(f, patience, allServed(wanted), name+": every sender is served after the fault")
+	rhumbtest.Eventually(f, patience, allServed(wanted), name+": every sender is served after the fault")
 }
 
 // result is the outcome of one request.
@@ -193,7 +193,7 @@ func (f *fleet) post(ctx context.Context, s sender, path, body string) (*http.Re
 	req.Header.Set("X-Api-Key", f.tokens[s.key])
 	req.Header.Set("Rhumb-Max-Wait", "3s")
 	if s.header {
-		req.Header.Set(regions.GeographyHeader, "eu")
+		req.Header.Set(core.GeographyHeader, "eu")
 	}
 	return direct.Do(req)
 }

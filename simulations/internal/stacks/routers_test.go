@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 )
 
@@ -109,7 +109,7 @@ func checkRouters(t *testing.T, stacks ...func(*fleet, netip.Addr) stack) {
 		f.underLoad(r, "overload", 24, func(served *tally) {
 			served.await(f, other.name, 20)
 			served.await(f, r.name, 20)
-			regionstest.Eventually(f, patience, func() bool { return f.hasRefused(r) }, r.engine+" refuses a request")
+			rhumbtest.Eventually(f, patience, func() bool { return f.hasRefused(r) }, r.engine+" refuses a request")
 		})
 		f.underLoad(r, "loss of two workers", 4, func(served *tally) {
 			served.await(f, r.name, 4)
@@ -168,7 +168,7 @@ func (f *fleet) getAdmin(address, path string, out any) error {
 func (f *fleet) awaitWorkers(r *routedRegion, workers int) {
 	f.Helper()
 	begun := time.Now()
-	regionstest.Eventually(f, 2*patience, func() bool {
+	rhumbtest.Eventually(f, 2*patience, func() bool {
 		var pods []struct {
 			Engine, State  string
 			Workers, Slots int
@@ -207,7 +207,7 @@ func (t *tally) add(result string, n int) int {
 func (t *tally) await(f *fleet, region string, more int) {
 	f.Helper()
 	want := t.add(region, 0) + more
-	regionstest.Eventually(f, patience, func() bool { return t.add(region, 0) >= want }, region+" serves")
+	rhumbtest.Eventually(f, patience, func() bool { return t.add(region, 0) >= want }, region+" serves")
 }
 
 // underLoad runs a step while clients send requests to a region, half of them for streams. Only a stream that has begun

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/admit"
 	"github.com/rhumb-lb/rhumb/simulations/engine/clock"
 )
@@ -211,7 +211,7 @@ func flood(bound int, lightKey string) (heavy, light []time.Duration, refused in
 			}
 			ended = true
 		}
-		if ticket, err := lines.Offer(since, regions.Request{Model: "llama", Key: key}, since, try, end); ticket == nil {
+		if ticket, err := lines.Offer(since, core.Request{Model: "llama", Key: key}, since, try, end); ticket == nil {
 			end(since, err)
 		} else {
 			w.After(o.MaxWait, func() { end(w.Time(), lines.Withdraw(w.Time(), ticket, admit.Late)) })

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 )
@@ -33,7 +33,7 @@ type Checker struct {
 
 // DNS checks that every director resolves name to the wanted region, over both
 // UDP and TCP.
-func (c Checker) DNS(ctx context.Context, name string, from client.Home, want regions.ID) error {
+func (c Checker) DNS(ctx context.Context, name string, from client.Home, want core.RegionID) error {
 	for d := range layout.Directors {
 		for _, tcp := range []bool{false, true} {
 			got, err := c.Client.Ask(ctx, d, tcp, name, from)
@@ -67,7 +67,7 @@ func (c Checker) WaitNearest(ctx context.Context, from client.Home) error {
 
 // Completion sends q to the base URL and checks that the wanted region returns
 // a complete response.
-func (c Checker) Completion(ctx context.Context, base string, q client.Question, want regions.ID) error {
+func (c Checker) Completion(ctx context.Context, base string, q client.Question, want core.RegionID) error {
 	g, err := c.Client.Generate(ctx, base, q, nil)
 	if err == nil && g.Region != want {
 		err = fmt.Errorf("request was served by %q, want %s", g.Region, want)

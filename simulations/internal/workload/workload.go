@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -17,7 +17,7 @@ import (
 const surgeRadius = 2_000_000
 
 // InSurge reports whether clients at a location take part in a surge around center.
-func InSurge(center, at regions.Location) bool { return latency.Distance(center, at) < surgeRadius }
+func InSurge(center, at core.Location) bool { return latency.Distance(center, at) < surgeRadius }
 
 // Surges reports whether f is a surge that applies to l.
 func Surges(f *simulations.Fault, l *simulations.Load) bool {
@@ -42,7 +42,7 @@ func MaxFactor(d *simulations.Drill, l *simulations.Load) float64 {
 
 // Diurnal returns the ratio of load to mean load at a location, or 1 if l is not
 // diurnal. Load peaks at 14:00 solar time, and a drill starts at midnight UTC.
-func Diurnal(l *simulations.Load, elapsed time.Duration, at regions.Location) float64 {
+func Diurnal(l *simulations.Load, elapsed time.Duration, at core.Location) float64 {
 	if l.Shape != "diurnal" {
 		return 1
 	}

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Override maps a network to a country or a location, as in a director's geo configuration.
 type Override struct {
 	CIDR     netip.Prefix
 	Country  string
-	Location regions.Location
+	Location core.Location
 }
 
 // These constants define the simulated address space. Each of up to maxPlaces locations gets a /10
@@ -39,7 +39,7 @@ type addresses struct {
 // block tracks the /24s allocated at one location.
 type block struct {
 	index int
-	at    regions.Location
+	at    core.Location
 	taken [2]int
 }
 
@@ -63,7 +63,7 @@ func (a *addresses) next(at string, resolver bool) (*place, netip.Prefix, error)
 	}
 	n := first + b.taken[which]
 	b.taken[which]++
-	return p, b.net(n, regions.UnitBits4), nil
+	return p, b.net(n, core.UnitBits4), nil
 }
 
 // net returns the prefix of the given length that contains the block's nth /24.

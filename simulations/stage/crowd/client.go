@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 )
@@ -25,7 +25,7 @@ type clientNet struct {
 	http   *http.Transport // created on first use
 	region int             // region of the keep-alive connection, or -1
 	used   time.Time
-	routes map[regions.ModelName]route
+	routes map[core.ModelName]route
 }
 
 // route is a cached response of GET /v1/route.

@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 	"github.com/rhumb-lb/rhumb/simulations/globe"
@@ -64,7 +64,7 @@ type Crowd struct {
 // place is a client location.
 type place struct {
 	name    string
-	at      regions.Location
+	at      core.Location
 	near    int   // index of the nearest region
 	servers []int // indexes of the directors, the nearest first
 	dial    func(ctx context.Context, network, address string) (net.Conn, error)
@@ -159,7 +159,7 @@ func (c *Crowd) placeOf(name string) (*place, error) {
 	p.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 		return c.opts.Dial(ctx, name, network, address)
 	}
-	far := make([]regions.Micros, len(d.World.Regions))
+	far := make([]core.Micros, len(d.World.Regions))
 	for i := range d.World.Regions {
 		if far[i], err = c.rtt(at, d.World.Regions[i].At); err != nil {
 			return nil, err
@@ -168,7 +168,7 @@ func (c *Crowd) placeOf(name string) (*place, error) {
 			p.near = i
 		}
 	}
-	to := make([]regions.Micros, len(d.World.Directors))
+	to := make([]core.Micros, len(d.World.Directors))
 	for i := range d.World.Directors {
 		if to[i], err = c.rtt(at, d.World.Directors[i].At); err != nil {
 			return nil, err
@@ -180,9 +180,9 @@ func (c *Crowd) placeOf(name string) (*place, error) {
 	return p, nil
 }
 
-func (c *Crowd) rtt(from regions.Location, to string) (regions.Micros, error) {
+func (c *Crowd) rtt(from core.Location, to string) (core.Micros, error) {
 	at, err := c.opts.Drill.Locate(to)
-	return regions.MicrosOf(globe.RTT(from, at)), err
+	return core.MicrosOf(globe.RTT(from, at)), err
 }
 
 // Lose takes all resolvers of a kind down if out is true, and restores them otherwise. kind is an
@@ -220,7 +220,7 @@ func (c *Crowd) populate() error {
 		if err != nil {
 			return err
 		}
-		c.clients = append(c.clients, &clientNet{crowd: c, place: p, prefix: prefix, resolver: caches[x.Cache], region: -1, routes: map[regions.ModelName]route{}})
+		c.clients = append(c.clients, &clientNet{crowd: c, place: p, prefix: prefix, resolver: caches[x.Cache], region: -1, routes: map[core.ModelName]route{}})
 	}
 	c.overrides = allocator.overrides()
 	return nil

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -155,7 +155,7 @@ func TestOverrides(t *testing.T) {
 		for _, o := range c.Overrides() {
 			if o.CIDR.Overlaps(p.prefix) {
 				n++
-				if (o.Country == p.place.name) == (o.Location != regions.Location{}) {
+				if (o.Country == p.place.name) == (o.Location != core.Location{}) {
 					t.Errorf("%s is at %s, and has %+v", p.prefix, p.place.name, o)
 				}
 			}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/latency"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 	"github.com/rhumb-lb/rhumb/simulations/internal/workload"
@@ -58,7 +58,7 @@ func (l *load) run(ctx context.Context) {
 			continue
 		}
 		q := &request{clientNet: p, load: l, arrived: at, prompt: l.length(l.spec.Prompt, maxPrompt), answer: l.length(l.spec.Answer, maxAnswer)}
-		q.streams = regions.Permille(l.rng.IntN(int(regions.Whole))) < l.spec.Streams
+		q.streams = core.Permille(l.rng.IntN(int(core.Whole))) < l.spec.Streams
 		l.crowd.pending.Go(func() { q.run(ctx) })
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
 )
@@ -48,7 +48,7 @@ func newResolver(c *Crowd, spec *simulations.Resolver, p *place, prefix netip.Pr
 var errResolve = errors.New("no name server answered")
 
 // resolve looks up a model's name, or the zone's, for a client network.
-func (r *resolver) resolve(ctx context.Context, network netip.Prefix, model regions.ModelName) ([]netip.Addr, error) {
+func (r *resolver) resolve(ctx context.Context, network netip.Prefix, model core.ModelName) ([]netip.Addr, error) {
 	if r.down.Load() {
 		client.Pause(ctx, simulations.StubTimeout)
 		return nil, errResolve
@@ -109,7 +109,7 @@ func (r *resolver) relay(ctx context.Context, name string, subnet netip.Prefix) 
 func (r *resolver) find(name string, subnet netip.Prefix) *entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for bits := regions.UnitBits4; bits >= 0; bits-- {
+	for bits := core.UnitBits4; bits >= 0; bits-- {
 		scope := netip.PrefixFrom(subnet.Addr(), bits).Masked()
 		if e := r.entries[entryKey{name, scope}]; e != nil {
 			return e
@@ -154,7 +154,7 @@ func (r *resolver) query(ctx context.Context, at netip.AddrPort, name string, su
 func (r *resolver) store(name string, subnet netip.Prefix, reply dnstest.Reply) {
 	scope := netip.PrefixFrom(subnet.Addr(), 0).Masked()
 	if r.spec.ECS && reply.HasSubnet {
-		scope = netip.PrefixFrom(subnet.Addr(), int(min(reply.Scope, regions.UnitBits4))).Masked()
+		scope = netip.PrefixFrom(subnet.Addr(), int(min(reply.Scope, core.UnitBits4))).Masked()
 	}
 	now := time.Now()
 	r.mu.Lock()

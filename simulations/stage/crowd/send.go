@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
@@ -71,7 +71,7 @@ func (q *request) send(ctx context.Context, region int) error {
 		_, _ = io.Copy(io.Discard, io.LimitReader(res.Body, 1<<10))
 		return fmt.Errorf("%s (%s)", res.Status, res.Header.Get(proxy.ReasonHeader))
 	}
-	q.server = q.crowd.regionIndex(regions.ID(res.Header.Get(proxy.RegionHeader)), region)
+	q.server = q.crowd.regionIndex(core.RegionID(res.Header.Get(proxy.RegionHeader)), region)
 	q.forwarded = q.server != region
 	q.crowd.inFlight[counted].Add(-1)
 	counted = q.server
@@ -91,7 +91,7 @@ func (q *request) send(ctx context.Context, region int) error {
 }
 
 // regionIndex returns the index of the named region, or other if it is unknown.
-func (c *Crowd) regionIndex(id regions.ID, other int) int {
+func (c *Crowd) regionIndex(id core.RegionID, other int) int {
 	for i := range c.opts.Drill.World.Regions {
 		if c.opts.Drill.World.Regions[i].Name == id {
 			return i
@@ -181,7 +181,7 @@ func (q *request) route(ctx context.Context) ([]int, error) {
 	var got struct {
 		TTL       int64 `json:"ttl"`
 		Endpoints []struct {
-			Region regions.ID `json:"region"`
+			Region core.RegionID `json:"region"`
 		} `json:"endpoints"`
 	}
 	newRequest := func(ctx context.Context, base string) (*http.Request, error) {

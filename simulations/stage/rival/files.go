@@ -11,8 +11,8 @@ import (
 	"strings"
 	"text/template"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 )
 
@@ -37,13 +37,13 @@ type Place struct {
 	// For name servers: the zone, the model whose name is queried, the regions and the
 	// client groups.
 	Zone    string
-	Model   regions.ModelName
+	Model   core.ModelName
 	Regions []*Region
 	Groups  []Group
 
 	// For proxies: the local region, its pods, the slots per pod, the other regions (nearest
 	// first) and the response header that names the serving region.
-	Region regions.ID
+	Region core.RegionID
 	Pods   []netip.AddrPort
 	Slots  int
 	Others []*Region
@@ -59,7 +59,7 @@ func (p *Place) Variable() string { return strings.ReplaceAll(strings.ToLower(p.
 
 // Region is a region that a name server can return.
 type Region struct {
-	Name    regions.ID
+	Name    core.RegionID
 	Gateway netip.AddrPort
 	Drained bool
 }

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 	"github.com/rhumb-lb/rhumb/simulations/stage/wan/link"
 )
@@ -24,7 +24,7 @@ import (
 // TestBinary groups the tests that run the rhumb binary.
 func TestBinary(t *testing.T) {
 	needsRoot(t)
-	bin := regionstest.Binary(t)
+	bin := rhumbtest.Binary(t)
 	t.Run("kill -9", func(t *testing.T) { testKill(t, bin) })
 	t.Run("pod", func(t *testing.T) { testPod(t, bin) })
 	t.Run("page", func(t *testing.T) { testPage(t, bin) })
@@ -41,7 +41,7 @@ func up(t *testing.T, bin, socket, file string) (*process.Process, State) {
 		t.Fatal(err)
 	}
 	var s State
-	regionstest.Eventually(t, time.Minute, func() bool {
+	rhumbtest.Eventually(t, time.Minute, func() bool {
 		var err error
 		s, err = Client{socket}.State(t.Context())
 		return err == nil
@@ -123,7 +123,7 @@ func testPod(t *testing.T, bin string) {
 		text, err := io.ReadAll(resp.Body)
 		return resp.Status + " " + string(text), err
 	}
-	regionstest.Eventually(t, time.Minute, func() bool {
+	rhumbtest.Eventually(t, time.Minute, func() bool {
 		began := time.Now()
 		got, err := ask()
 		if err != nil {

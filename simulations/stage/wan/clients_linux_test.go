@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
-	"github.com/rhumb-lb/rhumb/regions"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 	"github.com/rhumb-lb/rhumb/simulations/stage/wan/link"
 )
@@ -174,7 +174,7 @@ func (p *clientGroup) run(ctx context.Context) {
 func (p *clientGroup) resolve(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	r, err := dnstest.Ask(ctx, dnstest.Query{Server: netip.AddrPortFrom(p.ns, 53), Name: "llama.inference.test", Subnet: regions.Unit(p.at), Dial: p.dial})
+	r, err := dnstest.Ask(ctx, dnstest.Query{Server: netip.AddrPortFrom(p.ns, 53), Name: "llama.inference.test", Subnet: core.Unit(p.at), Dial: p.dial})
 	if err != nil || len(r.Addrs) == 0 || r.Addrs[0] == p.last().region {
 		return
 	}
@@ -226,7 +226,7 @@ func newFleet(t *testing.T, bin string) fleet {
 		{"japan", 36, 140, prefixes("133.243.8.0/24")},
 		{"taiwan", 24, 121, prefixes("1.160.0.0/16")},
 	} {
-		o.Sites = append(o.Sites, Place{Name: s.name, At: &regions.Location{Lat: s.lat * 1e6, Lon: s.lon * 1e6}, Networks: s.networks})
+		o.Sites = append(o.Sites, Place{Name: s.name, At: &core.Location{Lat: s.lat * 1e6, Lon: s.lon * 1e6}, Networks: s.networks})
 	}
 	for _, l := range []struct {
 		from, to string
@@ -243,7 +243,7 @@ func newFleet(t *testing.T, bin string) fleet {
 	f.region("oregon", "aws/us-west-2", "ns1")
 	f.region("virginia", "aws/us-east-1", "ns1")
 	for client, region := range map[string]string{"133.243.7.0/24": "tokyo", "1.160.0.0/24": "tokyo", "8.8.8.0/24": "virginia", "202.3.224.0/24": "oregon", "8.128.0.0/24": "singapore"} {
-		regionstest.Eventually(t, time.Minute, func() bool {
+		rhumbtest.Eventually(t, time.Minute, func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
 			r, err := dnstest.Ask(ctx, dnstest.Query{
@@ -275,7 +275,7 @@ func TestGeolocation(t *testing.T) {
 		t.Skip("this test measures round trips under load in real time; run make test-geolocation on an idle machine")
 	}
 	needsRoot(t)
-	f := newFleet(t, regionstest.Binary(t))
+	f := newFleet(t, rhumbtest.Binary(t))
 	office, japan, taiwan := f.startClients("office", "133.243.7.9"), f.startClients("japan", "133.243.8.9"), []*clientGroup(nil)
 	seattle, boston := f.startClients("seattle", "73.1.1.9"), f.startClients("boston", "73.1.2.9")
 	office.also = f.at("oregon")
@@ -290,12 +290,12 @@ func TestGeolocation(t *testing.T) {
 	for _, p := range append([]*clientGroup{office, japan, seattle, boston}, taiwan...) {
 		living.Go(func() { p.run(ctx) })
 	}
-	regionstest.Eventually(t, 10*time.Second+time.Minute, func() bool { return office.last().region == f.at("oregon") }, "the office is sent to Oregon")
+	rhumbtest.Eventually(t, 10*time.Second+time.Minute, func() bool { return office.last().region == f.at("oregon") }, "the office is sent to Oregon")
 	t.Logf("the office is sent to Oregon after %v", office.last().since.Sub(began))
-	regionstest.Eventually(t, 5*time.Minute, func() bool {
+	rhumbtest.Eventually(t, 5*time.Minute, func() bool {
 		return !slices.ContainsFunc(taiwan, func(p *clientGroup) bool { return p.last().region != f.at("singapore") })
 	}, "Taiwan is sent to Singapore")
-	regionstest.Eventually(t, time.Minute, func() bool { return seattle.last().region == f.at("oregon") }, "Seattle is sent to Oregon")
+	rhumbtest.Eventually(t, time.Minute, func() bool { return seattle.last().region == f.at("oregon") }, "Seattle is sent to Oregon")
 	stop()
 	living.Wait()
 	t.Logf("Seattle is sent to Oregon after %v", seattle.last().since.Sub(began))
@@ -305,7 +305,7 @@ func TestGeolocation(t *testing.T) {
 	var explorers, others []time.Duration
 	for _, p := range taiwan {
 		after := p.answers[slices.IndexFunc(p.answers, func(a answer) bool { return a.region == f.at("singapore") })].since.Sub(began)
-		if explores, _ := regions.Scout(regions.Unit(p.at)); explores {
+		if explores, _ := core.Scout(core.Unit(p.at)); explores {
 			explorers = append(explorers, after)
 		} else {
 			others = append(others, after)

@@ -9,7 +9,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/globe"
 	"github.com/rhumb-lb/rhumb/simulations/stage/wan/link"
 )
@@ -41,7 +41,7 @@ type Place struct {
 	// "aws/eu-west-1".
 	Code string
 	// At is the site's location. It may be nil if the matrix provides the RTTs.
-	At *regions.Location
+	At *core.Location
 	// Networks lists additional prefixes routed to the site.
 	Networks []netip.Prefix
 }
@@ -157,7 +157,7 @@ func (o Options) index() (map[string]int, error) {
 	}
 	index := make(map[string]int, len(o.Sites))
 	for i, s := range o.Sites {
-		if err := regions.ID(s.Name).Validate(); err != nil {
+		if err := core.RegionID(s.Name).Validate(); err != nil {
 			return nil, fmt.Errorf("site: %w", err)
 		}
 		if _, twice := index[s.Name]; twice {

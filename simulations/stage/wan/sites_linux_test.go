@@ -23,8 +23,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 	"github.com/rhumb-lb/rhumb/simulations/stage/wan/link"
 )
 
@@ -185,7 +185,7 @@ func TestDatagrams(t *testing.T) {
 	for i := range n {
 		send(t, from, addrOf(to), fmt.Sprintf("%06d", i))
 		if i%burst == burst-1 {
-			regionstest.Eventually(t, time.Minute, func() bool {
+			rhumbtest.Eventually(t, time.Minute, func() bool {
 				c := counts(w, "a", "b")
 				return c.Packets == uint64(i+1) && received.Load() == int64(c.Packets-c.Lost)
 			}, "all but the lost arrive")
@@ -217,7 +217,7 @@ func TestCut(t *testing.T) {
 	a, b := socket(t, w, "a", addresses(t, w, "a")[0]), socket(t, w, "b", addresses(t, w, "b")[0])
 	cut := Order{Do: "cut", From: "a", To: "b", OneWay: true}
 	send(t, a, addrOf(b), "before")
-	regionstest.Eventually(t, time.Minute, func() bool { return counts(w, "a", "b").Packets == 1 }, "the packet is in flight")
+	rhumbtest.Eventually(t, time.Minute, func() bool { return counts(w, "a", "b").Packets == 1 }, "the packet is in flight")
 	if _, err := w.Apply(cut); err != nil {
 		t.Fatal(err)
 	}
@@ -324,7 +324,7 @@ func TestDeviceDown(t *testing.T) {
 	}
 	set("down")
 	send(t, a, addrOf(b), "into the void")
-	regionstest.Eventually(t, time.Minute, func() bool { return w.State().Clock.Delivered == 1 }, "it is delivered to a device that is down")
+	rhumbtest.Eventually(t, time.Minute, func() bool { return w.State().Clock.Delivered == 1 }, "it is delivered to a device that is down")
 	set("up")
 	send(t, a, addrOf(b), "hello again")
 	if got := receive(t, b); got != "hello again" {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/stage/wan/link"
 )
 
@@ -20,8 +20,8 @@ func ptr[T any](v T) *T { return &v }
 func threeSites() Options {
 	o := DefaultOptions()
 	o.Sites = []Place{
-		{Name: "us-east", Code: "aws/us-east-1", At: &regions.Location{Lat: 38_940_000, Lon: -77_450_000}},
-		{Name: "eu-west", Code: "aws/eu-west-1", At: &regions.Location{Lat: 53_350_000, Lon: -6_260_000}},
+		{Name: "us-east", Code: "aws/us-east-1", At: &core.Location{Lat: 38_940_000, Lon: -77_450_000}},
+		{Name: "eu-west", Code: "aws/eu-west-1", At: &core.Location{Lat: 53_350_000, Lon: -6_260_000}},
 		{Name: "moon"},
 	}
 	o.Matrix = Matrix{{"moon", "us-east"}: 2560 * ms, {"moon", "eu-west"}: 2562 * ms}

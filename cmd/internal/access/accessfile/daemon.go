@@ -10,9 +10,9 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent"
 )
 
@@ -66,7 +66,7 @@ func (f *File) ConfigureAgent(o *agent.Options) error {
 		case names.Route:
 			o.Routes = names.Override(o.Routes, record)
 		case access.Offer:
-			o.OfferedModels = append(o.OfferedModels, regions.ModelName(ref.Name))
+			o.OfferedModels = append(o.OfferedModels, core.ModelName(ref.Name))
 		}
 	}
 	o.Keys = o.Keys.With(keys)

@@ -21,9 +21,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // MaxSize bounds a file's size in bytes.
@@ -189,14 +189,14 @@ func (p place) price(in *price) (string, any) {
 	if !p.has("cached") {
 		in.Cached = in.Input
 	}
-	item := budget.Item{Model: regions.ModelName(in.Model), Provider: in.Provider}
+	item := budget.Item{Model: core.ModelName(in.Model), Provider: in.Provider}
 	out := budget.Price{Input: usage.Money(in.Input), Cached: usage.Money(in.Cached), Output: usage.Money(in.Output)}
 	p.check("", cmp.Or(item.Validate(), out.Validate()))
 	return item.String(), out
 }
 
 func (p place) model(name *string) (string, any) {
-	if !regions.ModelName(*name).Valid() {
+	if !core.ModelName(*name).Valid() {
 		p.fail("", fmt.Sprintf("%+q is not a valid model name", *name), "use a name that the pods list")
 	}
 	return *name, access.Offer{}
@@ -227,7 +227,7 @@ func (p place) route(in *config.Route) (string, any) {
 		p.fail("fallback_wait", "is out of range", "write more than 0 and at most 1h")
 	}
 	p.check("", r.Validate())
-	if label := cmp.Or(r.Host, r.Name.Label()); regions.ID(label).Validate() != nil || regions.ReservedLabel(label) != "" {
+	if label := cmp.Or(r.Host, r.Name.Label()); core.RegionID(label).Validate() != nil || core.ReservedLabel(label) != "" {
 		p.fail("host", fmt.Sprintf("the DNS label %q is invalid or reserved", label), "set host to another")
 	}
 	return in.Name, r

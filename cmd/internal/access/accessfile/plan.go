@@ -12,8 +12,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/spelling"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Plan is what makes a store match a file.
@@ -265,7 +265,7 @@ func (p *planner) checkModels(ref access.Ref, record any) {
 	k, _ := record.(keyring.Key)
 	setting, models := "models", k.Models
 	if ref.Kind == budget.PriceKind {
-		setting, models = "model", []regions.ModelName{budget.ParseItem(ref.Name).Model}
+		setting, models = "model", []core.ModelName{budget.ParseItem(ref.Name).Model}
 	}
 	for _, model := range models {
 		if !model.Valid() {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
-	"github.com/rhumb-lb/rhumb/internal/fleet/operatorport"
+	"github.com/rhumb-lb/rhumb/gossip/operatorport"
 )
 
 // GossipPort is the default port of a director.

@@ -18,7 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
-	"github.com/rhumb-lb/rhumb/internal/fleet/operatorport"
+	"github.com/rhumb-lb/rhumb/gossip/operatorport"
 )
 
 // probeTimeout is how long a member has to show that it can take a revocation.

@@ -21,9 +21,9 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/gossip/checkpass"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/access/checkpass"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // timeout is the time limit for one request. A ready model produces one token within a second, so a request
@@ -187,7 +187,7 @@ func (o *Options) send(ctx context.Context, label, region, model string, r reque
 				return got, err
 			}
 		}
-		req.Header.Set(checkpass.Header, checkpass.Issue(o.Operator, regions.ID(region), regions.ModelName(model), time.Now()))
+		req.Header.Set(checkpass.Header, checkpass.Issue(o.Operator, core.RegionID(region), core.ModelName(model), time.Now()))
 	}
 	res, err := o.do(req, dial)
 	if err != nil {

@@ -21,8 +21,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/gossip/checkpass"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/internal/access/checkpass"
 	"github.com/rhumb-lb/rhumb/internal/status/backends"
 )
 

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Day is the unit of certificate lifetimes.
@@ -80,7 +80,7 @@ func (f *Files) Remove(name string) {
 }
 
 // Region writes FILE.pem and FILE.key for a region that may publish the given endpoints.
-func (f *Files) Region(file, name string, at time.Time, lifetime time.Duration, endpoints ...regions.Endpoint) {
+func (f *Files) Region(file, name string, at time.Time, lifetime time.Duration, endpoints ...core.Endpoint) {
 	f.tb.Helper()
 	f.member(file, fleet.Request{Role: fleet.RoleRegion, Name: name, Lifetime: lifetime, Grant: fleet.Grant{Endpoints: endpoints}}, at)
 }
@@ -135,13 +135,13 @@ func (f *Files) Server(file string, serial int64, from, until time.Time) {
 }
 
 // Endpoint parses an endpoint or fails the test.
-func Endpoint(tb testing.TB, url string, addrs ...string) regions.Endpoint {
+func Endpoint(tb testing.TB, url string, addrs ...string) core.Endpoint {
 	tb.Helper()
 	var parsed []netip.Addr
 	for _, a := range addrs {
 		parsed = append(parsed, netip.MustParseAddr(a))
 	}
-	e, err := regions.ParseEndpoint(url, parsed...)
+	e, err := core.ParseEndpoint(url, parsed...)
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // file is the YAML schema.
@@ -132,7 +132,7 @@ func parse(path string, data []byte) ([]keyring.Key, error) {
 func (e *Item) Key() (k keyring.Key, setting string, err error) {
 	k = keyring.Key{
 		ID: e.ID, Team: e.Team, Rate: e.Rate, Burst: e.Burst, Limits: e.Limits.Quota(),
-		Models: strict.Names[regions.ModelName](e.Models), Regions: strict.Names[regions.ID](e.Regions),
+		Models: strict.Names[core.ModelName](e.Models), Regions: strict.Names[core.RegionID](e.Regions),
 		Geographies: e.Geographies, Providers: e.Providers,
 		UserFrom: e.UserFrom, UserLimits: e.UserLimits.Quota(),
 		Disabled: e.Disabled || e.Pruned, Pruned: e.Pruned,
@@ -141,7 +141,7 @@ func (e *Item) Key() (k keyring.Key, setting string, err error) {
 		return k, setting, err
 	}
 	var ok bool
-	if k.Class, ok = regions.ParseClass(cmp.Or(strings.ToLower(e.Priority), regions.ClassNormal.String())); !ok {
+	if k.Class, ok = core.ParseClass(cmp.Or(strings.ToLower(e.Priority), core.ClassNormal.String())); !ok {
 		return k, "priority", fmt.Errorf("%q is not a priority; write high, normal or low, or leave it out for normal", e.Priority)
 	}
 	if k.Expires, ok = ParseExpiry(e.Expires); !ok && e.Expires != "" {

@@ -14,12 +14,12 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // key returns a valid key.
 func key(id string) keyring.Key {
-	return keyring.Key{ID: id, Hash: [keyring.HashSize]byte{1, 2, 3}, Models: []regions.ModelName{"llama", "a:b"}, Rate: 2.5, Burst: 4, Class: regions.ClassHigh}
+	return keyring.Key{ID: id, Hash: [keyring.HashSize]byte{1, 2, 3}, Models: []core.ModelName{"llama", "a:b"}, Rate: 2.5, Burst: 4, Class: core.ClassHigh}
 }
 
 func write(t *testing.T, path, text string, mode fs.FileMode) {

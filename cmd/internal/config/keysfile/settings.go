@@ -8,7 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Setting is one of a key's settings that an operator chooses.
@@ -69,7 +69,7 @@ func ListSettings(k keyring.Key) []Setting {
 	if !k.Expires.IsZero() {
 		l.quoted("expires", k.Expires.UTC().Format(time.RFC3339))
 	}
-	l.plain("priority", k.Class != regions.ClassNormal, k.Class)
+	l.plain("priority", k.Class != core.ClassNormal, k.Class)
 	l.limits("limits", k.Limits)
 	l.quoted("user_from", k.UserFrom)
 	l.limits("user_limits", k.UserLimits)

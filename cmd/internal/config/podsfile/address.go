@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
@@ -24,7 +24,7 @@ const TritonPorts = "Triton's ports are 8000, 8001 for gRPC, 8002 for metrics an
 // Parse sets the addresses, Host, TLS, Path, BasicAuth, Engine and names of p, and
 // calls fail for each key that is wrong. An address with a host name gets
 // only its port; package discovery resolves the name. Parse returns the key and the HOST:PORT/PATH that identify the server.
-func (a Addresses) Parse(p *regions.Pod, fail func(key, what, remedy string)) (key, server string) {
+func (a Addresses) Parse(p *core.Pod, fail func(key, what, remedy string)) (key, server string) {
 	keys, scheme := map[string]string{}, ""
 	for _, x := range [...]struct {
 		key, text, path string
@@ -75,15 +75,15 @@ func (a Addresses) Parse(p *regions.Pod, fail func(key, what, remedy string)) (k
 type address struct {
 	netip.AddrPort
 	scheme, name string
-	prefix       string // see [regions.Pod.Path]
-	basicAuth    string // see [regions.Pod.BasicAuth]
+	prefix       string // see [core.Pod.Path]
+	basicAuth    string // see [core.Pod.BasicAuth]
 	stated       stated
 }
 
 // stated holds the settings in a URL's fragment.
 type stated struct {
 	engine           string
-	ownName, serveAs regions.ModelName
+	ownName, serveAs core.ModelName
 }
 
 // String returns HOST:PORT.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestAddresses(t *testing.T) {
@@ -33,7 +33,7 @@ func TestAddresses(t *testing.T) {
 		{Addresses{HTTP: "https://a", Metrics: "http://a:2"}, "both http and https"},
 		{Addresses{GRPC: "a:80", OpenAI: "http://a"}, "openai: a:80 is also the grpc address"},
 	} {
-		var p regions.Pod
+		var p core.Pod
 		got := ""
 		_, server := c.Parse(&p, func(key, what, _ string) { got += key + ": " + what })
 		if got == "" {
@@ -52,7 +52,7 @@ func TestOnlyALoneURLHasItsOtherPortsFound(t *testing.T) {
 		{OpenAI: "http://gpu:8000"}:                 false,
 		{HTTP: "http://gpu:8000", GRPC: "gpu:9001"}: false,
 	} {
-		var p regions.Pod
+		var p core.Pod
 		addresses.Parse(&p, func(key, what, _ string) { t.Error(key, what) })
 		if p.FindPorts != want {
 			t.Errorf("%+v: FindPorts is %t", addresses, p.FindPorts)

@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"sync"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // file is the YAML schema.
@@ -42,24 +42,24 @@ type Rules struct {
 }
 
 // Models returns the models of a pod that names the given ones. A pod that names none has whatever it lists.
-func Models(names []string, slots int) (models []regions.PodModel) {
+func Models(names []string, slots int) (models []core.PodModel) {
 	if len(names) == 0 {
-		names = []string{string(regions.AnyModel)}
+		names = []string{string(core.AnyModel)}
 	}
 	for _, name := range names {
-		models = append(models, regions.PodModel{Name: regions.ModelName(name), Slots: slots})
+		models = append(models, core.PodModel{Name: core.ModelName(name), Slots: slots})
 	}
 	return models
 }
 
 // Decode parses a pods file in YAML or JSON. The error is [strict.Problems].
-func (r Rules) Decode(path string, text []byte) ([]regions.Pod, error) {
+func (r Rules) Decode(path string, text []byte) ([]core.Pod, error) {
 	var f file
 	doc := strict.Read(path, text, &f)
 	if !doc.Has("pods") && !doc.Tainted("pods") {
 		doc.Fail(1, "pods", "is missing", `list the pods: - {name: pod-1, http: 10.0.0.1:8000}, or write "pods: []" if there are none`)
 	}
-	out := make([]regions.Pod, 0, len(f.Pods))
+	out := make([]core.Pod, 0, len(f.Pods))
 	names, addresses := map[string]int{}, map[string]int{}
 	for i, e := range f.Pods {
 		c := &entryChecker{doc: doc, at: fmt.Sprintf("pods[%d]", i)}
@@ -93,16 +93,16 @@ func (c *entryChecker) fail(key, what, remedy string) {
 	}
 }
 
-func (c *entryChecker) pod(e entry, r Rules) regions.Pod {
+func (c *entryChecker) pod(e entry, r Rules) core.Pod {
 	if !nameShape().MatchString(e.Name) {
 		c.fail("name", fmt.Sprintf("%q is not a valid pod name", e.Name), "use at most 253 characters from a-z, A-Z, 0-9, '.', '_', '/' and '-'")
 	}
-	p := regions.Pod{ID: regions.PodID(e.Name), Terminating: e.Terminating}
+	p := core.Pod{ID: core.PodID(e.Name), Terminating: e.Terminating}
 	c.serverKey, c.server = Addresses{e.HTTP, e.GRPC, e.OpenAI, e.Metrics}.Parse(&p, c.fail)
 	seen := map[string]bool{}
 	for i, m := range e.Models {
 		switch key := fmt.Sprintf("models[%d]", i); {
-		case !regions.ModelName(m).Valid():
+		case !core.ModelName(m).Valid():
 			c.fail(key, fmt.Sprintf("%q is not a valid model name", m), "write the engine's name for the model")
 		case seen[m]:
 			c.fail(key, fmt.Sprintf("%q is listed twice", m), "remove one")

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
@@ -90,7 +90,7 @@ func FuzzDecode(f *testing.F) {
 		if err == nil && len(part) > len(pods) {
 			t.Errorf("%q has %d pods and %q %d", text, len(pods), text[:cut], len(part))
 		}
-		if err == nil && slices.ContainsFunc(part, func(p regions.Pod) bool { return p.HTTP.Port() == 0 }) {
+		if err == nil && slices.ContainsFunc(part, func(p core.Pod) bool { return p.HTTP.Port() == 0 }) {
 			t.Errorf("%q has a pod without a port", text[:cut])
 		}
 	})

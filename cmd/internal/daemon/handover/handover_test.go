@@ -11,9 +11,9 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/overlap"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -68,7 +68,7 @@ func (twoBackends) CacheSnapshot() iter.Seq[[]byte] {
 
 func servedBy(backends int) (u overlap.Update) {
 	if backends > 0 {
-		u.Serving = map[regions.ModelName]int{"m": backends}
+		u.Serving = map[core.ModelName]int{"m": backends}
 	}
 	return u
 }

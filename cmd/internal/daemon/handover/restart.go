@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/overlap"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -168,7 +168,7 @@ func (p *Process) sendCaches(ctx context.Context, next *link) error {
 	return nil
 }
 
-func lackingBackends(old, next map[regions.ModelName]int) (lacking []string) {
+func lackingBackends(old, next map[core.ModelName]int) (lacking []string) {
 	for _, model := range slices.Sorted(maps.Keys(old)) {
 		if next[model] < old[model] {
 			lacking = append(lacking, fmt.Sprintf("the ready backends of %q have gone from %d to %d", model, old[model], next[model]))

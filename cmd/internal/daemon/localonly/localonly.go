@@ -15,8 +15,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/rhumb-lb/rhumb/internal/access/cors"
+	"github.com/rhumb-lb/rhumb/internal/formats/shape"
 	"github.com/rhumb-lb/rhumb/internal/net/localname"
-	"github.com/rhumb-lb/rhumb/regions/formats/shape"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 )
 

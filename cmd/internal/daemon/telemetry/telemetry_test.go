@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func TestNewLogger(t *testing.T) {
@@ -96,7 +96,7 @@ func TestJSONLogNamesEnumerations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	log.Info("changed", "to", regions.PodEjected, "after", time.Second, "slots", regions.Slots(2))
+	log.Info("changed", "to", core.PodEjected, "after", time.Second, "slots", core.Slots(2))
 	if want := `"to":"ejected","after":1000000000,"slots":2000}`; !strings.Contains(out.String(), want) {
 		t.Errorf("logged %s, want %s", &out, want)
 	}

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // uses writes what clients have used, and the traffic of which the export knows too little.
@@ -30,7 +30,7 @@ func (w *writer) unrecorded() []string {
 	if w.Peaks.RecordsUses || w.Overview.Standalone {
 		return nil
 	}
-	var single []regions.ModelName
+	var single []core.ModelName
 	for _, name := range w.modelNames() {
 		copies := 0
 		for _, r := range w.Overview.Regions {
@@ -40,7 +40,7 @@ func (w *writer) unrecorded() []string {
 		}
 		isDrilled := slices.ContainsFunc(w.loads, func(l *load) bool { return l.Name == name })
 		if copies == 1 && !isDrilled && w.Overview.Aliases[name] == "" {
-			single = append(single, regions.ModelName(name))
+			single = append(single, core.ModelName(name))
 		}
 	}
 	if len(single) == 0 {

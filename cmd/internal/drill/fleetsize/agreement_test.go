@@ -20,11 +20,11 @@ import (
 	"github.com/rhumb-lb/rhumb/director/whatif"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/sizing/podspeed"
 	"github.com/rhumb-lb/rhumb/internal/sizing/regionloss"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requestrecords"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations/campaign"
 )
 
@@ -44,7 +44,7 @@ func TestWhatIfAgreesWithTheExportedDrill(t *testing.T) {
 		isTested := false
 		for _, command := range commands {
 			if words := strings.Fields(command); words[2] == "load" {
-				f.run(90*time.Second, 0.1, regions.ModelName(words[3]))
+				f.run(90*time.Second, 0.1, core.ModelName(words[3]))
 				isTested = true
 			}
 		}
@@ -73,15 +73,15 @@ type generatedFleet struct {
 	random  *rand.Rand
 	now     time.Time
 	book    peaks.Book
-	regions []regions.ID
+	regions []core.RegionID
 	pools   []*generatedPool
-	latest  regions.Snapshot
+	latest  core.Snapshot
 }
 
 // generatedPool is one model's pods in one region, with a queue before them.
 type generatedPool struct {
-	region         regions.ID
-	model          regions.ModelName
+	region         core.RegionID
+	model          core.ModelName
 	speed          podspeed.Speed
 	prompt, answer float64
 	sigma          float64
@@ -94,10 +94,10 @@ type generatedPool struct {
 
 func generateFleet(seed uint64) *generatedFleet {
 	r := rand.New(rand.NewPCG(seed, 0))
-	f := &generatedFleet{seed: seed, random: r, now: time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC), regions: []regions.ID{"x", "y", "z"}[:2+r.IntN(2)]}
+	f := &generatedFleet{seed: seed, random: r, now: time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC), regions: []core.RegionID{"x", "y", "z"}[:2+r.IntN(2)]}
 	between := func(low, high float64) float64 { return low + (high-low)*r.Float64() }
 	fill := between(0.15, 1.4) // of the throughput without the largest region
-	shares := map[regions.ModelName]float64{"a": 1}
+	shares := map[core.ModelName]float64{"a": 1}
 	if r.IntN(4) == 0 {
 		shares["a"] = between(0.3, 0.7)
 		shares["b"] = 1 - shares["a"]
@@ -106,7 +106,7 @@ func generateFleet(seed uint64) *generatedFleet {
 	for range f.regions {
 		pods = append(pods, 1+r.IntN(3))
 	}
-	for _, model := range []regions.ModelName{"a", "b"}[:len(shares)] {
+	for _, model := range []core.ModelName{"a", "b"}[:len(shares)] {
 		token := time.Duration(between(15, 40)) * time.Millisecond
 		like := generatedPool{
 			model: model, prompt: between(100, 2000), answer: between(40, 150), sigma: between(0, 0.6), isLearned: r.IntN(2) == 0,
@@ -174,12 +174,12 @@ func (p *generatedPool) running(pod int, at time.Time) (count int) {
 }
 
 // report returns the pool's status, and the records of the last minute.
-func (p *generatedPool) report(now time.Time) (regions.ModelStatus, []usage.Request) {
+func (p *generatedPool) report(now time.Time) (core.ModelStatus, []usage.Request) {
 	pods := len(p.free)
-	s := regions.ModelStatus{Name: p.model, PoolID: 1, Pods: regions.PodCounts{Ready: uint16(pods)}, Slots: regions.Slots(pods * len(p.free[0])), SlotsSource: regions.SlotsConfigured}
+	s := core.ModelStatus{Name: p.model, PoolID: 1, Pods: core.PodCounts{Ready: uint16(pods)}, Slots: core.Slots(pods * len(p.free[0])), SlotsSource: core.SlotsConfigured}
 	if p.isLearned {
-		s.SlotsSource = regions.SlotsLearned
-		s.Proven = regions.Slots(pods * p.mostRunning)
+		s.SlotsSource = core.SlotsLearned
+		s.Proven = core.Slots(pods * p.mostRunning)
 		s.Unproven = p.mostRunning < len(p.free[0])
 	}
 	var records []usage.Request
@@ -203,11 +203,11 @@ func (p *generatedPool) report(now time.Time) (regions.ModelStatus, []usage.Requ
 }
 
 // run sends a share of the peak's load. Requests of low priority fill the pods of the tested model, if there is one.
-func (f *generatedFleet) run(length time.Duration, share float64, tested regions.ModelName) {
+func (f *generatedFleet) run(length time.Duration, share float64, tested core.ModelName) {
 	for range length / peaks.Step {
 		until := f.now.Add(peaks.Step)
-		statuses := map[regions.ID][]regions.ModelStatus{}
-		records := map[regions.ModelName][]usage.Request{}
+		statuses := map[core.RegionID][]core.ModelStatus{}
+		records := map[core.ModelName][]usage.Request{}
 		for _, p := range f.pools {
 			for at := f.now; at.Before(until); {
 				last := at
@@ -224,24 +224,24 @@ func (f *generatedFleet) run(length time.Duration, share float64, tested regions
 			records[p.model] = append(records[p.model], ended...)
 		}
 		f.now = until
-		var reports []regions.Report
+		var reports []core.Report
 		for _, id := range f.regions {
-			reports = append(reports, regions.Report{Heard: f.now, Status: &regions.Status{
-				Agent: regions.AgentID(id + "/a"), Region: id, Epoch: 1, Models: statuses[id],
-				Endpoints: []regions.Endpoint{{Scheme: "http", Host: string(id) + ".test", Port: 80, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}},
+			reports = append(reports, core.Report{Heard: f.now, Status: &core.Status{
+				Agent: core.AgentID(id + "/a"), Region: id, Epoch: 1, Models: statuses[id],
+				Endpoints: []core.Endpoint{{Scheme: "http", Host: string(id) + ".test", Port: 80, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1")}}},
 			}})
 		}
-		f.latest = regions.NewSnapshot(reports)
+		f.latest = core.NewSnapshot(reports)
 		for _, model := range f.book.Sample(f.now, f.latest) {
 			f.book.Learn(f.now, model, records[model])
 		}
-		f.book.NotePeaks(f.now, func(regions.ModelName) []peaks.Place { return nil })
+		f.book.NotePeaks(f.now, func(core.ModelName) []peaks.Place { return nil })
 	}
 }
 
 // judge returns What if's verdict and advice for the worst loss. It fails the test if that survives and the drill does not.
 func (f *generatedFleet) judge(t *testing.T) (drillverdict.Verdict, []string) {
-	in := &director.Inputs{TTL: director.DefaultTTL, Snapshot: f.latest, Cells: []regions.Cell{{ID: regions.UnknownCell}}}
+	in := &director.Inputs{TTL: director.DefaultTTL, Snapshot: f.latest, Cells: []core.Cell{{ID: core.UnknownCell}}}
 	in.Latency = latency.Estimates(in.Cells, latency.Places(in.Snapshot), nil)
 	base := preflight.NewBaseline(*in, f.now)
 	var worst regionloss.Verdict

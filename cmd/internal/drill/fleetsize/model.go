@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requirements"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
 )
@@ -13,7 +13,7 @@ import (
 // model is one model of a drill. Simulated models share no resources, so each model is judged alone. The slices present
 // (pods), pace (the throughput of one pod) and weight are indexed like the drill's regions.
 type model struct {
-	name    regions.ModelName
+	name    core.ModelName
 	drill   simulations.Drill // a copy without other models and autoscalers, and with each fill turned into a rate
 	peak    simulations.RecordedPeak
 	present []int
@@ -65,7 +65,7 @@ func (m *model) timeShare(region string) float64 {
 // expectations that name a region.
 func (m *model) isolate() {
 	d := &m.drill
-	isOther := func(name regions.ModelName) bool { return name != "" && name != m.name }
+	isOther := func(name core.ModelName) bool { return name != "" && name != m.name }
 	d.Awaits = ""
 	d.Load = slices.DeleteFunc(slices.Clone(d.Load), func(l simulations.Load) bool { return isOther(l.Model) })
 	d.Timeline = slices.DeleteFunc(slices.Clone(d.Timeline), func(f simulations.Fault) bool { return isOther(f.Model) })

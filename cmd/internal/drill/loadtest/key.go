@@ -14,10 +14,10 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/access"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -34,10 +34,10 @@ func (p *Plan) WithKey(ctx context.Context, s access.Store, use func(token strin
 	now := time.Now()
 	id := "load-test-" + now.UTC().Format("20060102-150405-") + strings.ToLower(rand.Text()[:randomLetters])
 	k := keyring.Key{ID: id, Expires: now.Add(keyLifetime)}
-	k.Models = []regions.ModelName{regions.ModelName(p.Model)}
+	k.Models = []core.ModelName{core.ModelName(p.Model)}
 	if p.isPartial {
 		for _, region := range p.Regions {
-			k.Regions = append(k.Regions, regions.ID(region))
+			k.Regions = append(k.Regions, core.RegionID(region))
 		}
 	}
 	created, err := access.CreateKey(ctx, s, k)

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requestrecords"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
 )
@@ -122,7 +122,7 @@ func (w *watcher) judge(name string, m *drillverdict.Model, result *simulations.
 		concerns := c.Model == "" || string(c.Model) == name
 		return concerns && !c.Held && c.Note == ""
 	}
-	_, isMeasured := w.tally.arrivals[regions.ModelName(name)]
+	_, isMeasured := w.tally.arrivals[core.ModelName(name)]
 	isHarmed := name == "" || name == string(w.guard.victim)
 	open := unaccepted(copies, name)
 	whole := slices.IndexFunc(copies, func(c drillverdict.SingleCopy) bool { return c.Name == name })
@@ -165,7 +165,7 @@ func (w *watcher) models(copies []drillverdict.SingleCopy) (out []string) {
 }
 
 func (w *watcher) describe(name string) drillverdict.Model {
-	model := regions.ModelName(name)
+	model := core.ModelName(name)
 	peak := w.drill.Recorded.PeakOf(name)
 	for i := range w.peaks {
 		if m := &w.peaks[i]; name == "" || m.Name == name {
@@ -182,11 +182,11 @@ func (w *watcher) rate(name string) float64 {
 	if to < from+harmWindow { // it stopped early
 		from = min(to, time.Second)
 	}
-	return w.tally.requests(regions.ModelName(name), from, to) / max(1, (to-from).Seconds())
+	return w.tally.requests(core.ModelName(name), from, to) / max(1, (to-from).Seconds())
 }
 
 // pods returns a model's pods at the start. Those of all models are known only where there is one, as several may share them.
-func (w *watcher) pods(model regions.ModelName) (out []drillverdict.Pods) {
+func (w *watcher) pods(model core.ModelName) (out []drillverdict.Pods) {
 	for _, r := range w.regions {
 		for _, m := range r.Models {
 			if isOnly := model == "" && len(r.Models) == 1; isOnly || m.Name == string(model) {

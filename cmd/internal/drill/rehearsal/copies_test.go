@@ -10,9 +10,9 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
 )
@@ -69,7 +69,7 @@ func TestLastCopyIsUnprovenUnlessAccepted(t *testing.T) {
 			"legal":            {withLastCopy("legal", "legal"), 10, unproven, survives},
 			"version":          {withLastCopy("version", "llama"), 10, unproven, survives},
 			"usa":              {withBoundKey(keylist.Key{ID: "0", Geographies: []string{"usa"}}, geography), 10, unproven, survives},
-			"llama@keys-in-us": {withBoundKey(keylist.Key{ID: "0", Regions: []regions.ID{"us"}}), 10, unproven, survives},
+			"llama@keys-in-us": {withBoundKey(keylist.Key{ID: "0", Regions: []core.RegionID{"us"}}), 10, unproven, survives},
 		} {
 			virtualtime.Test(t, func(t *testing.T) {
 				want := c.open
@@ -228,9 +228,9 @@ func TestBoundKeys(t *testing.T) {
 	}{
 		{keylist.Key{LastUsed: "2026-01-02"}, false},
 		{keylist.Key{LastUsed: "2026-01-02", Geographies: []string{"west"}}, false},
-		{keylist.Key{LastUsed: "2026-01-02", Regions: []regions.ID{"eu"}}, false},
-		{keylist.Key{LastUsed: "2026-01-02", Regions: []regions.ID{"us"}}, true},
-		{keylist.Key{LastUsed: "2026-01-02", Regions: []regions.ID{"us"}, ID: "accepted"}, false},
+		{keylist.Key{LastUsed: "2026-01-02", Regions: []core.RegionID{"eu"}}, false},
+		{keylist.Key{LastUsed: "2026-01-02", Regions: []core.RegionID{"us"}}, true},
+		{keylist.Key{LastUsed: "2026-01-02", Regions: []core.RegionID{"us"}, ID: "accepted"}, false},
 		{keylist.Key{LastUsed: "2026-01-01", Geographies: []string{"usa"}}, true},
 		{keylist.Key{LastUsed: "2025-12-31", Geographies: []string{"usa"}}, false},
 	} {

@@ -6,22 +6,22 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
 // drain measures which traffic one drain moves, and which has to stay.
 type drain struct {
-	name     regions.ID
+	name     core.RegionID
 	region   int // index in the drill
 	forecast Forecast
 	copies   []adminapi.LastCopy
 	// It begins at start. from and to bound the second half of the time for which it is in full effect.
 	start, from, to time.Duration
 	// before and during count the requests that could move. Those of all models have the empty name.
-	before, during map[regions.ModelName]share
+	before, during map[core.ModelName]share
 	// kept holds the models and adapters that the region served between from and to.
 	kept map[string]bool
 }
@@ -34,7 +34,7 @@ func newDrain(d *simulations.Drill, f *simulations.Fault, ramp time.Duration, fo
 	return &drain{
 		name: f.Region, region: regionIndex(d, string(f.Region)), forecast: forecast, copies: forecast.LastCopies(f.Region),
 		start: f.At, from: (f.At + ramp + to) / 2, to: to,
-		before: map[regions.ModelName]share{}, during: map[regions.ModelName]share{}, kept: map[string]bool{},
+		before: map[core.ModelName]share{}, during: map[core.ModelName]share{}, kept: map[string]bool{},
 	}
 }
 
@@ -45,7 +45,7 @@ func (d *drain) hasOnlyCopy(name string) bool {
 
 // mayKeepAnswers reports whether overrides of the region can leave the answers for the zone's own name as they are. Under a
 // weight, clients stay with the only copy of their main model.
-func mayKeepAnswers(d *simulations.Drill, region regions.ID, forecast *Forecast) bool {
+func mayKeepAnswers(d *simulations.Drill, region core.RegionID, forecast *Forecast) bool {
 	hasOwnModel := slices.ContainsFunc(forecast.LastCopies(region), func(c adminapi.LastCopy) bool { return c.Name == c.Model })
 	weightKeeps := hasOwnWeights(d, region) && hasOwnModel
 	return weightKeeps || forecast.keepsZone()
@@ -90,7 +90,7 @@ func (d *drain) needsCopy(r *request) bool {
 	return hadNoChoice && slices.ContainsFunc(d.copies, func(c adminapi.LastCopy) bool { return c.Model == r.name })
 }
 
-func (d *drain) add(model regions.ModelName, arrived time.Duration, s share) {
+func (d *drain) add(model core.ModelName, arrived time.Duration, s share) {
 	period := d.during
 	if arrived < d.start+time.Second {
 		period = d.before
@@ -101,7 +101,7 @@ func (d *drain) add(model regions.ModelName, arrived time.Duration, s share) {
 }
 
 // moved checks that the drain moved those requests for a model that another region can serve.
-func (d *drain) moved(model regions.ModelName) simulations.Check {
+func (d *drain) moved(model core.ModelName) simulations.Check {
 	const remainder = 0.1 // of the region's share, for clients that keep an old address
 	before, during := d.before[model], d.during[model]
 	c := simulations.Check{What: fmt.Sprintf("share of %s in %s traffic falls by 90%%", d.name, nameOf(model)), Model: model, Value: during.served / max(1, during.all)}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/names"
 	"github.com/rhumb-lb/rhumb/internal/status/keylist"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
 )
@@ -51,8 +51,8 @@ func BoundKeys(keys []keylist.Key, all []adminapi.Region, orders []gameday.Order
 	yesterday := now.UTC().AddDate(0, 0, -1).Format(time.DateOnly)
 	for _, k := range keys {
 		allows := func(r adminapi.Region) bool {
-			scope := names.NewScope(k.Regions, regions.InAnyOf(k.Geographies), func(regions.ID) []string { return r.Geographies })
-			return scope(regions.ID(r.ID))
+			scope := names.NewScope(k.Regions, core.InAnyOf(k.Geographies), func(core.RegionID) []string { return r.Geographies })
+			return scope(core.RegionID(r.ID))
 		}
 		isInUse := k.State == "active" && k.LastUsed >= yesterday
 		if isInUse && len(others) > 0 && slices.ContainsFunc(targets, allows) && !slices.ContainsFunc(others, allows) {
@@ -92,7 +92,7 @@ func because(kind error, reasons []string) error {
 }
 
 // LastCopies returns what a region would go on serving while it is drained.
-func (f *Forecast) LastCopies(region regions.ID) []adminapi.LastCopy {
+func (f *Forecast) LastCopies(region core.RegionID) []adminapi.LastCopy {
 	if f.GameDay == nil {
 		return nil
 	}

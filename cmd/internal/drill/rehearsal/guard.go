@@ -9,7 +9,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -38,7 +38,7 @@ type guard struct {
 	misdirected map[string]bool
 	cutOff      string
 	// victim is the model for whose clients harm was found, if that is known.
-	victim regions.ModelName
+	victim core.ModelName
 }
 
 type longQueue struct {
@@ -90,7 +90,7 @@ func (g *guard) observe(now time.Duration, fresh []request, all []adminapi.Regio
 func (g *guard) harm(now time.Duration) string {
 	for _, q := range g.queues {
 		if now-q.since >= queueFor {
-			g.victim = regions.ModelName(q.model)
+			g.victim = core.ModelName(q.model)
 			return fmt.Sprintf("the queue of %s in %s is %s long", q.model, q.region, q.wait.Round(100*time.Millisecond))
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
 )
@@ -38,7 +38,7 @@ func rampOf(d *simulations.Drill) time.Duration {
 	return ramp
 }
 
-func hasOwnWeights(d *simulations.Drill, region regions.ID) bool {
+func hasOwnWeights(d *simulations.Drill, region core.RegionID) bool {
 	return slices.ContainsFunc(d.Timeline, func(f simulations.Fault) bool { return f.Do == simulations.Weight && f.Region == region })
 }
 
@@ -63,8 +63,8 @@ func (l *leases) stageOf(o gameday.Order, age time.Duration) gameday.Order {
 	if age >= l.ramp || hasOwnWeights(l.drill, o.Region) {
 		return o
 	}
-	left := rampSteps - regions.Permille(rampSteps*age/l.ramp)
-	return gameday.Order{Do: simulations.Weight, Region: o.Region, Share: regions.Whole * left / (rampSteps + 1)}
+	left := rampSteps - core.Permille(rampSteps*age/l.ramp)
+	return gameday.Order{Do: simulations.Weight, Region: o.Region, Share: core.Whole * left / (rampSteps + 1)}
 }
 
 // Order implements [gameday.Fleet].

@@ -15,9 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/drill/drillverdict"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/peaks"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 	"github.com/rhumb-lb/rhumb/simulations/gameday"
 )
@@ -104,7 +104,7 @@ func (f *fakeFleet) drainEnd() time.Time {
 
 func (f *fakeFleet) Look(context.Context) (s gameday.Sight, err error) {
 	err = f.call(func() {
-		s.Sent = map[regions.ID]float64{"us": 0.5}
+		s.Sent = map[core.RegionID]float64{"us": 0.5}
 		if time.Now().Before(f.drainEnd()) && !f.forecast.keepsZone() {
 			s.Sent["us"] = 0
 		}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/sizing/requestrecords"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -24,7 +24,7 @@ type request struct {
 func requestOf(d *simulations.Drill, r *usage.Request, model string, now time.Duration) request {
 	blame := requestrecords.Blame(r)
 	out := request{ended: now, key: r.Key, name: r.Model, mayBeOwn: blame == requestrecords.Either, Request: simulations.Request{
-		Arrived: now - pollEvery/2 - time.Duration(r.Took), Model: regions.ModelName(model), Region: -1, Sent: 1 + r.Retries,
+		Arrived: now - pollEvery/2 - time.Duration(r.Took), Model: core.ModelName(model), Region: -1, Sent: 1 + r.Retries,
 		Failed: blame != requestrecords.Nobody, Cut: r.Outcome == usage.Interrupted, Resumed: r.Resumes > 0, Forwarded: r.SpilledTo != "",
 	}}
 	if r.Outcome == usage.Served && r.Provider == "" {

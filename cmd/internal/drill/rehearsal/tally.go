@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
 )
 
@@ -19,15 +19,15 @@ type tally struct {
 	keys     keys
 	doubtful []request // failures that count unless they turn out to be one key's own
 	// arrivals counts each model's requests by the second. Those of all models have the empty name.
-	arrivals map[regions.ModelName][]int
+	arrivals map[core.ModelName][]int
 }
 
 func newTally(d *simulations.Drill, drains []*drain) *tally {
-	var ids []regions.ID
+	var ids []core.RegionID
 	for _, r := range d.World.Regions {
 		ids = append(ids, r.Name)
 	}
-	t := &tally{drill: d, drains: drains, recorder: simulations.NewRecorder(d, ids), keys: newKeys(d), arrivals: map[regions.ModelName][]int{}}
+	t := &tally{drill: d, drains: drains, recorder: simulations.NewRecorder(d, ids), keys: newKeys(d), arrivals: map[core.ModelName][]int{}}
 	for _, e := range append(slices.Clone(d.Want), simulations.Expectation{}) {
 		t.arrivals[e.Model] = make([]int, d.For/time.Second)
 	}
@@ -58,7 +58,7 @@ func (t *tally) add(now time.Duration, fresh []request, all []adminapi.Region) {
 func (t *tally) count(r *request) {
 	t.recorder.Request(r.Request)
 	second := int(max(0, r.Arrived/time.Second))
-	for _, model := range []regions.ModelName{"", r.Model} {
+	for _, model := range []core.ModelName{"", r.Model} {
 		if second < len(t.arrivals[model]) {
 			t.arrivals[model][second]++
 		}
@@ -132,7 +132,7 @@ func (t *tally) proofs() (out []simulations.Check) {
 	return out
 }
 
-func nameOf(model regions.ModelName) string {
+func nameOf(model core.ModelName) string {
 	if model == "" {
 		return "all"
 	}
@@ -140,7 +140,7 @@ func nameOf(model regions.ModelName) string {
 }
 
 // requests counts a model's requests that arrived in a period.
-func (t *tally) requests(model regions.ModelName, from, to time.Duration) (sum float64) {
+func (t *tally) requests(model core.ModelName, from, to time.Duration) (sum float64) {
 	seconds := t.arrivals[model]
 	end := min(len(seconds), int(to/time.Second))
 	for _, n := range seconds[min(end, int(from/time.Second)):end] {

@@ -20,9 +20,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/hairpin"
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -57,7 +57,7 @@ func Parse(text string) (i Invitation, err error) {
 	name, rest, _ := strings.Cut(strings.TrimSpace(text), "@")
 	address, code, _ := strings.Cut(rest, "/")
 	decoded, err := base64.RawURLEncoding.DecodeString(code)
-	if err != nil || len(decoded) != len(i.code) || regions.ID(name).Validate() != nil || CheckAddress(address) != nil {
+	if err != nil || len(decoded) != len(i.code) || core.RegionID(name).Validate() != nil || CheckAddress(address) != nil {
 		return i, errors.New("the invitation is not of the form NAME@HOST:PORT/CODE; copy the whole line that rhumb invite printed")
 	}
 	i.Name, i.Address = name, address

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 // Change holds the flags of rhumb init. Empty fields keep the fleet's current values.
@@ -138,7 +138,7 @@ func parseModel(text string) (m Model, err error) {
 	m.Name, err = parseFields(text, map[string]any{
 		"service": &m.Service, "namespace": &m.Namespace, "port": &m.Port, "profile": &m.Profile, "host": &m.Host,
 	})
-	m.Service = cmp.Or(m.Service, "triton-"+regions.ModelName(m.Name).Label())
+	m.Service = cmp.Or(m.Service, "triton-"+core.ModelName(m.Name).Label())
 	return m, err
 }
 

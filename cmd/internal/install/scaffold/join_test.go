@@ -17,7 +17,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // threeMachines has a machine with both daemons, one with an agent and one with a director.
@@ -183,7 +183,7 @@ func TestARegionGetsOnlyItsOwnName(t *testing.T) {
 		host, address string
 		allowed       bool
 	}{{"eu.region.z.test", "192.0.2.20", true}, {"eu.region.z.test", "192.0.2.10", false}, {"us.region.z.test", "192.0.2.20", false}} {
-		e := regions.Endpoint{Scheme: "https", Host: c.host, Port: 443, Addrs: []netip.Addr{netip.MustParseAddr(c.address)}}
+		e := core.Endpoint{Scheme: "https", Host: c.host, Port: 443, Addrs: []netip.Addr{netip.MustParseAddr(c.address)}}
 		if err := id.Cert.Grant.AllowsEndpoint(e); (err == nil) != c.allowed {
 			t.Errorf("endpoint %s at %s: %v", c.host, c.address, err)
 		}

@@ -18,8 +18,8 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const (
@@ -126,8 +126,8 @@ func newSecret() []byte {
 
 // regionRequest returns the request for a region's certificate, which grants its one endpoint.
 func (s *Spec) regionRequest(r *Region) (fleet.Request, error) {
-	endpoint, err := regions.ParseEndpoint(s.URL(r), r.Addresses...)
-	grant := fleet.Grant{Endpoints: []regions.Endpoint{endpoint}, Geographies: r.Geographies}
+	endpoint, err := core.ParseEndpoint(s.URL(r), r.Addresses...)
+	grant := fleet.Grant{Endpoints: []core.Endpoint{endpoint}, Geographies: r.Geographies}
 	return fleet.Request{Role: fleet.RoleRegion, Name: r.Name, Grant: grant}, err
 }
 
@@ -244,7 +244,7 @@ func (k *keyStore) ensureAPIKey() error {
 	if err != nil {
 		return err
 	}
-	token, key, err := keyring.Make(pepper, keyring.Key{ID: "default", Class: regions.ClassNormal})
+	token, key, err := keyring.Make(pepper, keyring.Key{ID: "default", Class: core.ClassNormal})
 	if err != nil {
 		return err
 	}

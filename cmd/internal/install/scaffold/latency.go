@@ -10,7 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 const (
@@ -52,7 +52,7 @@ func (s *Spec) latencyRegion(r *Region, awsRegion string) latencyRegion {
 		out.CheckAddress = r.Addresses[0].String()
 	}
 	for _, m := range s.ModelsOf(r) {
-		out.Checks[cmp.Or(m.Host, regions.ModelName(m.Name).Label())+"."+s.Zone] = healthPath + "/" + m.Name
+		out.Checks[cmp.Or(m.Host, core.ModelName(m.Name).Label())+"."+s.Zone] = healthPath + "/" + m.Name
 	}
 	return out
 }
@@ -93,7 +93,7 @@ func (s *Spec) awsRegions() (map[string]string, error) {
 	return chosen, nil
 }
 
-func (r *Region) coordinates() (regions.Location, error) {
+func (r *Region) coordinates() (core.Location, error) {
 	if r.Location != "" {
 		return places.Lookup(r.Location)
 	}

@@ -14,7 +14,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // Spec describes a fleet.
@@ -211,9 +211,9 @@ func portNumber(text string) uint16 {
 
 func (s *Spec) validateRegion(r *Region) error {
 	switch {
-	case regions.ID(r.Name).Validate() != nil:
+	case core.RegionID(r.Name).Validate() != nil:
 		return errors.New("the name is not a lower-case DNS label; write it like eu-west")
-	case slices.Contains(reservedNames, r.Name) || regions.NameServerLabel(r.Name):
+	case slices.Contains(reservedNames, r.Name) || core.NameServerLabel(r.Name):
 		return errors.New("the name is reserved; choose another")
 	case (r.Lat == nil) != (r.Lon == nil), (r.Location == "") == (r.Lat == nil):
 		return errors.New("give either location=, such as location=aws/eu-west-1, or both lat= and lon=")
@@ -228,7 +228,7 @@ func (s *Spec) validateRegion(r *Region) error {
 			return fmt.Errorf("the fleet has no model %q; add it with --model", name)
 		}
 	}
-	return regions.CheckGeographies(r.Geographies)
+	return core.CheckGeographies(r.Geographies)
 }
 
 // validateHost checks the host name of a region or director, which may be empty.
@@ -250,7 +250,7 @@ func (s *Spec) validateDirector(d *Director) error {
 		return err
 	}
 	switch {
-	case !regions.NameServerLabel(d.Name):
+	case !core.NameServerLabel(d.Name):
 		return errors.New("the name must be one of ns1 to ns99")
 	case d.Region != "" && indexOf(s.Regions, d.Region) < 0:
 		return fmt.Errorf("the fleet has no region %q; name another, or omit region=", d.Region)

@@ -19,7 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon/autotls"
 	"github.com/rhumb-lb/rhumb/internal/certificates/certseries"
 	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // tlsCA is the base name of the private CA that signs the gateways' certificate. It is separate from the
@@ -102,10 +102,10 @@ func (s *Spec) listenerNames(m Machine, labels []string) (names []string) {
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return name == "*."+s.Zone })
 	for _, model := range s.Models { // all of them, because a region forwards requests for those that it lacks
-		labels = append(labels, cmp.Or(model.Host, regions.ModelName(model.Name).Label()))
+		labels = append(labels, cmp.Or(model.Host, core.ModelName(model.Name).Label()))
 	}
 	for _, label := range slices.Compact(slices.Sorted(slices.Values(labels))) {
-		if labelPattern().MatchString(label) && regions.ReservedLabel(label) == "" {
+		if labelPattern().MatchString(label) && core.ReservedLabel(label) == "" {
 			names = append(names, label+"."+s.Zone)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 func checkMember(keys, name string, now time.Time) error {
@@ -32,9 +32,9 @@ func (d *directory) checkListener(name, caFile string, now time.Time) error {
 
 func TestDefaultCertificatesLastForDecades(t *testing.T) {
 	d := newDirectory(t)
-	endpoint, err := regions.ParseEndpoint("http://rhumb-agent:8000")
+	endpoint, err := core.ParseEndpoint("http://rhumb-agent:8000")
 	d.must(err)
-	d.must(WriteClusterKeys(d.file("cluster"), fleet.Grant{Endpoints: []regions.Endpoint{endpoint}}, start))
+	d.must(WriteClusterKeys(d.file("cluster"), fleet.Grant{Endpoints: []core.Endpoint{endpoint}}, start))
 	for _, days := range []int{0, 366, 821, 3660, 7300, 36000} {
 		now := start.AddDate(0, 0, days)
 		for _, name := range []string{"keys/us-east", "keys/ns1", "keys/operator", "cluster/local", "cluster/ns1", "cluster/operator"} {

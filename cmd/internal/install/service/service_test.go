@@ -20,7 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
 	"github.com/rhumb-lb/rhumb/deploy/release/debian"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 const (
@@ -168,7 +168,7 @@ func (r *rig) serve(environ ...string) *process {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
-	regionstest.Eventually(r.t, waitLimit, func() bool { return len(findProcesses(r.path(ownState))) == 1 }, "the gateway runs")
+	rhumbtest.Eventually(r.t, waitLimit, func() bool { return len(findProcesses(r.path(ownState))) == 1 }, "the gateway runs")
 	return &process{pid: cmd.Process.Pid}
 }
 

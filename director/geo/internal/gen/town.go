@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
 // minTownShare is the smallest share of a country's population listed as a town, in thousandths. With this value the
@@ -20,19 +20,19 @@ const minTownShare = 3
 const largeCity = 300_000
 
 // townsOf returns a country's population centres, with their shares of its people in place of their populations. In descending
-// size, each city joins the first town within [regions.TownRadius] or starts a new one.
+// size, each city joins the first town within [core.TownRadius] or starts a new one.
 func townsOf(cities []city) (found []city) {
 	var people int64
 	for _, c := range largestFirst(cities) {
 		people += c.population
-		if i := slices.IndexFunc(found, func(t city) bool { return latency.Distance(t.at(), c.at()) <= regions.TownRadius }); i >= 0 {
+		if i := slices.IndexFunc(found, func(t city) bool { return latency.Distance(t.at(), c.at()) <= core.TownRadius }); i >= 0 {
 			found[i].population += c.population
 		} else {
 			found = append(found, c)
 		}
 	}
 	for i := range found {
-		found[i].population = found[i].population * int64(regions.Whole) / max(1, people)
+		found[i].population = found[i].population * int64(core.Whole) / max(1, people)
 	}
 	return slices.DeleteFunc(found, func(t city) bool { return t.population < minTownShare })
 }
@@ -74,6 +74,6 @@ func namedCities(all map[string][]city) []byte {
 	return out.Bytes()
 }
 
-func (c city) at() regions.Location {
-	return regions.Location{Lat: int32(c.lat * 10), Lon: int32(c.lon * 10)}
+func (c city) at() core.Location {
+	return core.Location{Lat: int32(c.lat * 10), Lon: int32(c.lon * 10)}
 }

@@ -21,8 +21,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
 	"github.com/rhumb-lb/rhumb/internal/files/atomicfile"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func open(path string) (*Keeper, *strings.Builder) {
@@ -202,7 +202,7 @@ func TestUnusableFilesAreKept(t *testing.T) {
 func TestHungDiskDoesNotBlockShutdown(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "counts")
 	k, _ := open(path)
-	regionstest.HangWrites(t, &k.disk, path+".new")
+	rhumbtest.HangWrites(t, &k.disk, path+".new")
 	spend(k, 100)
 	ctx, stop := context.WithCancel(t.Context())
 	stop()

@@ -10,13 +10,13 @@ import (
 
 	discoveryv1 "k8s.io/api/discovery/v1"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
 // podEndpoint is a pod as described by one endpoint of one slice.
 type podEndpoint struct {
-	pod regions.Pod
+	pod core.Pod
 	v6  bool
 }
 
@@ -26,7 +26,7 @@ type podEndpoint struct {
 // Endpoints are merged by UID, because a pod appears once per address family,
 // and twice while the controller moves it between slices. A terminating pod can
 // also briefly share its address with a new pod; the new one wins.
-func (o *Options) read(all []*discoveryv1.EndpointSlice) (pods []regions.Pod, left string) {
+func (o *Options) read(all []*discoveryv1.EndpointSlice) (pods []core.Pod, left string) {
 	seen := map[string]podEndpoint{}
 	var reasons []string
 	ignore := func(format string, args ...any) {
@@ -102,14 +102,14 @@ func (o *Options) endpoint(slice *discoveryv1.EndpointSlice, e *discoveryv1.Endp
 		}
 		return netip.AddrPort{}
 	}
-	p := regions.Pod{HTTP: at(ports.HTTP), GRPC: at(ports.GRPC), OpenAI: at(ports.OpenAI), Metrics: at(ports.Metrics), Models: o.Models}
-	p.ID = regions.PodID(p.Addr().String())
+	p := core.Pod{HTTP: at(ports.HTTP), GRPC: at(ports.GRPC), OpenAI: at(ports.OpenAI), Metrics: at(ports.Metrics), Models: o.Models}
+	p.ID = core.PodID(p.Addr().String())
 	key = string(p.ID)
 	if t := e.TargetRef; t != nil && t.Kind == "Pod" && t.Name != "" {
-		p.ID = regions.PodID(cmp.Or(t.Namespace, slice.Namespace) + "/" + t.Name)
+		p.ID = core.PodID(cmp.Or(t.Namespace, slice.Namespace) + "/" + t.Name)
 		key = cmp.Or(string(t.UID), string(p.ID))
 	}
-	if err := discovery.Validate([]regions.Pod{p}); err != nil {
+	if err := discovery.Validate([]core.Pod{p}); err != nil {
 		return "", s, err
 	}
 	c := e.Conditions
@@ -133,7 +133,7 @@ func merge(a, b podEndpoint) podEndpoint {
 
 // unique returns one pod per ID and address, sorted by ID. It prefers pods that
 // are not terminating, then those that are ready.
-func unique(seen map[string]podEndpoint) []regions.Pod {
+func unique(seen map[string]podEndpoint) []core.Pod {
 	rank := func(s podEndpoint) int {
 		n := 0
 		if s.pod.Terminating {
@@ -148,14 +148,14 @@ func unique(seen map[string]podEndpoint) []regions.Pod {
 		x, y := seen[a], seen[b]
 		return cmp.Or(rank(x)-rank(y), cmp.Compare(x.pod.ID, y.pod.ID), cmp.Compare(a, b))
 	})
-	ids, at := map[regions.PodID]bool{}, map[netip.AddrPort]bool{}
-	out := make([]regions.Pod, 0, len(keys))
+	ids, at := map[core.PodID]bool{}, map[netip.AddrPort]bool{}
+	out := make([]core.Pod, 0, len(keys))
 	for _, key := range keys {
 		if p := seen[key].pod; !ids[p.ID] && !at[p.Addr()] {
 			ids[p.ID], at[p.Addr()] = true, true
 			out = append(out, p)
 		}
 	}
-	slices.SortFunc(out, func(a, b regions.Pod) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(out, func(a, b core.Pod) int { return cmp.Compare(a.ID, b.ID) })
 	return out
 }

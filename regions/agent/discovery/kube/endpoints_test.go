@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"pgregory.net/rapid"
 
-	"github.com/rhumb-lb/rhumb/regions"
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
@@ -67,7 +67,7 @@ func slice(name string, family discoveryv1.AddressType, endpoints ...discoveryv1
 }
 
 // formatPods is a set in one line: the pods' names.
-func formatPods(pods []regions.Pod) string {
+func formatPods(pods []core.Pod) string {
 	var out []string
 	for _, p := range pods {
 		text := strings.TrimPrefix(string(p.ID), "inference/")
@@ -232,7 +232,7 @@ func TestReadArbitrarySlices(t *testing.T) {
 		if err := discovery.Validate(pods); err != nil {
 			t.Fatal(err)
 		}
-		if !slices.IsSortedFunc(pods, func(a, b regions.Pod) int { return strings.Compare(string(a.ID), string(b.ID)) }) {
+		if !slices.IsSortedFunc(pods, func(a, b core.Pod) int { return strings.Compare(string(a.ID), string(b.ID)) }) {
 			t.Fatalf("not in order: %s", formatPods(pods))
 		}
 		again, _ := o.read(all)
@@ -245,7 +245,7 @@ func TestReadArbitrarySlices(t *testing.T) {
 			}
 			for i := range s.Endpoints {
 				_, x, err := o.endpoint(s, &s.Endpoints[i])
-				if err == nil && !slices.ContainsFunc(pods, func(p regions.Pod) bool {
+				if err == nil && !slices.ContainsFunc(pods, func(p core.Pod) bool {
 					return p.ID == x.pod.ID || p.HTTP.Addr() == x.pod.HTTP.Addr() || x.v6 || p.HTTP.Addr().Is6()
 				}) && !twice(all, s.Endpoints[i]) {
 					t.Fatalf("%s at %s is not in %s", x.pod.ID, x.pod.HTTP, formatPods(pods))
@@ -257,7 +257,7 @@ func TestReadArbitrarySlices(t *testing.T) {
 
 func TestServiceWithOnlyAnOpenAIPort(t *testing.T) {
 	o := DefaultOptions("triton-llama")
-	o.Models = []regions.PodModel{{Name: "llama"}}
+	o.Models = []core.PodModel{{Name: "llama"}}
 	s := slice("s", v4, testEndpoint("a", "10.0.0.1"), testEndpoint("b", "10.0.0.2"))
 	s.Ports = []discoveryv1.EndpointPort{port("openai", 9000)}
 	pods, left := o.read([]*discoveryv1.EndpointSlice{s})

@@ -23,8 +23,8 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/klog/v2"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
@@ -60,7 +60,7 @@ type Options struct {
 	Family string
 	Ports  Ports
 	// Models lists the models that each pod may serve.
-	Models []regions.PodModel
+	Models []core.PodModel
 
 	connect func(namespace string) (*client, error) // for tests; nil means inCluster
 }
@@ -116,8 +116,8 @@ func New(o Options) (*Source, error) {
 	at := func(p Port, other uint16) netip.AddrPort {
 		return netip.AddrPortFrom(netip.MustParseAddr("192.0.2.1"), cmp.Or(p.Number, other))
 	}
-	sample := regions.Pod{ID: "x", HTTP: at(o.Ports.HTTP, 65535), GRPC: at(o.Ports.GRPC, 65534), OpenAI: at(o.Ports.OpenAI, 65533), Metrics: at(o.Ports.Metrics, 65532), Models: o.Models}
-	if err := discovery.Validate([]regions.Pod{sample}); err != nil {
+	sample := core.Pod{ID: "x", HTTP: at(o.Ports.HTTP, 65535), GRPC: at(o.Ports.GRPC, 65534), OpenAI: at(o.Ports.OpenAI, 65533), Metrics: at(o.Ports.Metrics, 65532), Models: o.Models}
+	if err := discovery.Validate([]core.Pod{sample}); err != nil {
 		return fail("%w", err)
 	}
 	if o.connect == nil {
@@ -143,10 +143,10 @@ func (s *Source) Report(log *slog.Logger, m *discovery.Metrics) {
 type run struct {
 	*Source
 	target       target
-	emit         func([]regions.Pod)
+	emit         func([]core.Pod)
 	slices       map[string]*discoveryv1.EndpointSlice // by name; nil before the first list
 	watchHealthy bool                                  // the watch ran without error until the scheduled relist
-	emitted      []regions.Pod                         // nil before the first set, which is never nil
+	emitted      []core.Pod                            // nil before the first set, which is never nil
 	problem      string                                // the last logged reason for missing pods
 	hasHadPods   bool
 }
@@ -155,7 +155,7 @@ type run struct {
 // first list and on every change. It emits an empty set only after a list
 // confirms it. It returns nil when ctx is canceled, or an error if there is no
 // in-cluster configuration.
-func (s *Source) Run(ctx context.Context, emit func([]regions.Pod)) error {
+func (s *Source) Run(ctx context.Context, emit func([]core.Pod)) error {
 	defer s.End()
 	c, err := s.opts.connect(s.opts.Namespace)
 	if err != nil {
@@ -302,7 +302,7 @@ func (r *run) applyEvent(t watch.EventType, slice *discoveryv1.EndpointSlice) {
 }
 
 // pods converts the slices to pods and reports why any are missing.
-func (r *run) pods() []regions.Pod {
+func (r *run) pods() []core.Pod {
 	all := slices.SortedFunc(maps.Values(r.slices), func(a, b *discoveryv1.EndpointSlice) int { return cmp.Compare(a.Name, b.Name) })
 	pods, left := r.opts.read(r.target.complete(all))
 	r.hasHadPods = r.hasHadPods || len(pods) > 0
@@ -311,7 +311,7 @@ func (r *run) pods() []regions.Pod {
 }
 
 // emitIfChanged emits pods unless they equal the previous set.
-func (r *run) emitIfChanged(pods []regions.Pod) {
+func (r *run) emitIfChanged(pods []core.Pod) {
 	if reflect.DeepEqual(pods, r.emitted) {
 		return
 	}
@@ -328,4 +328,4 @@ func (r *run) emitIfChanged(pods []regions.Pod) {
 func (*Source) LetSleep() {}
 
 // LeftOut implements [discovery.Source]. Its pods have no host names to resolve.
-func (*Source) LeftOut() map[regions.PodID]string { return nil }
+func (*Source) LeftOut() map[core.PodID]string { return nil }

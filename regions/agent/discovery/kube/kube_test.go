@@ -21,15 +21,15 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/klog/v2"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var (
-	models   = []regions.PodModel{{Name: "llama", Slots: 8}}
+	models   = []core.PodModel{{Name: "llama", Slots: 8}}
 	resource = schema.GroupResource{Group: "discovery.k8s.io", Resource: "endpointslices"}
 )
 
@@ -39,7 +39,7 @@ type rig struct {
 	server   *apiServer
 	log      *strings.Builder
 	registry *prometheus.Registry
-	sets     [][]regions.Pod
+	sets     [][]core.Pod
 	turns    sync.Mutex // orders the test's reads before the source's writes, for the race detector
 }
 
@@ -69,7 +69,7 @@ func inBubbleWith(t *testing.T, tokenFile string, prepare func(a *apiServer), f 
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() {
-			ended <- s.Run(ctx, func(pods []regions.Pod) {
+			ended <- s.Run(ctx, func(pods []core.Pod) {
 				if err := discovery.Validate(pods); err != nil {
 					t.Errorf("emitted an invalid set: %v", err)
 				}
@@ -393,7 +393,7 @@ func TestNotInCluster(t *testing.T) {
 		t.Setenv("KUBERNETES_SERVICE_HOST", host)
 		t.Setenv("KUBERNETES_SERVICE_PORT", "443")
 		want := map[string]string{"": "not running in Kubernetes", "192.0.2.1": "automountServiceAccountToken"}[host]
-		if err := s.Run(t.Context(), func([]regions.Pod) {}); err == nil || !strings.Contains(err.Error(), want) {
+		if err := s.Run(t.Context(), func([]core.Pod) {}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("host %q: got %v, want an error with %q", host, err, want)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
-	"github.com/rhumb-lb/rhumb/regions"
 )
 
 const readyJSON = `"conditions":[{"type":"Ready","status":"True"}],`
@@ -71,8 +71,8 @@ func TestInferencePool(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		sets := make(chan []regions.Pod, 8)
-		go func() { _ = s.Run(ctx, func(pods []regions.Pod) { sets <- pods }) }()
+		sets := make(chan []core.Pod, 8)
+		go func() { _ = s.Run(ctx, func(pods []core.Pod) { sets <- pods }) }()
 		want := func(when, set string) {
 			t.Helper()
 			select {

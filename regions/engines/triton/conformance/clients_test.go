@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 // TestClients runs the official clients against the servers, both directly and through an
@@ -20,7 +20,7 @@ func TestClients(t *testing.T) {
 	if *tritonDir == "" {
 		t.Skip("requires the official clients in the -triton directory; run make test-triton")
 	}
-	rhumb := regionstest.Binary(t)
+	rhumb := rhumbtest.Binary(t)
 	for name, start := range map[string]func(*testing.T, time.Duration) target{"simulated": simulate, "real": launch} {
 		t.Run(name, func(t *testing.T) {
 			tg := start(t, 10*time.Second)

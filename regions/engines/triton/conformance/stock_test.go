@@ -20,8 +20,8 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 // The tokens of each answer, and of the prompts that are billed.
@@ -83,7 +83,7 @@ type stockGateway struct {
 
 func serveStock(t *testing.T, pods ...target) stockGateway {
 	t.Helper()
-	rhumb, home, ports := regionstest.Binary(t), t.TempDir(), freePorts(t, 2)
+	rhumb, home, ports := rhumbtest.Binary(t), t.TempDir(), freePorts(t, 2)
 	t.Setenv("RHUMB_HOME", home)
 	address, admin := "127.0.0.1:"+ports[0], "127.0.0.1:"+ports[1]
 	command := []string{rhumb, "serve", "--listen", address, "--admin", admin}
@@ -92,7 +92,7 @@ func serveStock(t *testing.T, pods ...target) stockGateway {
 	}
 	runGateway(t, address, command...)
 	const hidden = 2 // the LLM API models do not show their weights
-	regionstest.Eventually(t, time.Minute, func() bool {
+	rhumbtest.Eventually(t, time.Minute, func() bool {
 		page := sendHTTP(t, http.MethodGet, "http://"+admin+"/metrics", nil, nil).rest()
 		return strings.Count(page, "\nrhumb_pod_model_info{") == len(pods)*(len(stockConfigs(""))-hidden)
 	}, "all models have a fingerprint")
@@ -102,7 +102,7 @@ func serveStock(t *testing.T, pods ...target) stockGateway {
 // bill waits for the tokens of a request.
 func (g stockGateway) bill(t *testing.T, id string) (found usage.Record) {
 	t.Helper()
-	regionstest.Eventually(t, 20*time.Second, func() bool {
+	rhumbtest.Eventually(t, 20*time.Second, func() bool {
 		data, _ := os.ReadFile(filepath.Join(g.home, "usage.jsonl")) // it may not exist yet
 		for line := range bytes.Lines(data) {
 			if found = (usage.Record{}); json.Unmarshal(line, &found) == nil && found.ID == id && found.Total() > 0 {

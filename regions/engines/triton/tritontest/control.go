@@ -14,7 +14,7 @@ import (
 // clears that fault.
 type Switches struct {
 	// Slow is the latency multiplier. ErrorPermille is the share of requests that fail with a
-	// dead-engine error. See [core.Faults.Slow] and [core.Faults.DeadRate].
+	// dead-engine error. See [executor.Faults.Slow] and [executor.Faults.DeadRate].
 	Slow          int `json:"slow"`
 	ErrorPermille int `json:"error_permille"`
 }

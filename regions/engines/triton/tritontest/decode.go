@@ -7,33 +7,33 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // maxInput is the largest JSON body, 64 MiB, as set by Triton's
 // --http-max-input-size.
 const maxInput = 64 << 20
 
-// fields adds JSON decoding methods to core.Fields.
-type fields struct{ core.Fields }
+// fields adds JSON decoding methods to executor.Fields.
+type fields struct{ executor.Fields }
 
 func newFields() fields {
-	return fields{core.Fields{Inputs: make(map[string]json.RawMessage), Params: make(map[string]json.RawMessage)}}
+	return fields{executor.Fields{Inputs: make(map[string]json.RawMessage), Params: make(map[string]json.RawMessage)}}
 }
 
 // decodeGenerate parses the body of generate and generate_stream as Triton does. A key at the top
 // level or in "parameters" becomes a tensor if it names a model input, and a request parameter
 // otherwise.
-func decodeGenerate(body []byte, m Model) (core.Request, *core.Error) {
+func decodeGenerate(body []byte, m Model) (executor.Request, *executor.Error) {
 	if len(body) > maxInput {
-		return core.Request{}, tooLarge(len(body))
+		return executor.Request{}, tooLarge(len(body))
 	}
 	if err := checkJSON(body); err != nil {
-		return core.Request{}, err
+		return executor.Request{}, err
 	}
 	all, err := members(body)
 	if err != nil {
-		return core.Request{}, err
+		return executor.Request{}, err
 	}
 	f := newFields()
 	for _, kv := range all {
@@ -41,13 +41,13 @@ func decodeGenerate(body []byte, m Model) (core.Request, *core.Error) {
 			continue
 		}
 		if f.ID = asString(kv.raw); kv.raw[0] != '"' {
-			return core.Request{}, core.Internal("Unable to parse 'id': attempt to access JSON non-string as string")
+			return executor.Request{}, executor.Internal("Unable to parse 'id': attempt to access JSON non-string as string")
 		}
 	}
 	if err := f.add(all, m, true); err != nil {
-		return core.Request{}, err
+		return executor.Request{}, err
 	}
-	return core.Fill(f.Fields, m)
+	return executor.Fill(f.Fields, m)
 }
 
 // member is a key-value pair of a JSON object.
@@ -56,13 +56,13 @@ type member struct {
 	raw  json.RawMessage
 }
 
-func tooLarge(size int) *core.Error {
-	return core.Invalid("request JSON size of %d bytes exceeds the maximum allowed input size of %d bytes. "+
+func tooLarge(size int) *executor.Error {
+	return executor.Invalid("request JSON size of %d bytes exceeds the maximum allowed input size of %d bytes. "+
 		"Use --http-max-input-size to increase the limit.", size, maxInput)
 }
 
 // checkJSON returns rapidjson's error message unless body is exactly one JSON value.
-func checkJSON(body []byte) *core.Error {
+func checkJSON(body []byte) *executor.Error {
 	err := json.Unmarshal(body, new(json.RawMessage))
 	if err == nil {
 		return nil
@@ -79,10 +79,10 @@ func checkJSON(body []byte) *core.Error {
 }
 
 // members returns the members of a JSON object in document order. The input must be valid JSON.
-func members(valid []byte) ([]member, *core.Error) {
+func members(valid []byte) ([]member, *executor.Error) {
 	dec := json.NewDecoder(bytes.NewReader(valid))
 	if open, err := dec.Token(); err != nil || open != json.Delim('{') {
-		return nil, core.Internal("attempt to get members for non-object")
+		return nil, executor.Internal("attempt to get members for non-object")
 	}
 	var out []member
 	for dec.More() {
@@ -97,26 +97,26 @@ func members(valid []byte) ([]member, *core.Error) {
 
 // syntaxError returns Triton's error for malformed JSON, which has code
 // INTERNAL and so status 500.
-func syntaxError(what string, at int64) *core.Error {
-	return core.Internal("failed to parse the request JSON buffer: %s at %d", what, at)
+func syntaxError(what string, at int64) *executor.Error {
+	return executor.Internal("failed to parse the request JSON buffer: %s at %d", what, at)
 }
 
 // add sorts the members into inputs and parameters.
-func (f *fields) add(all []member, m Model, top bool) *core.Error {
+func (f *fields) add(all []member, m Model, top bool) *executor.Error {
 	for _, kv := range all {
 		in, isInput := m.Input(kv.name)
 		switch {
 		case top && kv.name == "parameters":
 			nested, err := members(kv.raw)
 			if err != nil {
-				return core.Internal("Expected JSON object for keyword: 'parameters': attempt to access JSON non-object as object")
+				return executor.Internal("Expected JSON object for keyword: 'parameters': attempt to access JSON non-object as object")
 			}
 			if err := f.add(nested, m, false); err != nil {
-				return &core.Error{Status: err.Status, Text: "Converting keyword: 'parameters': " + err.Text}
+				return &executor.Error{Status: err.Status, Text: "Converting keyword: 'parameters': " + err.Text}
 			}
 		case isInput:
 			if _, twice := f.Inputs[kv.name]; twice {
-				return core.Invalid("%sinput '%s' already exists in request", core.Request{ID: f.ID}.LogID(), kv.name)
+				return executor.Invalid("%sinput '%s' already exists in request", executor.Request{ID: f.ID}.LogID(), kv.name)
 			}
 			value, err := scalar(kv, in)
 			if err != nil {
@@ -125,7 +125,7 @@ func (f *fields) add(all []member, m Model, top bool) *core.Error {
 			f.Inputs[kv.name] = value
 		default:
 			if len(kv.raw) == 0 || strings.ContainsRune("{[n", rune(kv.raw[0])) {
-				return core.Invalid("parameter '%s' has invalid type. It should be either 'int', 'bool', or 'string'.", kv.name)
+				return executor.Invalid("parameter '%s' has invalid type. It should be either 'int', 'bool', or 'string'.", kv.name)
 			}
 			if _, twice := f.Params[kv.name]; !twice {
 				f.Params[kv.name] = kv.raw // the first occurrence wins
@@ -136,22 +136,22 @@ func (f *fields) add(all []member, m Model, top bool) *core.Error {
 }
 
 // scalar unwraps single-element arrays and checks that the value has the input's type.
-func scalar(kv member, in core.Tensor) (json.RawMessage, *core.Error) {
+func scalar(kv member, in executor.Tensor) (json.RawMessage, *executor.Error) {
 	raw := kv.raw
 	for raw[0] == '[' {
 		var list []json.RawMessage
 		if json.Unmarshal(raw, &list) != nil || len(list) != 1 {
-			return nil, core.Invalid("The schema can not convert input '%s' to tensor with proper shape", kv.name)
+			return nil, executor.Invalid("The schema can not convert input '%s' to tensor with proper shape", kv.name)
 		}
 		raw = list[0]
 	}
-	wrong := func(want string) (json.RawMessage, *core.Error) {
-		return nil, core.Internal("Unable to parse 'data': attempt to access JSON non-%s as %s", want, want)
+	wrong := func(want string) (json.RawMessage, *executor.Error) {
+		return nil, executor.Internal("Unable to parse 'data': attempt to access JSON non-%s as %s", want, want)
 	}
 	switch in.Datatype {
 	case "BYTES":
 		if raw[0] != '"' {
-			return nil, core.Internal("Unable to parse JSON bytes array: attempt to access JSON non-string as string")
+			return nil, executor.Internal("Unable to parse JSON bytes array: attempt to access JSON non-string as string")
 		}
 	case "BOOL":
 		if raw[0] != 't' && raw[0] != 'f' {
@@ -163,7 +163,7 @@ func scalar(kv member, in core.Tensor) (json.RawMessage, *core.Error) {
 		}
 	default:
 		if raw[0] != '-' && (raw[0] < '0' || raw[0] > '9') {
-			return nil, core.Internal("Unable to parse 'data': attempt to access JSON non-number as double")
+			return nil, executor.Internal("Unable to parse 'data': attempt to access JSON non-number as double")
 		}
 	}
 	return raw, nil

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 func TestDecodeGenerate(t *testing.T) {
@@ -17,16 +17,16 @@ func TestDecodeGenerate(t *testing.T) {
 	for _, c := range []struct {
 		model Model
 		body  string
-		want  core.Request
+		want  executor.Request
 	}{
-		{vllm, `{"text_input":"a b"}`, core.Request{Prompt: "a b", PromptTokens: 2, MaxTokens: 16, Prepend: true}},
-		{vllm, `{"text_input":["a"],"stream":[true]}`, core.Request{Prompt: "a", PromptTokens: 1, MaxTokens: 16, Stream: true}},
+		{vllm, `{"text_input":"a b"}`, executor.Request{Prompt: "a b", PromptTokens: 2, MaxTokens: 16, Prepend: true}},
+		{vllm, `{"text_input":["a"],"stream":[true]}`, executor.Request{Prompt: "a", PromptTokens: 1, MaxTokens: 16, Stream: true}},
 		{vllm, `{"id":"7","text_input":"a","parameters":{"max_tokens":3,"temperature":0.5,"seed":1,"x":"y"}}`,
-			core.Request{ID: "7", Prompt: "a", PromptTokens: 1, MaxTokens: 3, Prepend: true}},
-		{vllm, `{"text_input":"a","max_tokens":2,"sampling_parameters":"{\"max_tokens\":\"5\"}"}`, core.Request{Prompt: "a", PromptTokens: 1, MaxTokens: 5, Prepend: true}},
-		{vllm, `{"text_input":"a","max_tokens":2,"sampling_parameters":"{}"}`, core.Request{Prompt: "a", PromptTokens: 1, MaxTokens: 16, Prepend: true}},
-		{vllm, `{"text_input":"a","max_tokens":-4}`, core.Request{Prompt: "a", PromptTokens: 1, Prepend: true}},
-		{trt, `{"text_input":"a","max_tokens":2,"stream":true}`, core.Request{Prompt: "a", PromptTokens: 1, MaxTokens: 2, Stream: true}},
+			executor.Request{ID: "7", Prompt: "a", PromptTokens: 1, MaxTokens: 3, Prepend: true}},
+		{vllm, `{"text_input":"a","max_tokens":2,"sampling_parameters":"{\"max_tokens\":\"5\"}"}`, executor.Request{Prompt: "a", PromptTokens: 1, MaxTokens: 5, Prepend: true}},
+		{vllm, `{"text_input":"a","max_tokens":2,"sampling_parameters":"{}"}`, executor.Request{Prompt: "a", PromptTokens: 1, MaxTokens: 16, Prepend: true}},
+		{vllm, `{"text_input":"a","max_tokens":-4}`, executor.Request{Prompt: "a", PromptTokens: 1, Prepend: true}},
+		{trt, `{"text_input":"a","max_tokens":2,"stream":true}`, executor.Request{Prompt: "a", PromptTokens: 1, MaxTokens: 2, Stream: true}},
 	} {
 		got, err := decodeGenerate([]byte(c.body), c.model)
 		if err != nil || !reflect.DeepEqual(got, c.want) {
@@ -89,7 +89,7 @@ func FuzzDecodeGenerate(f *testing.F) {
 				t.Fatalf("decoded %+v", q)
 			}
 			var out map[string]any
-			if err := json.Unmarshal(response(m, q, core.Step{Text: " x", Tokens: 1, Finish: "None"}), &out); err != nil {
+			if err := json.Unmarshal(response(m, q, executor.Step{Text: " x", Tokens: 1, Finish: "None"}), &out); err != nil {
 				t.Fatal(err)
 			}
 			if id, _ := out["id"].(string); id != q.ID {

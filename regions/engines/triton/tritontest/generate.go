@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/socket"
 )
 
@@ -23,7 +23,7 @@ func (p *process) serveGenerate(w http.ResponseWriter, r *http.Request, name, ve
 	eng, err := p.core.Lookup(name, version)
 	err = cmp.Or(err, p.core.Serving())
 	if encoding := r.Header.Get("Content-Encoding"); err == nil && encoding != "" && encoding != "identity" {
-		err = core.Invalid("Unsupported content-encoding, only 'identity' is supported.")
+		err = executor.Invalid("Unsupported content-encoding, only 'identity' is supported.")
 	}
 	if err != nil {
 		replyError(w, jsonType, err)
@@ -42,11 +42,11 @@ func (p *process) serveGenerate(w http.ResponseWriter, r *http.Request, name, ve
 }
 
 // run serves a decoded request and aborts the connection if the response is incomplete.
-func (p *process) run(ctx context.Context, c *socket.Conn, eng *core.Engine, q core.Request, out core.Answer) {
-	j := p.core.Begin(core.HTTP, eng.Model(), q, out.Events())
+func (p *process) run(ctx context.Context, c *socket.Conn, eng *executor.Engine, q executor.Request, out executor.Answer) {
+	j := p.core.Begin(executor.HTTP, eng.Model(), q, out.Events())
 	c.Carry(j)
 	end := p.core.Generate(ctx, eng, j, q, out)
-	if end == core.Running {
+	if end == executor.Running {
 		panic(http.ErrAbortHandler)
 	}
 	j.Ended(end)
@@ -79,7 +79,7 @@ func (o *responder) start(status int) {
 
 // Send writes one response as one chunk. For the non-streaming generate endpoint, it buffers the
 // response until Finish instead.
-func (o *responder) Send(m Model, q core.Request, s core.Step) error {
+func (o *responder) Send(m Model, q executor.Request, s executor.Step) error {
 	if o.responses++; o.responses == 1 {
 		o.start(http.StatusOK)
 	}
@@ -107,7 +107,7 @@ func (o *responder) chunk(body []byte) error {
 }
 
 // Finish ends the body. It ignores write errors because socket.Conn records them.
-func (o *responder) Finish(err *core.Error) End {
+func (o *responder) Finish(err *executor.Error) End {
 	switch {
 	case err != nil && err.Early:
 		replyError(o.w, jsonType, err)
@@ -132,7 +132,7 @@ func (o *responder) Finish(err *core.Error) End {
 }
 
 // response encodes a step as Triton does, with sorted keys and single-element arrays unwrapped.
-func response(m Model, q core.Request, s core.Step) []byte {
+func response(m Model, q executor.Request, s executor.Step) []byte {
 	quoted := func(v string) string { return string(appendJSON(nil, v)) }
 	out := map[string]string{
 		"model_name":    quoted(m.Name),
@@ -141,7 +141,7 @@ func response(m Model, q core.Request, s core.Step) []byte {
 	if q.ID != "" {
 		out["id"] = quoted(q.ID)
 	}
-	if m.Flavour == core.TRTLLM {
+	if m.Flavour == executor.TRTLLM {
 		out["sequence_end"], out["sequence_id"], out["sequence_start"] = "false", "0", "false"
 	}
 	for _, o := range q.Shown(m, s) {

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // These patterns match Triton's routes. Each must match the whole path as it
@@ -46,7 +46,7 @@ func (p *process) serveAPI(w http.ResponseWriter, r *http.Request) {
 		p.serveSettings(w, r, traceSettings)
 		return
 	case "/v2":
-		p.serveGet(w, r, jsonType, func() (string, *core.Error) { return serverMetadata(), nil })
+		p.serveGet(w, r, jsonType, func() (string, *executor.Error) { return serverMetadata(), nil })
 		return
 	}
 	if m := modelRoute.FindStringSubmatch(path); m != nil && p.serveModel(w, r, m[1], m[2], m[3]) {
@@ -80,7 +80,7 @@ func rawPath(r *http.Request) string {
 func (p *process) serveModel(w http.ResponseWriter, r *http.Request, name, version, verb string) bool {
 	switch verb {
 	case "ready":
-		p.serveGet(w, r, plainType, func() (string, *core.Error) { return "", p.core.ModelReady(name, version) })
+		p.serveGet(w, r, plainType, func() (string, *executor.Error) { return "", p.core.ModelReady(name, version) })
 	case "infer":
 		p.serveInfer(w, r, name, version)
 	case "generate":
@@ -88,7 +88,7 @@ func (p *process) serveModel(w http.ResponseWriter, r *http.Request, name, versi
 	case "generate_stream":
 		p.serveGenerate(w, r, name, version, true)
 	case "config":
-		p.serveGet(w, r, jsonType, func() (string, *core.Error) { return p.config(name, version) })
+		p.serveGet(w, r, jsonType, func() (string, *executor.Error) { return p.config(name, version) })
 	case "stats":
 		p.serveStats(w, r, name, version)
 	case "trace/setting":
@@ -96,12 +96,12 @@ func (p *process) serveModel(w http.ResponseWriter, r *http.Request, name, versi
 			return false
 		}
 		if _, err := p.core.Lookup(name, ""); err != nil && allowed(w, r, jsonType, http.MethodGet, http.MethodPost) {
-			replyError(w, jsonType, core.Invalid("Request for unknown model : %s", name))
+			replyError(w, jsonType, executor.Invalid("Request for unknown model : %s", name))
 		} else if err == nil {
 			p.serveSettings(w, r, traceSettings)
 		}
 	default:
-		p.serveGet(w, r, jsonType, func() (string, *core.Error) {
+		p.serveGet(w, r, jsonType, func() (string, *executor.Error) {
 			if err := p.core.Serving(); err != nil {
 				return "", err
 			}
@@ -112,7 +112,7 @@ func (p *process) serveModel(w http.ResponseWriter, r *http.Request, name, versi
 }
 
 // serveGet serves a GET endpoint that uses the same content type for results and errors.
-func (p *process) serveGet(w http.ResponseWriter, r *http.Request, contentType string, body func() (string, *core.Error)) {
+func (p *process) serveGet(w http.ResponseWriter, r *http.Request, contentType string, body func() (string, *executor.Error)) {
 	if !allowed(w, r, contentType, http.MethodGet) {
 		return
 	}
@@ -132,7 +132,7 @@ func (p *process) serveHealth(w http.ResponseWriter, r *http.Request, kind strin
 	}
 	switch {
 	case p.core.Exiting():
-		replyError(w, plainType, core.Unavailable("Server exiting"))
+		replyError(w, plainType, executor.Unavailable("Server exiting"))
 	case kind == "live" || p.core.Ready():
 		reply(w, http.StatusOK, plainType, "")
 	default:
@@ -162,9 +162,9 @@ func serveMemory(w http.ResponseWriter, r *http.Request, kind, region, action st
 	case action == "status" && region == "":
 		reply(w, http.StatusOK, jsonType, "[]")
 	case action == "status":
-		replyError(w, jsonType, core.NotFound("Unable to find %s shared memory region: '%s'", kind, region))
+		replyError(w, jsonType, executor.NotFound("Unable to find %s shared memory region: '%s'", kind, region))
 	default:
-		replyError(w, jsonType, core.Unsupported("Client shared memory is disabled. Start the server with '--allow-client-shm=true' to enable."))
+		replyError(w, jsonType, executor.Unsupported("Client shared memory is disabled. Start the server with '--allow-client-shm=true' to enable."))
 	}
 }
 
@@ -185,7 +185,7 @@ func reply(w http.ResponseWriter, status int, contentType, body string) {
 	_, _ = io.WriteString(w, body) // fails only if the client disconnected
 }
 
-func replyError(w http.ResponseWriter, contentType string, err *core.Error) {
+func replyError(w http.ResponseWriter, contentType string, err *executor.Error) {
 	reply(w, err.Status, contentType, errorJSON(err.Text))
 }
 
@@ -223,5 +223,5 @@ func appendJSON(b []byte, s string) []byte {
 }
 
 func serverMetadata() string {
-	return fmt.Sprintf(`{"name":"%s","version":"%s","extensions":["%s"]}`, core.ServerName, core.ServerVersion, strings.Join(core.Extensions, `","`))
+	return fmt.Sprintf(`{"name":"%s","version":"%s","extensions":["%s"]}`, executor.ServerName, executor.ServerVersion, strings.Join(executor.Extensions, `","`))
 }

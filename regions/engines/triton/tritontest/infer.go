@@ -13,9 +13,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/internal/formats/peek"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/socket"
-	"github.com/rhumb-lb/rhumb/regions/formats/peek"
 )
 
 // headerLength is the request and response header that gives the length of the JSON preceding
@@ -30,7 +30,7 @@ func (p *process) serveInfer(w http.ResponseWriter, r *http.Request, name, versi
 	}
 	eng, err := p.core.Lookup(name, version)
 	if err == nil && !eng.Model().Coupled {
-		err = core.Unsupported("HTTP end point doesn't support models with decoupled transaction policy")
+		err = executor.Unsupported("HTTP end point doesn't support models with decoupled transaction policy")
 	}
 	if err != nil {
 		replyError(w, plainType, err)
@@ -57,16 +57,16 @@ func (p *process) serveInfer(w http.ResponseWriter, r *http.Request, name, versi
 }
 
 // inflate decompresses body, up to maxInput+1 bytes.
-func inflate(body []byte, encoding string) ([]byte, *core.Error) {
+func inflate(body []byte, encoding string) ([]byte, *executor.Error) {
 	if !slices.Contains([]string{"", "identity", "gzip", "deflate"}, encoding) {
-		return nil, core.Unsupported("Unsupported compression type")
+		return nil, executor.Unsupported("Unsupported compression type")
 	}
 	source, err := peek.Decode(bytes.NewReader(body), encoding)
 	if err == nil {
 		body, err = io.ReadAll(io.LimitReader(source, maxInput+1))
 	}
 	if err != nil {
-		return nil, core.Internal("Failed to decompress the request: %v", err)
+		return nil, executor.Internal("Failed to decompress the request: %v", err)
 	}
 	return body, nil
 }
@@ -91,9 +91,9 @@ type inferDecoder struct {
 	untyped   bool            // decoding failed before Triton would set Content-Type
 }
 
-func (d *inferDecoder) decode(body []byte, header string) (core.Request, *core.Error) {
+func (d *inferDecoder) decode(body []byte, header string) (executor.Request, *executor.Error) {
 	if len(body) > maxInput {
-		return core.Request{}, tooLarge(len(body))
+		return executor.Request{}, tooLarge(len(body))
 	}
 	size := len(body)
 	if header != "" {
@@ -101,38 +101,38 @@ func (d *inferDecoder) decode(body []byte, header string) (core.Request, *core.E
 		d.untyped = err != nil || n < 0 || n > len(body)
 		switch {
 		case err != nil:
-			return core.Request{}, core.Invalid("Unable to parse %s, got: %s", headerLength, header)
+			return executor.Request{}, executor.Invalid("Unable to parse %s, got: %s", headerLength, header)
 		case d.untyped:
-			return core.Request{}, core.Invalid("inference header size should be in range (0, %d), got: %s", len(body), header)
+			return executor.Request{}, executor.Invalid("inference header size should be in range (0, %d), got: %s", len(body), header)
 		}
 		size = n
 	}
 	if size == 0 {
-		return core.Request{}, core.Invalid("%sRaw request must only have 1 input (found 1) to be deduced but got %d inputs in '%s' model configuration",
-			core.Request{}.LogID(), len(d.model.Inputs()), d.model.Name)
+		return executor.Request{}, executor.Invalid("%sRaw request must only have 1 input (found 1) to be deduced but got %d inputs in '%s' model configuration",
+			executor.Request{}.LogID(), len(d.model.Inputs()), d.model.Name)
 	}
 	d.rest = body[size:]
 	if err := checkJSON(body[:size]); err != nil {
-		return core.Request{}, err
+		return executor.Request{}, err
 	}
 	doc := object(body[:size])
 	f, err := d.fields(doc)
 	if err != nil {
-		return core.Request{}, err
+		return executor.Request{}, err
 	}
-	q, err := core.Fill(f.Fields, d.model)
+	q, err := executor.Fill(f.Fields, d.model)
 	if us, parseErr := strconv.ParseInt(string(f.Params["timeout"]), 10, 64); parseErr == nil {
-		q.Timeout = core.QueueTimeout(us)
+		q.Timeout = executor.QueueTimeout(us)
 	}
 	q.Stream = false // a coupled model answers once
 	return q, err
 }
 
-func (d *inferDecoder) fields(doc map[string]json.RawMessage) (fields, *core.Error) {
+func (d *inferDecoder) fields(doc map[string]json.RawMessage) (fields, *executor.Error) {
 	f := newFields()
 	if raw, ok := doc["id"]; ok {
 		if f.ID = asString(raw); raw[0] != '"' {
-			return f, core.Internal("Unable to parse 'id': attempt to access JSON non-string as string")
+			return f, executor.Internal("Unable to parse 'id': attempt to access JSON non-string as string")
 		}
 	}
 	if err := d.params(&f, doc["parameters"]); err != nil {
@@ -173,20 +173,20 @@ func (d *inferDecoder) fields(doc map[string]json.RawMessage) (fields, *core.Err
 }
 
 // params reads the parameters of the request.
-func (d *inferDecoder) params(f *fields, raw json.RawMessage) *core.Error {
+func (d *inferDecoder) params(f *fields, raw json.RawMessage) *executor.Error {
 	if raw == nil {
 		return nil
 	}
 	all, err := members(raw)
 	if err != nil {
-		return core.Internal("failed to get request params.: %s", err.Text)
+		return executor.Internal("failed to get request params.: %s", err.Text)
 	}
 	for _, kv := range all {
 		switch {
 		case kv.name == "binary_data_output":
 			d.allBinary = asBool(kv.raw)
 		case strings.ContainsRune("{[n", rune(kv.raw[0])):
-			return core.Invalid("parameter '%s' has invalid type. It should be either 'int', 'bool', or 'string'.", kv.name)
+			return executor.Invalid("parameter '%s' has invalid type. It should be either 'int', 'bool', or 'string'.", kv.name)
 		default:
 			f.Params[kv.name] = kv.raw
 		}
@@ -201,7 +201,7 @@ func object(raw json.RawMessage) (out map[string]json.RawMessage) {
 }
 
 // list reads a member that must be an array.
-func list(doc map[string]json.RawMessage, name string) ([]json.RawMessage, *core.Error) {
+func list(doc map[string]json.RawMessage, name string) ([]json.RawMessage, *executor.Error) {
 	if err := requireMember(doc, name, '[', "array"); err != nil {
 		return nil, err
 	}
@@ -212,25 +212,25 @@ func list(doc map[string]json.RawMessage, name string) ([]json.RawMessage, *core
 
 // requireMember checks that doc has the named member and that its value starts with first, which
 // identifies the JSON type.
-func requireMember(doc map[string]json.RawMessage, name string, first byte, kind string) *core.Error {
+func requireMember(doc map[string]json.RawMessage, name string, first byte, kind string) *executor.Error {
 	raw, ok := doc[name]
 	switch {
 	case !ok:
-		return core.Internal("Unable to parse '%s': attempt to access non-existing object member '%s'", name, name)
+		return executor.Internal("Unable to parse '%s': attempt to access non-existing object member '%s'", name, name)
 	case raw[0] != first:
-		return core.Internal("Unable to parse '%s': attempt to access JSON non-%s as %s", name, kind, kind)
+		return executor.Internal("Unable to parse '%s': attempt to access JSON non-%s as %s", name, kind, kind)
 	}
 	return nil
 }
 
 // input reads one input tensor.
-func (d *inferDecoder) input(raw json.RawMessage) (core.Input, *core.Error) {
+func (d *inferDecoder) input(raw json.RawMessage) (executor.Input, *executor.Error) {
 	doc := object(raw)
 	params := object(doc["parameters"])
 	size, isBinary := params["binary_data_size"]
 	_, hasData := doc["data"]
 	if hasData == isBinary {
-		return core.Input{}, core.Invalid("Input must set only one of the following fields: 'data', 'binary_data_size' in 'parameters', "+
+		return executor.Input{}, executor.Invalid("Input must set only one of the following fields: 'data', 'binary_data_size' in 'parameters', "+
 			"'shared_memory_region' in 'parameters'. But %s", map[bool]string{false: "no field is set", true: "got more than one"}[hasData])
 	}
 	err := cmp.Or(
@@ -239,14 +239,14 @@ func (d *inferDecoder) input(raw json.RawMessage) (core.Input, *core.Error) {
 		requireMember(doc, "shape", '[', "array"),
 	)
 	if err != nil {
-		return core.Input{}, err
+		return executor.Input{}, err
 	}
-	in := core.Input{Name: asString(doc["name"]), Datatype: asString(doc["datatype"])}
+	in := executor.Input{Name: asString(doc["name"]), Datatype: asString(doc["datatype"])}
 	if json.Unmarshal(doc["shape"], &in.Shape) != nil {
-		return core.Input{}, core.Internal("Unable to parse 'shape': attempt to access JSON non-unsigned-integer as unsigned-integer")
+		return executor.Input{}, executor.Internal("Unable to parse 'shape': attempt to access JSON non-unsigned-integer as unsigned-integer")
 	}
 	if !datatypes[in.Datatype] {
-		return core.Input{}, core.Invalid("invalid datatype for input %s", in.Name)
+		return executor.Input{}, executor.Invalid("invalid datatype for input %s", in.Name)
 	}
 	if isBinary {
 		return d.binaryData(in, size)
@@ -258,7 +258,7 @@ func (d *inferDecoder) input(raw json.RawMessage) (core.Input, *core.Error) {
 var datatypes = map[string]bool{"BOOL": true, "INT32": true, "FP32": true, "BYTES": true}
 
 // jsonData reads the elements of an input from its JSON.
-func jsonData(in core.Input, doc map[string]json.RawMessage) (core.Input, *core.Error) {
+func jsonData(in executor.Input, doc map[string]json.RawMessage) (executor.Input, *executor.Error) {
 	data, err := list(doc, "data")
 	if err != nil {
 		return in, err
@@ -268,7 +268,7 @@ func jsonData(in core.Input, doc map[string]json.RawMessage) (core.Input, *core.
 	}
 	in.Elements = len(data)
 	for _, one := range data {
-		if in.Value, err = scalar(member{in.Name, one}, core.Tensor{Datatype: in.Datatype}); err != nil {
+		if in.Value, err = scalar(member{in.Name, one}, executor.Tensor{Datatype: in.Datatype}); err != nil {
 			return in, err
 		}
 	}
@@ -276,13 +276,13 @@ func jsonData(in core.Input, doc map[string]json.RawMessage) (core.Input, *core.
 }
 
 // binaryData reads an input's elements from the binary section after the JSON.
-func (d *inferDecoder) binaryData(in core.Input, raw json.RawMessage) (core.Input, *core.Error) {
+func (d *inferDecoder) binaryData(in executor.Input, raw json.RawMessage) (executor.Input, *executor.Error) {
 	size, err := strconv.Atoi(string(raw))
 	if err != nil || size < 0 {
-		return in, core.Internal("Unable to parse 'binary_data_size': attempt to access JSON non-unsigned-integer as unsigned-integer")
+		return in, executor.Internal("Unable to parse 'binary_data_size': attempt to access JSON non-unsigned-integer as unsigned-integer")
 	}
 	if size > len(d.rest) {
-		return in, core.Invalid("unexpected size for input '%s', expecting %d additional bytes for model '%s'", in.Name, size-len(d.rest), d.model.Name)
+		return in, executor.Invalid("unexpected size for input '%s', expecting %d additional bytes for model '%s'", in.Name, size-len(d.rest), d.model.Name)
 	}
 	in.Raw, d.rest = d.rest[:size], d.rest[size:]
 	return in, nil
@@ -302,7 +302,7 @@ func (a *inferResponder) Events() bool { return false }
 
 // Send encodes the response as an ensemble does: outputs in reverse order, and the sequence
 // parameters repeated once per output.
-func (a *inferResponder) Send(m Model, q core.Request, s core.Step) error {
+func (a *inferResponder) Send(m Model, q executor.Request, s executor.Step) error {
 	b := []byte{'{'}
 	if q.ID != "" {
 		b = append(appendJSON(append(b, `"id":`...), q.ID), ',')
@@ -315,7 +315,7 @@ func (a *inferResponder) Send(m Model, q core.Request, s core.Step) error {
 	for _, o := range slices.Backward(shown) {
 		b = fmt.Appendf(b, `{"name":"%s","datatype":"%s","shape":[%d],`, o.Name, o.Datatype, o.Shape)
 		if a.binary[o.Name] || a.binary == nil && a.allBinary {
-			data := core.BinaryOutput(o)
+			data := executor.BinaryOutput(o)
 			tail = append(tail, data...)
 			b = fmt.Appendf(b, `"parameters":{"binary_data_size":%d}},`, len(data))
 			continue
@@ -331,7 +331,7 @@ func (a *inferResponder) Send(m Model, q core.Request, s core.Step) error {
 }
 
 // elements returns an output's elements as comma-separated JSON values.
-func elements(o core.Output) []byte {
+func elements(o executor.Output) []byte {
 	switch o.Datatype {
 	case "BYTES":
 		return appendJSON(nil, o.Text)
@@ -343,7 +343,7 @@ func elements(o core.Output) []byte {
 
 // Finish writes the response. As in Triton, backend errors get the default content type,
 // text/plain.
-func (a *inferResponder) Finish(err *core.Error) End {
+func (a *inferResponder) Finish(err *executor.Error) End {
 	if err != nil {
 		contentType := plainType
 		if err.Early {

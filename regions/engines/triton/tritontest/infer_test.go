@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"testing"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // FuzzDecodeInfer checks that any body, split anywhere into JSON and binary parts, either fails
@@ -35,7 +35,7 @@ func FuzzDecodeInfer(f *testing.F) {
 			t.Fatalf("decoded %+v", q)
 		}
 		a := &inferResponder{binary: d.binary, allBinary: d.allBinary}
-		if err := a.Send(m, q, core.Step{Text: " x", Tokens: 1, Finish: "length"}); err != nil {
+		if err := a.Send(m, q, executor.Step{Text: " x", Tokens: 1, Finish: "length"}); err != nil {
 			t.Fatal(err)
 		}
 		whole := a.body

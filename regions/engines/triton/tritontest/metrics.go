@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // serveMetrics serves /metrics on the metrics port. Every other path returns an empty 200,
@@ -51,49 +51,49 @@ func (x *exposition) sample(name string, value float64, labels ...string) {
 }
 
 // modelSample writes a model's sample of the current family.
-func (x *exposition) modelSample(e core.Loaded, value float64, labels ...string) {
+func (x *exposition) modelSample(e executor.Loaded, value float64, labels ...string) {
 	x.sample(x.current, value, append(labels, "model", e.Model.Name, "version", strconv.Itoa(e.Model.Version))...)
 }
 
 // modelFamily is a metric family with one sample per model.
 type modelFamily struct {
 	name, kind, help string
-	value            func(core.Loaded, core.Gauges) float64
+	value            func(executor.Loaded, executor.Gauges) float64
 }
 
 func micros(d time.Duration) float64 { return float64(d.Microseconds()) }
 
 var modelFamilies = []modelFamily{
 	{"nv_inference_count", "counter", "Number of inferences performed (does not include cached requests)",
-		func(_ core.Loaded, g core.Gauges) float64 { return float64(g.Success) }},
+		func(_ executor.Loaded, g executor.Gauges) float64 { return float64(g.Success) }},
 	{"nv_inference_exec_count", "counter", "Number of model executions performed (does not include cached requests)",
-		func(_ core.Loaded, g core.Gauges) float64 { return float64(g.Success) }},
+		func(_ executor.Loaded, g executor.Gauges) float64 { return float64(g.Success) }},
 	{"nv_inference_request_duration_us", "counter", "Cumulative inference request duration in microseconds (includes cached requests)",
-		func(_ core.Loaded, g core.Gauges) float64 { return micros(g.Request) }},
+		func(_ executor.Loaded, g executor.Gauges) float64 { return micros(g.Request) }},
 	{"nv_inference_queue_duration_us", "counter", "Cumulative inference queuing duration in microseconds (includes cached requests)",
-		func(_ core.Loaded, g core.Gauges) float64 { return micros(g.Queue) }},
+		func(_ executor.Loaded, g executor.Gauges) float64 { return micros(g.Queue) }},
 	{"nv_inference_compute_input_duration_us", "counter", "Cumulative compute input duration in microseconds (does not include cached requests)",
-		func(core.Loaded, core.Gauges) float64 { return 0 }},
+		func(executor.Loaded, executor.Gauges) float64 { return 0 }},
 	{"nv_inference_compute_infer_duration_us", "counter", "Cumulative compute inference duration in microseconds (does not include cached requests)",
-		func(_ core.Loaded, g core.Gauges) float64 { return micros(g.Infer) }},
+		func(_ executor.Loaded, g executor.Gauges) float64 { return micros(g.Infer) }},
 	{"nv_inference_compute_output_duration_us", "counter", "Cumulative inference compute output duration in microseconds (does not include cached requests)",
-		func(core.Loaded, core.Gauges) float64 { return 0 }},
+		func(executor.Loaded, executor.Gauges) float64 { return 0 }},
 	{"nv_inference_pending_request_count", "gauge", "Instantaneous number of pending requests awaiting execution per-model.",
-		func(e core.Loaded, g core.Gauges) float64 {
+		func(e executor.Loaded, g executor.Gauges) float64 {
 			if !e.Model.Queues() {
 				return 0
 			}
 			return float64(g.Waiting)
 		}},
 	{"nv_model_load_duration_secs", "gauge", "Model load time in seconds",
-		func(e core.Loaded, _ core.Gauges) float64 { return e.Took.Seconds() }},
+		func(e executor.Loaded, _ executor.Gauges) float64 { return e.Took.Seconds() }},
 }
 
 // metricsText returns the body of /metrics.
 func (p *process) metricsText() string {
 	x := new(exposition)
 	models := p.core.Loaded()
-	now := make([]core.Gauges, len(models))
+	now := make([]executor.Gauges, len(models))
 	for i, e := range models {
 		now[i] = e.Engine.Gauges()
 	}
@@ -103,7 +103,7 @@ func (p *process) metricsText() string {
 	}
 	for i, e := range models {
 		x.family("nv_inference_request_failure", "counter", "Number of failed inference requests, all batch sizes")
-		for k, reason := range core.FailureNames {
+		for k, reason := range executor.FailureNames {
 			x.modelSample(e, float64(now[i].Failures[k]), "reason", reason)
 		}
 	}
@@ -121,9 +121,9 @@ func (p *process) metricsText() string {
 }
 
 // trtllm writes the TensorRT-LLM backend's gauges.
-func (x *exposition) trtllm(models []core.Loaded, now []core.Gauges) {
+func (x *exposition) trtllm(models []executor.Loaded, now []executor.Gauges) {
 	const requests, blocks = "nv_trt_llm_request_metrics", "nv_trt_llm_kv_cache_block_metrics"
-	write := func(e core.Loaded, name, help, label string, values ...any) {
+	write := func(e executor.Loaded, name, help, label string, values ...any) {
 		x.family(name, "gauge", help)
 		for i := 0; i+1 < len(values); i += 2 {
 			x.modelSample(e, values[i+1].(float64), label, values[i].(string))
@@ -140,14 +140,14 @@ func (x *exposition) trtllm(models []core.Loaded, now []core.Gauges) {
 		if g := now[i]; e.Model.Flavour == TRTLLM {
 			used, most := float64(g.Blocks), float64(e.Model.KVBlocks)
 			write(e, blocks, "TRT LLM KV cache block metrics", "kv_cache_block_type",
-				"fraction", used/most, "tokens_per", float64(core.TokensPerBlock), "used", used, "free", most-used, "max", most)
+				"fraction", used/most, "tokens_per", float64(executor.TokensPerBlock), "used", used, "free", most-used, "max", most)
 		}
 	}
 }
 
 // vllm writes the vllm:* metrics of models that enable CustomMetrics.
-func (x *exposition) vllm(models []core.Loaded) {
-	var all []core.Series // every model has the same metric names
+func (x *exposition) vllm(models []executor.Loaded) {
+	var all []executor.Series // every model has the same metric names
 	for _, e := range models {
 		if e.Model.CustomMetrics {
 			all = append(all, e.Engine.Series()...)
@@ -183,7 +183,7 @@ func (p *process) orca(format string) string {
 	if format != "text" && format != "json" {
 		return ""
 	}
-	var last *core.Loaded
+	var last *executor.Loaded
 	for _, e := range p.core.Loaded() {
 		if e.Model.Flavour == TRTLLM {
 			last = &e
@@ -193,7 +193,7 @@ func (p *process) orca(format string) string {
 		return ""
 	}
 	utilization := float64(last.Engine.Gauges().Blocks) / float64(last.Model.KVBlocks)
-	capacity := last.Model.KVBlocks * core.TokensPerBlock
+	capacity := last.Model.KVBlocks * executor.TokensPerBlock
 	if format == "text" {
 		return fmt.Sprintf("TEXT named_metrics.kv_cache_utilization=%.6f, named_metrics.max_token_capacity=%d", utilization, capacity)
 	}

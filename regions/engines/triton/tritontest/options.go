@@ -8,48 +8,48 @@ import (
 	"net"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
-// Aliases for the types of package core.
+// Aliases for the types of package executor.
 type (
 	// Model describes one model of a pod and how fast it is.
-	Model = core.Model
+	Model = executor.Model
 	// Stats counts the requests of one model.
-	Stats = core.Stats
+	Stats = executor.Stats
 	// Request describes a finished request.
-	Request = core.Record
+	Request = executor.Record
 	// End is the outcome of a request.
-	End = core.End
+	End = executor.End
 	// Zombie is the failure mode of a dead backend that still reports ready.
-	Zombie = core.Zombie
+	Zombie = executor.Zombie
 )
 
 // Backend types and backend states.
 const (
-	VLLM    = core.VLLM
-	TRTLLM  = core.TRTLLM
-	Alive   = core.Alive
-	Hanging = core.Hanging
-	Failing = core.Failing
+	VLLM    = executor.VLLM
+	TRTLLM  = executor.TRTLLM
+	Alive   = executor.Alive
+	Hanging = executor.Hanging
+	Failing = executor.Failing
 )
 
-// Request outcomes. See [core.End].
+// Request outcomes. See [executor.End].
 const (
-	Completed   = core.Completed
-	Failed      = core.Failed
-	Rejected    = core.Rejected
-	Canceled    = core.Canceled
-	Undelivered = core.Undelivered
-	Cut         = core.Cut
+	Completed   = executor.Completed
+	Failed      = executor.Failed
+	Rejected    = executor.Rejected
+	Canceled    = executor.Canceled
+	Undelivered = executor.Undelivered
+	Cut         = executor.Cut
 )
 
 // DefaultModel returns a small vLLM model.
-func DefaultModel(name string) Model { return core.DefaultModel(name) }
+func DefaultModel(name string) Model { return executor.DefaultModel(name) }
 
 // Tokens returns the first n tokens that any pod generates for the named model and prompt,
 // assuming the default Checkpoint and no StopEvery. Their concatenation is the output text.
-func Tokens(model, prompt string, n int) []string { return core.Tokens(model, prompt, n) }
+func Tokens(model, prompt string, n int) []string { return executor.Tokens(model, prompt, n) }
 
 // Options configures a Pod. Start from DefaultOptions.
 type Options struct {

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/socket"
 )
 
@@ -26,11 +26,11 @@ var ErrExitTimeout = errors.New("exit timeout expired before all requests finish
 // the same addresses, reloading its models and resetting its Triton metrics. Injected faults,
 // Stats and Requests persist across restarts. A Pod is safe for concurrent use.
 type Pod struct {
-	*core.Faults // fault injection: Hang, Slow, NotReady, Zombie, ErrorRate, FailInBand, Exiting, Heal
+	*executor.Faults // fault injection: Hang, Slow, NotReady, Zombie, ErrorRate, FailInBand, Exiting, Heal
 
 	opts   Options
 	log    *slog.Logger
-	ledger *core.Ledger
+	ledger *executor.Ledger
 
 	lifecycleMu sync.Mutex              // serializes starting and stopping
 	reserved    []*os.File              // hold the chosen ports until the Pod is collected; guarded by lifecycleMu
@@ -55,7 +55,7 @@ func New(opts Options) *Pod {
 	log := cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	log = log.With("component", "tritontest", "pod", opts.Name)
 	p := &Pod{
-		Faults: core.NewFaults(log),
+		Faults: executor.NewFaults(log),
 		opts:   opts,
 		log:    log,
 		addrs: [ports]string{
@@ -69,7 +69,7 @@ func New(opts Options) *Pod {
 	for _, m := range opts.Models {
 		names = append(names, m.Name)
 	}
-	p.ledger = core.NewLedger(names, opts.LogSize)
+	p.ledger = executor.NewLedger(names, opts.LogSize)
 	return p
 }
 

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/memnet"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -196,7 +196,7 @@ func prompt(text string, tokens int) string {
 
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	regionstest.Eventually(t, waitTimeout, cond, what)
+	rhumbtest.Eventually(t, waitTimeout, cond, what)
 }
 
 // wantSums checks that every started request is accounted for exactly once.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/openai"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/rpc"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/socket"
@@ -18,7 +18,7 @@ import (
 // process is one run of a pod, from Start until its last socket is closed.
 type process struct {
 	log  *slog.Logger
-	core *core.Server
+	core *executor.Server
 	rpc  *rpc.Server
 
 	wg     sync.WaitGroup     // tracks the server goroutines
@@ -40,7 +40,7 @@ func (l listeners) all() []*socket.Listener {
 // newProcess takes ownership of the listeners. Nothing runs until start is called.
 func newProcess(pod *Pod, ls listeners) *process {
 	p := &process{log: pod.log, killed: make(chan struct{}), listeners: ls}
-	p.core = core.New(core.Options{
+	p.core = executor.New(executor.Options{
 		Models: pod.opts.Models, Explicit: pod.opts.Explicit, MetricsInterval: pod.opts.MetricsInterval,
 		Faults: pod.Faults, Ledger: pod.ledger, Logger: pod.log,
 	})

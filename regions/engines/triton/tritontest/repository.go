@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // serveRepository serves the index, load and unload endpoints. A load request blocks until the
@@ -29,7 +29,7 @@ func (p *process) serveRepository(w http.ResponseWriter, r *http.Request, repo, 
 	case action == "":
 		text, err = p.index(fields)
 	case repo != "":
-		err = core.Unsupported("'repository_name' specification is not supported")
+		err = executor.Unsupported("'repository_name' specification is not supported")
 	case action == "unload":
 		err = p.core.Unload(model)
 	default:
@@ -43,20 +43,20 @@ func (p *process) serveRepository(w http.ResponseWriter, r *http.Request, repo, 
 }
 
 // index returns the body of /v2/repository/index.
-func (p *process) index(request []member) (string, *core.Error) {
+func (p *process) index(request []member) (string, *executor.Error) {
 	readyOnly := false
 	for _, f := range request {
 		if f.name != "ready" {
 			continue
 		}
 		if readyOnly = asBool(f.raw); !readyOnly && string(f.raw) != "false" {
-			return "", core.Internal("attempt to access JSON non-boolean as boolean")
+			return "", executor.Internal("attempt to access JSON non-boolean as boolean")
 		}
 	}
 	rows := []string{}
 	for _, r := range p.core.Index(readyOnly) {
 		row := appendJSON([]byte(`{"name":`), r.Name)
-		if r.State != core.StateNone {
+		if r.State != executor.StateNone {
 			row = fmt.Appendf(row, `,"version":"%d","state":"%s"`, r.Version, r.State)
 		}
 		if r.Reason != "" {

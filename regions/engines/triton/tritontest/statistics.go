@@ -7,13 +7,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // serveStats serves the statistics extension for one model, or for all ready models if name is
 // empty.
 func (p *process) serveStats(w http.ResponseWriter, r *http.Request, name, version string) {
-	p.serveGet(w, r, jsonType, func() (string, *core.Error) {
+	p.serveGet(w, r, jsonType, func() (string, *executor.Error) {
 		if err := p.core.Serving(); err != nil {
 			return "", err
 		}
@@ -23,18 +23,18 @@ func (p *process) serveStats(w http.ResponseWriter, r *http.Request, name, versi
 				continue
 			}
 			if version != "" && version != strconv.Itoa(e.Model.Version) {
-				return "", core.Invalid("requested model version is not available for model '%s'", name)
+				return "", executor.Invalid("requested model version is not available for model '%s'", name)
 			}
 			rows = append(rows, statsRow(e))
 		}
 		if name != "" && len(rows) == 0 {
-			return "", core.Invalid("requested model '%s' is not available", name)
+			return "", executor.Invalid("requested model '%s' is not available", name)
 		}
 		return `{"model_stats":[` + strings.Join(rows, ",") + "]}", nil
 	})
 }
 
-func statsRow(e core.Loaded) string {
+func statsRow(e executor.Loaded) string {
 	g := e.Engine.Gauges()
 	last := int64(0)
 	if !g.Last.IsZero() {

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/socket"
 )
 
@@ -87,12 +87,12 @@ func (h *Handler) complete(w http.ResponseWriter, r *http.Request, b []byte) {
 			out.body.Object = "chat.completion.chunk"
 		}
 	}
-	j := h.core.Begin(core.OpenAI, eng.Model(), q, q.Stream)
+	j := h.core.Begin(executor.OpenAI, eng.Model(), q, q.Stream)
 	socket.Of(r.Context()).Carry(j)
 	out.broken = out.begin() != nil
 	end := h.core.Generate(ctx, eng, j, q, out)
 	j.Ended(end)
-	if end == core.Running || out.broken {
+	if end == executor.Running || out.broken {
 		panic(http.ErrAbortHandler)
 	}
 }
@@ -156,13 +156,13 @@ func (o *writer) event(data string) error {
 
 // Send writes one stream event or the whole non-streaming response. With vLLM, the last token's
 // event carries the finish reason.
-func (o *writer) Send(m core.Model, q core.Request, s core.Step) error {
+func (o *writer) Send(m executor.Model, q executor.Request, s executor.Step) error {
 	o.used.PromptTokens = q.PromptTokens
 	o.used.CompletionTokens += s.Tokens
 	o.used.TotalTokens = o.used.PromptTokens + o.used.CompletionTokens
-	o.counted = m.Flavour == core.VLLM
+	o.counted = m.Flavour == executor.VLLM
 	if o.streaming {
-		o.ended = s.Last() && m.Flavour == core.VLLM
+		o.ended = s.Last() && m.Flavour == executor.VLLM
 		o.broken = o.broken || o.piece(s.Text, o.ended) != nil
 		return nil
 	}
@@ -191,16 +191,16 @@ func (o *writer) piece(text string, last bool) error {
 }
 
 // Finish ends the response. A failed stream is aborted without an error message.
-func (o *writer) Finish(err *core.Error) core.End {
+func (o *writer) Finish(err *executor.Error) executor.End {
 	switch {
 	case err != nil && o.streaming:
 		o.broken = true
-		return core.Failed
+		return executor.Failed
 	case err != nil:
 		reply(o.w, http.StatusInternalServerError, detail(err.Text))
-		return core.Failed
+		return executor.Failed
 	case !o.streaming:
-		return core.Completed
+		return executor.Completed
 	}
 	var failed error
 	if !o.ended {
@@ -213,5 +213,5 @@ func (o *writer) Finish(err *core.Error) core.End {
 		failed = o.event("[DONE]")
 	}
 	o.broken = o.broken || failed != nil
-	return core.Completed
+	return executor.Completed
 }

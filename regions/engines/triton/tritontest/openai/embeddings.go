@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/socket"
 )
 
@@ -44,17 +44,17 @@ func (h *Handler) embed(w http.ResponseWriter, r *http.Request, b []byte) {
 	case err != nil:
 		reply(w, http.StatusBadRequest, detail("Unknown model: "+req.Model))
 		return
-	case eng.Model().Flavour == core.TRTLLM:
+	case eng.Model().Flavour == executor.TRTLLM:
 		reply(w, http.StatusBadRequest, detail("TRT-LLM backend and Python backend do not support embedding requests"))
 		return
 	}
 	input := req.text()
-	q := core.Request{Prompt: input, PromptTokens: core.CountTokens(input), MaxTokens: 1}
-	j := h.core.Begin(core.OpenAI, eng.Model(), q, false)
+	q := executor.Request{Prompt: input, PromptTokens: executor.CountTokens(input), MaxTokens: 1}
+	j := h.core.Begin(executor.OpenAI, eng.Model(), q, false)
 	socket.Of(r.Context()).Carry(j)
 	end := h.core.Generate(h.generationContext(r), eng, j, q, &embeddingWriter{w: w, request: req})
 	j.Ended(end)
-	if end == core.Running {
+	if end == executor.Running {
 		panic(http.ErrAbortHandler)
 	}
 }
@@ -98,8 +98,8 @@ type embeddingWriter struct {
 func (v *embeddingWriter) Events() bool { return false }
 
 // Send writes the response.
-func (v *embeddingWriter) Send(m core.Model, q core.Request, _ core.Step) error {
-	var embedding any = core.Embedding(m, q.Prompt, v.request.Dimensions)
+func (v *embeddingWriter) Send(m executor.Model, q executor.Request, _ executor.Step) error {
+	var embedding any = executor.Embedding(m, q.Prompt, v.request.Dimensions)
 	if floats := embedding.([]float32); v.request.EncodingFormat == "base64" {
 		raw, _ := binary.Append(nil, binary.LittleEndian, floats) // cannot fail for floats
 		embedding = base64.StdEncoding.EncodeToString(raw)
@@ -113,10 +113,10 @@ func (v *embeddingWriter) Send(m core.Model, q core.Request, _ core.Step) error 
 }
 
 // Finish writes err, if any, and returns the outcome.
-func (v *embeddingWriter) Finish(err *core.Error) core.End {
+func (v *embeddingWriter) Finish(err *executor.Error) executor.End {
 	if err != nil {
 		reply(v.w, http.StatusInternalServerError, detail(err.Text))
-		return core.Failed
+		return executor.Failed
 	}
-	return core.Completed
+	return executor.Completed
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 const (
@@ -37,7 +37,7 @@ func (h *Handler) models() []model {
 }
 
 // lookup returns the engine of a ready model, or of the base model of an adapter.
-func (h *Handler) lookup(name string) (*core.Engine, *core.Error) {
+func (h *Handler) lookup(name string) (*executor.Engine, *executor.Error) {
 	base, adapter, _ := strings.Cut(name, loraSeparator)
 	if n, err := strconv.Atoi(adapter); err == nil && n >= 1 {
 		if eng, err := h.core.Lookup(base, ""); err == nil && n <= eng.Model().Adapters {

@@ -15,7 +15,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // KeepAlive is how long an idle connection stays open (uvicorn's
@@ -28,19 +28,19 @@ const maxInput = 64 << 20
 
 // Handler serves the OpenAI API for one run of a pod.
 type Handler struct {
-	core              *core.Server
+	core              *executor.Server
 	started           time.Time
 	metrics           func() string
-	load              func(model string) *core.Error
+	load              func(model string) *executor.Error
 	generationContext func(*http.Request) context.Context // generation outlives the client connection
 }
 
 // New returns a handler. Work started by an unstreamed request continues after the client disconnects, until
 // lifetime is canceled. metrics returns the body of GET /metrics.
-func New(lifetime context.Context, c *core.Server, metrics func() string) *Handler {
+func New(lifetime context.Context, c *executor.Server, metrics func() string) *Handler {
 	return &Handler{
 		core: c, started: time.Now(), metrics: metrics,
-		load:              func(model string) *core.Error { return c.Load(lifetime, model) },
+		load:              func(model string) *executor.Error { return c.Load(lifetime, model) },
 		generationContext: func(*http.Request) context.Context { return lifetime },
 	}
 }

@@ -16,8 +16,8 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -79,7 +79,7 @@ func call(t testing.TB, p *tritontest.Pod, path, body string) (*http.Response, s
 
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	regionstest.Eventually(t, waitTimeout, cond, what)
+	rhumbtest.Eventually(t, waitTimeout, cond, what)
 }
 
 // volatileFields matches the values that vary between responses.

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // defaultMaxTokens is the token limit for requests that set none, as set by the
@@ -90,22 +90,22 @@ func decode(body []byte, into any) *apiError {
 }
 
 // decodeCompletion parses and validates a completion or chat completion request.
-func (h *Handler) decodeCompletion(body []byte, chat bool) (*core.Engine, request, core.Request, *apiError) {
+func (h *Handler) decodeCompletion(body []byte, chat bool) (*executor.Engine, request, executor.Request, *apiError) {
 	var r request
 	if p := decode(body, &r); p != nil {
-		return nil, r, core.Request{}, p
+		return nil, r, executor.Request{}, p
 	}
 	switch {
 	case r.Model == "":
-		return nil, r, core.Request{}, unprocessable("missing", "model", "Field required")
+		return nil, r, executor.Request{}, unprocessable("missing", "model", "Field required")
 	case chat && len(r.Messages) == 0:
-		return nil, r, core.Request{}, unprocessable("missing", "messages", "Field required")
+		return nil, r, executor.Request{}, unprocessable("missing", "messages", "Field required")
 	case !chat && len(r.Prompt) == 0:
-		return nil, r, core.Request{}, unprocessable("missing", "prompt", "Field required")
+		return nil, r, executor.Request{}, unprocessable("missing", "prompt", "Field required")
 	}
 	eng, p := h.admit(r)
 	if p != nil {
-		return nil, r, core.Request{}, p
+		return nil, r, executor.Request{}, p
 	}
 	if chat {
 		r.MaxTokens = cmp.Or(r.MaxCompletionTokens, r.MaxTokens)
@@ -119,11 +119,11 @@ func (h *Handler) decodeCompletion(body []byte, chat bool) (*core.Engine, reques
 		p = badRequest("only single string input is supported")
 	case text == "":
 		p = badRequest("prompt must be non-empty")
-	case r.BestOf != nil && eng.Model().Flavour == core.VLLM:
+	case r.BestOf != nil && eng.Model().Flavour == executor.VLLM:
 		p = badRequest("best_of is no longer supported in vLLM backend, removed from vLLM V1 engine")
 	}
 	if p != nil {
-		return nil, r, core.Request{}, p
+		return nil, r, executor.Request{}, p
 	}
 	q := r.toCore(eng.Model(), text)
 	q.Prepend = r.Echo
@@ -131,7 +131,7 @@ func (h *Handler) decodeCompletion(body []byte, chat bool) (*core.Engine, reques
 }
 
 // admit looks up the model and rejects options that the frontend does not support.
-func (h *Handler) admit(r request) (*core.Engine, *apiError) {
+func (h *Handler) admit(r request) (*executor.Engine, *apiError) {
 	eng, err := h.lookup(r.Model)
 	switch {
 	case err != nil:
@@ -147,9 +147,9 @@ func (h *Handler) admit(r request) (*core.Engine, *apiError) {
 }
 
 // toCore converts r to a backend request.
-func (r request) toCore(m core.Model, prompt string) core.Request {
-	q := core.Request{
-		Prompt: prompt, PromptTokens: core.CountTokens(prompt), Stream: r.Stream, MaxTokens: cmp.Or(m.DefaultMaxTokens, defaultMaxTokens), Stop: core.Stops(r.Stop),
+func (r request) toCore(m executor.Model, prompt string) executor.Request {
+	q := executor.Request{
+		Prompt: prompt, PromptTokens: executor.CountTokens(prompt), Stream: r.Stream, MaxTokens: cmp.Or(m.DefaultMaxTokens, defaultMaxTokens), Stop: executor.Stops(r.Stop),
 	}
 	if r.MaxTokens != nil {
 		q.MaxTokens = *r.MaxTokens

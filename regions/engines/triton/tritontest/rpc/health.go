@@ -6,14 +6,14 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // healthServer implements the Check method of the gRPC health service and
 // ignores the service name. Watch is unimplemented.
 type healthServer struct {
 	grpc_health_v1.UnimplementedHealthServer
-	core *core.Server
+	core *executor.Server
 }
 
 // Check reports whether the server is ready.
@@ -28,7 +28,7 @@ func (h healthServer) Check(context.Context, *grpc_health_v1.HealthCheckRequest)
 	return &grpc_health_v1.HealthCheckResponse{Status: state}, nil
 }
 
-var errExiting = core.Unavailable("Server exiting")
+var errExiting = executor.Unavailable("Server exiting")
 
 // ServerLive reports the server as live, or fails if the core is exiting.
 func (s *Server) ServerLive(context.Context, *pb.ServerLiveRequest) (*pb.ServerLiveResponse, error) {

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/socket"
 )
 
@@ -16,21 +16,21 @@ import (
 const messagePrefixSize = 5
 
 // admit finds the model of a request and decodes it.
-func (s *Server) admit(r *pb.ModelInferRequest) (*core.Engine, core.Request, *core.Error) {
+func (s *Server) admit(r *pb.ModelInferRequest) (*executor.Engine, executor.Request, *executor.Error) {
 	if s.draining.Load() {
-		return nil, core.Request{}, core.Unavailable("GRPC server is shutting down and has stopped accepting new requests.")
+		return nil, executor.Request{}, executor.Unavailable("GRPC server is shutting down and has stopped accepting new requests.")
 	}
 	eng, err := s.core.Lookup(r.ModelName, r.ModelVersion)
 	if err := cmp.Or(err, s.core.Serving()); err != nil {
-		return nil, core.Request{}, err
+		return nil, executor.Request{}, err
 	}
 	q, err := decode(r, eng.Model())
 	return eng, q, err
 }
 
 // run executes a request and records it in the ledger.
-func (s *Server) run(ctx context.Context, c *socket.Conn, eng *core.Engine, q core.Request, stream bool, out func(*core.Job) core.Answer) {
-	j := s.core.Begin(core.GRPC, eng.Model(), q, stream)
+func (s *Server) run(ctx context.Context, c *socket.Conn, eng *executor.Engine, q executor.Request, stream bool, out func(*executor.Job) executor.Answer) {
+	j := s.core.Begin(executor.GRPC, eng.Model(), q, stream)
 	c.Carry(j)
 	j.Ended(s.core.Generate(ctx, eng, j, q, out(j)))
 	c.Settle(j)
@@ -41,13 +41,13 @@ func (s *Server) run(ctx context.Context, c *socket.Conn, eng *core.Engine, q co
 func (s *Server) ModelInfer(ctx context.Context, r *pb.ModelInferRequest) (*pb.ModelInferResponse, error) {
 	eng, q, err := s.admit(r)
 	if eng != nil && !eng.Model().Coupled {
-		err = core.Unsupported("ModelInfer RPC doesn't support models with decoupled transaction policy")
+		err = executor.Unsupported("ModelInfer RPC doesn't support models with decoupled transaction policy")
 	}
 	if err != nil {
 		return nil, statusError(err)
 	}
 	one := new(unaryResponder)
-	s.run(ctx, connOf(ctx), eng, q, false, func(j *core.Job) core.Answer {
+	s.run(ctx, connOf(ctx), eng, q, false, func(j *executor.Job) executor.Answer {
 		one.job = j
 		return one
 	})
@@ -62,27 +62,27 @@ func (s *Server) ModelInfer(ctx context.Context, r *pb.ModelInferRequest) (*pb.M
 
 // unaryResponder captures the result of a ModelInfer call.
 type unaryResponder struct {
-	job      *core.Job
+	job      *executor.Job
 	response *pb.ModelInferResponse
-	err      *core.Error
+	err      *executor.Error
 }
 
 // Events returns false: the response is not streamed.
 func (a *unaryResponder) Events() bool { return false }
 
 // Send stores the response.
-func (a *unaryResponder) Send(m core.Model, q core.Request, s core.Step) error {
+func (a *unaryResponder) Send(m executor.Model, q executor.Request, s executor.Step) error {
 	a.response = encode(m, q, s)
 	a.job.Wrote(messagePrefixSize + proto.Size(a.response))
 	return nil
 }
 
 // Finish stores err, if any, and returns the outcome.
-func (a *unaryResponder) Finish(err *core.Error) core.End {
+func (a *unaryResponder) Finish(err *executor.Error) executor.End {
 	if err != nil {
 		a.err = err
 		a.job.Wrote(len(err.Text))
-		return core.Failed
+		return executor.Failed
 	}
-	return core.Completed
+	return executor.Completed
 }

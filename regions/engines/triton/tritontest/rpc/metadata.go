@@ -6,12 +6,12 @@ import (
 	"strconv"
 
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // ServerMetadata returns the server's name, version and extensions.
 func (s *Server) ServerMetadata(context.Context, *pb.ServerMetadataRequest) (*pb.ServerMetadataResponse, error) {
-	return &pb.ServerMetadataResponse{Name: core.ServerName, Version: core.ServerVersion, Extensions: core.Extensions}, nil
+	return &pb.ServerMetadataResponse{Name: executor.ServerName, Version: executor.ServerVersion, Extensions: executor.Extensions}, nil
 }
 
 // ModelMetadata lists the tensors of a model.
@@ -21,7 +21,7 @@ func (s *Server) ModelMetadata(_ context.Context, r *pb.ModelMetadataRequest) (*
 		return nil, statusError(err)
 	}
 	out := &pb.ModelMetadataResponse{Name: m.Name, Versions: []string{strconv.Itoa(m.Version)}, Platform: m.Platform()}
-	list := func(all []core.Tensor) (rows []*pb.ModelMetadataResponse_TensorMetadata) {
+	list := func(all []executor.Tensor) (rows []*pb.ModelMetadataResponse_TensorMetadata) {
 		for _, t := range all {
 			rows = append(rows, &pb.ModelMetadataResponse_TensorMetadata{Name: t.Name, Datatype: t.Datatype, Shape: []int64{int64(t.Shape)}})
 		}
@@ -31,13 +31,13 @@ func (s *Server) ModelMetadata(_ context.Context, r *pb.ModelMetadataRequest) (*
 	return out, nil
 }
 
-func (s *Server) model(name, version string) (core.Model, *core.Error) {
+func (s *Server) model(name, version string) (executor.Model, *executor.Error) {
 	if err := s.core.Serving(); err != nil {
-		return core.Model{}, err
+		return executor.Model{}, err
 	}
 	eng, err := s.core.Lookup(name, version)
 	if err != nil {
-		return core.Model{}, err
+		return executor.Model{}, err
 	}
 	return eng.Model(), nil
 }
@@ -53,7 +53,7 @@ func (s *Server) ModelConfig(_ context.Context, r *pb.ModelConfigRequest) (*pb.M
 		VersionPolicy:          &pb.ModelVersionPolicy{PolicyChoice: &pb.ModelVersionPolicy_Latest_{Latest: &pb.ModelVersionPolicy_Latest{NumVersions: 1}}},
 		ModelTransactionPolicy: &pb.ModelTransactionPolicy{Decoupled: !m.Coupled},
 	}
-	if m.Flavour == core.TRTLLM {
+	if m.Flavour == executor.TRTLLM {
 		c.Platform = m.Platform()
 	} else {
 		c.Backend = m.Platform()
@@ -69,14 +69,14 @@ func (s *Server) ModelConfig(_ context.Context, r *pb.ModelConfigRequest) (*pb.M
 			DefaultTimeoutMicroseconds: uint64(m.QueueTimeout.Microseconds()), AllowTimeoutOverride: true, MaxQueueSize: uint32(m.QueueLimit),
 		}}}
 	}
-	if m.Checkpoint != "" || m.Flavour == core.VLLM {
+	if m.Checkpoint != "" || m.Flavour == executor.VLLM {
 		c.Parameters = map[string]*pb.ModelParameter{"model": {StringValue: cmp.Or(m.Checkpoint, m.Name)}}
 	}
 	return &pb.ModelConfigResponse{Config: c}, nil
 }
 
 // datatype converts a tensor's data type to the model configuration enum.
-func datatype(t core.Tensor) pb.DataType {
+func datatype(t executor.Tensor) pb.DataType {
 	if t.Datatype == "BYTES" {
 		return pb.DataType_TYPE_STRING
 	}

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // RepositoryIndex lists the models of the repository.
@@ -41,12 +41,12 @@ func (s *Server) RepositoryModelUnload(_ context.Context, r *pb.RepositoryModelU
 }
 
 // control loads or unloads a model with do, unless the server refuses that.
-func (s *Server) control(repository, model string, do func(string) *core.Error) *core.Error {
+func (s *Server) control(repository, model string, do func(string) *executor.Error) *executor.Error {
 	if err := s.core.Serving(); err != nil {
 		return err
 	}
 	if repository != "" {
-		return core.Unsupported("'repository_name' specification is not supported")
+		return executor.Unsupported("'repository_name' specification is not supported")
 	}
 	return do(model)
 }

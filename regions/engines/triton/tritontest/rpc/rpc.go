@@ -22,7 +22,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/socket"
 )
 
@@ -35,9 +35,9 @@ const minPing = 300 * time.Second
 type Server struct {
 	inferencepb.UnimplementedGRPCInferenceServiceServer
 
-	core     *core.Server
-	load     func(model string) *core.Error // continues after the client disconnects
-	pass     func() bool                    // blocks while the pod hangs; false if the pod stops
+	core     *executor.Server
+	load     func(model string) *executor.Error // continues after the client disconnects
+	pass     func() bool                        // blocks while the pod hangs; false if the pod stops
 	grpc     *grpc.Server
 	draining atomic.Bool
 	streams  atomic.Int64   // RPCs in flight
@@ -46,10 +46,10 @@ type Server struct {
 
 // New returns a server whose background work stops when lifetime is canceled. Nothing runs until
 // Serve is called.
-func New(lifetime context.Context, c *core.Server) *Server {
+func New(lifetime context.Context, c *executor.Server) *Server {
 	s := &Server{
 		core: c,
-		load: func(model string) *core.Error { return c.Load(lifetime, model) },
+		load: func(model string) *executor.Error { return c.Load(lifetime, model) },
 		pass: func() bool { return c.Pass(lifetime) },
 	}
 	s.grpc = grpc.NewServer(
@@ -117,7 +117,7 @@ func (s *Server) Stop() {
 }
 
 // statusError converts a Triton error to a gRPC status.
-func statusError(err *core.Error) error {
+func statusError(err *executor.Error) error {
 	return status.Error(cmp.Or(statusCodes[err.Status], codes.InvalidArgument), err.Text)
 }
 

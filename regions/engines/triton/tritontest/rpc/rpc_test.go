@@ -16,9 +16,9 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
-	"github.com/rhumb-lb/rhumb/regions/regionstest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -128,7 +128,7 @@ func text(t testing.TB, r *pb.ModelInferResponse) string {
 
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	regionstest.Eventually(t, waitTimeout, cond, what)
+	rhumbtest.Eventually(t, waitTimeout, cond, what)
 }
 
 func wantCode(t testing.TB, err error, code codes.Code, message string) {

@@ -4,11 +4,11 @@ import (
 	"context"
 
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // errShared is Triton's error for shared memory requests under --allow-client-shm=false.
-var errShared = core.Unsupported("Client shared memory is disabled. Start the server with '--allow-client-shm=true' to enable.")
+var errShared = executor.Unsupported("Client shared memory is disabled. Start the server with '--allow-client-shm=true' to enable.")
 
 // SystemSharedMemoryStatus returns an empty list.
 func (s *Server) SystemSharedMemoryStatus(context.Context, *pb.SystemSharedMemoryStatusRequest) (*pb.SystemSharedMemoryStatusResponse, error) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // ModelStatistics returns request statistics for one model or for all ready models.
@@ -20,17 +20,17 @@ func (s *Server) ModelStatistics(_ context.Context, r *pb.ModelStatisticsRequest
 			continue
 		}
 		if r.Version != "" && r.Version != strconv.Itoa(e.Model.Version) {
-			return nil, statusError(core.Invalid("requested model version is not available for model '%s'", r.Name))
+			return nil, statusError(executor.Invalid("requested model version is not available for model '%s'", r.Name))
 		}
 		out.ModelStats = append(out.ModelStats, statistics(e.Model, e.Engine.Gauges()))
 	}
 	if r.Name != "" && len(out.ModelStats) == 0 {
-		return nil, statusError(core.Invalid("requested model '%s' is not available", r.Name))
+		return nil, statusError(executor.Invalid("requested model '%s' is not available", r.Name))
 	}
 	return out, nil
 }
 
-func statistics(m core.Model, g core.Gauges) *pb.ModelStatistics {
+func statistics(m executor.Model, g executor.Gauges) *pb.ModelStatistics {
 	duration := func(count int64, d time.Duration) *pb.StatisticDuration {
 		return &pb.StatisticDuration{Count: uint64(count), Ns: uint64(d.Nanoseconds())}
 	}

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // The finalResponse parameter marks the last response to a request. A client sets emptyFinal to
@@ -35,7 +35,7 @@ type inferStream struct {
 	order  chan struct{}  // closed when the latest request for a coupled model has finished
 
 	mu     sync.Mutex // guards failed and serializes sends
-	failed *core.Error
+	failed *executor.Error
 }
 
 // ModelStreamInfer serves multiple requests on one stream. Responses of
@@ -111,7 +111,7 @@ func (x *inferStream) begin(ctx context.Context, r *pb.ModelInferRequest, cancel
 		if a.done != nil {
 			defer close(a.done)
 		}
-		x.server.run(ctx, connOf(ctx), eng, q, !eng.Model().Coupled, func(j *core.Job) core.Answer {
+		x.server.run(ctx, connOf(ctx), eng, q, !eng.Model().Coupled, func(j *executor.Job) executor.Answer {
 			a.job = j
 			return a
 		})
@@ -120,7 +120,7 @@ func (x *inferStream) begin(ctx context.Context, r *pb.ModelInferRequest, cancel
 
 // rejection returns the error response for a request that never reached its model. Only the ID
 // identifies the request.
-func rejection(r *pb.ModelInferRequest, err *core.Error) *pb.ModelStreamInferResponse {
+func rejection(r *pb.ModelInferRequest, err *executor.Error) *pb.ModelStreamInferResponse {
 	return &pb.ModelStreamInferResponse{ErrorMessage: err.Text, InferResponse: &pb.ModelInferResponse{Id: r.Id}}
 }
 
@@ -140,7 +140,7 @@ type streamResponder struct {
 	request      *pb.ModelInferRequest
 	gone         <-chan struct{} // closed with the stream
 	cancel       context.CancelFunc
-	job          *core.Job
+	job          *executor.Job
 	previousDone <-chan struct{} // coupled models only: closed when the previous request has finished
 	done         chan struct{}
 	ended        bool // a response carried the final flag
@@ -152,8 +152,8 @@ func (a *streamResponder) Events() bool { return a.previousDone == nil }
 
 // Send sends one response. vLLM and non-streaming (coupled) models flag their
 // last response as final; a streaming TensorRT-LLM ensemble does not.
-func (a *streamResponder) Send(m core.Model, q core.Request, s core.Step) error {
-	a.ended = s.Last() && (m.Flavour == core.VLLM || m.Coupled)
+func (a *streamResponder) Send(m executor.Model, q executor.Request, s executor.Step) error {
+	a.ended = s.Last() && (m.Flavour == executor.VLLM || m.Coupled)
 	return a.write(&pb.ModelStreamInferResponse{InferResponse: encode(m, q, s)}, a.ended)
 }
 
@@ -179,36 +179,36 @@ func (a *streamResponder) write(r *pb.ModelStreamInferResponse, final bool) erro
 // Finish ends the request. An error is sent in-band, leaving the stream open, unless the client set
 // the triton_grpc_error header. On success, Finish sends an empty final response if the client
 // enabled it and no response was flagged as final.
-func (a *streamResponder) Finish(err *core.Error) core.End {
+func (a *streamResponder) Finish(err *executor.Error) executor.End {
 	r := a.request
 	empty := &pb.ModelInferResponse{Id: r.Id, ModelName: r.ModelName, ModelVersion: r.ModelVersion}
 	switch {
 	case err != nil && err.Early:
 		m := rejection(r, err)
 		if a.inferStream.send(m) != nil {
-			return core.Running
+			return executor.Running
 		}
 		a.job.Wrote(messagePrefixSize + proto.Size(m))
-		return core.Failed
+		return executor.Failed
 	case err != nil && a.inferStream.strict:
 		a.inferStream.close(err, a.cancel)
 		a.job.Wrote(len(err.Text))
-		return core.Failed
+		return executor.Failed
 	case err != nil:
 		if a.write(&pb.ModelStreamInferResponse{ErrorMessage: err.Text, InferResponse: empty}, true) != nil {
-			return core.Running
+			return executor.Running
 		}
-		return core.Failed
+		return executor.Failed
 	case !a.ended && r.Parameters[emptyFinal].GetBoolParam():
 		if a.write(&pb.ModelStreamInferResponse{InferResponse: empty}, true) != nil {
-			return core.Running
+			return executor.Running
 		}
 	}
-	return core.Completed
+	return executor.Completed
 }
 
 // close ends the stream with the status of its first failure.
-func (x *inferStream) close(err *core.Error, cancel context.CancelFunc) {
+func (x *inferStream) close(err *executor.Error, cancel context.CancelFunc) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.failed = cmp.Or(x.failed, err)

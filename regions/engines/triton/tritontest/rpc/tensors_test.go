@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/rhumb-lb/rhumb/regions/engines/triton/inferencepb"
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // FuzzDecode checks that every message is either refused or gives a request that
@@ -28,15 +28,15 @@ func FuzzDecode(f *testing.F) {
 		}
 		f.Add(b)
 	}
-	vllm := core.DefaultModel("llama")
+	vllm := executor.DefaultModel("llama")
 	trt := vllm
-	trt.Flavour, trt.Coupled = core.TRTLLM, true
+	trt.Flavour, trt.Coupled = executor.TRTLLM, true
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := new(pb.ModelInferRequest)
 		if proto.Unmarshal(b, r) != nil {
 			return
 		}
-		for _, m := range []core.Model{vllm, trt} {
+		for _, m := range []executor.Model{vllm, trt} {
 			q, refused := decode(r, m)
 			if refused != nil {
 				if refused.Status < 400 || refused.Text == "" {
@@ -47,7 +47,7 @@ func FuzzDecode(f *testing.F) {
 			if q.ID != r.Id || q.MaxTokens < 0 || q.Timeout < 0 || !utf8.ValidString(q.Prompt) || m.Coupled && q.Stream {
 				t.Fatalf("decoded %+v", q)
 			}
-			if _, err := proto.Marshal(encode(m, q, core.Step{Text: " x", Tokens: 1, Finish: "stop"})); err != nil {
+			if _, err := proto.Marshal(encode(m, q, executor.Step{Text: " x", Tokens: 1, Finish: "stop"})); err != nil {
 				t.Fatal(err)
 			}
 		}

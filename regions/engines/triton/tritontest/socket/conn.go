@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
-	"github.com/rhumb-lb/rhumb/regions/transport/sock"
+	"github.com/rhumb-lb/rhumb/internal/transport/sock"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // Conn attributes written bytes to the current request, so the ledger knows exactly which
@@ -18,7 +18,7 @@ type Conn struct {
 	ln *Listener
 
 	mu          sync.Mutex
-	jobs        map[*core.Job]struct{} // in flight or not yet recorded in the ledger
+	jobs        map[*executor.Job]struct{} // in flight or not yet recorded in the ledger
 	multiplexed bool
 	broken      bool // a write failed, so in-flight responses are incomplete
 	dead        bool // closed by the pod
@@ -33,7 +33,7 @@ func (c *Conn) Multiplex() {
 }
 
 // Carry associates a job with the connection.
-func (c *Conn) Carry(j *core.Job) {
+func (c *Conn) Carry(j *executor.Job) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.jobs[j] = struct{}{}
@@ -108,7 +108,7 @@ func (c *Conn) Streams() bool {
 }
 
 // Settle records the final outcome of j in the ledger.
-func (c *Conn) Settle(j *core.Job) {
+func (c *Conn) Settle(j *executor.Job) {
 	c.mu.Lock()
 	delete(c.jobs, j)
 	whole, cut := !c.broken && !c.dead, c.dead

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 )
 
 // Listener tracks the connections that it accepted.
@@ -40,7 +40,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		c := &Conn{Conn: raw, ln: l, jobs: make(map[*core.Job]struct{})}
+		c := &Conn{Conn: raw, ln: l, jobs: make(map[*executor.Job]struct{})}
 		l.mu.Lock()
 		refused := l.dead || l.refuses
 		if !refused {

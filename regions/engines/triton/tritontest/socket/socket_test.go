@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/core"
+	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/executor"
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest/socket"
 )
 
@@ -109,21 +109,21 @@ func TestKillResets(t *testing.T) {
 // TestEnds checks that an incomplete response is attributed to the pod or to a client
 // disconnect.
 func TestEnds(t *testing.T) {
-	m := core.DefaultModel("llama")
+	m := executor.DefaultModel("llama")
 	for _, c := range []struct {
 		cut    bool
-		end    core.End
+		end    executor.End
 		stream bool
-		want   core.End
+		want   executor.End
 	}{
-		{false, core.Completed, true, core.Completed}, {false, core.Failed, false, core.Failed},
-		{true, core.Running, true, core.Cut}, {true, core.Completed, true, core.Cut},
-		{false, core.Running, true, core.Canceled}, {false, core.Running, false, core.Undelivered},
+		{false, executor.Completed, true, executor.Completed}, {false, executor.Failed, false, executor.Failed},
+		{true, executor.Running, true, executor.Cut}, {true, executor.Completed, true, executor.Cut},
+		{false, executor.Running, true, executor.Canceled}, {false, executor.Running, false, executor.Undelivered},
 	} {
-		ledger := core.NewLedger([]string{"llama"}, 1)
-		s := core.New(core.Options{Models: []core.Model{m}, Ledger: ledger, Faults: core.NewFaults(slog.New(slog.DiscardHandler)), Logger: slog.New(slog.DiscardHandler)})
+		ledger := executor.NewLedger([]string{"llama"}, 1)
+		s := executor.New(executor.Options{Models: []executor.Model{m}, Ledger: ledger, Faults: executor.NewFaults(slog.New(slog.DiscardHandler)), Logger: slog.New(slog.DiscardHandler)})
 		conn, _ := accept(t, listen(t))
-		j := s.Begin(core.GRPC, m, core.Request{ID: "7"}, c.stream)
+		j := s.Begin(executor.GRPC, m, executor.Request{ID: "7"}, c.stream)
 		conn.Carry(j)
 		j.Wrote(9)
 		if conn.Streams() != c.stream {
