@@ -156,10 +156,10 @@ linters:
               desc: net/http speaks HTTP/2, with and without TLS (http.Protocols); internal/transport/grpcunary is the one exception
         kernel:
           list-mode: lax
-          files: ["!**/dnsserver/datagram/**", "!**/simulations/stage/wan/*_linux.go", "!**/simulations/stage/wan/*_linux_test.go", "!**/internal/status/clients/*_linux.go", "!**/internal/formats/jsontext/*_amd64.go"]
+          files: ["!**/dnsserver/datagram/**", "!**/simulations/liverun/wan/*_linux.go", "!**/simulations/liverun/wan/*_linux_test.go", "!**/internal/status/clients/*_linux.go", "!**/internal/formats/jsontext/*_amd64.go"]
           deny:
             - pkg: golang.org/x/sys
-              desc: only simulations/stage/wan, internal/status/clients, internal/formats/jsontext and dnsserver/datagram need it; use syscall elsewhere
+              desc: only simulations/liverun/wan, internal/status/clients, internal/formats/jsontext and dnsserver/datagram need it; use syscall elsewhere
         nowhere:
           list-mode: lax
           files: ["$all", "!**/internal/gen/**"]

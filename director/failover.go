@@ -3,7 +3,7 @@ package director
 import (
 	"slices"
 
-	"github.com/rhumb-lb/rhumb/director/market"
+	"github.com/rhumb-lb/rhumb/director/mincostflow"
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
@@ -38,7 +38,7 @@ func (p *planner) rank(s *Service, cost [][]core.Micros) [][]uint16 {
 		return p.ranked.cells
 	}
 	out := ranking{by: by, cells: make([][]uint16, len(p.in.Cells))}
-	best := market.NewLeast(market.Nearest)
+	best := mincostflow.NewLeast(mincostflow.Nearest)
 	for c := range p.in.Cells {
 		out.cells[c] = order(by, cost[c], &best)
 	}
@@ -51,8 +51,8 @@ func (p *planner) rank(s *Service, cost [][]core.Micros) [][]uint16 {
 // maxCost caps costs at several days, so that tier, cost and region pack into one integer for fast comparison.
 const maxCost core.Micros = 1<<40 - 1
 
-// order returns the indices of up to [market.Nearest] regions that have the service, best first.
-func order(by []rankKey, away []core.Micros, best *market.Least) []uint16 {
+// order returns the indices of up to [mincostflow.Nearest] regions that have the service, best first.
+func order(by []rankKey, away []core.Micros, best *mincostflow.Least) []uint16 {
 	for r, have := range by {
 		if have.tier != Absent.precedence() {
 			best.Add(uint64(have.tier)<<56 | uint64(max(0, min(away[r]+have.wait, maxCost)))<<16 | uint64(uint16(r)))

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/rhumb-lb/rhumb/director/market"
+	"github.com/rhumb-lb/rhumb/director/mincostflow"
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
@@ -65,7 +65,7 @@ type flow struct {
 	raiseLimits func(f *flow, limits []microSlots)
 }
 
-type part = market.Part[microSlots]
+type part = mincostflow.Part[microSlots]
 
 // solve assigns each cell to its nearest regions that are not in hold-down. It then moves the load that exceeds a
 // region's target to other regions, at minimum total cost.
@@ -81,7 +81,7 @@ func (f *flow) solve() {
 // rebalance moves excess load. Equidistant cells are placed last, in the remaining capacity: inside the solver
 // they would connect every region to every other.
 func (f *flow) rebalance() {
-	split := market.Split[microSlots]{Parts: f.x, Cost: f.cost, Load: f.load, Most: f.limits(), Open: f.usable}
+	split := mincostflow.Split[microSlots]{Parts: f.x, Cost: f.cost, Load: f.load, Most: f.limits(), Open: f.usable}
 	if split.Most == nil {
 		return
 	}

@@ -3,7 +3,7 @@ package gossip
 import (
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip/beat"
+	"github.com/rhumb-lb/rhumb/gossip/heartbeat"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 )
 
@@ -15,7 +15,7 @@ const (
 	// The interval is chosen to fit the gossip bandwidth. With 200 agents, each member relays 20
 	// digests per second. A digest takes at most 219 bytes and is sent 2·ceil(log10(201)) = 6 times,
 	// which adds up to 26 kB/s. A member can send 48 kB/s: four 1,200-byte packets every 100 ms.
-	digestInterval = beat.DigestEvery - digestJitter/2
+	digestInterval = heartbeat.DigestEvery - digestJitter/2
 	digestJitter   = time.Second
 	// A digest that announces a change in urgentFields is published urgentDigestCount times,
 	// urgentDigestInterval apart. At 10% packet loss, a single broadcast fails to reach 3 in 100
@@ -23,7 +23,7 @@ const (
 	urgentDigestInterval = time.Second
 	urgentDigestCount    = 3
 	// minDigestGap is the minimum interval between digests, however often the status changes.
-	minDigestGap = heartbeat
+	minDigestGap = heartbeat.Every
 	// Other regions move conversations to caches with room, so a change in how full those are brings the next digest
 	// forward. It follows the last one after cacheDigestGap, or after cacheDigestGapPerAgent for each agent if that is
 	// longer, which keeps a fleet within the 20 digests per second above.

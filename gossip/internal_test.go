@@ -18,8 +18,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
-	"github.com/rhumb-lb/rhumb/gossip/lane"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
+	"github.com/rhumb-lb/rhumb/gossip/sendqueue"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/core"
@@ -237,7 +237,7 @@ func TestSendQueues(t *testing.T) {
 	release, drops := make(chan struct{}), atomic.Int32{}
 	var sent [][]byte
 	l := &sendQueues{
-		open: map[string]*lane.Lane{}, dropped: func() { drops.Add(1) }, log: slog.New(slog.DiscardHandler),
+		open: map[string]*sendqueue.Lane{}, dropped: func() { drops.Add(1) }, log: slog.New(slog.DiscardHandler),
 		send: func(_ *memberlist.Node, m []byte) error {
 			<-release
 			sent = append(sent, m)

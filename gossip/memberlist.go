@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/rhumb-lb/rhumb/gossip/beat"
+	"github.com/rhumb-lb/rhumb/gossip/heartbeat"
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
@@ -33,7 +33,7 @@ func (n *Node) memberlistConfig() *memberlist.Config {
 	c.Name, c.Label, c.Transport = n.opts.Name, n.opts.Label, filteredTransport{n.transport, n.members.isBarred}
 	c.ProbeInterval, c.ProbeTimeout, c.SuspicionMult = time.Second, 700*time.Millisecond, 4
 	c.GossipInterval, c.GossipNodes, c.RetransmitMult = 100*time.Millisecond, 4, 8
-	c.PushPullInterval, c.TCPTimeout = beat.SyncEvery, 5*time.Second
+	c.PushPullInterval, c.TCPTimeout = heartbeat.SyncEvery, 5*time.Second
 	c.GossipToTheDeadTime, c.DeadNodeReclaimTime = time.Minute, 10*time.Second
 	c.UDPBufferSize, c.HandoffQueueDepth, c.EnableCompression = packetSize, 4096, false
 	if held := n.keys.Ring(); len(held) > 0 {

@@ -17,10 +17,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
-	"github.com/rhumb-lb/rhumb/gossip/lane"
 	"github.com/rhumb-lb/rhumb/gossip/rejoin"
 	"github.com/rhumb-lb/rhumb/gossip/relay"
 	"github.com/rhumb-lb/rhumb/gossip/ring"
+	"github.com/rhumb-lb/rhumb/gossip/sendqueue"
 	"github.com/rhumb-lb/rhumb/gossip/sockets"
 	"github.com/rhumb-lb/rhumb/gossip/uplink"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
@@ -124,7 +124,7 @@ func New(o Options) (*Node, error) {
 	n.operators.Open()
 	n.jobs = sockets.NewDoor()
 	n.own.records, n.own.kick = map[recordKey]Record{}, make(chan struct{}, 1)
-	n.sendQueues = &sendQueues{open: map[string]*lane.Lane{}, send: n.sendStream, dropped: n.metrics.dropped.WithLabelValues("stream").Inc, log: n.log}
+	n.sendQueues = &sendQueues{open: map[string]*sendqueue.Lane{}, send: n.sendStream, dropped: n.metrics.dropped.WithLabelValues("stream").Inc, log: n.log}
 	n.links = n.newLinks()
 	n.usage.inbox = make(chan usageMessage, maxUsageInbox)
 	n.broadcasts.queue = relay.New(relay.Limits{Retransmit: retransmitMult, MaxSize: maxBroadcastSize, MaxCount: maxBroadcasts})

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip/beat"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/heartbeat"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/core"
@@ -18,12 +18,10 @@ import (
 )
 
 const (
-	// heartbeat is how often a status is sent when nothing changes.
-	heartbeat = beat.Every
 	// maxStatusAge is how long a status is resent without a new PublishStatus
 	// call. An agent that has not updated its status for four heartbeats is hung
 	// and should appear silent to directors.
-	maxStatusAge = 4 * heartbeat
+	maxStatusAge = 4 * heartbeat.Every
 )
 
 // Record is the input to [Node.Publish]. Statuses use [Node.PublishStatus] instead.
@@ -47,7 +45,7 @@ type publisher struct {
 	digests        digestSchedule
 	fingerprint    string // encoded status without load values, for change detection
 	renewed        time.Time
-	beats          beat.Beats
+	beats          heartbeat.Beats
 	records        map[recordKey]Record // non-ephemeral records, kept for republishing
 
 	kick    chan struct{} // capacity 1; signals a schedule change
@@ -216,7 +214,7 @@ func (n *Node) republish() {
 // heartbeatLoop sends the status whenever it is due.
 func (n *Node) heartbeatLoop(ctx context.Context) {
 	p := &n.own
-	timer := time.NewTimer(heartbeat)
+	timer := time.NewTimer(heartbeat.Every)
 	defer timer.Stop()
 	for {
 		select {

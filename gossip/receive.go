@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/rhumb-lb/rhumb/gossip/beat"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/heartbeat"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/core"
@@ -58,7 +58,7 @@ const (
 func (n *Node) newReceiver() *receiver {
 	return &receiver{
 		Node: n, lastRequest: map[string]time.Time{}, lastResponse: map[string]time.Time{},
-		lastCorrected: map[string]time.Time{}, logged: map[string]bool{}, syncGrace: beat.SyncGrace,
+		lastCorrected: map[string]time.Time{}, logged: map[string]bool{}, syncGrace: heartbeat.SyncGrace,
 		missing: map[string]*missingStatus{}, peerLimits: map[string]*rate.Limiter{}, operators: map[fleet.KeyID]int{},
 		requestLimit:  rate.NewLimiter(rate.Every(requestInterval), requestBurst),
 		responseLimit: rate.NewLimiter(rate.Every(responseInterval), responseBurst),

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"golang.org/x/time/rate"
 
+	"github.com/rhumb-lb/rhumb/gossip/heartbeat"
 	"github.com/rhumb-lb/rhumb/gossip/trust"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/core"
@@ -18,11 +19,11 @@ const (
 	// repairGrace is how long a member waits before it requests a status that it knows only from a
 	// digest, the short summary that members relay. If the agent sent the status directly to this
 	// member, it should have arrived by then.
-	repairGrace = heartbeat
+	repairGrace = heartbeat.Every
 	// repairStaleAge is the age beyond which a stored status is requested again when a newer digest
 	// arrives, even if the digest shows no change in urgentFields. On a member to which the agent sends
 	// its status directly, a status gets this old only if the network path from the agent is failing.
-	repairStaleAge = 4 * heartbeat
+	repairStaleAge = 4 * heartbeat.Every
 	// repairTimeout is the timeout for a status request, which is longer than any RTT. repairAttempts
 	// is the number of members that are asked, one after another. If half of them lack the status too
 	// and 10% of packets are lost each way, two in five requests succeed. All eight attempts then fail

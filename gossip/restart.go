@@ -8,16 +8,16 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/rhumb-lb/rhumb/gossip/beat"
+	"github.com/rhumb-lb/rhumb/gossip/heartbeat"
 )
 
 const (
 	// joinSenderInterval is the minimum interval between two joins by [receiver.joinSender].
-	joinSenderInterval = beat.Every / 2
+	joinSenderInterval = heartbeat.Every / 2
 
-	// restartGrace replaces [beat.SyncGrace] for a director that the fleet knew before it started. It omits the
+	// restartGrace replaces [heartbeat.SyncGrace] for a director that the fleet knew before it started. It omits the
 	// second that agents need to learn of a new member.
-	restartGrace = beat.SyncGrace - time.Second
+	restartGrace = heartbeat.SyncGrace - time.Second
 
 	// restartWindow is how long after a director has left it is expected back. It covers the replacement of a pod.
 	restartWindow = 5 * time.Minute

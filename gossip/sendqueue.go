@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/rhumb-lb/rhumb/gossip/lane"
+	"github.com/rhumb-lb/rhumb/gossip/sendqueue"
 )
 
 // maxPending caps the stream messages queued per member. Only the newest version of each
@@ -22,7 +22,7 @@ type sendQueues struct {
 	log     *slog.Logger
 
 	mu     sync.Mutex
-	open   map[string]*lane.Lane // by member
+	open   map[string]*sendqueue.Lane // by member
 	closed bool
 	wg     sync.WaitGroup
 }
@@ -37,7 +37,7 @@ func (l *sendQueues) put(to *memberlist.Node, key string, m []byte) {
 	}
 	x := l.open[to.Name]
 	if x == nil {
-		x = lane.New(maxPending)
+		x = sendqueue.New(maxPending)
 		l.open[to.Name] = x
 		l.wg.Go(func() { l.drain(to, x) })
 	}
@@ -46,7 +46,7 @@ func (l *sendQueues) put(to *memberlist.Node, key string, m []byte) {
 	}
 }
 
-func (l *sendQueues) drain(to *memberlist.Node, x *lane.Lane) {
+func (l *sendQueues) drain(to *memberlist.Node, x *sendqueue.Lane) {
 	for {
 		l.mu.Lock()
 		m := x.Take()

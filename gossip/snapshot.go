@@ -27,7 +27,7 @@ func (n *Node) Synced() bool {
 
 // completeGrace is how long after the first status a node assumes that regions that have not reported
 // do not exist. It is long enough for a region that has merely stalled, without being down, to report.
-// It is about five times beat.SyncGrace because deciding too early is costly: a director would answer
+// It is about five times heartbeat.SyncGrace because deciding too early is costly: a director would answer
 // NXDOMAIN, which resolvers cache. Until then it answers SERVFAIL, and resolvers try another director.
 const completeGrace = 10 * time.Second
 

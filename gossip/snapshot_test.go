@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip/beat"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
+	"github.com/rhumb-lb/rhumb/gossip/heartbeat"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
@@ -219,7 +219,7 @@ func TestChangesWhenSyncedByTime(t *testing.T) {
 			t.Error("synced by the first status")
 		}
 		<-n.Changes()
-		if !n.Synced() || time.Since(zero) != beat.SyncGrace {
+		if !n.Synced() || time.Since(zero) != heartbeat.SyncGrace {
 			t.Errorf("a change after %v, synced is %v", time.Since(zero), n.Synced())
 		}
 		cancel()

@@ -16,7 +16,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/config"
 	"github.com/rhumb-lb/rhumb/cmd/internal/daemon"
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/home"
-	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/director/shadow"
 	"github.com/rhumb-lb/rhumb/dnsserver/delegation"
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
@@ -219,7 +219,7 @@ Without NAME, print the latest comparison from a director in shadow mode
 	cmd.Flags().StringVar(&host, "host", "", "`label` in the director's zone that will replace NAME (default: the zone apex)")
 	cmd.Flags().TextVar(&resolver, "resolver", netip.MustParseAddrPort("8.8.8.8:53"), "`ADDRESS:PORT` of the resolver to query")
 	cmd.RunE = withClient(daemon, func(cmd *cobra.Command, c *adminclient.Client, args []string) error {
-		var predicted today.Answers
+		var predicted shadow.Answers
 		if len(args) == 0 {
 			if cmd.Flags().Changed("host") || cmd.Flags().Changed("resolver") {
 				return badInput{errors.New("--host and --resolver require NAME; in shadow mode they are set in director.shadow")}
@@ -234,7 +234,7 @@ Without NAME, print the latest comparison from a director in shadow mode
 		}
 		bar := newBar(cmd.ErrOrStderr())
 		bar.setLine(fmt.Sprintf("querying %s for %d client locations", resolver, len(predicted.Cells)))
-		err := predicted.Ask(cmd.Context(), today.Question{Name: args[0], Servers: []netip.AddrPort{resolver}})
+		err := predicted.Ask(cmd.Context(), shadow.Question{Name: args[0], Servers: []netip.AddrPort{resolver}})
 		bar.clear()
 		if err != nil {
 			return err

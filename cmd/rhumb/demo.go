@@ -19,9 +19,9 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
 	"github.com/rhumb-lb/rhumb/internal/core"
+	"github.com/rhumb-lb/rhumb/simulations/demo/inprocess"
 	"github.com/rhumb-lb/rhumb/simulations/demo/layout"
 	"github.com/rhumb-lb/rhumb/simulations/demo/live"
-	"github.com/rhumb-lb/rhumb/simulations/demo/world"
 )
 
 // demo holds the flags of rhumb demo.
@@ -100,14 +100,14 @@ func (d *demo) run(ctx context.Context, out, errs io.Writer) error {
 
 func (d *demo) inProcess(ctx context.Context, out, errs io.Writer) error {
 	if d.failover > 0 {
-		return world.Failover(ctx, d.failover, out)
+		return inprocess.Failover(ctx, d.failover, out)
 	}
 	log, err := demoLog(errs, d.level)
 	if err != nil {
 		return badInput{err}
 	}
 	build := telemetry.ReadBuild()
-	return world.Demo(ctx, world.Options{
+	return inprocess.Demo(ctx, inprocess.Options{
 		Layout: d.layout, Logger: log, Version: build.Version, Idle: d.idle,
 		Registry: func() *prometheus.Registry { return telemetry.NewRegistry(build) },
 	}, d.check, out)
@@ -146,7 +146,7 @@ func demoAction(at *layout.Layout, do, short string) *cobra.Command {
 	return &cobra.Command{
 		Use: do + " REGION", Short: short, Example: "  rhumb demo " + do + " eu-west", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o := world.Order{Do: do, Region: args[0]}
+			o := inprocess.Order{Do: do, Region: args[0]}
 			if len(args) == 2 {
 				// A pod is named by its number or in full, like eu-west-0.
 				pod, err := strconv.Atoi(strings.TrimPrefix(args[1], args[0]+"-"))
@@ -161,9 +161,9 @@ func demoAction(at *layout.Layout, do, short string) *cobra.Command {
 }
 
 // sendDemoAction sends an action to the running demo. A rejection is a usage error.
-func sendDemoAction(cmd *cobra.Command, l layout.Layout, o world.Order) error {
-	err := world.Send(cmd.Context(), l, o)
-	if errors.Is(err, world.ErrRefused) {
+func sendDemoAction(cmd *cobra.Command, l layout.Layout, o inprocess.Order) error {
+	err := inprocess.Send(cmd.Context(), l, o)
+	if errors.Is(err, inprocess.ErrRefused) {
 		return badInput{fmt.Errorf("rhumb demo %s: %w", o.Do, err)}
 	}
 	if err != nil {
@@ -207,7 +207,7 @@ func awaitLoss(ctx context.Context, l layout.Layout, region string) error {
 }
 
 func demoImpairment(at *layout.Layout) *cobra.Command {
-	o := world.Order{Do: "weather"}
+	o := inprocess.Order{Do: "weather"}
 	var percent int
 	cmd := &cobra.Command{
 		Use: "weather", Short: "Add delay and packet loss to gossip", Args: cobra.NoArgs,

@@ -15,9 +15,9 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/baseline"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
-	"github.com/rhumb-lb/rhumb/simulations/hunt"
-	"github.com/rhumb-lb/rhumb/simulations/stage"
-	"github.com/rhumb-lb/rhumb/simulations/stage/rival"
+	"github.com/rhumb-lb/rhumb/simulations/fuzz"
+	"github.com/rhumb-lb/rhumb/simulations/liverun"
+	"github.com/rhumb-lb/rhumb/simulations/liverun/thirdparty"
 )
 
 func newDrill() *cobra.Command {
@@ -105,7 +105,7 @@ func loadDrill(cmd *cobra.Command, arg, trace string) (*simulations.Drill, error
 }
 
 func newDrillFuzz() *cobra.Command {
-	o := hunt.Options{}
+	o := fuzz.Options{}
 	cmd := &cobra.Command{
 		Use: "fuzz", Short: "Run randomly generated drills and check invariants", Args: cobra.NoArgs,
 		Long: `Generate random fleets and fault timelines, run them in virtual time and check
@@ -128,10 +128,10 @@ drills are minimized and written to --keep; rerun them with --again. Exits with
 			return badInput{errors.New("--for, --drills and --workers must not be negative, and --for or --drills must be positive")}
 		}
 		for _, name := range *except {
-			if !slices.Contains(hunt.Invariants(), hunt.Invariant(name)) {
-				return badInput{fmt.Errorf("--except %s: unknown invariant; choose from %v", name, hunt.Invariants())}
+			if !slices.Contains(fuzz.Invariants(), fuzz.Invariant(name)) {
+				return badInput{fmt.Errorf("--except %s: unknown invariant; choose from %v", name, fuzz.Invariants())}
 			}
-			o.Except = append(o.Except, hunt.Invariant(name))
+			o.Except = append(o.Except, fuzz.Invariant(name))
 		}
 		report, err := fuzzDrills(cmd, o, *again)
 		if err != nil {
@@ -146,22 +146,22 @@ drills are minimized and written to --keep; rerun them with --again. Exits with
 }
 
 // fuzzDrills checks the invariants on the given drill files or, without any, on generated drills.
-func fuzzDrills(cmd *cobra.Command, o hunt.Options, files []string) (report hunt.Report, err error) {
+func fuzzDrills(cmd *cobra.Command, o fuzz.Options, files []string) (report fuzz.Report, err error) {
 	all, err := loadDrills(cmd, files)
 	if err != nil {
 		return report, err
 	}
 	if len(all) > 0 {
-		return hunt.Again(cmd.Context(), all)
+		return fuzz.Again(cmd.Context(), all)
 	}
 	bar := newBar(cmd.ErrOrStderr())
 	defer bar.clear()
-	o.Progress = func(r hunt.Report) { bar.setLine(r.Line()) }
-	return hunt.Run(cmd.Context(), o)
+	o.Progress = func(r fuzz.Report) { bar.setLine(r.Line()) }
+	return fuzz.Run(cmd.Context(), o)
 }
 
 func newDrillFailover() *cobra.Command {
-	o, x := stage.DefaultOptions(), stage.Times{TTL: 20 * time.Second, Runs: 20}
+	o, x := liverun.DefaultOptions(), liverun.Times{TTL: 20 * time.Second, Runs: 20}
 	cmd := &cobra.Command{
 		Use: "failover", Short: "Measure how long faults affect clients, on local processes", Args: cobra.NoArgs,
 		Long: `Repeatedly inject faults into a small cluster of local processes: the loss of a
@@ -171,7 +171,7 @@ a director. Prints how long clients were affected, for each routing method.`,
 			if x.Runs < 1 {
 				return badInput{fmt.Errorf("--runs %d: must be at least 1", x.Runs)}
 			}
-			return stage.FailoverTimes(cmd.Context(), o, x, cmd.OutOrStdout())
+			return liverun.FailoverTimes(cmd.Context(), o, x, cmd.OutOrStdout())
 		},
 	}
 	f := cmd.Flags()
@@ -191,7 +191,7 @@ func newDrillPolicies() *cobra.Command {
 				out = append(out, fmt.Sprintf("%-14s %s", name, baseline.About(name)))
 			}
 			out = append(out, fmt.Sprintf("%-14s with --live only: Rhumb with a TTL of %v", shortTTLPolicy, shortTTL))
-			for _, r := range rival.All() {
+			for _, r := range thirdparty.All() {
 				out = append(out, fmt.Sprintf("%-14s with --live only: %s", r, r.About()))
 			}
 			return show(cmd, out)

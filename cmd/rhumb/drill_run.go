@@ -19,10 +19,10 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/campaign"
 	"github.com/rhumb-lb/rhumb/simulations/drills"
 	"github.com/rhumb-lb/rhumb/simulations/engine"
+	"github.com/rhumb-lb/rhumb/simulations/liverun"
+	"github.com/rhumb-lb/rhumb/simulations/liverun/size"
+	"github.com/rhumb-lb/rhumb/simulations/liverun/thirdparty"
 	"github.com/rhumb-lb/rhumb/simulations/report"
-	"github.com/rhumb-lb/rhumb/simulations/stage"
-	"github.com/rhumb-lb/rhumb/simulations/stage/rival"
-	"github.com/rhumb-lb/rhumb/simulations/stage/size"
 )
 
 // drillMemory is the soft limit on the memory of simulations, in bytes.
@@ -40,7 +40,7 @@ type drillRun struct {
 	trace, matrix   string
 
 	isLive bool
-	stage  stage.Options
+	stage  liverun.Options
 
 	target targetRun
 
@@ -50,7 +50,7 @@ type drillRun struct {
 }
 
 func newDrillRun() *cobra.Command {
-	d := &drillRun{stage: stage.DefaultOptions()}
+	d := &drillRun{stage: liverun.DefaultOptions()}
 	cmd := &cobra.Command{
 		Use: "run [NAME|FILE...]", Short: "Run drills and report their checks",
 		Long: `Run drills in virtual time. An argument containing a dot or slash is a file; any
@@ -219,7 +219,7 @@ const (
 // for each server it skips.
 func installedPolicies(cmd *cobra.Command) []string {
 	out := []string{shortTTLPolicy}
-	for _, r := range rival.All() {
+	for _, r := range thirdparty.All() {
 		if missing := r.Missing(); len(missing) > 0 {
 			cmd.PrintErrf("skipping %s: %s is not installed\n", r, strings.Join(missing, " and "))
 			continue
@@ -234,7 +234,7 @@ func (d *drillRun) selectPolicies(cmd *cobra.Command) error {
 	d.Policies = append(d.Policies, report.Rhumb)
 	isKnown := func(name string) error { _, err := baseline.ByName(name); return err }
 	if d.isLive {
-		isKnown = func(name string) error { _, err := rival.ByName(name); return err }
+		isKnown = func(name string) error { _, err := thirdparty.ByName(name); return err }
 	}
 	if slices.Equal(d.compare, []string{"all"}) {
 		if d.compare = baseline.Names(); d.isLive {
@@ -262,7 +262,7 @@ func (d *drillRun) live(cmd *cobra.Command) error {
 		return badInput{errors.New("--seeds with --live requires --compare")}
 	}
 	for _, x := range d.Drills { // fail before starting any process
-		if err := stage.Check(d.stage, x); err != nil {
+		if err := liverun.Check(d.stage, x); err != nil {
 			return badInput{fmt.Errorf("drill %s: %w", x.Name, err)}
 		}
 	}
@@ -299,7 +299,7 @@ func (d *drillRun) runPair(cmd *cobra.Command, x *simulations.Drill) (report.Pai
 }
 
 // runOnProcesses runs a drill on local processes with a progress bar.
-func runOnProcesses(cmd *cobra.Command, o stage.Options, x *simulations.Drill) (report.Run, error) {
+func runOnProcesses(cmd *cobra.Command, o liverun.Options, x *simulations.Drill) (report.Run, error) {
 	if x.Recorded != nil {
 		cmd.PrintErrf("warning: drill %s: live pods ignore speed.first and speed.first_crowd, so this run is no verdict on the fleet\n", x.Name)
 	}
@@ -308,7 +308,7 @@ func runOnProcesses(cmd *cobra.Command, o stage.Options, x *simulations.Drill) (
 	o.Progress = func(at time.Duration) {
 		bar.show(campaign.Progress{Runs: 1, Now: x.Name, Virtual: at, Done: float64(at) / float64(x.For)})
 	}
-	scaled, live, err := stage.Run(cmd.Context(), o, x)
+	scaled, live, err := liverun.Run(cmd.Context(), o, x)
 	return report.Run{Drill: scaled, Result: live}, err
 }
 
@@ -318,7 +318,7 @@ func (d *drillRun) compareLive(cmd *cobra.Command) error {
 	type job struct {
 		drill  simulations.Drill
 		policy string
-		stage  stage.Options
+		stage  liverun.Options
 	}
 	var jobs []job
 	for i := range d.Seeds {
@@ -329,9 +329,9 @@ func (d *drillRun) compareLive(cmd *cobra.Command) error {
 				if name == shortTTLPolicy {
 					j.drill.World.TTL = shortTTL
 				} else if name != report.Rhumb {
-					j.stage.Rival, _ = rival.ByName(name) // validated by selectPolicies
+					j.stage.Rival, _ = thirdparty.ByName(name) // validated by selectPolicies
 				}
-				if err := stage.Check(j.stage, x); err != nil { // fail before starting any process
+				if err := liverun.Check(j.stage, x); err != nil { // fail before starting any process
 					return badInput{fmt.Errorf("drill %s: %w", x.Name, err)}
 				}
 				jobs = append(jobs, j)

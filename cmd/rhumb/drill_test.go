@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
-	"github.com/rhumb-lb/rhumb/simulations/hunt"
+	"github.com/rhumb-lb/rhumb/simulations/fuzz"
 )
 
 func TestDrillFuzz(t *testing.T) {
 	slowtest.SkipSlow(t, "it runs whole drills, each in one goroutine")
 	code, stdout, stderr := rhumb(t, "drill", "fuzz", "--for", "0", "--drills", "2", "--seed", "51", "-o", "json")
-	var report hunt.Report
+	var report fuzz.Report
 	if err := json.Unmarshal([]byte(stdout), &report); err != nil {
 		t.Fatal(err, stdout)
 	}
@@ -23,7 +23,7 @@ func TestDrillFuzz(t *testing.T) {
 		t.Errorf("exit %d, %+v, %q", code, report, stderr)
 	}
 	// These clients give up before any pod could respond, so they fail beside free slots.
-	text, err := os.ReadFile("../../simulations/hunt/testdata/impatient-clients.yaml")
+	text, err := os.ReadFile("../../simulations/fuzz/testdata/impatient-clients.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

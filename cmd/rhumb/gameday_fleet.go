@@ -15,7 +15,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/cli/adminclient"
 	"github.com/rhumb-lb/rhumb/cmd/internal/drill/rehearsal"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/director/shadow"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/core"
@@ -201,7 +201,7 @@ func (f *realFleet) Look(ctx context.Context) (gameday.Sight, error) {
 			out.Holds = append(out.Holds, gameday.Order{Do: simulations.Do(o.Do), Region: o.Region, Share: o.Weight})
 		}
 	}
-	var predicted today.Answers
+	var predicted shadow.Answers
 	if err == nil {
 		err = f.c.Get(ctx, "/api/v1/answers", &predicted)
 	}

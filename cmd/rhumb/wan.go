@@ -10,8 +10,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/files/strict"
 	"github.com/rhumb-lb/rhumb/internal/files/userfile"
-	"github.com/rhumb-lb/rhumb/simulations/stage/wan"
-	"github.com/rhumb-lb/rhumb/simulations/stage/wan/link"
+	"github.com/rhumb-lb/rhumb/simulations/liverun/wan"
+	"github.com/rhumb-lb/rhumb/simulations/liverun/wan/link"
 )
 
 func newWAN() *cobra.Command {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/director/census"
+	"github.com/rhumb-lb/rhumb/director/clientstats"
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
 	"github.com/rhumb-lb/rhumb/director/preflight"
 	"github.com/rhumb-lb/rhumb/gossip"
@@ -204,7 +204,7 @@ func (n *Node) adminClients() adminapi.Clients {
 
 // countRerouted counts, per cell, the networks that measured RTTs route to another region than the rest of their
 // country.
-func countRerouted(known *census.Result, by census.Map) map[string]adminapi.Rerouted {
+func countRerouted(known *clientstats.Result, by clientstats.Map) map[string]adminapi.Rerouted {
 	out := map[string]adminapi.Rerouted{}
 	for _, x := range known.Nearer {
 		cell := by.Cell(x.Network.Addr())

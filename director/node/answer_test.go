@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
@@ -190,7 +190,7 @@ func TestBeforeTheFirstSync(t *testing.T) {
 			t.Errorf("unknown name, complete %v: %v", complete, got)
 		}
 		complete = true
-		early.now = early.now.Add(mind.PlanEvery)
+		early.now = early.now.Add(controller.PlanEvery)
 		early.step(early.now)
 	}
 }
@@ -242,7 +242,7 @@ func TestHealthNeverHidesAName(t *testing.T) {
 			r := three(t)
 			a := r.answers()
 			c.do(r)
-			r.after(mind.PlanEvery)
+			r.after(controller.PlanEvery)
 			for _, name := range names {
 				for _, client := range []netip.Prefix{british, japanese, from("2001:db8::1"), from("10.0.0.1")} {
 					answer, _, result := a.Lookup(name+"inference.test.", dnsserver.Client{Prefix: client})
@@ -298,12 +298,12 @@ func TestEqualDecisionsShareAnswer(t *testing.T) {
 	}
 	gen := a.Generation()
 	r.publishAll(nil)
-	r.after(mind.PlanEvery)
+	r.after(controller.PlanEvery)
 	if a.Generation() != gen {
 		t.Error("another generation of the same table")
 	}
 	r.publishAll(func(s *core.Status) { s.Draining = s.Region == "eu-west" })
-	r.after(mind.PlanEvery)
+	r.after(controller.PlanEvery)
 	if a.Generation() == gen {
 		t.Error("the generation stays when a region is drained")
 	}
@@ -316,7 +316,7 @@ func TestEqualDecisionsShareAnswer(t *testing.T) {
 // and makes new ones with a new generation.
 func TestAnswersCachedPerGeneration(t *testing.T) {
 	r := three(t)
-	r.after(mind.PlanEvery)
+	r.after(controller.PlanEvery)
 	a := r.answers()
 	r.decided = func(core.ModelName, core.CellID, int64) {} // demand would change the plan
 	ask := func() *dnsserver.Answer {
@@ -324,15 +324,15 @@ func TestAnswersCachedPerGeneration(t *testing.T) {
 		return answer
 	}
 	r.publishAll(nil)
-	r.after(mind.PlanEvery)
+	r.after(controller.PlanEvery)
 	gen, before := a.Generation(), ask()
 	r.publishAll(nil)
-	r.after(mind.PlanEvery)
+	r.after(controller.PlanEvery)
 	if a.Generation() != gen || ask() != before {
 		t.Errorf("generation %d became %d, the answer is the same: %v", gen, a.Generation(), ask() == before)
 	}
 	r.publish("eu-west", func(s *core.Status) { s.Draining = true })
-	r.after(mind.JudgeEvery)
+	r.after(controller.JudgeEvery)
 	if a.Generation() == gen || ask() == before {
 		t.Error("a drain left generation or answer as they were")
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/internal/probeclient"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/certificates/renewal"
@@ -61,8 +61,8 @@ func (p *prober) hasExpiredAlone(id core.RegionID) bool {
 //
 // A region that is forgotten cannot return before a renewal, so it is also kept while it lacks only pods or a current TLS
 // certificate.
-func (p *prober) probeUnsigned(ctx context.Context, r *core.Region, signed mind.Reply, signedErr error) (ready bool) {
-	if signed == mind.Account || p.expired(r.ID).at.IsZero() {
+func (p *prober) probeUnsigned(ctx context.Context, r *core.Region, signed controller.Reply, signedErr error) (ready bool) {
+	if signed == controller.Account || p.expired(r.ID).at.IsZero() {
 		return false
 	}
 	passes := func(path string) bool {
@@ -70,7 +70,7 @@ func (p *prober) probeUnsigned(ctx context.Context, r *core.Region, signed mind.
 		return result.Status == http.StatusOK
 	}
 	present := isExpiredTLS(signedErr)
-	if signed == mind.Stranger {
+	if signed == controller.Stranger {
 		ready = passes(readyPath)
 		present = ready || passes(probeclient.LivePath)
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
@@ -121,7 +121,7 @@ func TestReloadKeepsTheNamesOfAdapters(t *testing.T) {
 		r.loadAdapters("us-east", 8, "us")
 		r.after(0)
 		o := &Options{hosts: c.after, Geo: r.set.geo, TTL: r.set.ttl, Hold: r.set.hold}
-		moves, _ := r.state.Load().predictMoves(o, mind.Measured{})
+		moves, _ := r.state.Load().predictMoves(o, controller.Measured{})
 		if got := fmt.Sprint(moves); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
@@ -148,8 +148,8 @@ func TestRetiringAFollower(t *testing.T) {
 func TestApexFollowsRequestsForAdapters(t *testing.T) {
 	r := three(t)
 	r.loadAdapters("ap-northeast", 8, "ap")
-	r.measured = func() mind.Measured {
-		return mind.Measured{Uses: map[core.ModelName]map[core.CellID]int64{"ap-3": {"GB": 9000}, "ap-5": {"GB": 9000}, "llama": {"GB": 9000}}}
+	r.measured = func() controller.Measured {
+		return controller.Measured{Uses: map[core.ModelName]map[core.CellID]int64{"ap-3": {"GB": 9000}, "ap-5": {"GB": 9000}, "llama": {"GB": 9000}}}
 	}
 	r.after(time.Second)
 	d, err := r.answers().Decide("", core.Apex, british.Addr())

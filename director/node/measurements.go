@@ -4,21 +4,21 @@ import (
 	"maps"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/census"
+	"github.com/rhumb-lb/rhumb/director/clientstats"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/roster"
 )
 
 // measured returns the current measurements for the controller.
-func (n *Node) measured() mind.Measured {
-	return mind.MeasuredFrom(n.census.Result(), n.gossip.Trips())
+func (n *Node) measured() controller.Measured {
+	return controller.MeasuredFrom(n.census.Result(), n.gossip.Trips())
 }
 
 // byPlan returns the measurements with each follower's requests counted for the model whose plan it shares.
-func byPlan(m mind.Measured, view *roster.View) mind.Measured {
+func byPlan(m controller.Measured, view *roster.View) controller.Measured {
 	m.Arrivals = sumByPlan(m.Arrivals, view)
 	m.Came = sumByPlan(m.Came, view)
 	m.Uses = sumByPlan(m.Uses, view)
@@ -63,20 +63,20 @@ func rttWarning(by director.Latency, region core.RegionID) string {
 }
 
 // agents returns the live agents to poll for client statistics.
-func (n *Node) agents() (out []census.Agent) {
+func (n *Node) agents() (out []clientstats.Agent) {
 	for _, m := range n.gossip.Members() {
 		if m.Role == gossip.RoleAgent && m.State == gossip.MemberAlive {
-			out = append(out, census.Agent{Name: m.Name, Region: m.Region})
+			out = append(out, clientstats.Agent{Name: m.Name, Region: m.Region})
 		}
 	}
 	return out
 }
 
 // geography returns the current GeoIP map.
-func (n *Node) geography() census.Corrected { return n.loop.state.Load().geo }
+func (n *Node) geography() clientstats.Corrected { return n.loop.state.Load().geo }
 
-func (n *Node) latencyModel() census.Earth { return n.loop.state.Load().latencyModel() }
+func (n *Node) latencyModel() clientstats.Earth { return n.loop.state.Load().latencyModel() }
 
-func (w *routingState) latencyModel() census.Earth {
-	return mind.LatencyModel(w.table, w.latency, w.control.Common)
+func (w *routingState) latencyModel() clientstats.Earth {
+	return controller.LatencyModel(w.table, w.latency, w.control.Common)
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/census"
+	"github.com/rhumb-lb/rhumb/director/clientstats"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/node/statefile"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
@@ -50,13 +50,13 @@ func TestMislocatedNetworkIsRelocated(t *testing.T) {
 			if c.set != nil {
 				c.set(r.set)
 			}
-			tables, seen := map[core.RegionID]*clients.Table{"singapore": clients.New(r.now), "oregon": clients.New(r.now)}, census.New()
-			var known *census.Result
-			r.surveyed = func() *census.Result { return known }
+			tables, seen := map[core.RegionID]*clients.Table{"singapore": clients.New(r.now), "oregon": clients.New(r.now)}, clientstats.New()
+			var known *clientstats.Result
+			r.surveyed = func() *clientstats.Result { return known }
 			moves, last := 0, core.RegionID("")
-			for at := time.Duration(0); at < 45*time.Minute; at += census.Every {
+			for at := time.Duration(0); at < 45*time.Minute; at += clientstats.Every {
 				r.publishAll(nil)
-				r.after(census.Every)
+				r.after(clientstats.Every)
 				w := r.state.Load()
 				for i, unit := range units {
 					d, _ := director.Decide(w.table, "llama", w.geo.Locate(unit.Addr()))
@@ -93,8 +93,8 @@ func TestFreezeKeepsRelocations(t *testing.T) {
 	}
 	r := three(t)
 	first, second := netip.MustParsePrefix("81.2.69.0/24"), netip.MustParsePrefix("81.2.70.0/24")
-	var known *census.Result
-	r.surveyed = func() *census.Result { return known }
+	var known *clientstats.Result
+	r.surveyed = func() *clientstats.Result { return known }
 	want := func(when string, moved ...netip.Prefix) {
 		t.Helper()
 		r.publishAll(nil)
@@ -106,11 +106,11 @@ func TestFreezeKeepsRelocations(t *testing.T) {
 			}
 		}
 	}
-	known = &census.Result{Misplaced: []census.Misplaced{{Network: first, Cell: "GB", Region: "us-east", Moved: true}}}
+	known = &clientstats.Result{Misplaced: []clientstats.Misplaced{{Network: first, Cell: "GB", Region: "us-east", Moved: true}}}
 	want("found", first)
 	r.issued = []override.Override{{Do: override.Freeze, Owner: "alice", Reason: "a test", At: override.Next(r.now, 0), Expires: r.now.Add(time.Hour)}}
 	want("frozen", first)
-	known = &census.Result{Nearer: []census.Nearer{{Network: second, Cell: "GB", Region: "us-east"}}}
+	known = &clientstats.Result{Nearer: []clientstats.Nearer{{Network: second, Cell: "GB", Region: "us-east"}}}
 	want("another is found", first)
 	set := *r.set
 	set.geo, set.ttl = earth, 10*time.Second
@@ -129,8 +129,8 @@ func TestRelocationsSurviveRestart(t *testing.T) {
 	o := m.options()
 	o.StateFile = filepath.Join(t.TempDir(), "state")
 	owner := statefile.Owner{Zone: "inference.test.", Member: "ns1", Fleet: o.Gossip.Roots.IDs()}
-	moved := census.Misplaced{Network: netip.MustParsePrefix("81.2.69.0/24"), Cell: "GB", Region: "us-east", RTT: 3_000, Moved: true, Since: time.Now(), Known: time.Now()}
-	known := census.Memory{Misplaced: []census.Misplaced{moved}, Nearer: map[core.CellID][]netip.Prefix{"GB~us-east": {netip.MustParsePrefix("81.2.71.0/24")}}}
+	moved := clientstats.Misplaced{Network: netip.MustParsePrefix("81.2.69.0/24"), Cell: "GB", Region: "us-east", RTT: 3_000, Moved: true, Since: time.Now(), Known: time.Now()}
+	known := clientstats.Memory{Misplaced: []clientstats.Misplaced{moved}, Nearer: map[core.CellID][]netip.Prefix{"GB~us-east": {netip.MustParsePrefix("81.2.71.0/24")}}}
 	if err := statefile.Save(o.StateFile, statefile.State{Owner: owner, Memory: known}); err != nil {
 		t.Fatal(err)
 	}

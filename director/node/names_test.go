@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
@@ -214,7 +214,7 @@ func TestLabelsEndWithTheirModels(t *testing.T) {
 // TestRoutingSurvivesPlannerPanic checks that the routing state survives a panic in a step.
 func TestRoutingSurvivesPlannerPanic(t *testing.T) {
 	r := three(t)
-	r.after(mind.PlanEvery)
+	r.after(controller.PlanEvery)
 	before := r.state.Load()
 	r.withRecover(func() { panic("hostile data") })
 	if r.state.Load() != before {

@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/census"
+	"github.com/rhumb-lb/rhumb/director/clientstats"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/geo/places"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/core"
@@ -42,13 +42,13 @@ type users struct {
 	*rig
 	all    []*network
 	tables map[core.RegionID]*clients.Table
-	census *census.Census
-	found  *census.Result
+	census *clientstats.Census
+	found  *clientstats.Result
 	rng    *rand.Rand
 }
 
 func newUsers(tb testing.TB, fleet ...core.RegionID) *users {
-	u := &users{rig: newRig(tb), tables: map[core.RegionID]*clients.Table{}, census: census.New(), found: &census.Result{}, rng: rand.New(rand.NewPCG(1, 1))}
+	u := &users{rig: newRig(tb), tables: map[core.RegionID]*clients.Table{}, census: clientstats.New(), found: &clientstats.Result{}, rng: rand.New(rand.NewPCG(1, 1))}
 	for _, id := range fleet {
 		at, err := places.Lookup("aws/" + string(id))
 		if err != nil {
@@ -57,9 +57,9 @@ func newUsers(tb testing.TB, fleet ...core.RegionID) *users {
 		u.region(id, at, serves("llama", 240, 10))
 		u.tables[id] = clients.New(u.now)
 	}
-	u.onPlan, u.surveyed = nil, func() *census.Result { return u.found }
-	u.measured = func() mind.Measured {
-		return mind.Measured{Reaches: u.found.Reaches, Arrivals: u.found.Arrivals, Came: u.found.Came}
+	u.onPlan, u.surveyed = nil, func() *clientstats.Result { return u.found }
+	u.measured = func() controller.Measured {
+		return controller.Measured{Reaches: u.found.Reaches, Arrivals: u.found.Arrivals, Came: u.found.Came}
 	}
 	return u
 }
@@ -76,8 +76,8 @@ func (u *users) add(unit netip.Prefix, at core.Location, line core.Micros) *netw
 
 // advance advances virtual time.
 func (u *users) advance(long time.Duration) {
-	for range long / census.Every {
-		u.now = u.now.Add(census.Every)
+	for range long / clientstats.Every {
+		u.now = u.now.Add(clientstats.Every)
 		u.publishAll(nil)
 		u.step(u.now)
 		w := u.state.Load()
@@ -208,7 +208,7 @@ func TestNetworkReroutingUnderDisruption(t *testing.T) {
 			later := newUsers(t, east, west)
 			later.all, later.found = u.all, new(later.census.Recall(u.found.Memory()))
 			for range 100 {
-				later.advance(census.Every)
+				later.advance(clientstats.Every)
 				want(10)
 			}
 		},

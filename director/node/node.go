@@ -19,22 +19,22 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/acme"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/director/census"
+	"github.com/rhumb-lb/rhumb/director/clientstats"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/internal/addresses"
 	"github.com/rhumb-lb/rhumb/director/internal/challenges"
 	"github.com/rhumb-lb/rhumb/director/internal/fleetusage"
 	"github.com/rhumb-lb/rhumb/director/internal/probeclient"
 	"github.com/rhumb-lb/rhumb/director/journal"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/node/statefile"
-	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/director/shadow"
 	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
-	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota/quotafile"
 	"github.com/rhumb-lb/rhumb/internal/billing/totals"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/hairpin"
@@ -51,12 +51,12 @@ type Node struct {
 	created   time.Time
 	gossip    *gossip.Node
 	keeper    *statefile.Keeper
-	counts    *keeper.Keeper   // the agents' counts for fleet-wide limits, kept for agents that restart
-	journal   *journal.Journal // nil if disabled
+	counts    *quotafile.Keeper // the agents' counts for fleet-wide limits, kept for agents that restart
+	journal   *journal.Journal  // nil if disabled
 	loop      *planLoop
 	prober    *prober
 	addresses *addresses.Monitor
-	census    *census.Reader
+	census    *clientstats.Reader
 	usage     *fleetusage.Collector
 
 	totals       *totals.Store
@@ -69,7 +69,7 @@ type Node struct {
 	presented challenges.Table // the members' own ACME challenge records
 	dns       *dnsserver.Server
 	http      *redirectServer // the redirector
-	shadow    *today.Shadow   // nil unless in shadow mode
+	shadow    *shadow.Shadow  // nil unless in shadow mode
 	admin     *admin.Mux
 	dashboard dashboardState
 	peaks     peakState
@@ -141,7 +141,7 @@ func (n *Node) assemble() error {
 	g.Epochs, g.Memory, g.OnRecord = n.keeper, kept.Gossip, n.handleRecord
 	g.OnChallenges = n.handleChallenges
 	n.presented.Revoked = g.Roots.Revoked
-	n.counts = keeper.New(keeper.Options{Name: g.Name, Path: o.limitsFile(), Now: o.Now, Logger: n.log, Registry: o.Registry})
+	n.counts = quotafile.New(quotafile.Options{Name: g.Name, Path: o.limitsFile(), Now: o.Now, Logger: n.log, Registry: o.Registry})
 	g.Ledger, g.Months = n.counts.Ledger, n.counts.Months
 	node, err := gossip.New(g)
 	if err != nil {
@@ -150,7 +150,7 @@ func (n *Node) assemble() error {
 	n.gossip = node
 	o.Registry.MustRegister(accessMetrics{n.accessProblems})
 	n.acme = acme.New(acme.Options{Directors: n.directors, Publish: n.publishChallenges, Now: o.Now})
-	n.census = census.NewReader(census.Options{Agents: n.agents, Dial: node.Dial, Map: n.geography, Earth: n.latencyModel, Now: o.Now, Log: n.log})
+	n.census = clientstats.NewReader(clientstats.Options{Agents: n.agents, Dial: node.Dial, Map: n.geography, Earth: n.latencyModel, Now: o.Now, Log: n.log})
 	n.assembleUsage(!kept.Saved.IsZero(), counters.unsaved.Inc)
 	n.restorePeaks()
 	n.census.Recall(kept.Memory)
@@ -169,7 +169,7 @@ func (n *Node) assemble() error {
 	set := inForce.settings()
 	set.awaitsPolicy = n.awaitsPolicy
 	n.loop = &planLoop{
-		controller: mind.New(set.controllerSettings(), kept.Control), snapshot: n.servedSnapshot, followers: node.Followers, synced: node.Synced, complete: node.Complete, probes: n.prober.all, overrides: node.Overrides, measured: n.measured, surveyed: n.census.Result,
+		controller: controller.New(set.controllerSettings(), kept.Control), snapshot: n.servedSnapshot, followers: node.Followers, synced: node.Synced, complete: node.Complete, probes: n.prober.all, overrides: node.Overrides, measured: n.measured, surveyed: n.census.Result,
 		members: node.Members, log: n.log, metrics: counters, onPlan: n.onPlan, reason: n.healthReason, set: set, labels: newLabels(set.hosts, kept.Names),
 	}
 	n.loop.decided = n.loop.controller.Decided
@@ -196,8 +196,8 @@ func (n *Node) assemble() error {
 	}
 	if o.isShadow() {
 		label := cmp.Or(o.Shadow.Host, apexLabel)
-		n.shadow = today.NewShadow(o.Shadow, func(turn int) (*today.Answers, error) { return n.sampleAnswers(label, turn) },
-			func(c *today.Cell) { n.fillCellRouting(label, c) }, n.log, o.Registry)
+		n.shadow = shadow.NewShadow(o.Shadow, func(turn int) (*shadow.Answers, error) { return n.sampleAnswers(label, turn) },
+			func(c *shadow.Cell) { n.fillCellRouting(label, c) }, n.log, o.Registry)
 	}
 	n.http = newRedirectServer(handler, o.RedirectTLS, o.PreferHTTP2, n.log)
 	n.http.yields = n.answerer.yields
@@ -379,7 +379,7 @@ func (n *Node) closeAll() {
 
 func (n *Node) wakePlanner() { wakeup.Notify(n.wake) }
 
-func (n *Node) onPlan(c mind.Change) {
+func (n *Node) onPlan(c controller.Change) {
 	if n.journal != nil {
 		n.journal.Planned(journal.Plan{Made: c.Table.Made, Table: c.Table.Hash, In: c.Inputs, Trips: c.Measured.Trips, Reaches: c.Measured.Reaches})
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/invopop/jsonschema"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/director/shadow"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/gossip/operator"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
@@ -87,9 +87,9 @@ var operations = []operation{
 		"at: Use the journaled plan of this RFC 3339 time", "resolver: If true, the address is a resolver that sends no client subnet",
 	}},
 	{pattern: "GET /api/v1/decisions/{id}", id: "replayDecision", summary: "Replay a journaled decision", response: adminapi.Explanation{}},
-	{pattern: "GET /api/v1/answers", id: "listAnswers", summary: "List a host's routing for every cell", response: today.Answers{},
+	{pattern: "GET /api/v1/answers", id: "listAnswers", summary: "List a host's routing for every cell", response: shadow.Answers{},
 		params: []string{"host: The host's label in the zone; by default the zone apex"}},
-	{pattern: "GET /api/v1/shadow", id: "getShadow", summary: "Get the latest comparison with an existing DNS service", response: today.Answers{}},
+	{pattern: "GET /api/v1/shadow", id: "getShadow", summary: "Get the latest comparison with an existing DNS service", response: shadow.Answers{}},
 	{pattern: "GET /api/v1/clients", id: "getClients", summary: "Get request counts and measured RTTs of clients", response: adminapi.Clients{}},
 	{pattern: "GET /api/v1/usage", id: "getUsage", summary: "Get requests and tokens per API key in all regions", response: usage.Report{}, params: []string{
 		"since: The first day, in UTC, such as 2026-01-02; by default today", "until: The last day; by default today",
@@ -179,7 +179,7 @@ func newSchemas(t *testing.T) *schemas {
 			return nil
 		},
 	}}
-	for _, dir := range []string{"../adminapi", "../today", "../../gossip/operator", "../../gossip/changeset", "../../internal/access/override", "../../internal/billing/usage", "../../internal/status/backends", "../../internal/status/keylist", "../../internal/status/overload"} {
+	for _, dir := range []string{"../adminapi", "../shadow", "../../gossip/operator", "../../gossip/changeset", "../../internal/access/override", "../../internal/billing/usage", "../../internal/status/backends", "../../internal/status/keylist", "../../internal/status/overload"} {
 		if err := s.reflector.AddGoComments(reflect.TypeFor[Node]().PkgPath(), dir); err != nil {
 			t.Fatal(err)
 		}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
 )
 
@@ -49,7 +49,7 @@ func TestHealthzFailsWhileThePlanningLoopIsStalled(t *testing.T) {
 	resume := make(chan struct{})
 	release := sync.OnceFunc(func() { close(resume) })
 	defer release()
-	o.OnPlan = func(c mind.Change) {
+	o.OnPlan = func(c controller.Change) {
 		if len(c.Table.Regions) > 0 {
 			<-resume
 		}

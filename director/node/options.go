@@ -26,10 +26,10 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/geo"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/redirect"
-	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/director/shadow"
 	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/dnsserver/cookie"
@@ -64,7 +64,7 @@ type Options struct {
 	Rollout time.Duration
 	// Shadow enables shadow mode, which only compares routing with an existing DNS service. The director then
 	// listens only for gossip and admin requests, and sends no spillover targets or planner state.
-	Shadow today.Options
+	Shadow shadow.Options
 	// DNS are the name server's addresses, each for UDP and TCP.
 	DNS []string
 	// DNSOverTLS lists DoT listen addresses, and DNSOverHTTPS serves DoH at the redirector's /dns-query. Both use
@@ -134,7 +134,7 @@ type Options struct {
 	Logger   *slog.Logger
 	Registry *prometheus.Registry
 	// OnPlan, if set, is called after each plan, for demos and drills. It must not block.
-	OnPlan func(mind.Change)
+	OnPlan func(controller.Change)
 	// Demo, if set, adds POST /api/v1/demo and the dashboard's buttons that kill, drain and heal a region. They need no
 	// operator's signature, so only rhumb demo sets it, and no configuration key can.
 	Demo func(context.Context, adminapi.DemoAction) error

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 	"github.com/rhumb-lb/rhumb/internal/core"
@@ -115,7 +115,7 @@ func TestExtraRegionsNeedHeadroom(t *testing.T) {
 		region("eu-west", dublin, serves("llama", 24, 0)).region("us-east", virginia, serves("llama", 24, 0)).region("ap-northeast", tokyo, serves("llama", 24, 0))
 	r.decided = func(core.ModelName, core.CellID, int64) {} // demand would change the plan
 	r.set.ttl = 5 * time.Second                             // keeps TTL changes from altering the table
-	r.controller = mind.New(r.set.controllerSettings(), director.Control{})
+	r.controller = controller.New(r.set.controllerSettings(), director.Control{})
 	a, hash := r.answers(), uint64(0)
 	for _, step := range []struct {
 		load uint32 // in us-east
@@ -126,7 +126,7 @@ func TestExtraRegionsNeedHeadroom(t *testing.T) {
 				s.Models = []core.ModelStatus{serves("llama", 24, step.load)}
 			}
 		})
-		r.after(mind.PlanEvery)
+		r.after(controller.PlanEvery)
 		answer, _, _ := a.Lookup("two.inference.test.", dnsserver.Client{Prefix: british})
 		if first(answer) != "192.0.2.1" || len(answer.Addrs) != 4 || answer.Addrs[1].String() != step.want {
 			t.Errorf("with %d of 24 in us-east: %v, want 192.0.2.1, then %s", step.load, answer.Addrs, step.want)

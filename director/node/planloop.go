@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/census"
+	"github.com/rhumb-lb/rhumb/director/clientstats"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/geo"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/gossip"
@@ -58,29 +58,29 @@ func (s *settings) withMoves(moves []geo.Move) *settings {
 	return &out
 }
 
-func (s *settings) controllerSettings() mind.Settings {
+func (s *settings) controllerSettings() controller.Settings {
 	ruled := slices.DeleteFunc(markPrimaryHosts(s.hosts), func(h director.Host) bool { return !h.Ruled() })
-	return mind.Settings{Name: s.name, Cells: s.geo.Cells(), TTL: s.ttl, Hold: s.hold, Hosts: ruled}
+	return controller.Settings{Name: s.name, Cells: s.geo.Cells(), TTL: s.ttl, Hold: s.hold, Hosts: ruled}
 }
 
 // planLoop drives the controller and publishes a routingState for each plan. Other goroutines may use only state,
 // pending, peers, metrics, watchdog and the controller's Decided method.
 type planLoop struct {
-	controller *mind.Mind
+	controller *controller.Mind
 	snapshot   func() core.Snapshot
 	followers  func() *roster.Index
 	synced     func() bool // reports whether enough regions are known to route clients
 	complete   func() bool // reports whether enough regions are known to answer NXDOMAIN for unknown names
 	probes     func() []director.Probe
 	overrides  func() []override.Override
-	measured   func() mind.Measured
-	surveyed   func() *census.Result
+	measured   func() controller.Measured
+	surveyed   func() *clientstats.Result
 	members    func() []gossip.Member // may be nil
 	decided    demandCounter
 	peers      peerQueue
 	log        *slog.Logger
 	metrics    *metrics
-	onPlan     func(mind.Change)
+	onPlan     func(controller.Change)
 	reason     func(*director.Verdict) string // explains a region's state in the log
 	pending    atomic.Pointer[settings]       // settings for the next step, or nil
 
@@ -97,10 +97,10 @@ type planLoop struct {
 	watchdog admin.Watchdog
 }
 
-// run steps the controller every [mind.JudgeEvery] and on each probe or status notification, until ctx is
+// run steps the controller every [controller.JudgeEvery] and on each probe or status notification, until ctx is
 // canceled.
 func (l *planLoop) run(ctx context.Context, probed, received <-chan struct{}, now func() time.Time) error {
-	tick := time.NewTicker(mind.JudgeEvery)
+	tick := time.NewTicker(controller.JudgeEvery)
 	defer tick.Stop()
 	for {
 		l.withRecover(func() { l.step(now()) })
@@ -191,7 +191,7 @@ func (l *planLoop) correctMap(s core.Snapshot) {
 }
 
 // publish builds and stores a new routing state.
-func (l *planLoop) publish(s core.Snapshot, view *roster.View, change *mind.Change, now time.Time) {
+func (l *planLoop) publish(s core.Snapshot, view *roster.View, change *controller.Change, now time.Time) {
 	table := change.Table
 	for _, model := range l.labels.update(s, table, view) {
 		l.log.Warn("model has no DNS name", "model", model, "why", l.labels.refused[model])

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/core"
@@ -59,7 +59,7 @@ func TestPlanUrgencyAndGeneration(t *testing.T) {
 	}{
 		{"no region", []step{
 			{what: "a world of nothing", planned: true, newGen: true, first: "nothing"},
-			{what: "nothing new", after: mind.JudgeEvery, first: "nothing"},
+			{what: "nothing new", after: controller.JudgeEvery, first: "nothing"},
 			{what: "the first regions", do: func(r *rig) {
 				r.region("us-east", virginia, serves("llama", 24, 0)).region("eu-west", dublin, serves("llama", 24, 0)).
 					region("ap-northeast", tokyo, serves("llama", 24, 0))
@@ -67,42 +67,42 @@ func TestPlanUrgencyAndGeneration(t *testing.T) {
 		}},
 		{"beats change nothing", []step{
 			{what: "begin", do: begin, planned: true, urgent: true, newGen: true, verdict: "*", first: atEU},
-			{what: "100 ms", after: mind.JudgeEvery, do: beat, first: atEU},
-			{what: "load alone waits", after: mind.JudgeEvery, do: load, first: atEU},
-			{what: "for the next plan", after: mind.PlanEvery, do: beat, planned: true, newGen: true, first: atEU},
-			{what: "and again", after: mind.PlanEvery, do: beat, planned: true, first: atEU},
+			{what: "100 ms", after: controller.JudgeEvery, do: beat, first: atEU},
+			{what: "load alone waits", after: controller.JudgeEvery, do: load, first: atEU},
+			{what: "for the next plan", after: controller.PlanEvery, do: beat, planned: true, newGen: true, first: atEU},
+			{what: "and again", after: controller.PlanEvery, do: beat, planned: true, first: atEU},
 		}},
 		{"pods come and go", []step{
 			{what: "begin", do: begin, planned: true, urgent: true, newGen: true, verdict: "*", first: atEU},
-			{what: "one goes: load waits", after: mind.JudgeEvery, do: pods(2), first: atEU},
-			{what: "the last goes", after: mind.JudgeEvery, do: pods(0), planned: true, urgent: true, newGen: true, first: atUS},
-			{what: "one is back", after: mind.JudgeEvery, do: pods(1), planned: true, urgent: true, newGen: true, first: atEU},
+			{what: "one goes: load waits", after: controller.JudgeEvery, do: pods(2), first: atEU},
+			{what: "the last goes", after: controller.JudgeEvery, do: pods(0), planned: true, urgent: true, newGen: true, first: atUS},
+			{what: "one is back", after: controller.JudgeEvery, do: pods(1), planned: true, urgent: true, newGen: true, first: atEU},
 		}},
 		{"a drain and its end", []step{
 			{what: "begin", do: begin, planned: true, urgent: true, newGen: true, verdict: "*", first: atEU},
-			{what: "drained", after: mind.JudgeEvery, do: drain(true), planned: true, urgent: true, newGen: true, verdict: "eu-west:ready→draining", first: atUS},
-			{what: "stays so", after: mind.JudgeEvery, do: beat, first: atUS},
-			{what: "undrained", after: mind.JudgeEvery, do: drain(false), planned: true, urgent: true, newGen: true, verdict: "eu-west:draining→ready", first: atEU},
+			{what: "drained", after: controller.JudgeEvery, do: drain(true), planned: true, urgent: true, newGen: true, verdict: "eu-west:ready→draining", first: atUS},
+			{what: "stays so", after: controller.JudgeEvery, do: beat, first: atUS},
+			{what: "undrained", after: controller.JudgeEvery, do: drain(false), planned: true, urgent: true, newGen: true, verdict: "eu-west:draining→ready", first: atEU},
 		}},
 		{"a region is lost and comes back", []step{
 			{what: "begin", do: begin, planned: true, urgent: true, newGen: true, verdict: "*", first: atEU},
-			{what: "one failed probe is nothing", after: mind.JudgeEvery, do: probe(1, 0), first: atEU},
-			{what: "two are something", after: mind.JudgeEvery, do: probe(2, 0), planned: true, urgent: true, newGen: true, verdict: "eu-west:ready→degraded", first: atEU},
+			{what: "one failed probe is nothing", after: controller.JudgeEvery, do: probe(1, 0), first: atEU},
+			{what: "two are something", after: controller.JudgeEvery, do: probe(2, 0), planned: true, urgent: true, newGen: true, verdict: "eu-west:ready→degraded", first: atEU},
 			{what: "three statuses are missed", after: 1800 * time.Millisecond, do: silence, planned: true, first: atEU},
-			{what: "four are", after: mind.JudgeEvery, do: silence, planned: true, urgent: true, newGen: true, verdict: "eu-west:degraded→lost", first: atUS},
-			{what: "one probe answers", after: mind.JudgeEvery, do: probe(0, 1), first: atUS},
-			{what: "two do", after: mind.JudgeEvery, do: probe(0, 2), planned: true, urgent: true, newGen: true, verdict: "eu-west:lost→ready", first: atUS},
-			{what: "its status is back, and full confidence", after: mind.JudgeEvery, do: beat, planned: true, urgent: true, first: atUS},
+			{what: "four are", after: controller.JudgeEvery, do: silence, planned: true, urgent: true, newGen: true, verdict: "eu-west:degraded→lost", first: atUS},
+			{what: "one probe answers", after: controller.JudgeEvery, do: probe(0, 1), first: atUS},
+			{what: "two do", after: controller.JudgeEvery, do: probe(0, 2), planned: true, urgent: true, newGen: true, verdict: "eu-west:lost→ready", first: atUS},
+			{what: "its status is back, and full confidence", after: controller.JudgeEvery, do: beat, planned: true, urgent: true, first: atUS},
 			{what: "it has stayed for a while", after: 15 * time.Second, do: beat, planned: true, newGen: true, first: atEU},
 		}},
 		{"a gateway hangs beside a gossip that lives", []step{
 			{what: "begin", do: begin, planned: true, urgent: true, newGen: true, verdict: "*", first: atEU},
-			{what: "seven probes fail", after: mind.JudgeEvery, do: probe(7, 0), planned: true, urgent: true, newGen: true, verdict: "eu-west:ready→degraded", first: atEU},
-			{what: "eight do: it is shunned at once", after: mind.JudgeEvery, do: probe(8, 0), planned: true, urgent: true, newGen: true, first: atUS},
+			{what: "seven probes fail", after: controller.JudgeEvery, do: probe(7, 0), planned: true, urgent: true, newGen: true, verdict: "eu-west:ready→degraded", first: atEU},
+			{what: "eight do: it is shunned at once", after: controller.JudgeEvery, do: probe(8, 0), planned: true, urgent: true, newGen: true, first: atUS},
 		}},
 		{"an endpoint moves", []step{
 			{what: "begin", do: begin, planned: true, urgent: true, newGen: true, verdict: "*", first: atEU},
-			{what: "to another port", after: mind.JudgeEvery, do: func(r *rig) {
+			{what: "to another port", after: controller.JudgeEvery, do: func(r *rig) {
 				r.publish("eu-west", func(s *core.Status) { s.Endpoints[0].Port = 8443 })
 			}, planned: true, urgent: true, newGen: true, first: atEU},
 		}},
@@ -145,7 +145,7 @@ func begin(r *rig) {
 		region("ap-northeast", tokyo, serves("llama", 24, 0))
 }
 
-func checkChange(t *testing.T, what string, c mind.Change, urgent bool, verdicts string) {
+func checkChange(t *testing.T, what string, c controller.Change, urgent bool, verdicts string) {
 	t.Helper()
 	if c.Urgent != urgent {
 		t.Errorf("%s: urgent is %v", what, c.Urgent)
@@ -174,7 +174,7 @@ func TestDemandMovesThePlan(t *testing.T) {
 		a.Lookup("llama.inference.test.", dnsserver.Client{Prefix: british})
 	}
 	r.publishAll(nil)
-	r.after(mind.PlanEvery)
+	r.after(controller.PlanEvery)
 	if got := shareOf(); got < 40 || got > 60 { // of 25 requests it has room for 20
 		t.Errorf("%d of 256 British clients are sent to us-east", got)
 	}
@@ -217,11 +217,11 @@ func TestPlanLoopTriggers(t *testing.T) {
 			t.Errorf("%d plans after a status", got)
 		}
 		r.publish("us-east", func(s *core.Status) { s.Draining = false })
-		<-time.After(mind.JudgeEvery)
+		<-time.After(controller.JudgeEvery)
 		if got := plans(); got != 4 {
 			t.Errorf("%d plans after JudgeEvery", got)
 		}
-		<-time.After(mind.PlanEvery)
+		<-time.After(controller.PlanEvery)
 		if got := plans(); got != 5 {
 			t.Errorf("%d plans after PlanEvery", got)
 		}
@@ -236,8 +236,8 @@ func TestPlanLoopTriggers(t *testing.T) {
 func TestIgnoredRTTWarning(t *testing.T) {
 	r, all := three(t), prometheus.NewRegistry()
 	r.metrics = newMetrics(all)
-	r.measured = func() mind.Measured {
-		return mind.Measured{Reaches: []core.Reach{
+	r.measured = func() controller.Measured {
+		return controller.Measured{Reaches: []core.Reach{
 			{Cell: "JP", Region: "eu-west", RTT: 800, Blocks: 64}, {Cell: "GB", Region: "eu-west", RTT: 800, Blocks: 32},
 			{Cell: "US", Region: "us-east", RTT: 31_000, Blocks: 64},
 		}}

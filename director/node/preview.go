@@ -9,10 +9,10 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/director/canary"
+	"github.com/rhumb-lb/rhumb/director/controller"
+	"github.com/rhumb-lb/rhumb/director/impact"
 	"github.com/rhumb-lb/rhumb/director/internal/overview"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/core"
@@ -55,7 +55,7 @@ func (n *Node) adminZonePreview(r *http.Request) (any, error) {
 		return nil, r.Context().Err()
 	}
 	out.Survival = changedVerdicts(before.Models, after.Models)
-	if slices.ContainsFunc(moves, canary.Move.Stranded) {
+	if slices.ContainsFunc(moves, impact.Move.Stranded) {
 		// A name without a region has none to lose, so it would make its model look safer.
 		out.Survival = slices.DeleteFunc(out.Survival, func(m adminapi.ModelResilience) bool { return len(m.Needs) == 0 })
 	}
@@ -88,7 +88,7 @@ func (n *Node) warnOfMoves(o *Options) {
 func (w *routingState) canPredict() bool { return w.routes() && len(w.table.Regions) > 0 }
 
 // predictMoves returns the clients that o would reroute under the current load, most affected name first, and the inputs of that plan.
-func (w *routingState) predictMoves(o *Options, known mind.Measured) ([]canary.Move, *director.Inputs) {
+func (w *routingState) predictMoves(o *Options, known controller.Measured) ([]impact.Move, *director.Inputs) {
 	set, in := o.settings().withMoves(w.moves), w.inputs
 	mine := set.controllerSettings()
 	in.Cells, in.Hosts, in.TTL, in.Hold = mine.Cells, mine.Hosts, mine.TTL, mine.Hold
@@ -100,32 +100,32 @@ func (w *routingState) predictMoves(o *Options, known mind.Measured) ([]canary.M
 	table, _ := director.Plan(in, w.table.Made)
 	named := newLabels(o.hosts, w.labels.learnt)
 	named.update(in.Snapshot, table, view)
-	var places []canary.Place
+	var places []impact.Place
 	samples := w.geo.Samples(func(core.CellID) int { return 1 }, 0)
 	for _, c := range w.geo.Cells() {
 		if sample, ok := samples[c.ID]; ok {
-			places = append(places, canary.Place{Cell: c.ID, People: c.Weight, Addr: sample[0].Addr()})
+			places = append(places, impact.Place{Cell: c.ID, People: c.Weight, Addr: sample[0].Addr()})
 		}
 	}
-	now := &canary.View{Table: w.table, Locate: w.geo.Locate, Names: map[string]canary.Name{}}
+	now := &impact.View{Table: w.table, Locate: w.geo.Locate, Names: map[string]impact.Name{}}
 	for label, x := range w.names {
 		if x.service != nil && !x.why {
-			now.Names[label] = canary.Name{Host: x.host, Model: x.model}
+			now.Names[label] = impact.Name{Host: x.host, Model: x.model}
 		}
 	}
-	then := &canary.View{Table: table, Locate: set.geo.Locate, Names: map[string]canary.Name{}}
+	then := &impact.View{Table: table, Locate: set.geo.Locate, Names: map[string]impact.Name{}}
 	for label, x := range named.names(table, false) {
-		then.Names[label] = canary.Name{Host: x.host, Model: x.model}
+		then.Names[label] = impact.Name{Host: x.host, Model: x.model}
 	}
 	// Those lists omit the learned labels of followers. There can be thousands, so only the removed ones are compared.
 	for label := range w.labels.byLabel {
 		m, kept := named.byLabel[label]
 		if kept {
 			x := named.targetFor(label, m)
-			then.Names[label] = canary.Name{Host: x.host, Model: x.model}
+			then.Names[label] = impact.Name{Host: x.host, Model: x.model}
 		} else if x, _ := w.lookup(label); x.service != nil {
-			now.Names[label] = canary.Name{Host: x.host, Model: x.model}
+			now.Names[label] = impact.Name{Host: x.host, Model: x.model}
 		}
 	}
-	return canary.Compare(now, then, places), &in
+	return impact.Compare(now, then, places), &in
 }

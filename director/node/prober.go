@@ -15,9 +15,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/internal/addresses"
 	"github.com/rhumb-lb/rhumb/director/internal/probeclient"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
@@ -32,7 +32,7 @@ var errOwnExpired = errors.New("this director's certificate has expired, so it c
 var errNoAddress = errors.New("the endpoint has no address yet")
 
 // prober probes every region's first endpoint, at one of the addresses that clients are given. It asks for the region's
-// statuses only if [mind.NeedsStatus], and handles them as if they had arrived by gossip.
+// statuses only if [controller.NeedsStatus], and handles them as if they had arrived by gossip.
 type prober struct {
 	client    *probeclient.Client
 	addresses *addresses.Monitor
@@ -44,7 +44,7 @@ type prober struct {
 	wake      func() // called when a result may change a region's health
 
 	mu       sync.Mutex
-	findings mind.Findings             // guarded by mu
+	findings controller.Findings       // guarded by mu
 	last     map[core.RegionID]outcome // guarded by mu
 	// signed holds, by region, when the last signed probe began, unless a probe has failed since. It is guarded by mu.
 	signed map[core.RegionID]time.Time
@@ -67,7 +67,7 @@ type member interface {
 func (o *Options) prober(as member, client *probeclient.Client, monitor *addresses.Monitor, log *slog.Logger, results *prometheus.CounterVec, wake func()) *prober {
 	p := &prober{
 		client: client, addresses: monitor, member: as, signer: fleet.NewTokenVerifier(o.Gossip.Roots), now: o.Now, log: log, results: results, wake: wake,
-		findings: mind.Findings{}, last: map[core.RegionID]outcome{}, signed: map[core.RegionID]time.Time{}, above: map[core.RegionID]*challenge.Mark{},
+		findings: controller.Findings{}, last: map[core.RegionID]outcome{}, signed: map[core.RegionID]time.Time{}, above: map[core.RegionID]*challenge.Mark{},
 	}
 	client.Broken = p.recordBreak
 	return p
@@ -103,12 +103,12 @@ func (p *prober) all() []director.Probe {
 	return all
 }
 
-// run probes each region every [mind.ProbeEvery] until ctx is canceled. Probes overlap; otherwise an unresponsive
+// run probes each region every [controller.ProbeEvery] until ctx is canceled. Probes overlap; otherwise an unresponsive
 // region would be probed only every 1.2 s.
 func (p *prober) run(ctx context.Context, regionsOf func() []core.Region) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for range wakeup.Every(ctx, mind.ProbeEvery) {
+	for range wakeup.Every(ctx, controller.ProbeEvery) {
 		all := regionsOf()
 		p.forget(all)
 		for _, r := range all {
@@ -142,7 +142,7 @@ func (p *prober) probe(ctx context.Context, r *core.Region) {
 	if p.needsStatus(r, began) {
 		got.reply, err = p.fetchStatus(ctx, r)
 		got.unsigned = p.probeUnsigned(ctx, r, got.reply, err)
-		got.expired = got.reply != mind.Account && p.hasExpiredAlone(r.ID)
+		got.expired = got.reply != controller.Account && p.hasExpiredAlone(r.ID)
 	} else {
 		got, err = p.checkLiveness(ctx, r)
 	}
@@ -156,7 +156,7 @@ func (p *prober) needsStatus(r *core.Region, now time.Time) bool {
 	p.mu.Lock()
 	signed := p.signed[r.ID]
 	p.mu.Unlock()
-	return mind.NeedsStatus(p.member.Snapshot(), r, signed, now)
+	return controller.NeedsStatus(p.member.Snapshot(), r, signed, now)
 }
 
 // get sends a request to the region's next address. Status 200 saves a check of that address.
@@ -176,17 +176,17 @@ func (p *prober) get(ctx context.Context, r *core.Region, path string) ([]byte, 
 func (p *prober) checkLiveness(ctx context.Context, r *core.Region) (outcome, error) {
 	switch _, result := p.get(ctx, r, probeclient.LivePath); {
 	case result.Err != nil:
-		return outcome{reply: mind.Silence}, result.Err
+		return outcome{reply: controller.Silence}, result.Err
 	case result.Status >= http.StatusInternalServerError:
-		return outcome{reply: mind.Stranger}, fmt.Errorf("%s got HTTP %d", probeclient.LivePath, result.Status)
+		return outcome{reply: controller.Stranger}, fmt.Errorf("%s got HTTP %d", probeclient.LivePath, result.Status)
 	default:
-		return outcome{reply: mind.Stranger, live: true}, nil
+		return outcome{reply: controller.Stranger, live: true}, nil
 	}
 }
 
 // fetchStatus probes a region once and passes the verified status to gossip. The error explains any outcome other
-// than [mind.Account].
-func (p *prober) fetchStatus(ctx context.Context, r *core.Region) (mind.Reply, error) {
+// than [controller.Account].
+func (p *prober) fetchStatus(ctx context.Context, r *core.Region) (controller.Reply, error) {
 	if p.now().After(p.member.Identity().Cert.NotAfter) { // agents would refuse and log each signed probe
 		got, err := p.checkLiveness(ctx, r)
 		return got.reply, cmp.Or(err, errOwnExpired)
@@ -198,19 +198,19 @@ func (p *prober) fetchStatus(ctx context.Context, r *core.Region) (mind.Reply, e
 	answer, result := p.get(ctx, r, challenge.Path+"?nonce="+token)
 	switch {
 	case result.Err != nil:
-		return mind.Silence, result.Err
+		return controller.Silence, result.Err
 	case result.Status != http.StatusOK:
-		return mind.Stranger, errNotAgent
+		return controller.Stranger, errNotAgent
 	}
 	by, account, err := question.Open(answer, p.signer, p.now())
 	if err != nil {
-		return mind.Stranger, err
+		return controller.Stranger, err
 	}
 	behind := p.member.Hear(by, account, p.now())
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.above[r.ID] = behind
-	return mind.Account, nil
+	return controller.Account, nil
 }
 
 // missingRoster returns the roster of a region's latest status if gossip has not delivered it.
@@ -227,7 +227,7 @@ func (p *prober) missingRoster(r *core.Region) (id core.RosterID) {
 // has moved or now has an untrusted certificate.
 type outcome struct {
 	endpoint  string
-	reply     mind.Reply
+	reply     controller.Reply
 	untrusted bool
 	refused   bool
 	unsigned  bool // the region passed an unsigned probe; see probeUnsigned
@@ -264,7 +264,7 @@ func (p *prober) count(r *core.Region, began time.Time, now outcome) (news, chan
 	defer p.mu.Unlock()
 	changed = p.last[r.ID] != now
 	p.last[r.ID] = now
-	if now.reply == mind.Account {
+	if now.reply == controller.Account {
 		p.signed[r.ID] = began
 	} else if !now.live {
 		delete(p.signed, r.ID)
@@ -274,10 +274,10 @@ func (p *prober) count(r *core.Region, began time.Time, now outcome) (news, chan
 	}
 	reply := now.reply
 	switch checks := p.addresses.Summary(r.ID); {
-	case reply == mind.Silence && checks.NoRoute:
-		reply = mind.Stranger // this director cannot probe the region, so a fresh status must suffice
-	case reply == mind.Stranger && checks.Stopped:
-		reply = mind.Silence // the load balancer responds, but no longer reaches the agents
+	case reply == controller.Silence && checks.NoRoute:
+		reply = controller.Stranger // this director cannot probe the region, so a fresh status must suffice
+	case reply == controller.Stranger && checks.Stopped:
+		reply = controller.Silence // the load balancer responds, but no longer reaches the agents
 	}
 	return p.findings.Of(r.ID).Record(began, now.unsigned || reply.Counts(began.Sub(r.Heard))), changed
 }

@@ -20,9 +20,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/internal/addresses"
 	"github.com/rhumb-lb/rhumb/director/internal/probeclient"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/core"
@@ -199,7 +199,7 @@ func (g *distantGateway) confidence() core.Permille {
 // within reports whether the region has the given confidence at any evaluation within the limit.
 func (g *distantGateway) within(limit time.Duration, want core.Permille) bool {
 	for began := time.Now(); time.Since(began) < limit; {
-		if advanceTime(mind.JudgeEvery); g.confidence() == want {
+		if advanceTime(controller.JudgeEvery); g.confidence() == want {
 			return true
 		}
 	}
@@ -244,7 +244,7 @@ func TestProbesFetchWhatGossipMisses(t *testing.T) {
 		}{{true, 6}, {false, 0}} {
 			g.muted.Store(step.muted)
 			g.signed.Store(0)
-			if advanceTime(6 * mind.ProbeEvery); g.signed.Load() != step.want {
+			if advanceTime(6 * controller.ProbeEvery); g.signed.Load() != step.want {
 				t.Errorf("muted %v: %d signed probes, want %d", step.muted, g.signed.Load(), step.want)
 			}
 		}
@@ -268,7 +268,7 @@ func TestGatewayWithoutNewConnections(t *testing.T) {
 		"accepted and stuck": pipe(false),
 		"accepted and reset": pipe(true),
 	} {
-		for phase := time.Duration(0); phase < 2*time.Second; phase += mind.ProbeEvery {
+		for phase := time.Duration(0); phase < 2*time.Second; phase += controller.ProbeEvery {
 			virtualtime.Test(t, func(t *testing.T) {
 				g := &distantGateway{RTT: 150 * time.Millisecond}
 				g.start(t)
@@ -321,7 +321,7 @@ func TestServersThatDislikeHeldConnections(t *testing.T) {
 			before := g.prober.all()[0].Answered
 			for range 10 {
 				c.act(g.server)
-				advanceTime(mind.ProbeEvery)
+				advanceTime(controller.ProbeEvery)
 			}
 			if got := g.prober.all()[0].Answered - before; got != 10 {
 				t.Errorf("a server that %s passed %d of 10 probes in a row", name, got)

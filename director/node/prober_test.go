@@ -22,9 +22,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/director"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/internal/addresses"
 	"github.com/rhumb-lb/rhumb/director/internal/probeclient"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/challenge"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
@@ -353,11 +353,11 @@ func TestProbeResultsWakePlanner(t *testing.T) {
 	p, _ := newProber(newMembers(t), nil, func() { woken++ })
 	eu := regionAt(t, "eu", "http://192.0.2.1:80")
 	for i, step := range []struct {
-		reply            mind.Reply
+		reply            controller.Reply
 		failed, answered int
 		wakes            bool
 	}{
-		{mind.Silence, 1, 0, false}, {mind.Stranger, 2, 0, true}, {mind.Account, 0, 1, true}, {mind.Silence, 1, 0, false},
+		{controller.Silence, 1, 0, false}, {controller.Stranger, 2, 0, true}, {controller.Account, 0, 1, true}, {controller.Silence, 1, 0, false},
 	} {
 		before := woken
 		p.record(&eu, epoch.Add(time.Duration(i)*time.Second), outcome{reply: step.reply}, nil)
@@ -382,7 +382,7 @@ func TestProbesUseTheAdaptiveTimeout(t *testing.T) {
 		}, nil)
 		began := time.Now()
 		result := c.Check(t.Context(), core.Endpoint{}, netip.IPv6Loopback())
-		if took := time.Since(began); took != mind.ProbeTimeout || fmt.Sprint(result.Err) != "probe timed out" {
+		if took := time.Since(began); took != controller.ProbeTimeout || fmt.Sprint(result.Err) != "probe timed out" {
 			t.Errorf("got %v after %v", result.Err, took)
 		}
 	})
@@ -413,7 +413,7 @@ func TestCrashCountsAsRefusalAlthoughThePortStaysOpen(t *testing.T) {
 	if got := p.all()[0]; ctx.Err() == nil || got.Failed != 0 {
 		t.Fatalf("the planner did not hear of the crash before the probe ended: %+v", got)
 	}
-	if p.record(&r, time.Now(), outcome{reply: mind.Silence}, context.DeadlineExceeded); !p.all()[0].Refused {
+	if p.record(&r, time.Now(), outcome{reply: controller.Silence}, context.DeadlineExceeded); !p.all()[0].Refused {
 		t.Error("a probe that timed out has cleared the refusal")
 	}
 	isDown.Store(false)

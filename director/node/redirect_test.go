@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/redirect"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/internal/core"
@@ -56,7 +56,7 @@ func TestRedirect(t *testing.T) {
 			if c.do != nil {
 				c.do(r)
 			}
-			r.after(mind.PlanEvery)
+			r.after(controller.PlanEvery)
 			d, err := a.Decide("", c.model, netip.MustParseAddr(c.client))
 			if !errors.Is(err, c.err) || err == nil && (d.Candidates[0].Region != c.region || d.AllLost != c.degraded) {
 				t.Fatalf("got %+v, %v; want region %q, %v", d, err, c.region, c.err)
@@ -157,7 +157,7 @@ func TestRedirectRouteAndDNSAgree(t *testing.T) {
 			if c.do != nil {
 				c.do(r)
 			}
-			r.after(mind.PlanEvery)
+			r.after(controller.PlanEvery)
 			res := r.request(a, "/v1/route?model="+c.model, "81.2.69.1")
 			var got routeResponse
 			if err := json.NewDecoder(res.Body).Decode(&got); err != nil || res.StatusCode != c.status || (res.Header.Get("Retry-After") != "") != c.retry {
@@ -309,7 +309,7 @@ func TestRulesOfHosts(t *testing.T) {
 		director.Host{Label: "asia", Only: []core.RegionID{"ap-northeast"}}, director.Host{Label: "west", Only: []core.RegionID{"eu-west", "us-east"}},
 		director.Host{Label: "@", Only: []core.RegionID{"us-east"}})
 	r.publishAll(func(s *core.Status) { s.Models[0].InFlight, s.Models[0].Queued = 0, 0 })
-	r.after(mind.PlanEvery)
+	r.after(controller.PlanEvery)
 	a := r.answers()
 	for _, c := range []struct {
 		label string // "" is a host outside of the zone

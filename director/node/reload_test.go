@@ -18,7 +18,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/redirect"
-	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/director/shadow"
 	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnstest"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
@@ -222,7 +222,7 @@ func TestReloadChangesNothing(t *testing.T) {
 		"can change the admin listener":    func(o *Options) { o.Admin.Listen = "127.0.0.1:1" },
 		"redirect listeners, the shadow": func(o *Options) {
 			o.DNS, o.Redirect = nil, nil
-			o.Shadow = today.Options{Name: "chat.example.com", Servers: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:1")}, Every: time.Minute}
+			o.Shadow = shadow.Options{Name: "chat.example.com", Servers: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:1")}, Every: time.Minute}
 		},
 		"can change the state file":           func(o *Options) { o.StateFile = "elsewhere" },
 		"can change the member name":          func(o *Options) { o.Gossip.Name = "ns1/other" },

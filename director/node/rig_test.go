@@ -13,9 +13,9 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/census"
+	"github.com/rhumb-lb/rhumb/director/clientstats"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/geo"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/core"
@@ -51,7 +51,7 @@ type rig struct {
 	mu      sync.Mutex // guards the fields below while the loop runs
 	reports map[core.RegionID]core.Report
 	probed  map[core.RegionID]director.Probe
-	changes []mind.Change
+	changes []controller.Change
 	issued  []override.Override
 	rosters roster.Library
 }
@@ -76,7 +76,7 @@ func newRig(tb testing.TB, hosts ...director.Host) *rig {
 		},
 		followers: func() *roster.Index { return r.rosters.Index() },
 		synced:    r.heardAny, complete: r.heardAny, overrides: func() []override.Override { return r.issued },
-		measured: func() mind.Measured { return mind.Measured{} }, surveyed: func() *census.Result { return nil },
+		measured: func() controller.Measured { return controller.Measured{} }, surveyed: func() *clientstats.Result { return nil },
 		probes: func() []director.Probe {
 			r.mu.Lock()
 			defer r.mu.Unlock()
@@ -86,10 +86,10 @@ func newRig(tb testing.TB, hosts ...director.Host) *rig {
 			}
 			return all
 		},
-		controller: mind.New(set.controllerSettings(), director.Control{}), set: set,
+		controller: controller.New(set.controllerSettings(), director.Control{}), set: set,
 		log: slog.New(slog.DiscardHandler), metrics: newMetrics(prometheus.NewRegistry()),
 		reason: func(v *director.Verdict) string { return v.Reason },
-		labels: newLabels(hosts, nil), onPlan: func(c mind.Change) {
+		labels: newLabels(hosts, nil), onPlan: func(c controller.Change) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			r.changes = append(r.changes, c)

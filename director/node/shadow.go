@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/director/shadow"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
@@ -37,7 +37,7 @@ const sampleNetworks = 400
 
 // sampleAnswers returns a host's current routing with sample client networks. Each value of turn
 // selects a different sample.
-func (n *Node) sampleAnswers(label string, turn int) (*today.Answers, error) {
+func (n *Node) sampleAnswers(label string, turn int) (*shadow.Answers, error) {
 	w := n.loop.state.Load()
 	t, known := w.lookupHost(label)
 	switch {
@@ -46,7 +46,7 @@ func (n *Node) sampleAnswers(label string, turn int) (*today.Answers, error) {
 	case w.table.Services[t.model] == nil || len(w.table.Regions) == 0:
 		return nil, admin.NotFound("no region serves the model of host %q", label)
 	}
-	out := &today.Answers{Regions: map[string][]netip.Addr{}, Cells: []today.Cell{}}
+	out := &shadow.Answers{Regions: map[string][]netip.Addr{}, Cells: []shadow.Cell{}}
 	for _, p := range w.table.Regions {
 		out.Regions[string(p.ID)] = slices.Concat(addrsOf(p.Endpoints), n.opts.Shadow.Regions[string(p.ID)])
 	}
@@ -65,9 +65,9 @@ func (n *Node) sampleAnswers(label string, turn int) (*today.Answers, error) {
 	}
 	samples := w.geo.Samples(func(id core.CellID) int { return some[id] }, turn)
 	for _, c := range cells {
-		x := today.Cell{Cell: string(c.ID), People: c.Weight, Requests: asked[c.ID]}
+		x := shadow.Cell{Cell: string(c.ID), People: c.Weight, Requests: asked[c.ID]}
 		for _, unit := range samples[c.ID] {
-			x.Networks = append(x.Networks, today.Network{Client: unit})
+			x.Networks = append(x.Networks, shadow.Network{Client: unit})
 		}
 		if len(x.Networks) > 0 {
 			n.fillCellRouting(label, &x)
@@ -78,7 +78,7 @@ func (n *Node) sampleAnswers(label string, turn int) (*today.Answers, error) {
 }
 
 // fillCellRouting sets c's shares and RTTs from the current plan.
-func (n *Node) fillCellRouting(label string, c *today.Cell) {
+func (n *Node) fillCellRouting(label string, c *shadow.Cell) {
 	w := n.loop.state.Load()
 	t, _ := w.lookupHost(label)
 	c.Would, c.Away = map[string]float64{}, map[string]float64{}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/director/shadow"
 	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
@@ -29,7 +29,7 @@ func TestShadow(t *testing.T) {
 	s := m.options()
 	s.Gossip = m.gossip("a-shadow", fleet.Request{Role: fleet.RoleDirector, Name: "a-shadow"})
 	s.DNS, s.Redirect = nil, nil
-	s.Shadow = today.Options{
+	s.Shadow = shadow.Options{
 		Name: "inference.example.com", Servers: []netip.AddrPort{documented(t)}, Every: 10 * time.Millisecond,
 		Regions: map[string][]netip.Addr{"us-east": {netip.MustParseAddr("192.0.2.1")}, "eu-west": {netip.MustParseAddr("192.0.2.2")}},
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/census"
+	"github.com/rhumb-lb/rhumb/director/clientstats"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/geo"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/gossiptest"
@@ -100,8 +100,8 @@ func (h *halves) director(name string) *Node {
 	n.gossip = h.member(name, fleet.Request{Role: fleet.RoleDirector, Name: name}, n.handleRecord)
 	set := &settings{name: name, geo: earth, ttl: 20 * time.Second}
 	n.loop = &planLoop{
-		controller: mind.New(set.controllerSettings(), director.Control{}), snapshot: n.gossip.Snapshot, followers: n.gossip.Followers, synced: n.gossip.Synced, complete: n.gossip.Complete,
-		probes: func() []director.Probe { return h.probes(name) }, surveyed: func() *census.Result { return nil }, overrides: n.gossip.Overrides, measured: func() mind.Measured { return mind.Measured{Trips: n.gossip.Trips()} }, set: set,
+		controller: controller.New(set.controllerSettings(), director.Control{}), snapshot: n.gossip.Snapshot, followers: n.gossip.Followers, synced: n.gossip.Synced, complete: n.gossip.Complete,
+		probes: func() []director.Probe { return h.probes(name) }, surveyed: func() *clientstats.Result { return nil }, overrides: n.gossip.Overrides, measured: func() controller.Measured { return controller.Measured{Trips: n.gossip.Trips()} }, set: set,
 		log: n.log, metrics: newMetrics(prometheus.NewRegistry()), labels: newLabels(nil, nil), onPlan: n.onPlan,
 	}
 	n.loop.decided = n.loop.controller.Decided

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/credit"
+	"github.com/rhumb-lb/rhumb/director/capacitycap"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/node/answers"
 	"github.com/rhumb-lb/rhumb/dnsserver"
@@ -36,7 +36,7 @@ type routingState struct {
 	gen              uint64
 	// control and credit are persisted in the state file.
 	control director.Control
-	credit  []credit.Account
+	credit  []capacitycap.Account
 
 	answers *answers.Table
 }

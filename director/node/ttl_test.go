@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 )
 
@@ -15,7 +15,7 @@ func TestShortTTLAppliesOnlyToDNS(t *testing.T) {
 	for _, ttl := range []time.Duration{0, time.Second, 4 * time.Second} {
 		r := three(t)
 		r.set.ttl = ttl
-		r.controller = mind.New(r.set.controllerSettings(), director.Control{})
+		r.controller = controller.New(r.set.controllerSettings(), director.Control{})
 		a := r.answers()
 		for _, name := range []string{"", "llama.", "eu-west.region."} {
 			if answer, _, _ := a.Lookup(name+"inference.test.", dnsserver.Client{Prefix: from("81.2.69.1")}); answer.TTL != ttl {

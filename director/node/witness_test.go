@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
@@ -40,7 +40,7 @@ func TestNewDirectorDistrustsRelayedStatus(t *testing.T) {
 	eu.server.Close()
 	o := m.options()
 	o.Gossip = m.gossip("ns2", fleet.Request{Role: fleet.RoleDirector, Name: "ns2"})
-	o.OnPlan = func(c mind.Change) {
+	o.OnPlan = func(c controller.Change) {
 		for _, p := range c.Table.Regions {
 			if p.ID == "eu-west" && p.Verdict.State != director.Lost && p.Verdict.State != director.Unknown {
 				t.Errorf("the dead region is %s: %s", p.Verdict.State, p.Verdict.Reason)

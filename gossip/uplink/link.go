@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip/lane"
+	"github.com/rhumb-lb/rhumb/gossip/sendqueue"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
 )
 
@@ -19,12 +19,12 @@ type link struct {
 	callers []chan net.Conn // Calls that wait for a dial-back, oldest first; guarded by the hub's lock
 
 	mu    sync.Mutex
-	queue *lane.Lane // guarded by mu
-	last  bool       // close once the queue is empty; guarded by mu
+	queue *sendqueue.Lane // guarded by mu
+	last  bool            // close once the queue is empty; guarded by mu
 }
 
 func newLink(conn *tls.Conn) *link {
-	return &link{conn: conn, wake: make(chan struct{}, 1), done: make(chan struct{}), queue: lane.New(queueSize)}
+	return &link{conn: conn, wake: make(chan struct{}, 1), done: make(chan struct{}), queue: sendqueue.New(queueSize)}
 }
 
 // put queues a message. If the queue is full it is dropped, like a lost packet.

@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
 	"github.com/rhumb-lb/rhumb/internal/access/ticket"
-	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota/quotafile"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/hostnet"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
@@ -55,7 +55,7 @@ type Agent struct {
 	peerLinks *link.Links // for the agent's own requests to other regions; nil if standalone
 	gateway   *gateway.Gateway
 	guard     *guard.Guard
-	counts    *keeper.Keeper // usage of the keys that have fleet-wide limits
+	counts    *quotafile.Keeper // usage of the keys that have fleet-wide limits
 	server    *http1.Server
 	tls       *admin.LiveTLS
 	admin     *admin.Mux

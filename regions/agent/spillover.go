@@ -11,7 +11,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/core"
-	"github.com/rhumb-lb/rhumb/regions/agent/voucher"
+	"github.com/rhumb-lb/rhumb/regions/agent/forwardtoken"
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/spill"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
@@ -35,7 +35,7 @@ func (s spillover) Forward(now time.Time, req core.Request) (*place.QueueLease, 
 // another region.
 func (a *Agent) issueVoucher(to core.RegionID, req core.Request) string {
 	req.Model = cmp.Or(req.Adapter, req.Model) // the other region routes by the adapter's name
-	return voucher.Issue(a.gossip.Identity(), to, req, a.opts.Now())
+	return forwardtoken.Issue(a.gossip.Identity(), to, req, a.opts.Now())
 }
 
 // spillTLS returns the TLS config for spillover, which presents the region's
@@ -68,7 +68,7 @@ func (o *Options) serverTLS() *tls.Config {
 // spillVerifier returns a function that verifies the token of a request spilled over from another
 // region. The client certificate, which is present unless a load balancer terminates TLS, must
 // belong to the region that signed the token.
-func (a *Agent) spillVerifier(vouchers *voucher.Checker) func(*http.Request, time.Time) (core.Guest, error) {
+func (a *Agent) spillVerifier(vouchers *forwardtoken.Checker) func(*http.Request, time.Time) (core.Guest, error) {
 	roots := a.opts.Gossip.Roots
 	certs := fleet.NewTokenVerifier(roots)
 	return func(r *http.Request, now time.Time) (core.Guest, error) {

@@ -14,7 +14,7 @@ import (
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/access/admin"
-	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota/quotafile"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/models/listing"
 	"github.com/rhumb-lb/rhumb/internal/status/clients"
@@ -22,9 +22,9 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/transport/guard"
 	"github.com/rhumb-lb/rhumb/internal/transport/http1"
 	"github.com/rhumb-lb/rhumb/regions/agent/discovery"
+	"github.com/rhumb-lb/rhumb/regions/agent/forwardtoken"
 	"github.com/rhumb-lb/rhumb/regions/agent/probe"
 	"github.com/rhumb-lb/rhumb/regions/agent/signals"
-	"github.com/rhumb-lb/rhumb/regions/agent/voucher"
 	"github.com/rhumb-lb/rhumb/regions/engines/inventory"
 	"github.com/rhumb-lb/rhumb/regions/engines/provider"
 	"github.com/rhumb-lb/rhumb/regions/gateway"
@@ -48,7 +48,7 @@ func (a *Agent) assemble() error {
 	o := &a.opts
 	parts := o.Logger.With("region", o.Region) // each component adds its own "component" attribute
 	a.assemblePods(parts)
-	a.counts = keeper.New(keeper.Options{Name: o.Gossip.Name, Path: o.StateFile, Now: o.Now, Logger: a.log, Registry: o.Registry})
+	a.counts = quotafile.New(quotafile.Options{Name: o.Gossip.Name, Path: o.StateFile, Now: o.Now, Logger: a.log, Registry: o.Registry})
 	if !o.Standalone {
 		g := o.Gossip
 		g.OnRecord = a.handleRecord
@@ -230,7 +230,7 @@ func (a *Agent) assembleGateway(parts *slog.Logger) {
 	gw.Logger = parts
 	gw.Registry = o.Registry
 	if !o.Standalone {
-		gw.Guest = a.spillVerifier(voucher.NewChecker(o.Region, o.Gossip.Roots))
+		gw.Guest = a.spillVerifier(forwardtoken.NewChecker(o.Region, o.Gossip.Roots))
 		gw.Check = checkpass.NewChecker(o.Region, o.Gossip.Roots).Check
 		gw.Geographies, gw.BoundHosts = a.geographies, a.boundHosts.get
 		gw.LedgerWait = ledgerWait

@@ -20,7 +20,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/keyring"
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota/quotafile"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 	"github.com/rhumb-lb/rhumb/internal/testutil/slowtest"
 	"github.com/rhumb-lb/rhumb/internal/testutil/virtualtime"
@@ -59,7 +59,7 @@ const (
 // member is one run of an agent or of the director.
 type member struct {
 	name    string
-	counts  *keeper.Keeper
+	counts  *quotafile.Keeper
 	gateway *gateway.Gateway
 	open    int // requests
 	killed  bool
@@ -114,7 +114,7 @@ func newMonthsFleet(t *testing.T, seed uint64, file string) *monthsFleet {
 
 func (f *monthsFleet) start(file string) *member {
 	m := &member{name: fmt.Sprint(f.random.Uint64())}
-	m.counts = keeper.New(keeper.Options{Name: m.name, Path: file, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()})
+	m.counts = quotafile.New(quotafile.Options{Name: m.name, Path: file, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()})
 	m.gateway = gateway.New(gateway.Options{Forward: newJobPods(), Policy: f.policy, Months: m.counts.Months, LedgerWait: 5 * time.Second, Record: f.record})
 	f.running = append(f.running, m)
 	return m

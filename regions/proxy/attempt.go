@@ -17,7 +17,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
-	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
+	"github.com/rhumb-lb/rhumb/regions/proxy/watchdog"
 )
 
 // attempt is one try of a request at one destination, from claiming a place to releasing it. It holds what all kinds of
@@ -33,8 +33,8 @@ type attempt struct {
 	begun    time.Time
 	ctx      context.Context //nolint:containedctx // an attempt is one request
 	stop     context.CancelCauseFunc
-	watchdog *vigil.Vigil // armed only while waiting for the destination
-	tokenDue time.Time    // deadline for the first token, by time.Now rather than Options.Now
+	watchdog *watchdog.Vigil // armed only while waiting for the destination
+	tokenDue time.Time       // deadline for the first token, by time.Now rather than Options.Now
 
 	// awake is held by the request's goroutine, except while that goroutine waits for the destination. Whoever else holds
 	// the lock may read all of the request's state, and start a copy.
@@ -69,7 +69,7 @@ type attempt struct {
 	// Leaving a destination that is silent, or is about to stop.
 	copies    copyState
 	departure atomicEnum[departure]
-	hold      atomic.Int64 // nanoseconds for which the request must stay on a paused pod; see vigil.Holds
+	hold      atomic.Int64 // nanoseconds for which the request must stay on a paused pod; see watchdog.Holds
 	stranded  atomic.Bool  // the attempt was reported for having stayed on a pod that is being stopped
 	lingering atomic.Bool  // see linger.go
 

@@ -8,7 +8,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/routing/evict"
 	"github.com/rhumb-lb/rhumb/regions/engines/engine"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
-	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
+	"github.com/rhumb-lb/rhumb/regions/proxy/watchdog"
 )
 
 // This file gathers the facts for evict.Decide, and carries out its decisions. It runs beside the requests' goroutines
@@ -44,7 +44,7 @@ func (p *Proxy) MoveStalled() {
 }
 
 // newWatchdog returns the attempt's timer, which also has it reviewed each second while its pod is out of rotation.
-func (a *attempt) newWatchdog() *vigil.Vigil {
+func (a *attempt) newWatchdog() *watchdog.Vigil {
 	p := a.x.proxy
 	review := func() bool {
 		p.evicting.Lock()
@@ -52,7 +52,7 @@ func (a *attempt) newWatchdog() *vigil.Vigil {
 		a.review(p.opts.Now())
 		return false
 	}
-	watchdog := vigil.New(review, a.timeOut)
+	watchdog := watchdog.New(review, a.timeOut)
 	watchdog.Paused = func() bool { return true } // only the timeouts and the review end an attempt
 	return watchdog
 }
@@ -76,7 +76,7 @@ func (a *attempt) timeOut(why error) {
 // abandon ends an attempt whose destination has stalled, so that the request goes on elsewhere.
 func (a *attempt) abandon() {
 	a.departure.Store(abandoned)
-	a.stop(vigil.ErrAbandoned)
+	a.stop(watchdog.ErrAbandoned)
 }
 
 // review applies the decision about a silent attempt.
@@ -229,18 +229,18 @@ func (a *attempt) hasDestination(now time.Time, resumes, local bool) bool {
 // holdCauses keeps the requests that may have caused a pod's pause from being sent to another pod.
 func holdCauses(running map[*attempt]struct{}) {
 	var attempts []*attempt
-	var requests []vigil.Unanswered
+	var requests []watchdog.Unanswered
 	for a := range running {
 		if !a.answered() && a.terms.whole && !a.terms.bound {
 			attempts = append(attempts, a)
-			requests = append(requests, vigil.Unanswered{Bytes: a.terms.size, Sent: a.begun})
+			requests = append(requests, watchdog.Unanswered{Bytes: a.terms.size, Sent: a.begun})
 		}
 	}
 	if len(attempts) == 0 {
 		return
 	}
 	if answered, paused := attempts[0].place.Pod.LastPassedCheck(); paused {
-		for i, hold := range vigil.Holds(requests, answered) {
+		for i, hold := range watchdog.Holds(requests, answered) {
 			attempts[i].hold.Store(int64(hold))
 		}
 	}

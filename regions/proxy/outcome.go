@@ -13,7 +13,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
 	"github.com/rhumb-lb/rhumb/regions/proxy/link"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
+	"github.com/rhumb-lb/rhumb/regions/proxy/watchdog"
 )
 
 // classifyResponse classifies a complete response. Neither 500 nor 501 counts against the pod: Triton
@@ -100,7 +100,7 @@ func (a *attempt) classifyFailure(err error) (core.End, error) {
 	case errors.Is(err, errFirstByteTimeout):
 		// Report nothing about the pod's health, because some requests are just slow.
 		return core.EndTimeout, a.lost(err)
-	case errors.Is(err, vigil.ErrAbandoned): // nothing to report: the pod is already out of rotation
+	case errors.Is(err, watchdog.ErrAbandoned): // nothing to report: the pod is already out of rotation
 		a.cause = retry.Stalled
 	case a.wire.connection == noConn && link.Scarce(err):
 		return core.EndNotStarted, fmt.Errorf("%w: %w", errLocalResources, err)
@@ -146,7 +146,7 @@ func (a *attempt) classifyEnd() core.End {
 		return core.EndClientGone // the pod may be waiting for the client
 	case errors.Is(a.bodyErr, errStalled), errors.Is(a.bodyErr, errFirstByteTimeout):
 		return core.EndTimeout
-	case errors.Is(a.bodyErr, vigil.ErrAbandoned):
+	case errors.Is(a.bodyErr, watchdog.ErrAbandoned):
 		a.cause = retry.Stalled
 		return core.EndPodLost
 	case a.hasOverflowed(podErr):

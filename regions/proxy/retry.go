@@ -11,7 +11,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy/answer"
-	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
+	"github.com/rhumb-lb/rhumb/regions/proxy/watchdog"
 )
 
 // This file gathers the facts for retry.Policy.Next, and carries out its decisions.
@@ -164,7 +164,7 @@ func (a *attempt) reached() retry.Stage {
 }
 
 func (a *attempt) facts(stream retry.Stream) retry.Facts {
-	held := time.Duration(a.hold.Load()) == vigil.Forever && !a.answered()
+	held := time.Duration(a.hold.Load()) == watchdog.Forever && !a.answered()
 	f := retry.Facts{Rerun: a.rerun(), Fate: a.fate, Stream: stream, Replayable: a.terms.replayable, Whole: a.terms.whole, Held: held}
 	if x := a.x; x.fleet != nil && a.cause != retry.Final {
 		f.LastRegion = !slices.ContainsFunc(x.fleet.Regions(), func(id core.RegionID) bool {

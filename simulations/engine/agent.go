@@ -47,7 +47,7 @@ type agent struct {
 
 	clients        *clients.Table // client statistics of this process
 	epoch, version uint64
-	heartbeat      heartbeat
+	heartbeat      statusSender
 	view           core.Snapshot // this agent's view of the fleet
 	urgent         urgent        // urgent status fields as of the last gossip digest; see agent.digest
 	facts          *scale.Facts  // autoscaler inputs; nil without an autoscaler

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/census"
-	"github.com/rhumb-lb/rhumb/director/credit"
-	"github.com/rhumb-lb/rhumb/director/mind"
-	"github.com/rhumb-lb/rhumb/gossip/beat"
+	"github.com/rhumb-lb/rhumb/director/capacitycap"
+	"github.com/rhumb-lb/rhumb/director/clientstats"
+	"github.com/rhumb-lb/rhumb/director/controller"
+	"github.com/rhumb-lb/rhumb/gossip/heartbeat"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -32,9 +32,9 @@ type directorNode struct {
 	reports    map[core.AgentID]core.Report
 	changed    bool
 	snapshot   core.Snapshot
-	findings   mind.Findings
+	findings   controller.Findings
 	probed     []probeHistory // by region
-	controller *mind.Mind
+	controller *controller.Mind
 	table      *director.Table
 	latency    director.Latency    // latencies used to compute the current plan
 	diverted   director.Diversion  // load that the current plan diverts; nil without autoscalers
@@ -42,8 +42,8 @@ type directorNode struct {
 	answers    map[rankedKey][]int // answer cache for the current plan
 	overrides  []override.Override
 	generation int // number of times the director has started
-	census     *census.Census
-	surveyed   *census.Result // latest client statistics
+	census     *clientstats.Census
+	surveyed   *clientstats.Result // latest client statistics
 	geo        *geoMap
 }
 
@@ -73,13 +73,13 @@ func (d *directorNode) start(reports map[core.AgentID]core.Report, control direc
 	}
 	d.generation++
 	d.replyDelay, d.headroom = 0, director.Headroom{}
-	d.reports, d.findings, d.table = map[core.AgentID]core.Report{}, mind.Findings{}, nil
+	d.reports, d.findings, d.table = map[core.AgentID]core.Report{}, controller.Findings{}, nil
 	d.probed = make([]probeHistory, len(d.w.regions))
-	d.snapshot, d.census = core.Snapshot{}, census.New()
-	d.surveyed, d.geo = &census.Result{}, &geoMap{population: &d.w.population}
+	d.snapshot, d.census = core.Snapshot{}, clientstats.New()
+	d.surveyed, d.geo = &clientstats.Result{}, &geoMap{population: &d.w.population}
 	maps.Copy(d.reports, reports)
 	d.changed = len(reports) > 0
-	d.controller = mind.New(mind.Settings{
+	d.controller = controller.New(controller.Settings{
 		Name: d.name, Cells: d.w.population.cells, TTL: d.w.rhumb().ttl(d.w.drill), Hold: director.DefaultHold, Hosts: d.w.boundHosts(),
 	}, control)
 	if d.changed {
@@ -87,11 +87,11 @@ func (d *directorNode) start(reports map[core.AgentID]core.Report, control direc
 	}
 	generation := d.generation
 	alive := func() bool { return !d.down && d.generation == generation }
-	d.w.repeat(mind.JudgeEvery, alive, d.step)
-	d.w.repeat(mind.ProbeEvery, alive, d.probe)
+	d.w.repeat(controller.JudgeEvery, alive, d.step)
+	d.w.repeat(controller.ProbeEvery, alive, d.probe)
 	d.w.repeat(director.SpillEvery, alive, d.sendSpillRows)
-	d.w.repeat(census.Every, alive, d.collectClientStats)
-	d.w.repeat(beat.SyncEvery, alive, d.syncState)
+	d.w.repeat(clientstats.Every, alive, d.collectClientStats)
+	d.w.repeat(heartbeat.SyncEvery, alive, d.syncState)
 	d.w.clock.After(time.Second, func() { // a member exchanges state when it joins
 		if alive() {
 			d.syncState()
@@ -109,7 +109,7 @@ func (d *directorNode) step() {
 		d.geo = &geoMap{&d.w.population, moves}
 		d.controller.SetCells(d.geo.cells())
 	}
-	d.controller.Measured(mind.MeasuredFrom(d.surveyed, d.w.trips))
+	d.controller.Measured(controller.MeasuredFrom(d.surveyed, d.w.trips))
 	change, ok := d.controller.Step(d.now(), d.snapshot, d.findings.Probes(), d.overrides)
 	if !ok {
 		return
@@ -154,19 +154,19 @@ type probeHistory struct{ dialed, signed time.Time }
 func (d *directorNode) probeRegion(r *region, known *core.Region) {
 	began, generation := d.w.clock.Time(), d.generation // without skew, so that a clock jump cannot reorder probes
 	history, trips := &d.probed[r.index], 1
-	isNew := mind.NeedsConnection(history.dialed, began)
+	isNew := controller.NeedsConnection(history.dialed, began)
 	if isNew {
 		history.dialed, trips = began, 3
 	}
-	isSigned := mind.NeedsStatus(d.snapshot, known, history.signed, d.now())
+	isSigned := controller.NeedsStatus(d.snapshot, known, history.signed, d.now())
 	if isSigned {
 		history.signed = d.now()
 	}
 	took := time.Duration(trips)*d.w.net.Watcher(d.index, r.index) + d.w.net.Resent(r.index, trips, isNew)
-	answered, refused := took < mind.ProbeTimeout, false
+	answered, refused := took < controller.ProbeTimeout, false
 	switch {
 	case d.w.net.Weather[r.index].Hidden || !d.w.net.Reaches(network.Director(d.index), network.Region(r.index)):
-		took, answered = mind.ProbeTimeout, false
+		took, answered = controller.ProbeTimeout, false
 	case r.down:
 		took, answered, refused = d.w.net.Watcher(d.index, r.index), false, true
 	}
@@ -174,7 +174,7 @@ func (d *directorNode) probeRegion(r *region, known *core.Region) {
 	if answered && isSigned && !d.w.gossipOnly {
 		statuses = r.probeResponse()
 	}
-	d.w.clock.After(min(took, mind.ProbeTimeout), func() {
+	d.w.clock.After(min(took, controller.ProbeTimeout), func() {
 		if d.generation != generation || d.down {
 			return
 		}
@@ -218,7 +218,7 @@ func (d *directorNode) collectClientStats() {
 		}
 	}
 	if d.table != nil {
-		d.surveyed = new(d.census.Survey(now, live, d.geo, mind.LatencyModel(d.table, d.latency, d.controller.Control().Common)))
+		d.surveyed = new(d.census.Survey(now, live, d.geo, controller.LatencyModel(d.table, d.latency, d.controller.Control().Common)))
 	}
 }
 
@@ -365,8 +365,8 @@ func (d *directorNode) ranked(name serviceName, drawn *director.Drawn) []int {
 // capacityHistory returns the initial capacity history, which directors use to decide how much
 // reported capacity to trust. Each region is treated as having run, during the past week, the
 // highest pod count set by its definition or a scale fault.
-func (w *World) capacityHistory() []credit.Account {
-	var out []credit.Account
+func (w *World) capacityHistory() []capacitycap.Account {
+	var out []capacitycap.Account
 	for _, r := range w.regions {
 		for _, m := range r.spec.Models {
 			pods := m.Pods
@@ -377,7 +377,7 @@ func (w *World) capacityHistory() []credit.Account {
 					pods = max(pods, to)
 				}
 			}
-			out = append(out, credit.Past(r.spec.Name, m.Name, core.Slots(pods*m.Slots), w.clock.Time()))
+			out = append(out, capacitycap.Past(r.spec.Name, m.Name, core.Slots(pods*m.Slots), w.clock.Time()))
 		}
 	}
 	return out

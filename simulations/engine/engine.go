@@ -17,7 +17,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip/beat"
+	"github.com/rhumb-lb/rhumb/gossip/heartbeat"
 	"github.com/rhumb-lb/rhumb/gossip/mesh"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
@@ -141,7 +141,7 @@ func (f *Files) newWorld(d *simulations.Drill, p Policy) (*World, error) {
 	w := &World{drill: d, policy: p, rng: rand.New(rand.NewPCG(d.Seed, 1)), providers: newProviders(d), byName: map[core.RegionID]*region{}}
 	// The fleet starts before the clients. A real director does not answer until every region has had time to
 	// report, because its first plan would send all clients to the first region that it hears from.
-	w.clock = clock.StartingAt(-beat.SyncGrace)
+	w.clock = clock.StartingAt(-heartbeat.SyncGrace)
 	w.balancer, _ = p.(Balancer)
 	w.firstByteTimeouts = clock.NewLine(&w.clock, d.Clients.SDK.First, onFirstByteTimeout)
 	var err error

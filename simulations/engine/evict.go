@@ -12,7 +12,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/pool"
 	"github.com/rhumb-lb/rhumb/regions/proxy"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
+	"github.com/rhumb-lb/rhumb/regions/proxy/watchdog"
 )
 
 // copies is an agent's budget for copies, and the history of each request that has had one during its present silence.
@@ -134,18 +134,18 @@ func (s *exchange) review(at evict.Destination, r evict.Request) {
 // holdCauses keeps the requests that may have caused a pod's pause from being copied.
 func (a *agent) holdCauses(p *pod) {
 	var unanswered []*exchange
-	var requests []vigil.Unanswered
+	var requests []watchdog.Unanswered
 	for _, s := range p.exchanges {
 		if s.agent == a && !s.streaming {
 			unanswered = append(unanswered, s)
-			requests = append(requests, vigil.Unanswered{Bytes: s.work.prompt * bytesPerToken, Sent: s.began})
+			requests = append(requests, watchdog.Unanswered{Bytes: s.work.prompt * bytesPerToken, Sent: s.began})
 		}
 	}
 	if len(unanswered) == 0 {
 		return
 	}
 	if answered, paused := unanswered[0].lease.LastPassedCheck(); paused {
-		for i, hold := range vigil.Holds(requests, answered) {
+		for i, hold := range watchdog.Holds(requests, answered) {
 			unanswered[i].hold = hold
 		}
 	}

@@ -75,7 +75,7 @@ type exchange struct {
 	streaming  bool      // the pod has sent its first token
 	made       int       // tokens when markProgress last looked
 
-	hold   time.Duration // see vigil.Holds
+	hold   time.Duration // see watchdog.Holds
 	copy   *exchange     // runs beside the current attempt; it becomes remote when it delivers
 	copied bool          // see evict.First
 	// demandsCopy means that the region that the request came from is to copy it.

@@ -36,7 +36,7 @@ func (m *geoMap) search(addr netip.Addr) (int, bool) {
 	return slices.BinarySearchFunc(m.moves, unit, func(x geo.Move, a netip.Addr) int { return x.Unit.Addr().Compare(a) })
 }
 
-// Cell implements census.Map.
+// Cell implements clientstats.Map.
 func (m *geoMap) Cell(addr netip.Addr) core.CellID {
 	if i, moved := m.search(addr); moved {
 		return m.moves[i].Cell
@@ -44,7 +44,7 @@ func (m *geoMap) Cell(addr netip.Addr) core.CellID {
 	return m.population.Cell(addr)
 }
 
-// Home implements census.Corrected.
+// Home implements clientstats.Corrected.
 func (m *geoMap) Home(addr netip.Addr) (cell core.CellID, declared bool) {
 	return m.population.Cell(addr), false
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/gossip/beat"
+	"github.com/rhumb-lb/rhumb/gossip/heartbeat"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/simulations/engine/network"
@@ -15,16 +15,16 @@ const (
 	// digestEvery is the number of statuses that an agent sends between two periodic digests. A digest is a
 	// small gossip message that announces the agent's latest status. Urgent changes trigger an extra
 	// digest.
-	digestEvery = uint64(beat.DigestEvery / beat.Every)
+	digestEvery = uint64(heartbeat.DigestEvery / heartbeat.Every)
 	// digestDelay is the time from sending a digest until members that missed the status have
 	// fetched it: 250 ms for the digest to spread, 500 ms of waiting in case the status still
 	// arrives, and then the fetch. TestGossipIsAsReal checks this value against real gossip.
 	digestDelay = time.Second
 )
 
-// heartbeat sends an agent's latest status on the production schedule.
-type heartbeat struct {
-	beat.Beats
+// statusSender sends an agent's latest status on the production schedule.
+type statusSender struct {
+	heartbeat.Beats
 	status *core.Status
 	wakeAt time.Time // the latest time for which a send was scheduled
 }

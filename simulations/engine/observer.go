@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/simulations"
@@ -42,7 +42,7 @@ type Planning struct {
 	Director int
 	Life     int       // number of times the director has started
 	Now      time.Time // on the director's clock
-	mind.Change
+	controller.Change
 }
 
 // Harm describes an attempt on a pod that passes its probes, but returns an error or is stalled.

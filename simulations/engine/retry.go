@@ -7,7 +7,7 @@ import (
 	"github.com/rhumb-lb/rhumb/regions/placement/place"
 	"github.com/rhumb-lb/rhumb/regions/placement/retry"
 	"github.com/rhumb-lb/rhumb/regions/proxy/resume"
-	"github.com/rhumb-lb/rhumb/regions/proxy/vigil"
+	"github.com/rhumb-lb/rhumb/regions/proxy/watchdog"
 )
 
 // result describes the current attempt, which has got as far as stage unless its output was flowing.
@@ -28,7 +28,7 @@ func (s *exchange) result(stage retry.Stage, cause retry.Cause) retry.Result {
 
 // decide carries out the policy's decision about an attempt that has failed.
 func (s *exchange) decide(r retry.Result, fate retry.Fate) {
-	f := retry.Facts{Rerun: rerunOf(&s.policy), Fate: fate, Replayable: s.policy.Tries.Replays > 0, Whole: true, Held: s.hold == vigil.Forever}
+	f := retry.Facts{Rerun: rerunOf(&s.policy), Fate: fate, Replayable: s.policy.Tries.Replays > 0, Whole: true, Held: s.hold == watchdog.Forever}
 	if s.started {
 		f.Stream = retry.Continuing
 	}

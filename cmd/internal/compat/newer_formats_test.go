@@ -19,7 +19,7 @@ import (
 	"github.com/rhumb-lb/rhumb/cmd/internal/install/scaffold"
 	"github.com/rhumb-lb/rhumb/gossip/wire"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota/quotafile"
 	"github.com/rhumb-lb/rhumb/regions/gateway/issuer"
 )
 
@@ -62,8 +62,8 @@ func canceled(t *testing.T) context.Context {
 
 var dailyLimit = quota.Limits{TokensPerDay: 1000}
 
-func openLimits() *keeper.Keeper {
-	return keeper.New(keeper.Options{
+func openLimits() *quotafile.Keeper {
+	return quotafile.New(quotafile.Options{
 		Name:     "eu/a",
 		Path:     "limits",
 		Now:      clock,

@@ -24,7 +24,7 @@ import (
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/testutil/rhumbtest"
-	"github.com/rhumb-lb/rhumb/regions/agent/voucher"
+	"github.com/rhumb-lb/rhumb/regions/agent/forwardtoken"
 )
 
 // TestWriteFixtures writes a file in every stored format, as the files of the latest release.
@@ -227,7 +227,7 @@ func writeMessages() {
 	} {
 		writeFile(name+".pb", data)
 	}
-	writeFile("spillover.token", []byte(voucher.Issue(eu, "us", *sample[core.Request](), written)))
+	writeFile("spillover.token", []byte(forwardtoken.Issue(eu, "us", *sample[core.Request](), written)))
 }
 
 func writeState(t *testing.T) {

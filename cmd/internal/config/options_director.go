@@ -10,7 +10,7 @@ import (
 	"github.com/rhumb-lb/rhumb/director/node"
 	"github.com/rhumb-lb/rhumb/director/policy"
 	"github.com/rhumb-lb/rhumb/director/redirect"
-	"github.com/rhumb-lb/rhumb/director/today"
+	"github.com/rhumb-lb/rhumb/director/shadow"
 	"github.com/rhumb-lb/rhumb/director/zonerules"
 	"github.com/rhumb-lb/rhumb/dnsserver"
 	"github.com/rhumb-lb/rhumb/dnsserver/dnssec"
@@ -158,11 +158,11 @@ func (d DNS) apply(o *node.Options) (err error) {
 }
 
 // options returns the shadow mode options, which are zero if it is off.
-func (s Shadow) options() today.Options {
+func (s Shadow) options() shadow.Options {
 	if s.Name == "" {
-		return today.Options{}
+		return shadow.Options{}
 	}
-	o := today.Options{Name: s.Name, Host: s.Host, Every: s.Every, Regions: map[string][]netip.Addr{}}
+	o := shadow.Options{Name: s.Name, Host: s.Host, Every: s.Every, Regions: map[string][]netip.Addr{}}
 	for _, at := range s.Servers {
 		o.Servers = append(o.Servers, netip.MustParseAddrPort(at)) // already validated
 	}

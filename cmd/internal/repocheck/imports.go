@@ -13,13 +13,13 @@ var layers = []string{"dnsserver", "internal", "deploy", "gossip", "director", "
 var pure = []string{
 	"director",
 	"director/acme",
-	"director/canary",
-	"director/credit",
+	"director/impact",
+	"director/capacitycap",
 	"director/internal/lastcopy",
 	"director/whatif",
 	"director/latency",
-	"director/market",
-	"director/mind",
+	"director/mincostflow",
+	"director/controller",
 	"director/node/answers",
 	"director/policy",
 	"director/preflight",
@@ -29,9 +29,9 @@ var pure = []string{
 	"dnsserver/rrl",
 	"dnsserver/template",
 	"dnsserver/update",
-	"gossip/beat",
+	"gossip/heartbeat",
 	"gossip/challenge",
-	"gossip/lane",
+	"gossip/sendqueue",
 	"gossip/mesh",
 	"gossip/relay",
 	"gossip/ring",
@@ -72,7 +72,7 @@ var pure = []string{
 	"regions/proxy/resume",
 	"regions/tenants/podqueue",
 	"regions/tenants/sender",
-	"simulations/stage/wan/link",
+	"simulations/liverun/wan/link",
 }
 
 // impure lists the imports that a pure package must not have.

@@ -19,7 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
-	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/gossip/fleet"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/resolver"
@@ -112,7 +112,7 @@ func (r *rig) respond(ctx context.Context, _ core.Endpoint, a netip.Addr) Result
 		}
 	})
 	if result == silent {
-		ctx, cancel := context.WithTimeout(ctx, mind.ProbeTimeout)
+		ctx, cancel := context.WithTimeout(ctx, controller.ProbeTimeout)
 		defer cancel()
 		<-ctx.Done()
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/text/mark"
@@ -51,7 +51,7 @@ func (l *Log) Reloaded(now time.Time, err error) {
 }
 
 // Planned records the changes of overrides, region states, pod counts and service that led to a plan.
-func (l *Log) Planned(c *mind.Change) {
+func (l *Log) Planned(c *controller.Change) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.overridesLocked(c.Table.Orders.Holds, c.Table.Made)

@@ -13,9 +13,9 @@ import (
 
 	"github.com/rhumb-lb/rhumb/director"
 	"github.com/rhumb-lb/rhumb/director/adminapi"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/geo"
 	"github.com/rhumb-lb/rhumb/director/latency"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/internal/access/override"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/status/diagnostics"
@@ -351,12 +351,12 @@ func TestOnlyARunningOlderMemberIsAFinding(t *testing.T) {
 
 func TestEvents(t *testing.T) {
 	var l Log
-	step := func(in *director.Inputs, verdicts ...mind.VerdictChange) {
-		l.Planned(&mind.Change{Table: plan(in), Inputs: *in, Verdicts: verdicts})
+	step := func(in *director.Inputs, verdicts ...controller.VerdictChange) {
+		l.Planned(&controller.Change{Table: plan(in), Inputs: *in, Verdicts: verdicts})
 	}
 	in := fleet(0)
 	in.Overrides = []override.Override{drain("eu")}
-	step(in, mind.VerdictChange{Verdict: director.Verdict{Region: "eu", State: director.Draining}, Before: director.Ready})
+	step(in, controller.VerdictChange{Verdict: director.Verdict{Region: "eu", State: director.Draining}, Before: director.Ready})
 	step(in)
 	in = fleet(0)
 	for i := range 2 * maxEvents { // pod events must not push out the others

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director/adminapi"
-	"github.com/rhumb-lb/rhumb/director/mind"
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/internal/core"
 )
 
@@ -44,9 +44,9 @@ func TestFailingAndSlowRegionsAreReported(t *testing.T) {
 	}
 
 	var log Log
-	log.Planned(&mind.Change{Table: table})
-	log.Planned(&mind.Change{Table: table})
-	log.Planned(&mind.Change{Table: plan(fleet(10))})
+	log.Planned(&controller.Change{Table: table})
+	log.Planned(&controller.Change{Table: table})
+	log.Planned(&controller.Change{Table: plan(fleet(10))})
 	got = nil
 	for _, e := range log.Events("ap") {
 		got = append(got, e.Title)

@@ -4,7 +4,7 @@
 // the TLS session, which takes a quarter of the bytes of a full handshake. It avoids http.Transport, which keeps dialing
 // after cancellation and would pile up two minutes of dials to an unresponsive region.
 //
-// mind.NeedsConnection decides when a probe needs a new connection. nat.go probes the director's own machine behind NAT.
+// controller.NeedsConnection decides when a probe needs a new connection. nat.go probes the director's own machine behind NAT.
 package probeclient
 
 import (
@@ -20,8 +20,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/internal/addresses"
-	"github.com/rhumb-lb/rhumb/director/mind"
 	"github.com/rhumb-lb/rhumb/internal/core"
 	"github.com/rhumb-lb/rhumb/internal/net/probetimeout"
 	"github.com/rhumb-lb/rhumb/internal/process/wakeup"
@@ -99,7 +99,7 @@ func (c *Client) Check(ctx context.Context, at core.Endpoint, addr netip.Addr) a
 
 // Get sends a GET request, with more time while this director is starved of CPU. It returns the body if the status is 200.
 func (c *Client) Get(ctx context.Context, at core.Endpoint, addr netip.Addr, path string) ([]byte, addresses.Result) {
-	ctx, cancel := probetimeout.WithTimeout(ctx, mind.ProbeTimeout)
+	ctx, cancel := probetimeout.WithTimeout(ctx, controller.ProbeTimeout)
 	defer cancel()
 	t := c.target(at, addr)
 	if t.awaitTurn(ctx) && path == LivePath {

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rhumb-lb/rhumb/director/controller"
 	"github.com/rhumb-lb/rhumb/director/internal/addresses"
-	"github.com/rhumb-lb/rhumb/director/mind"
 )
 
 // target holds the connection to one address of an endpoint.
@@ -56,7 +56,7 @@ func (t *target) begin() *request {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.used = time.Now()
-	if t.idle != nil && mind.NeedsConnection(t.idle.dialed, t.used) {
+	if t.idle != nil && controller.NeedsConnection(t.idle.dialed, t.used) {
 		t.holdLocked(nil)
 	}
 	r := &request{began: t.used, conn: t.idle, done: make(chan struct{})}

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/rhumb-lb/rhumb/director"
-	"github.com/rhumb-lb/rhumb/director/census"
-	"github.com/rhumb-lb/rhumb/director/credit"
+	"github.com/rhumb-lb/rhumb/director/capacitycap"
+	"github.com/rhumb-lb/rhumb/director/clientstats"
 	"github.com/rhumb-lb/rhumb/gossip"
 	"github.com/rhumb-lb/rhumb/gossip/changeset"
 	"github.com/rhumb-lb/rhumb/internal/core"
@@ -28,13 +28,13 @@ type State struct {
 	Names   []Name           `json:"Names"`
 	Control director.Control `json:"Control"`
 	// Credit holds each region's work history and the resulting cap on its reported capacity.
-	Credit []credit.Account `json:"Credit"`
+	Credit []capacitycap.Account `json:"Credit"`
 	// Resolved holds the last good addresses of endpoints that have only a host name.
 	Resolved map[string][]netip.Addr `json:"Resolved,omitempty"`
 	// Listed names the rules that this director's files have had; see zonerules.Merge.
 	Listed []changeset.Ref `json:"Listed,omitempty"`
 	// Memory lists the networks rerouted by measured RTT.
-	census.Memory
+	clientstats.Memory
 }
 
 // Owner identifies a director, its zone and its fleet.

@@ -7,7 +7,7 @@
 // until they expire, so copies can be merged in any order and any number of times.
 //
 // The package performs no I/O and reads no clock. Package gossip carries a ledger's messages, and
-// package keeper saves its daily or monthly counts.
+// package quotafile saves its daily or monthly counts.
 //
 // Read limits.go, ledger.go and counter.go for the state, admit.go for the decision, and
 // report.go and repair.go for the exchange between processes.

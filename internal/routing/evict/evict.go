@@ -125,7 +125,7 @@ type Request struct {
 	// EveryToken means that the engine sends every token at once.
 	EveryToken bool
 	// Hold is how much longer the request stays, because it may have paused its pod and would pause the next. It is the
-	// rest of a result of vigil.Holds.
+	// rest of a result of watchdog.Holds.
 	Hold time.Duration
 	Role Role
 	// Usual is how long the model's requests of its size wait for output, or 0 if that is unknown.

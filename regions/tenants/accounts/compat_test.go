@@ -14,7 +14,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/internal/billing/budget"
 	"github.com/rhumb-lb/rhumb/internal/billing/quota"
-	"github.com/rhumb-lb/rhumb/internal/billing/quota/keeper"
+	"github.com/rhumb-lb/rhumb/internal/billing/quota/quotafile"
 	"github.com/rhumb-lb/rhumb/internal/billing/usage"
 )
 
@@ -27,8 +27,8 @@ var (
 	billedTeam = Account{Name: "research", IsTeam: true, Limits: billedKey.Limits}
 )
 
-func openCounts(dir string, now time.Time) (*keeper.Keeper, *Ledgers) {
-	k := keeper.New(keeper.Options{
+func openCounts(dir string, now time.Time) (*quotafile.Keeper, *Ledgers) {
+	k := quotafile.New(quotafile.Options{
 		Name:     "eu/a",
 		Path:     filepath.Join(dir, "limits"),
 		Now:      func() time.Time { return now },

@@ -58,7 +58,7 @@ func (c *Client) lookups() []lookup {
 //
 // It polls directors directly, so it measures failure detection alone ("rhumb demo
 // --failover"). For the impact on clients, which includes DNS caching and spillover, see
-// FailoverTimes in package stage ("rhumb drill failover").
+// FailoverTimes in package liverun ("rhumb drill failover").
 func (c *Client) Failover(ctx context.Context, inject func() error, fallbacks ...core.RegionID) ([]Measurement, error) {
 	lookups := c.lookups()
 	if err := waitForVictim(ctx, lookups); err != nil {

@@ -21,8 +21,8 @@ import (
 	"github.com/rhumb-lb/rhumb/simulations/demo/process"
 	"github.com/rhumb-lb/rhumb/simulations/internal/cluster"
 	"github.com/rhumb-lb/rhumb/simulations/internal/tap"
+	"github.com/rhumb-lb/rhumb/simulations/liverun/wan"
 	"github.com/rhumb-lb/rhumb/simulations/requester"
-	"github.com/rhumb-lb/rhumb/simulations/stage/wan"
 )
 
 // regionSpec describes a region. Each gateway and pod is a host, which has a site of the WAN to itself.

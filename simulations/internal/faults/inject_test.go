@@ -8,7 +8,7 @@ import (
 
 	"github.com/rhumb-lb/rhumb/regions/engines/triton/tritontest"
 	"github.com/rhumb-lb/rhumb/simulations/demo/client"
-	"github.com/rhumb-lb/rhumb/simulations/stage/wan"
+	"github.com/rhumb-lb/rhumb/simulations/liverun/wan"
 )
 
 // action injects a fault into some hosts. It lasts until [fleet.repair], except for [upgrade] and [inTurn], which end by themselves.

@@ -1,5 +1,5 @@
 // Package tour runs the smoke test behind "rhumb demo --check". It holds the
-// step runner and the checks shared by the in-process demo (package world) and
+// step runner and the checks shared by the in-process demo (package inprocess) and
 // the multi-process demo (package live), each of which adds its own faults.
 package tour
 

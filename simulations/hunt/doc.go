@@ -1,3 +1,0 @@
-// Package hunt is a scenario fuzzer. It generates random drills, runs them in virtual time
-// while checking invariants, and minimizes the drills that fail.
-package hunt
