@@ -16,18 +16,10 @@ from functools import partial
 from pathlib import Path
 
 from benchmarks.arguments import positive
-from benchmarks.proxies import (
-    OPENAI_PORT,
-    PROXIES,
-    Proxy,
-    Site,
-    deployed_proxies,
-    program,
-    start_other_rhumb,
-    wait_for_port,
-)
+from benchmarks.proxies import PROXIES, Layout, Proxy, deployed_proxies, start_rhumb, wait_for_port
 from benchmarks.shapes import Shape, deployed_shapes, plain_shapes
-from harness.fleet import GRPC_PORT, HTTP_PORT, POD_PORT, ROOT, Failure, Fleet, open_fleet
+from harness.fleet import GRPC_PORT, HTTP_PORT, OPENAI_PORT, POD_PORT, ROOT, Failure, Fleet, open_fleet
+from harness.launch import make_certificate, program
 
 REFERENCE = "nginx"
 MEMORY = "Peak memory"
@@ -89,12 +81,12 @@ class Results:
         self.latencies: dict[tuple[str, str], list[int]] = defaultdict(list)
 
 
-def measure(name: str, site: Site, comparison: Comparison, results: Results) -> None:
+def measure(name: str, layout: Layout, comparison: Comparison, results: Results) -> None:
     """Starts a proxy on a core of its own, sends it every shape and stops it."""
-    fleet, proxy, others = site.fleet, comparison.proxies[name], set(site.fleet.processes)
+    fleet, proxy, others = layout.fleet, comparison.proxies[name], set(layout.fleet.processes)
     own_cores = os.sched_getaffinity(0)
     os.sched_setaffinity(0, {PROXY_CORE})
-    proxy.start(site)
+    proxy.start(layout)
     os.sched_setaffinity(0, own_cores)
     (process,) = fleet.processes.keys() - others
     pid = fleet.processes[process].pid
@@ -102,7 +94,7 @@ def measure(name: str, site: Site, comparison: Comparison, results: Results) -> 
     for label, shape in comparison.shapes.items():
         if proxy.chat_only and not shape.path.startswith("/v1/"):
             continue
-        url = f"{'https' if site.tls else 'http'}://{site.host}:{proxy.grpc_port if shape.grpc else HTTP_PORT}"
+        url = f"{'https' if layout.tls else 'http'}://{layout.host}:{proxy.grpc_port if shape.grpc else HTTP_PORT}"
         results.costs[name, label].append(cpu_micros(fleet, pid, url, shape))
         if shape.timed:
             results.latencies[name, label] += latencies(fleet, url, shape)
@@ -112,17 +104,17 @@ def measure(name: str, site: Site, comparison: Comparison, results: Results) -> 
     fleet.kill(process)
 
 
-def run(site: Site, comparison: Comparison, rounds: int) -> Results:
+def run(layout: Layout, comparison: Comparison, rounds: int) -> Results:
     results, names = Results(), list(comparison.proxies)
     for number in range(rounds):
         print(f"{comparison.title}: round {number + 1} of {rounds}", file=sys.stderr)
         first = number % len(names)
         for name in names[first:] + names[:first]:
-            measure(name, site, comparison, results)
+            measure(name, layout, comparison, results)
         for label, shape in comparison.shapes.items():
             if shape.timed:
-                url = f"http://{site.pods[0]}:{GRPC_PORT if shape.grpc else POD_PORT}"
-                results.latencies["direct", label] += latencies(site.fleet, url, shape)
+                url = f"http://{layout.pods[0]}:{GRPC_PORT if shape.grpc else POD_PORT}"
+                results.latencies["direct", label] += latencies(layout.fleet, url, shape)
     return results
 
 
@@ -161,12 +153,10 @@ def report(results: Results, comparison: Comparison) -> None:
         print_table(["Proxy", *labels], rows)
 
 
-def prepare(fleet: Fleet, options: argparse.Namespace) -> Site:
+def prepare(fleet: Fleet, options: argparse.Namespace) -> Layout:
     """Writes the certificate and the key that proxies need, and starts the pods."""
     host, pods = fleet.host(1, 1), [fleet.host(2 + n // 250, 1 + n % 250) for n in range(options.pods)]
-    certificate = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=bench"
-    certificate += " -addext subjectAltName=DNS:bench -keyout tls.key -out tls.crt"
-    subprocess.run([program("openssl"), *certificate.split()], cwd=fleet.folder, check=True, capture_output=True)
+    make_certificate(fleet, "DNS:bench")
     (fleet.folder / "tls.pem").write_bytes(b"".join((fleet.folder / f).read_bytes() for f in ("tls.crt", "tls.key")))
     # These limits are checked for every request, but never reached.
     limits = (f"--{name}=1000000000" for name in ("requests-per-minute", "tokens-per-minute"))
@@ -174,7 +164,7 @@ def prepare(fleet: Fleet, options: argparse.Namespace) -> Site:
     addresses = [f"{pod}:{port}" for pod in pods for port in (POD_PORT, GRPC_PORT, OPENAI_PORT)]
     fleet.start("pods", options.pod, *addresses)
     wait_for_port(fleet, pods[-1], OPENAI_PORT)
-    return Site(fleet, host, pods, options.tls)
+    return Layout(fleet, host, pods, options.tls)
 
 
 def parse_options() -> argparse.Namespace:
@@ -206,7 +196,9 @@ def select(options: argparse.Namespace) -> list[Comparison]:
     binaries = {"rhumb": options.rhumb} | ({PREVIOUS: options.previous} if options.previous else {})
     plain = {name: proxy for name, proxy in PROXIES.items() if not (options.tls and proxy.chat_only)}
     if options.previous:
-        plain[PREVIOUS] = replace(PROXIES["rhumb"], start=partial(start_other_rhumb, options.previous))
+        plain[PREVIOUS] = replace(
+            PROXIES["rhumb"], start=partial(start_rhumb, False, binary=options.previous.resolve())
+        )
     selected = []
     for whole in (
         Comparison("Forwarding only", plain, plain_shapes(options.streams, options.token_rate, options.prompt_kb)),
@@ -232,10 +224,10 @@ def main() -> None:
     if not comparisons:
         sys.exit("none of these proxies is measured with these shapes and options: add others to --proxies")
     with open_fleet(options.rhumb, "gateway") as fleet:
-        site = prepare(fleet, options)
+        layout = prepare(fleet, options)
         for comparison in comparisons:
-            own_site = replace(site, tls=True, deployed=True) if comparison.deployed else site
-            report(run(own_site, comparison, options.rounds), comparison)
+            own_layout = replace(layout, tls=True, deployed=True) if comparison.deployed else layout
+            report(run(own_layout, comparison, options.rounds), comparison)
 
 
 if __name__ == "__main__":

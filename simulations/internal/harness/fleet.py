@@ -1,4 +1,4 @@
-"""Runs real engines, agents and directors as processes on a private loopback network."""
+"""Runs engines and other processes on a private loopback network. harness.launch puts gateways in front of them."""
 
 import contextlib
 import ctypes
@@ -8,6 +8,7 @@ import random
 import shutil
 import signal
 import socket
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -35,6 +36,7 @@ GRPC_PORT = 8001
 TRITON_METRICS_PORT = 8002
 HTTP_PORT = 8080
 ADMIN_PORT = 8088
+OPENAI_PORT = 9000  # of a pod whose POD_PORT is for KServe
 
 STARTUP_SECONDS = 120
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
@@ -68,8 +70,9 @@ def admin_tokens(address: str) -> list[str]:
 def get_json(url: str, token: str | None = None) -> Any:
     """Gets a page. If an admin API asks for a token, it is sent the generated one."""
     request = urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"} if token else {})
+    context = ssl.create_default_context() if request.type == "https" else None  # reads SSL_CERT_FILE anew
     try:
-        with urllib.request.urlopen(request, timeout=10) as response:
+        with urllib.request.urlopen(request, timeout=10, context=context) as response:
             return json.loads(response.read() or "null")
     except urllib.error.HTTPError as error:
         if error.code != HTTPStatus.UNAUTHORIZED or token:
@@ -108,7 +111,6 @@ class Fleet:
         self.processes: dict[str, Process] = {}
         self.cleanups = contextlib.ExitStack()  # run before a later fleet can claim the same network
         self.directors: list[str] = []
-        self.log_level = "info"  # of the agents and directors started from now on
         for kind in ("fleet", "gossip", "pepper"):
             self.keygen(kind)
         self.key: str = self.keygen("key", "team", "--keys", "keys.yaml")["token"]
@@ -214,66 +216,16 @@ class Fleet:
         self.wait_for(http_url(host, POD_PORT) + "/v2/health/ready")
         return {"name": name, "http": f"{host}:{POD_PORT}", "grpc": f"{host}:{GRPC_PORT}", "models": models}
 
-    def start_member(
-        self, role: str, name: str, host: str, identity: str, *, binary: Path | None = None, **sections: Any
-    ) -> None:
-        seeds = [f"{director}:{GOSSIP_PORT}" for director in self.directors if director != host]
-        config = {
-            "log": {"level": self.log_level},
-            "admin": {"listen": f"{host}:{ADMIN_PORT}"},
-            "gossip": {"bind": f"{host}:{GOSSIP_PORT}", "seeds": seeds, "key_file": "gossip.key"},
-            "fleet": {"ca_file": "fleet.pem", "cert_file": f"{identity}.pem", "key_file": f"{identity}.key"},
-        }
-        (self.folder / f"{name}.yaml").write_text(json.dumps(config | sections, indent=2))
-        self.start(name, binary or self.rhumb, role, "--config", f"{name}.yaml")
-
-    def start_directors(self, count: int, rules: dict[str, Any] | None = None, **redirect: Any) -> None:
-        hosts = {f"ns{n}": self.host(0, n) for n in range(1, count + 1)}
-        self.directors = list(hosts.values())
-        zone = {"name": ZONE, "serial": 1, "ttl": f"{TTL}s"} | (rules or {})
-        zone["ns"] = [{"name": name, "addresses": [host]} for name, host in hosts.items()]
-        for name, host in hosts.items():
-            self.keygen("director", name)
-            director = {
-                "dns": {"listen": [f"{host}:{DNS_PORT}"]},
-                "redirect": {"listen": [f"{host}:{HTTP_PORT}"], **redirect},
-                # Clients connect from 127.0.0.1.
-                "geo": {"overrides": [{"cidr": "127.0.0.0/24", "country": "IE"}]},
-                "state_file": f"{name}.state",
-            }
-            self.start_member("director", name, host, name, zone=zone, director=director)
-
-    def start_region(
-        self, region: str, location: str, hosts: Sequence[str], pods: list[dict[str, Any]], **settings: Any
-    ) -> None:
-        """Starts an agent with the extra settings on each host and waits until all of their pods are ready."""
-        if not (self.folder / f"{region}.pem").exists():
-            self.keygen("region", region, *(f"--endpoint={http_url(host)}={host}" for host in hosts))
-        models = sorted({model for pod in pods for model in pod["models"]})
-        for number, host in enumerate(hosts, 1):
-            name = f"{region}-agent-{number}"
-            agent = {
-                "name": name,
-                "region": region,
-                "location": location,
-                "endpoints": [{"url": http_url(host), "addresses": [host]}],
-                "listen": [f"{host}:{HTTP_PORT}"],
-                "auth": {"mode": "keys", "keys_file": "keys.yaml", "pepper_file": "pepper"},
-                "models": [{"name": model} for model in models],
-                "discovery": [{"type": "static", "pods": pods}],
-            }
-            self.start_member("agent", name, host, region, agent=agent | settings)
-        want = ["ready"] * sum(len(pod["models"]) for pod in pods)
-        for host in hosts:
-            self.wait_for(http_url(host, ADMIN_PORT) + "/api/v1/pods", lambda page: [p["state"] for p in page] == want)
-
-    def wait_for_routes(self, model: str, regions: int) -> None:
-        """Waits until every director offers the model in the given number of regions."""
-        for host in self.directors:
-            self.wait_for(
-                f"{http_url(host)}/v1/route?model={model}",
-                lambda route: len({endpoint["region"] for endpoint in route["endpoints"]}) == regions,
-            )
+    def start_simulated(self, name: str, host: str, model: str, *flags: str) -> dict[str, Any]:
+        """Starts rhumb pod with all three APIs, and returns its pod configuration."""
+        ports = {"http": f"{host}:{POD_PORT}", "grpc": f"{host}:{GRPC_PORT}", "openai": f"{host}:{OPENAI_PORT}"}
+        self.start(
+            name,
+            self.rhumb,
+            *("pod", f"--model={model}", "--metrics-listen=", *flags),
+            *(f"--listen={ports['http']}", f"--grpc={ports['grpc']}", f"--openai={ports['openai']}"),
+        )
+        return {"name": name, "models": [model], **ports}
 
 
 def claim_network(claim: socket.socket) -> str:

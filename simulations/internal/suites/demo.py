@@ -14,6 +14,7 @@ import openai
 from harness import resolver
 from harness.breakable import Fault, Relay
 from harness.fleet import HTTP_PORT, POD_PORT, ROOT, TTL, ZONE, Failure, Fleet, get_json, http_url, open_fleet
+from harness.launch import Directors, Region, launch, nearest_first
 
 MODEL = "smol"
 REGIONS = {"eu-west": "aws/eu-west-1", "us-east": "aws/us-east-1", "ap-northeast": "aws/ap-northeast-1"}
@@ -23,11 +24,7 @@ QUESTION = "Explain in two sentences how a compass works."
 KILL_AFTER_CHUNKS = 8
 FAILOVER_SECONDS = 3 + TTL
 HOME = "eu-west"  # the client's nearest region
-# All pods share this machine, so a region that seems slow has only met another process.
-BY_DISTANCE = {
-    "names": [{"name": MODEL, "model": MODEL, "policy": "nearest"}],
-    "policies": [{"name": "nearest", "kind": "geoproximity", "to": [{"region": region} for region in REGIONS]}],
-}
+DIRECTORS = Directors(2, nearest_first(MODEL, list(REGIONS)), {"scheme": "http", "port": HTTP_PORT})
 SERVED_AGAIN_SECONDS = {Fault.ERRORS: 10, Fault.STALL: 20}
 LEAVE_SECONDS = 30
 RETURN_SECONDS = 60
@@ -87,7 +84,7 @@ def stream_chat(client: openai.OpenAI, interrupt: Callable[[], None] = lambda: N
 def start(fleet: Fleet) -> tuple[dict[str, str], list[Relay]]:
     """Starts the fleet. Returns the URL of each pod by name, and the relays in front of the pods of HOME."""
     print("Starting two directors and three regions of SmolLM2-135M-Instruct. The client is in Ireland.")
-    fleet.start_directors(2, BY_DISTANCE, scheme="http", port=HTTP_PORT)
+    regions = []
     urls: dict[str, str] = {}
     relays: list[Relay] = []
     for subnet, (region, location) in enumerate(REGIONS.items(), 1):
@@ -97,9 +94,9 @@ def start(fleet: Fleet) -> tuple[dict[str, str], list[Relay]]:
             for n, pod in enumerate(pods, 1):
                 relays.append(Relay((fleet.host(subnet, 20 + n), POD_PORT), (fleet.host(subnet, 10 + n), POD_PORT)))
                 pod["openai"] = f"{fleet.host(subnet, 20 + n)}:{POD_PORT}"
-        fleet.start_region(region, location, [fleet.host(subnet, 1)], pods)
+        regions.append(Region(region, [fleet.host(subnet, 1)], pods, location=location))
         print(f"   {region:<13} gateway {fleet.host(subnet, 1)}, two llama-servers", flush=True)
-    fleet.wait_for_routes(MODEL, len(REGIONS))
+    launch(fleet, DIRECTORS, *regions)
     return urls, relays
 
 

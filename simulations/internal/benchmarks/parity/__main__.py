@@ -2,7 +2,6 @@
 
 import argparse
 import asyncio
-import json
 import multiprocessing
 import os
 import resource
@@ -19,59 +18,56 @@ from benchmarks.parity import restarts
 from benchmarks.parity.loads import Target
 from benchmarks.parity.report import CANDIDATE, PREVIOUS, REFERENCE, Request, Runs, goal_table, shortfalls, table
 from benchmarks.parity.rows import ROWS, Load, Row
-from benchmarks.proxies import H2_PORT, Site, start_nginx
-from harness.fleet import ADMIN_PORT, HTTP_PORT, POD_PORT, ROOT, TOOLS, Fleet, die_with_parent, http_url, open_fleet
+from benchmarks.proxies import H2_PORT, Layout, start_nginx
+from harness.fleet import HTTP_PORT, POD_PORT, ROOT, TOOLS, Fleet, die_with_parent, http_url, open_fleet
+from harness.launch import LoneAgent, launch
 
 
-def start_pods(fleet: Fleet, row: Row, proxies: Sequence[str]) -> dict[str, Site]:
+def start_pods(fleet: Fleet, row: Row, proxies: Sequence[str]) -> dict[str, Layout]:
     """Gives each proxy a subnet with pods of its own."""
-    sites = {}
+    layouts = {}
     for subnet, proxy in enumerate(proxies, 1):
-        site = sites[proxy] = Site(fleet, fleet.host(subnet, 1), [], tls=False)
+        layout = layouts[proxy] = Layout(fleet, fleet.host(subnet, 1), [], tls=False)
         for number, pod in enumerate(row.pods, 1):
-            site.pods.append(fleet.host(subnet, 10 + number))
-            pod.start(fleet, f"{proxy}-pod-{number}", site.pods[-1])
-    for site in sites.values():
-        for pod, host in zip(row.pods, site.pods, strict=True):
+            layout.pods.append(fleet.host(subnet, 10 + number))
+            pod.start(fleet, f"{proxy}-pod-{number}", layout.pods[-1])
+    for layout in layouts.values():
+        for pod, host in zip(row.pods, layout.pods, strict=True):
             fleet.wait_for(http_url(host, POD_PORT) + pod.ready_path)
-    return sites
+    return layouts
 
 
-def start_reference(site: Site, row: Row) -> Target:
-    start_nginx(site)
+def start_reference(layout: Layout, row: Row) -> Target:
+    start_nginx(layout)
     return Target(
         model=row.model,
-        http=f"{site.host}:{HTTP_PORT}",
-        grpc=f"{site.host}:{H2_PORT}",
-        health_url=http_url(site.host) + row.pods[0].ready_path,
+        http=f"{layout.host}:{HTTP_PORT}",
+        grpc=f"{layout.host}:{H2_PORT}",
+        health_url=http_url(layout.host) + row.pods[0].ready_path,
         # NGINX cannot read a sequence's ID, so sequences go straight to the pods.
-        sticky=[f"{host}:{POD_PORT}" for host in site.pods],
+        sticky=[f"{host}:{POD_PORT}" for host in layout.pods],
     )
 
 
-def start_agent(site: Site, row: Row, name: str, binary: Path) -> Target:
-    address = f"{site.host}:{HTTP_PORT}"
+def start_agent(layout: Layout, row: Row, name: str, binary: Path) -> Target:
+    address = f"{layout.host}:{HTTP_PORT}"
     pods = [
         {"name": host} | {api: f"{host}:{port}" for api, port in pod.ports.items()}
-        for pod, host in zip(row.pods, site.pods, strict=True)
+        for pod, host in zip(row.pods, layout.pods, strict=True)
     ]
     settings = dict(row.settings)
     if row.profile:
         settings["profile"] = row.profile
-    agent = {
-        "listen": [address],
-        "discovery": [{"type": "static", "pods": pods}],
-        "models": [{"name": row.model, **settings}] if settings else [],
-    }
-    config = site.fleet.folder / f"{name}.yaml"
-    config.write_text(json.dumps({"admin": {"listen": f"{site.host}:{ADMIN_PORT}"}, "agent": agent}))
-    site.fleet.start(
-        name, "env", f"RHUMB_HOME={site.fleet.folder / name}", binary.resolve(), "agent", "--config", config
+    models = [{"name": row.model, **settings}] if settings else []
+    agent = LoneAgent(
+        name,
+        layout.host,
+        pods,
+        counts=lambda found: found["model"] == row.model,
+        settings={"models": models},
+        binary=binary.resolve(),
     )
-    site.fleet.wait_for(
-        http_url(site.host, ADMIN_PORT) + "/api/v1/pods",
-        lambda page: [pod["state"] for pod in page if pod["model"] == row.model] == ["ready"] * len(pods),
-    )
+    launch(layout.fleet, agent)
     health_url = f"http://{address}/rhumb/health/{row.model}"
     return Target(model=row.model, http=address, grpc=address, health_url=health_url, sticky=[address])
 
@@ -97,14 +93,14 @@ def send_load(fleet: Fleet, row: Row, targets: Mapping[str, Target], restarters:
         return dict(zip(targets, running.get(), strict=True))
 
 
-def measure_restarts(fleet: Fleet, row: Row, sites: Mapping[str, Site], binaries: Mapping[str, Path]) -> Runs:
+def measure_restarts(fleet: Fleet, row: Row, layouts: Mapping[str, Layout], binaries: Mapping[str, Path]) -> Runs:
     restarters = [
-        restarts.start_nginx(site) if proxy == REFERENCE else restarts.start_serve(site, proxy, binaries[proxy])
-        for proxy, site in sites.items()
+        restarts.start_nginx(layout) if proxy == REFERENCE else restarts.start_serve(layout, proxy, binaries[proxy])
+        for proxy, layout in layouts.items()
     ]
     targets = {
-        proxy: Target(model=row.model, http=f"{site.host}:{HTTP_PORT}", grpc="", health_url="", sticky=[])
-        for proxy, site in sites.items()
+        proxy: Target(model=row.model, http=f"{layout.host}:{HTTP_PORT}", grpc="", health_url="", sticky=[])
+        for proxy, layout in layouts.items()
     }
     return send_load(fleet, row, targets, restarters)
 
@@ -112,12 +108,12 @@ def measure_restarts(fleet: Fleet, row: Row, sites: Mapping[str, Site], binaries
 def measure(name: str, proxies: Sequence[str], binaries: Mapping[str, Path]) -> Runs:
     row = ROWS[name]
     with open_fleet(next(iter(binaries.values())), f"parity/{name}") as fleet:
-        sites = start_pods(fleet, row, proxies)
+        layouts = start_pods(fleet, row, proxies)
         if row.restarts:
-            return measure_restarts(fleet, row, sites, binaries)
+            return measure_restarts(fleet, row, layouts, binaries)
         targets = {
-            proxy: start_reference(site, row) if proxy == REFERENCE else start_agent(site, row, proxy, binaries[proxy])
-            for proxy, site in sites.items()
+            proxy: start_reference(own, row) if proxy == REFERENCE else start_agent(own, row, proxy, binaries[proxy])
+            for proxy, own in layouts.items()
         }
         return send_load(fleet, row, targets, restarters=[])
 

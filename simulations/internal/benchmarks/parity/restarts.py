@@ -9,8 +9,9 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from benchmarks.proxies import Site, configure_nginx
-from harness.fleet import ADMIN_PORT, HTTP_PORT, POD_PORT, STARTUP_SECONDS, Failure, Fleet, http_url
+from benchmarks.proxies import Layout, nginx_config
+from harness.fleet import POD_PORT, STARTUP_SECONDS, Failure, Fleet, http_url
+from harness.launch import Serve, launch
 
 Restart = Callable[[], None]
 
@@ -36,11 +37,11 @@ def await_master(fleet: Fleet, other_than: int) -> int:
     raise Failure(f"NGINX had no new master process after {STARTUP_SECONDS} s")
 
 
-def start_nginx(site: Site) -> Restart:
-    """Only as a daemon does NGINX upgrade its binary. It ignores the user unless root starts it."""
-    fleet = site.fleet
+def start_nginx(layout: Layout) -> Restart:
+    """Only as a daemon does NGINX upgrade its binary."""
+    fleet = layout.fleet
     with (fleet.folder / "nginx.log").open("ab") as log:
-        subprocess.run(configure_nginx(site, "user root;"), stderr=log, check=True)
+        subprocess.run(nginx_config(layout, processes="").configure(fleet), stderr=log, check=True)
     master = await_master(fleet, other_than=0)
     adopt(fleet, master)
 
@@ -54,20 +55,14 @@ def start_nginx(site: Site) -> Restart:
     return upgrade
 
 
-def start_serve(site: Site, name: str, binary: Path) -> Restart:
+def start_serve(layout: Layout, name: str, binary: Path) -> Restart:
     """A release without rhumb restart is stopped and started."""
-    fleet = site.fleet
-    rhumb = ["env", f"RHUMB_HOME={fleet.folder / name}", str(binary.resolve())]
-    serve = [*rhumb, "serve", f"--listen={site.host}:{HTTP_PORT}", f"--admin={site.host}:{ADMIN_PORT}"]
-    serve += [f"--backend={http_url(pod, POD_PORT)}" for pod in site.pods]
-    fleet.start(name, *serve)
-    fleet.wait_for(
-        http_url(site.host, ADMIN_PORT) + "/api/v1/pods",
-        lambda page: [pod["state"] for pod in page] == ["ready"] * len(site.pods),
-    )
+    fleet = layout.fleet
+    gateway = Serve(name, layout.host, [http_url(pod, POD_PORT) for pod in layout.pods], binary=binary.resolve())
+    launch(fleet, gateway)
 
     def hand_over() -> None:
-        result = json.loads(subprocess.check_output([*rhumb, "restart", "--detach", "-o", "json"]))
+        result = json.loads(gateway.run(fleet, "restart", "--detach", "-o", "json"))
         adopt(fleet, result["new"]["pid"])
         if first := fleet.processes.pop(name, None):
             adopt(fleet, first.pid)
@@ -75,7 +70,7 @@ def start_serve(site: Site, name: str, binary: Path) -> Restart:
     def stop_and_start() -> None:
         os.kill(fleet.processes[name].pid, signal.SIGTERM)
         fleet.processes[name].wait()
-        fleet.start(name, *serve)
+        fleet.start(name, *gateway.configure(fleet))
 
-    has_command = subprocess.run([*rhumb, "restart", "--help"], capture_output=True, check=False).returncode == 0
-    return hand_over if has_command else stop_and_start
+    asked = subprocess.run(gateway.command(fleet, "restart", "--help"), capture_output=True, check=False)
+    return stop_and_start if asked.returncode else hand_over

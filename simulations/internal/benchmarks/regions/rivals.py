@@ -2,14 +2,13 @@
 
 import json
 import urllib.request
-from pathlib import Path
 
 from benchmarks.regions.lane import Lane
 from benchmarks.regions.network import CLIENT_ROUND_TRIP, Machine, nearest_regions
 from benchmarks.regions.situations import CENTRAL_REGION, FAULT_END, LOSS, REGIONS, TROUBLED_REGION, WARM_UP_END
-from harness.fleet import HTTP_PORT, get_json, http_url
+from harness.fleet import get_json, http_url
+from harness.launch import CacheAwareRouter, Serve, count_missing_tokens, launch
 from harness.machines import inside
-from harness.routers import Site, count_missing_tokens, start_cache_aware
 
 # How long the health checks of geo DNS take to notice each change.
 LOSS_DETECTION_SECONDS = 3
@@ -17,24 +16,17 @@ RECOVERY_DETECTION_SECONDS = 6
 
 
 class GeoLane(Lane):
-    def sites(self, *regions: str) -> list[Site]:
-        return [
-            Site(self.fleet, machine.name, [machine.address], self.pod_urls(region))
-            for region in regions
-            for machine in self.machines[region]
-        ]
-
     def start_routers(self, region: str) -> None:
-        for site in self.sites(region):
-            with inside(site.name):
-                start_cache_aware(site, "vllm_router")
+        for machine in self.machines[region]:
+            with inside(machine.name):
+                launch(self.fleet, CacheAwareRouter(machine.name, machine.address, self.pod_urls(region)))
 
     def set_drained(self, region: str, *, drained: bool) -> None:
         """Does nothing, because the route's records have the times of the drain."""
 
     def count_missing_tokens(self) -> int:
         with inside(self.machines[CENTRAL_REGION][0].name):
-            return sum(map(count_missing_tokens, self.sites(*REGIONS)))
+            return sum(count_missing_tokens(machine.address) for region in REGIONS for machine in self.machines[region])
 
     def record(self, region: str, seconds: float) -> dict[str, object]:
         record: dict[str, object] = {"addresses": [machine.address for machine in self.machines[region]]}
@@ -67,7 +59,7 @@ class SMGLane(CentralLane):
     def start_routers(self, region: str) -> None:
         if region == CENTRAL_REGION:
             with inside(self.machine.name):
-                start_cache_aware(Site(self.fleet, self.name, [self.machine.address], self.pod_urls(*REGIONS)), "smg")
+                launch(self.fleet, CacheAwareRouter(self.name, self.machine.address, self.pod_urls(*REGIONS), "smg"))
 
     def set_drained(self, region: str, *, drained: bool) -> None:
         workers = http_url(self.machine.address) + "/workers"
@@ -81,22 +73,14 @@ class SMGLane(CentralLane):
 
 
 class ServeLane(CentralLane):
-    def write_config(self, *regions: str) -> Path:
-        path = self.fleet.folder / f"{self.name}.yaml"
-        path.write_text(json.dumps({"agent": {"backends": self.pod_urls(*regions)}}))
-        return path
+    def gateway(self, *regions: str) -> Serve:
+        backends = self.pod_urls(*regions)
+        return Serve(self.name, self.machine.address, backends, ["--require-keys=false"], reloads=True)
 
     def start_routers(self, region: str) -> None:
-        if region != CENTRAL_REGION:
-            return
-        with inside(self.machine.name):
-            self.fleet.start(
-                self.name,
-                *("env", f"RHUMB_HOME={self.fleet.folder / self.name}", self.fleet.rhumb, "serve"),
-                *("--config", self.write_config(*REGIONS), "--require-keys=false"),
-                *("--listen", f"{self.machine.address}:{HTTP_PORT}"),
-            )
-            self.fleet.wait_for(http_url(self.machine.address) + "/v1/models", lambda page: bool(page["data"]))
+        if region == CENTRAL_REGION:
+            with inside(self.machine.name):
+                launch(self.fleet, self.gateway(*REGIONS))
 
     def set_drained(self, region: str, *, drained: bool) -> None:
-        self.write_config(*(other for other in REGIONS if not drained or other != region))
+        self.gateway(*(other for other in REGIONS if not drained or other != region)).configure(self.fleet)

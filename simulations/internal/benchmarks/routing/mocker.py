@@ -5,21 +5,35 @@ import json
 import re
 import subprocess
 import urllib.request
+from dataclasses import dataclass
 
 from benchmarks.routing import engine
-from harness.fleet import HTTP_PORT, ROOT, STARTUP_SECONDS, TOOLS, http_url
+from harness.fleet import HTTP_PORT, ROOT, STARTUP_SECONDS, TOOLS, Fleet, http_url
 from harness.observe import wait_until
-from harness.routers import Site
+
+
+@dataclass(frozen=True)
+class Lane:
+    """A router, with the addresses of its gateways and the URLs of its pods."""
+
+    name: str
+    hosts: list[str]
+    pods: list[str]
+    ranks: int  # of each pod
+
+    @property
+    def urls(self) -> list[str]:
+        return [http_url(host) for host in self.hosts]
 
 
 class Mocker:
     """One router's workers. They have processes of their own, so that a busy machine slows all routers' alike."""
 
-    def __init__(self, site: Site, host: str) -> None:
-        self.site = site
-        self.fleet = site.fleet
+    def __init__(self, fleet: Fleet, lane: Lane, host: str) -> None:
+        self.lane = lane
+        self.fleet = fleet
         self.host = host
-        self.worker_urls = [url for url in site.pods for _ in range(site.ranks)]
+        self.worker_urls = [url for url in lane.pods for _ in range(lane.ranks)]
         self.workers: dict[str, int] = {}  # IDs, by the URL of the worker's metrics
 
     def start(self, router_mode: str) -> None:
@@ -40,16 +54,16 @@ class Mocker:
     def start_module(self, module: str, environment: list[str], *flags: str) -> None:
         folder = self.fleet.folder
         self.fleet.start(
-            f"{self.site.name}-{module}",
+            f"{self.lane.name}-{module}",
             *("env", f"HOME={folder}", "HF_HUB_OFFLINE=1", "TOKENIZERS_PARALLELISM=false", *environment),
-            *(f"DYN_FILE_KV={folder}/{self.site.name}.kv", "DYN_TCP_RPC_HOST=127.0.0.1", "DYN_LOG=error"),
+            *(f"DYN_FILE_KV={folder}/{self.lane.name}.kv", "DYN_TCP_RPC_HOST=127.0.0.1", "DYN_LOG=error"),
             TOOLS / "dynamo/bin/python",
             *("-I", "-m", f"dynamo.{module}", "--discovery-backend", "file", *flags),
         )
 
     def wait_until_ready(self) -> None:
         self.fleet.wait_for(http_url(self.host) + "/v1/models", lambda page: bool(page["data"]))
-        wait_until(self.find_workers, f"the workers of {self.site.name} were up", STARTUP_SECONDS)
+        wait_until(self.find_workers, f"the workers of {self.lane.name} were up", STARTUP_SECONDS)
 
     def find_workers(self) -> bool:
         """Reports whether all workers are known. Each serves its metrics on a random port of the host."""
@@ -64,7 +78,7 @@ class Mocker:
         return len(self.workers) == len(self.worker_urls)
 
     def start_pods(self) -> None:
-        poses_as_sglang = self.site.name == "smg" and self.site.ranks > 1  # SMG asks no other engine for its ranks
+        poses_as_sglang = self.lane.name == "smg" and self.lane.ranks > 1  # SMG asks no other engine for its ranks
         pods = [
             {
                 "listen": url.removeprefix("http://"),
@@ -79,8 +93,8 @@ class Mocker:
             }
             for url, (metrics_url, worker_id) in zip(self.worker_urls, self.workers.items(), strict=True)
         ]
-        name = f"{self.site.name}-pods"
+        name = f"{self.lane.name}-pods"
         (self.fleet.folder / f"{name}.json").write_text(json.dumps(pods))
         self.fleet.start(name, ROOT / "bin/racepods", f"{name}.json")
-        for url in self.site.pods:
+        for url in self.lane.pods:
             self.fleet.wait_for(url + "/health")

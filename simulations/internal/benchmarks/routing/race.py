@@ -5,20 +5,21 @@ import json
 import time
 
 from benchmarks.routing import lanes, loads, machine, model
+from benchmarks.routing.mocker import Lane
 from benchmarks.routing.prompts import Call
 from benchmarks.routing.results import Request, Run, p99, summarize
 from harness.fleet import ROOT, Failure, Fleet
-from harness.routers import Site, count_missing_tokens
+from harness.launch import count_missing_tokens
 
 DRAIN_SECONDS = 40  # of the engine's time, after which a request is unfinished
 SETTLE_SECONDS = 2  # for gossip
 REQUESTS_FILE = "requests.log"  # named so that it is kept with the logs
 
 
-def start_replay(fleet: Fleet, sites: list[Site], calls: list[Call], options: argparse.Namespace) -> None:
+def start_replay(fleet: Fleet, started: list[Lane], calls: list[Call], options: argparse.Namespace) -> None:
     speed = options.speed
     plan = {
-        "lanes": [site.urls for site in sites],
+        "lanes": [lane.urls for lane in started],
         "seed": options.seed,
         "length": options.seconds / speed,
         "drain": DRAIN_SECONDS / speed,
@@ -39,8 +40,8 @@ def finish_replay(fleet: Fleet) -> list[list[Request]]:
     return list(json.loads((fleet.folder / REQUESTS_FILE).read_text()))
 
 
-def count_fallbacks(sites: list[Site]) -> int:
-    return sum(count_missing_tokens(site) for site in sites if site.name == "vllm-router")
+def count_fallbacks(started: list[Lane]) -> int:
+    return sum(count_missing_tokens(lane.hosts[0]) for lane in started if lane.name == "vllm-router")
 
 
 def sending_seconds(calls: list[Call], seconds: float) -> float:
@@ -55,10 +56,10 @@ def run(fleet: Fleet, load: str, options: argparse.Namespace) -> Run:
     ranks = loads.LOADS[load].ranks
     if options.pods % ranks:
         raise Failure(f"the load {load} needs --pods to be a multiple of {ranks}")
-    sites = lanes.start(fleet, options.routers, options.pods, ranks, options.previous)
+    started = lanes.start(fleet, options.routers, options.pods, ranks, options.previous)
     time.sleep(SETTLE_SECONDS)
-    fallbacks_before = count_fallbacks(sites)
-    start_replay(fleet, sites, calls, options)
+    fallbacks_before = count_fallbacks(started)
+    start_replay(fleet, started, calls, options)
     usage = machine.watch(fleet, sending_seconds(calls, options.seconds) / options.speed)
     requests = dict(zip(options.routers, finish_replay(fleet), strict=True))
     return Run(
@@ -72,5 +73,5 @@ def run(fleet: Fleet, load: str, options: argparse.Namespace) -> Run:
         cpu_busy=usage.cpu_busy,
         cores=usage.cores,
         late_p99=options.speed * p99([request["late"] for own in requests.values() for request in own]),
-        missing_tokens=count_fallbacks(sites) - fallbacks_before,
+        missing_tokens=count_fallbacks(started) - fallbacks_before,
     )

@@ -7,7 +7,8 @@ import urllib.request
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from harness.fleet import ADMIN_PORT, HTTP_PORT, Failure, Fleet, http_url
+from harness.fleet import Failure, Fleet
+from harness.launch import KEYS, LoneAgent, launch
 
 
 class Call(NamedTuple):
@@ -16,21 +17,11 @@ class Call(NamedTuple):
     took: float
 
 
-def start_gateway(fleet: Fleet, pods: Sequence[dict[str, Any]]) -> str:
-    """Returns the URL of a new agent, which accepts the fleet's keys."""
-    host = fleet.host(2, 1)
-    agent = {
-        "listen": [f"{host}:{HTTP_PORT}"],
-        "discovery": [{"type": "static", "pods": pods}],
-        "auth": {"mode": "keys", "keys_file": "keys.yaml", "pepper_file": "pepper"},
-    }
-    (fleet.folder / "agent.yaml").write_text(json.dumps({"admin": {"listen": f"{host}:{ADMIN_PORT}"}, "agent": agent}))
-    fleet.start("agent", fleet.rhumb, "agent", "--config", "agent.yaml")
-    fleet.wait_for(
-        http_url(host, ADMIN_PORT) + "/api/v1/pods",
-        lambda page: len({pod["id"] for pod in page if pod["state"] == "ready" and "config" in pod}) == len(pods),
-    )
-    return http_url(host)
+def start_gateway(fleet: Fleet, pods: Sequence[dict[str, Any]]) -> LoneAgent:
+    """Returns a new agent, which accepts the fleet's keys."""
+    agent = LoneAgent("agent", fleet.host(2, 1), pods, counts=lambda row: "config" in row, settings={"auth": KEYS})
+    launch(fleet, agent)
+    return agent
 
 
 def post(url: str, key: str, body: Any) -> Call:

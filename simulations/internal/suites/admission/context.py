@@ -19,7 +19,7 @@ def long_context(fleet: Fleet) -> str:
     pod = Pod(fleet, "vllm", fleet.host(1, 11), MODEL)
     pod.start(FLAGS, ENVIRONMENT)
     pod.wait_until_ready()
-    gateway = start_gateway(fleet, [{"name": "vllm", "openai": f"{pod.host}:{POD_PORT}"}])
+    gateway = start_gateway(fleet, [{"name": "vllm", "openai": f"{pod.host}:{POD_PORT}"}]).url
 
     with ThreadPoolExecutor(CHATS + 1) as threads:
 

@@ -50,8 +50,8 @@ def drill_load(fleet: Fleet) -> str:
     direct = measure_directly(pod.url, DIRECT_SECONDS)
 
     (fleet.folder / "load.token").write_text(fleet.key)
-    command = [str(fleet.rhumb), "drill", "load", MODEL, "--yes", "--output=json", "--key-file=load.token"]
-    command += [f"--admin={fleet.host(2, 1)}:{ADMIN_PORT}", f"--prompt-tokens={PROMPT_TOKENS}"]
+    command = gateway.command(fleet, "drill", "load", MODEL, "--yes", "--output=json", "--key-file=load.token")
+    command += [f"--admin={gateway.host}:{ADMIN_PORT}", f"--prompt-tokens={PROMPT_TOKENS}"]
     command += [f"--output-tokens={OUTPUT_TOKENS}"]
     stop = threading.Event()
     users: list[Future[Call]] = []
@@ -59,7 +59,7 @@ def drill_load(fleet: Fleet) -> str:
 
         def arrive() -> None:
             while not stop.wait(3 / direct):
-                users.append(threads.submit(ask, gateway, fleet.key))
+                users.append(threads.submit(ask, gateway.url, fleet.key))
 
         threads.submit(arrive)
         done = subprocess.run(command, cwd=fleet.folder, capture_output=True, text=True, check=False)

@@ -6,7 +6,8 @@ import re
 import subprocess
 from typing import Any
 
-from harness.fleet import ADMIN_PORT, SUITES, TRITON, Failure, Fleet, http_url
+from harness.fleet import SUITES, TRITON, Failure, Fleet
+from harness.launch import wait_for_ready_rows
 from suites.admission.calls import require, start_gateway
 
 PODS = ["triton-1", "triton-2", "triton-3"]
@@ -42,10 +43,9 @@ def grpc_caches(fleet: Fleet) -> str:
     pods = [fleet.start_triton(name, fleet.host(1, number), MODELS) for number, name in enumerate(PODS, 11)]
     for pod in pods:
         del pod["models"]  # the gateway discovers them
-    gateway = start_gateway(fleet, pods).removeprefix("http://")
-    host = gateway.partition(":")[0]
-    all_ready = ["ready"] * len(PODS) * len(MODELS)
-    fleet.wait_for(http_url(host, ADMIN_PORT) + "/api/v1/pods", lambda page: [p["state"] for p in page] == all_ready)
+    agent = start_gateway(fleet, pods)
+    wait_for_ready_rows(fleet, agent.host, len(PODS) * len(MODELS))
+    gateway = agent.url.removeprefix("http://")
     findings = []
     passed = True
     for way, fewest_pods in WAYS.items():

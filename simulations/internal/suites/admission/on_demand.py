@@ -31,7 +31,7 @@ def start(fleet: Fleet) -> tuple[list[SmallOllama], str]:
     modelfile = fleet.folder / "other"
     modelfile.write_text(f"FROM {TOOLS / 'model/shallow.gguf'}\nPARAMETER num_thread 1\n")
     subprocess.run(pods[0].command("create", OTHER_MODEL, "-f", str(modelfile)), check=True, capture_output=True)
-    return pods, start_gateway(fleet, [{"name": pod.name, "openai": f"{pod.host}:{POD_PORT}"} for pod in pods])
+    return pods, start_gateway(fleet, [{"name": pod.name, "openai": f"{pod.host}:{POD_PORT}"} for pod in pods]).url
 
 
 def burst(fleet: Fleet) -> str:

@@ -41,7 +41,7 @@ def priority(fleet: Fleet) -> str:
         with ThreadPoolExecutor(BACKLOG) as threads:
             return urgent, sum(call.status != 200 for call in threads.map(infer, ["impatient"] * BACKLOG))
 
-    ours, rejected = measure(start_gateway(fleet, [pod]))
+    ours, rejected = measure(start_gateway(fleet, [pod]).url)
     theirs, rejected_directly = measure(direct)
     return require(
         ours.status == 200 and ours.took < theirs.took + 1 and rejected >= rejected_directly - 2 > 0,

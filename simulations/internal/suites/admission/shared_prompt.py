@@ -8,7 +8,8 @@ import urllib.request
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from harness.fleet import ADMIN_PORT, HARNESS, HTTP_PORT, TOOLS, Fleet, http_url
+from harness.fleet import HARNESS, TOOLS, Fleet
+from harness.launch import Serve, launch
 from suites.admission.calls import require
 from suites.backends.engines import Ollama
 
@@ -101,24 +102,13 @@ def load_model(server: Ollama) -> None:
         response.read()
 
 
-def start_serve(fleet: Fleet, servers: Sequence[Ollama]) -> str:
-    """Starts rhumb serve with default settings, and returns its URL."""
-    host = fleet.host(2, 1)
-    addresses = (f"--listen={host}:{HTTP_PORT}", f"--admin={host}:{ADMIN_PORT}")
-    fleet.start("serve", fleet.rhumb, "serve", *addresses, *(f"--backend={server.url}" for server in servers))
-    fleet.wait_for(
-        http_url(host, ADMIN_PORT) + "/api/v1/pods",
-        lambda page: [pod["state"] for pod in page if MODEL in pod["model"]] == ["ready"] * len(servers),
-    )
-    return http_url(host)
-
-
 def shared_prompt(fleet: Fleet) -> str:
     servers = start_servers(fleet)
     for server in servers:
         load_model(server)  # a server that has to load the model is used a few turns later
-    gateway = start_serve(fleet, servers)
-    conversations = [Conversation(name, gateway, servers) for name in "AB"]
+    gateway = Serve("serve", fleet.host(2, 1), [server.url for server in servers])
+    launch(fleet, gateway)
+    conversations = [Conversation(name, gateway.url, servers) for name in "AB"]
     for _ in range(TURNS):
         for conversation in conversations:
             conversation.take_turn()

@@ -1,10 +1,12 @@
 """Runs rhumb serve, which has no settings to tune, and checks what it recorded."""
 
+import contextlib
 import json
 from collections.abc import Sequence
 from typing import Any, Self
 
-from harness.fleet import ADMIN_PORT, HTTP_PORT, Failure, Fleet, get_json, http_url
+from harness.fleet import Failure, Fleet, get_json
+from harness.launch import Serve, running
 from harness.observe import sum_metric, wait_until
 from suites.backends.client import BACKEND_KEY, Exchange
 from suites.backends.pod import Pod
@@ -13,36 +15,25 @@ from suites.backends.pod import Pod
 class Gateway:
     """A new gateway for the duration of a with statement, so that no step depends on what an earlier one taught it."""
 
-    models = 1  # on each pod
-
     def __init__(self, fleet: Fleet, name: str, pods: Sequence[Pod]) -> None:
         self.fleet = fleet
         self.name = name
         self.pods = pods
-        self.host = fleet.host(1, 1)
-        self.url = http_url(self.host)
-        self.admin = http_url(self.host, ADMIN_PORT)
-        self.home = fleet.folder / name
+        key_file = fleet.folder / "backend.key"
+        key_file.write_text(BACKEND_KEY)
+        self.serve = Serve(name, fleet.host(1, 1), [pod.url for pod in pods], [f"--backend-key-file={key_file}"])
+        self.url, self.admin, self.home = self.serve.url, self.serve.admin, self.serve.home(fleet)
+        self.stack = contextlib.ExitStack()
 
     def __enter__(self) -> Self:
-        key_file = self.fleet.folder / "backend.key"
-        key_file.write_text(BACKEND_KEY)
-        self.fleet.start(
-            self.name,
-            *("env", f"RHUMB_HOME={self.home}", self.fleet.rhumb, "serve", "--backend-key-file", key_file),
-            *("--listen", f"{self.host}:{HTTP_PORT}", "--admin", f"{self.host}:{ADMIN_PORT}"),
-            *(f"--backend={pod.url}" for pod in self.pods),
-        )
-        ready = ["ready"] * len(self.pods) * self.models
-        try:
-            self.fleet.wait_for(self.admin + "/api/v1/pods", lambda page: [pod["state"] for pod in page] == ready)
-        except Failure:
-            self.fleet.kill(self.name)
-            raise
+        self.stack.enter_context(running(self.fleet, self.serve))
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.fleet.kill(self.name)
+        self.stack.close()
+
+    def run(self, *args: str) -> str:
+        return self.serve.run(self.fleet, *args)
 
     def verdicts(self) -> set[str]:
         return {pod["verdict"] for pod in get_json(self.admin + "/api/v1/pods")}

@@ -11,22 +11,20 @@ from collections.abc import Iterator, Sequence
 from unittest import mock
 
 from harness.fleet import Failure, Fleet
+from harness.launch import NginxConfig, make_certificate, running
 from suites.backends.client import Exchange, Request
 from suites.backends.comparison import Backends, Side, concurrently
 from suites.backends.gateway import Gateway
 from suites.backends.pod import Pod
 
 PORT = 8443
-TEMPORARY_PATHS = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
 
 
 @contextlib.contextmanager
 def nginx(fleet: Fleet, pods: Sequence[Pod], secret: str) -> Iterator[list[Pod]]:
     """Serves each pod under its own path and password, and yields the pods with those URLs."""
     host, folder = fleet.host(3, 1), fleet.folder
-    certificate = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=ingress"
-    certificate += f" -addext subjectAltName=IP:{host} -keyout ingress.key -out ingress.pem"
-    subprocess.run(["openssl", *certificate.split()], cwd=folder, capture_output=True, check=True)
+    certificate = make_certificate(fleet, f"IP:{host}")
     locations, fronted = "", [copy.copy(pod) for pod in pods]
     for pod in fronted:
         password = f"{secret}/@{pod.name}"
@@ -37,21 +35,10 @@ def nginx(fleet: Fleet, pods: Sequence[Pod], secret: str) -> Iterator[list[Pod]]
                 proxy_pass {pod.url}/; proxy_buffering off;
             }}"""
         pod.url = f"https://rhumb:{urllib.parse.quote(password, safe='')}@{host}:{PORT}/{pod.name}/v1"
-    (folder / "nginx.conf").write_text(f"""
-        daemon off; master_process off; user root; pid nginx.pid; events {{}}
-        http {{
-            access_log off; {" ".join(f"{name}_temp_path nginx-{name};" for name in TEMPORARY_PATHS)}
-            server {{
-                listen {host}:{PORT} ssl; ssl_certificate ingress.pem; ssl_certificate_key ingress.key;
-                {locations}
-            }}
-        }}""")
-    fleet.start("nginx", "/usr/sbin/nginx", "-e", "stderr", "-p", folder, "-c", folder / "nginx.conf")
-    try:
-        with mock.patch.dict(os.environ, SSL_CERT_FILE=str(folder / "ingress.pem")):
-            yield fronted
-    finally:
-        fleet.kill("nginx")
+    listener = f"listen {host}:{PORT} ssl; ssl_certificate tls.crt; ssl_certificate_key tls.key;"
+    config = NginxConfig("nginx", f"access_log off; server {{ {listener} {locations} }}")
+    with running(fleet, config), mock.patch.dict(os.environ, SSL_CERT_FILE=str(certificate)):
+        yield fronted
 
 
 def published_text(gateway: Gateway) -> str:

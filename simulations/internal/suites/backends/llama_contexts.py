@@ -1,43 +1,20 @@
 """Checks llama.cpp with its default slots, which share one context, and in router mode."""
 
-import contextlib
 import re
 import secrets
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
-from harness.fleet import POD_PORT, TOOLS, Failure, Fleet, http_url
+from harness.fleet import POD_PORT, TOOLS, Failure
+from harness.launch import Nginx, running, wait_for_ready_rows
 from suites.backends.client import MODEL, Exchange, Request
 from suites.backends.comparison import Backends, concurrently
 from suites.backends.engines import CONTEXT_TOKENS, GGUF, LlamaServer
 from suites.backends.gateway import Gateway
-from suites.backends.ingress import TEMPORARY_PATHS
 from suites.backends.pod import Pod
 from suites.backends.prompts import RECITAL, RECITE, SENTENCE, Messages
 
 OVERFLOW = "Context size has been exceeded. i = "  # logged once for all the requests that it fails
 ROUTER_MODELS = ("one", "two")
-
-
-@contextlib.contextmanager
-def least_conn(fleet: Fleet, pods: Sequence[Pod]) -> Iterator[str]:
-    """Yields the URL of an NGINX in front of the pods."""
-    host, config = fleet.host(3, 1), fleet.folder / "least-conn.conf"
-    config.write_text(f"""
-        daemon off; master_process off; user root; pid nginx.pid; events {{}}
-        http {{
-            access_log off; {" ".join(f"{name}_temp_path nginx-{name};" for name in TEMPORARY_PATHS)}
-            upstream pods {{ least_conn; {" ".join(f"server {pod.host}:{POD_PORT};" for pod in pods)} }}
-            server {{
-                listen {host}:{POD_PORT};
-                location / {{ proxy_pass http://pods; proxy_buffering off; proxy_read_timeout 600s; }}
-            }}
-        }}""")
-    fleet.start("least-conn", "/usr/sbin/nginx", "-e", "stderr", "-p", fleet.folder, "-c", config)
-    try:
-        fleet.wait_for(http_url(host, POD_PORT) + "/health")
-        yield http_url(host, POD_PORT)
-    finally:
-        fleet.kill("least-conn")
 
 
 def document(filler: str = "") -> Messages:
@@ -62,8 +39,9 @@ def ask_at_once(url: str, messages: Messages, count: int, model: str = MODEL) ->
 def shared_context(backends: Backends[Pod]) -> str:
     """Asks four questions on one document, which NGINX serves by chance, and which one server cannot hold."""
     messages = document()
-    with least_conn(backends.fleet, backends.pods) as url:
-        wanted = ask_at_once(url, messages, 4)[0].answer.text
+    nginx = Nginx("least-conn", backends.fleet.host(3, 1), [pod.url for pod in backends.pods], reuses_connections=False)
+    with running(backends.fleet, nginx):
+        wanted = ask_at_once(nginx.url, messages, 4)[0].answer.text
     with backends.gateway() as gateway:
         Exchange(gateway.url, Request(messages=messages)).run()  # the document now has a server
         before = overflows(backends.pods)
@@ -109,10 +87,6 @@ class LlamaRouter(LlamaServer):
         return len(re.findall("spawning server instance with name", self.read_log()))
 
 
-class RouterGateway(Gateway):
-    models = len(ROUTER_MODELS)
-
-
 def router_mode(backends: Backends[Pod]) -> str:
     fleet = backends.fleet
     routers = [LlamaRouter(fleet, f"router-{number}", fleet.host(4, number)) for number in (1, 2)]
@@ -121,7 +95,8 @@ def router_mode(backends: Backends[Pod]) -> str:
         for router in routers:
             router.start()
             router.wait_until_ready()
-        with RouterGateway(fleet, "router-gateway", routers) as gateway:
+        with Gateway(fleet, "router-gateway", routers) as gateway:
+            wait_for_ready_rows(fleet, gateway.serve.host, len(routers) * len(ROUTER_MODELS))
             for model in ("one", "two", "two", "one") * 3:
                 exchange = Exchange(gateway.url, Request(options={"model": model})).run()
                 gateway.check_served(exchange)

@@ -6,6 +6,7 @@ import subprocess
 from typing import Any
 
 from harness.fleet import SUITES, TOOLS, Failure
+from harness.launch import wait_for_ready_rows
 from harness.observe import wait_until
 from suites.backends.client import MODEL
 from suites.backends.comparison import Backends
@@ -112,8 +113,7 @@ def own_api(backends: Backends[Ollama]) -> str:
     try:
         with Gateway(backends.fleet, "gateway-own-api", backends.pods) as gateway:
             create_models(pod)
-            ready = ["ready"] * len(backends.pods) * len((MODEL, BRIEF, EMBEDDER))
-            gateway.fleet.wait_for(gateway.admin + "/api/v1/pods", lambda page: [row["state"] for row in page] == ready)
+            wait_for_ready_rows(gateway.fleet, gateway.serve.host, len(backends.pods) * len((MODEL, BRIEF, EMBEDDER)))
 
             wanted, _ = use_command(pod, pod.url)
             printed, tokens = use_command(pod, gateway.url)
@@ -122,8 +122,7 @@ def own_api(backends: Backends[Ollama]) -> str:
                 if "does not pull, create or delete" not in command(pod, gateway.url, *refused).stderr:
                     raise Failure(f"ollama {refused[0]} was not refused")
 
-            create = ["env", f"RHUMB_HOME={gateway.home}", str(gateway.fleet.rhumb), "keys", "create", "team"]
-            token = subprocess.run(create, capture_output=True, check=True, text=True).stdout.strip()
+            token = gateway.run("keys", "create", "team")
             wanted, _ = use_client(pod.url, "none")
             results, more_tokens = use_client(gateway.url, token)
             check_equal(wanted, results)

@@ -19,10 +19,7 @@ SPLIT_REQUESTS = 130  # a share of 10% gets none of these once in a million runs
 def follow_page(gateway: Gateway, command: str) -> None:
     if command not in PAGE.read_text():
         raise Failure(f"{PAGE} no longer has {command}")
-    line = ["env", f"RHUMB_HOME={gateway.home}", str(gateway.fleet.rhumb), *command.split()[1:]]
-    done = subprocess.run(line, capture_output=True, text=True)
-    if done.returncode:
-        raise Failure(f"{command} failed: {done.stderr}")
+    gateway.run(*command.split()[1:])
 
 
 def expect_served(gateway: Gateway, name: str, by: list[str], requests: int = 3) -> Counter[str]:

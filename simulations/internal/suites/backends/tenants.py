@@ -18,8 +18,7 @@ from suites.backends.sglang_pod import SGLang
 
 def create_key(gateway: Gateway, name: str) -> str:
     """Returns the token of a new key that may use only MODEL."""
-    command = ["env", f"RHUMB_HOME={gateway.home}", str(gateway.fleet.rhumb), "keys", "create", name, "--model", MODEL]
-    return subprocess.run(command, capture_output=True, check=True, text=True).stdout.strip()
+    return gateway.run("keys", "create", name, "--model", MODEL)
 
 
 def chat(url: str, token: str, **arguments: Any) -> Any:

@@ -10,9 +10,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from harness.fleet import ADMIN_PORT, HTTP_PORT, POD_PORT, Failure, Fleet, http_url
+from harness.fleet import HTTP_PORT, POD_PORT, Failure, Fleet, http_url
+from harness.launch import Nginx, Serve, launch, running, wait_for_ready_rows
 from harness.observe import sum_metric
-from suites.backends.ingress import TEMPORARY_PATHS
 
 TIMEOUT_SECONDS = 120
 BURST = 200
@@ -39,14 +39,17 @@ class Servers:
         self.fleet = fleet
         self.hosts = [fleet.host(2, number) for number in (1, 2)]
         for number, host in enumerate(self.hosts):
-            self.launch(f"server-{number}", host)
+            self.start_server(f"server-{number}", host)
         for host in self.hosts:
             fleet.wait_for(http_url(host, POD_PORT) + self.health_path, seconds=600)
         self.direct = f"{self.hosts[0]}:{POD_PORT}"
-        self.nginx = self.start_nginx()
-        self.admin = http_url(fleet.host(1, 1), ADMIN_PORT)
+        urls = [http_url(host, POD_PORT) for host in self.hosts]
+        nginx = Nginx("nginx", fleet.host(3, 1), urls, health_path=self.health_path, reuses_connections=False)
+        launch(fleet, nginx)
+        self.nginx = f"{nginx.host}:{HTTP_PORT}"
+        self.serve = Serve("gateway", fleet.host(1, 1), urls)
 
-    def launch(self, name: str, host: str) -> None:
+    def start_server(self, name: str, host: str) -> None:
         raise NotImplementedError
 
     def calls(self) -> list[Call]:
@@ -57,36 +60,14 @@ class Servers:
         """Returns a request whose result differs from that of any other number."""
         raise NotImplementedError
 
-    def start_nginx(self) -> str:
-        address, folder = f"{self.fleet.host(3, 1)}:{HTTP_PORT}", self.fleet.folder
-        (folder / "nginx.conf").write_text(f"""
-            daemon off; master_process off; user root; pid nginx.pid; events {{ worker_connections 1024; }}
-            http {{
-                access_log off; {" ".join(f"{name}_temp_path nginx-{name};" for name in TEMPORARY_PATHS)}
-                upstream pods {{ least_conn; {" ".join(f"server {host}:{POD_PORT};" for host in self.hosts)} }}
-                server {{ listen {address}; location / {{ proxy_pass http://pods; }} }}
-            }}""")
-        self.fleet.start("nginx", "/usr/sbin/nginx", "-e", "stderr", "-p", folder, "-c", folder / "nginx.conf")
-        self.fleet.wait_for(f"http://{address}{self.health_path}")
-        return address
-
     @contextlib.contextmanager
     def gateway(self) -> Iterator[str]:
         """Runs a new rhumb serve that is given only the servers' URLs, and yields its address."""
-        host = self.fleet.host(1, 1)
-        self.fleet.start(
-            "gateway",
-            *(self.fleet.rhumb, "serve", "--listen", f"{host}:{HTTP_PORT}", "--admin", f"{host}:{ADMIN_PORT}"),
-            *(f"--backend={http_url(server, POD_PORT)}" for server in self.hosts),
-        )
-        ready = ["ready"] * len(self.hosts) * len(self.models)
-        try:
-            self.fleet.wait_for(self.admin + "/api/v1/pods", lambda page: [pod["state"] for pod in page] == ready)
-            yield f"{host}:{HTTP_PORT}"
-            if times := sum_metric(self.admin, "rhumb_pool_failing_total"):
+        with running(self.fleet, self.serve):
+            wait_for_ready_rows(self.fleet, self.serve.host, len(self.hosts) * len(self.models))
+            yield f"{self.serve.host}:{HTTP_PORT}"
+            if times := sum_metric(self.serve.admin, "rhumb_pool_failing_total"):
                 raise Failure(f"a model was reported as failing, {times:.0f} times")
-        finally:
-            self.fleet.kill("gateway")
 
 
 class Result(NamedTuple):
@@ -163,11 +144,10 @@ def own_client(servers: Servers) -> str:
 
 def check(servers: Servers) -> str:
     with servers.gateway():
-        command = [str(servers.fleet.rhumb), "check", "backends"]
-        done = subprocess.run(command, capture_output=True, text=True)
-    rows = [line for line in done.stdout.splitlines() if f"  {servers.check_text}  " in line]
-    if done.returncode or len(rows) != len(servers.models):
-        raise Failure(f"rhumb check backends exits with {done.returncode}: {done.stdout}{done.stderr}")
+        report = servers.serve.run(servers.fleet, "check", "backends")
+    rows = [line for line in report.splitlines() if f"  {servers.check_text}  " in line]
+    if len(rows) != len(servers.models):
+        raise Failure(f"rhumb check backends prints: {report}")
     return f"{len(rows)} models: {servers.check_text}"
 
 

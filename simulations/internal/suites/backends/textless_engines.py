@@ -16,7 +16,7 @@ class Infinity(Servers):
     client = (TOOLS / "infinity/bin/python", HERE / "textless_clients.py", "infinity")
     check_text = "yes"
 
-    def launch(self, name: str, host: str) -> None:
+    def start_server(self, name: str, host: str) -> None:
         flags = [f"--host={host}", f"--port={POD_PORT}", "--no-model-warmup"]
         for model in self.models:
             flags += [f"--model-id={TOOLS}/encoders/{model}", f"--served-model-name={model}"]
@@ -48,7 +48,7 @@ class TensorTriton(Servers):
     client = (TRITON / "venv/bin/python", HERE / "textless_clients.py", "triton")
     check_text = "not run"
 
-    def launch(self, name: str, host: str) -> None:
+    def start_server(self, name: str, host: str) -> None:
         model = self.fleet.folder / name / "doubler"
         (model / "1").mkdir(parents=True)
         shutil.copy(HARNESS / "models/doubler.pbtxt", model / "config.pbtxt")

@@ -5,10 +5,9 @@ import shutil
 from pathlib import Path
 
 from benchmarks.parity.vllm_standin import MODEL
-from benchmarks.routing.lanes import start_nginx
 from benchmarks.routing.model import FILES
 from harness.fleet import POD_PORT, Failure, Fleet, http_url
-from harness.routers import Site, count_missing_tokens, start_cache_aware
+from harness.launch import CacheAwareRouter, Nginx, count_missing_tokens, launch
 from suites.caches import engine, sites
 from suites.caches.clients import MEASURED_SECONDS, WARM_UP_SECONDS, Clients, Crowd, Load, check_punctual, run_together
 from suites.caches.results import Window, print_table
@@ -59,21 +58,14 @@ def start_pods(fleet: Fleet, speed: float) -> None:
         pod.wait_until_ready()
 
 
-def rival_site(fleet: Fleet, row: str) -> Site:
-    pods = [http_url(host, POD_PORT) for host in sites.pod_hosts(fleet, REGION).values()]
-    return Site(fleet, row, [sites.host(fleet, REGION, 1)], pods)
-
-
 def start_router(fleet: Fleet, row: str) -> list[str]:
     if row not in RIVALS:
         return sites.start_rhumb(fleet, row, {REGION: 2})[REGION]
-    site = rival_site(fleet, row)
-    if row == NGINX:
-        start_nginx(site, "hash $http_x_conversation")
-        fleet.wait_for(site.urls[0] + "/health")
-    else:
-        start_cache_aware(site, "vllm_router")
-    return site.urls
+    host = sites.host(fleet, REGION, 1)
+    pods = [http_url(pod, POD_PORT) for pod in sites.pod_hosts(fleet, REGION).values()]
+    rival = Nginx(row, host, pods, "hash $http_x_conversation") if row == NGINX else CacheAwareRouter(row, host, pods)
+    launch(fleet, rival)
+    return [rival.url]
 
 
 def start(fleet: Fleet, row: str, load: Load) -> Clients:
@@ -82,7 +74,7 @@ def start(fleet: Fleet, row: str, load: Load) -> Clients:
 
 
 def check_tokenized(clients: Clients) -> None:
-    missing = count_missing_tokens(rival_site(clients.fleet, VLLM_ROUTER))
+    missing = count_missing_tokens(sites.host(clients.fleet, REGION, 1))
     summary = f"vllm-router routed {missing} of {len(clients.records)} requests without their tokens"
     if missing > MAX_UNTOKENIZED * len(clients.records):
         raise Failure(f"the comparison is unfair: {summary}; repeat it on an idle machine")

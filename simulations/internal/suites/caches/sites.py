@@ -4,7 +4,8 @@ import os
 import sys
 
 from benchmarks.parity.vllm_standin import MODEL
-from harness.fleet import HARNESS, POD_PORT, Fleet, http_url
+from harness.fleet import HARNESS, POD_PORT, Fleet
+from harness.launch import Directors, Region, launch
 from suites.caches import engine
 from suites.vllm.launcher import PLUGIN
 
@@ -39,18 +40,16 @@ def start_rhumb(
 ) -> dict[str, list[str]]:
     """Starts a director and so many gateways in each region, and returns their URLs."""
     model = {"name": MODEL} | ({"cache_overflow": "wait"} if row == WAIT else {})
-    fleet.start_directors(1)
-    urls = {}
+    regions = []
     for region, count in gateways.items():
         hosts = [host(fleet, region, n) for n in range(1, count + 1)]
         pods = [
             {"name": name, "openai": f"{address}:{POD_PORT}", "models": [MODEL]}
             for name, address in pod_hosts(fleet, region, pod_counts[region]).items()
         ]
-        fleet.start_region(region, LOCATIONS[region], hosts, pods, models=[model])
-        urls[region] = list(map(http_url, hosts))
-    fleet.wait_for_routes(MODEL, len(gateways))
-    return urls
+        regions.append(Region(region, hosts, pods, location=LOCATIONS[region], settings={"models": [model]}))
+    launch(fleet, Directors(), *regions)
+    return {region.name: list(map(region.url, region.hosts)) for region in regions}
 
 
 def start_modelled(fleet: Fleet, row: str, gateways: dict[str, int], speed: float) -> dict[str, list[str]]:

@@ -1,16 +1,12 @@
 """Two regions with verified TLS, two directors and rhumb connect, and the ways to lose the nearer region."""
 
-import contextlib
-import json
 import os
-import ssl
 import subprocess
-import time
-import urllib.request
 from dataclasses import dataclass, field
 from typing import Any
 
-from harness.fleet import ADMIN_PORT, GRPC_PORT, HTTP_PORT, POD_PORT, STARTUP_SECONDS, ZONE, Failure, Fleet, http_url
+from harness.fleet import ADMIN_PORT, HTTP_PORT, POD_PORT, ZONE, Failure, Fleet
+from harness.launch import TLS, Directors, Region, launch, make_certificate, nearest_first, wait_for_pods
 from suites.connect.blackhole import drop_packets
 from suites.connect.tap import Tap
 
@@ -20,15 +16,9 @@ REGIONS = {HOME: "aws/eu-west-1", "us-east": "aws/us-east-1"}
 STREAMS = 20
 PODS = 2  # per region
 SLOTS = STREAMS // PODS
-OPENAI_PORT = 9000
 # llama-server's defaults. A resume sends its prompt several times, and another request can take its slot in between.
 PROMPT_CACHE = ("--cache-prompt", "--cache-ram", "8192")
-TLS = {"cert_file": "tls.crt", "key_file": "tls.key"}
-# All pods share this machine, so a region that seems slow or full has only met another process.
-BY_DISTANCE = {
-    "names": [{"name": MODEL, "model": MODEL, "policy": "nearest"}],
-    "policies": [{"name": "nearest", "kind": "geoproximity", "to": [{"region": region} for region in REGIONS]}],
-}
+DIRECTORS = Directors(2, nearest_first(MODEL, list(REGIONS)), {"port": HTTP_PORT, "tls": TLS})
 
 
 @dataclass
@@ -72,15 +62,6 @@ class Site:
             raise Failure("the streams ended before the deadline, so none was moved")
 
 
-def make_certificate(fleet: Fleet) -> None:
-    addresses = [fleet.host(0, 1), *(fleet.host(subnet, 1) for subnet in (1, 2))]
-    names = ",".join([f"DNS:*.route.{ZONE}", *(f"IP:{address}" for address in addresses)])
-    command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test -keyout tls.key"
-    command += f" -out tls.crt -addext subjectAltName={names}"
-    subprocess.run(command.split(), cwd=fleet.folder, check=True, capture_output=True)
-    os.environ["SSL_CERT_FILE"] = str(fleet.folder / "tls.crt")
-
-
 def start_pod(site: Site, region: str, subnet: int, number: int, real: bool, token_gap: str) -> dict[str, Any]:
     fleet, name, host = site.fleet, f"{region}-pod-{number}", site.fleet.host(subnet, 10 + number)
     if real:
@@ -92,44 +73,31 @@ def start_pod(site: Site, region: str, subnet: int, number: int, real: bool, tok
         fleet.cleanups.callback(tap.shutdown)
         site.taps.setdefault(region, []).append(tap)
         return pod | {"openai": f"{tap_host}:{POD_PORT}"}
-    ports = {"http": f"{host}:{POD_PORT}", "grpc": f"{host}:{GRPC_PORT}", "openai": f"{host}:{OPENAI_PORT}"}
-    fleet.start(
-        name,
-        *(fleet.rhumb, "pod", "--model", MODEL, "--slots", str(SLOTS), "--inter-token", token_gap, "--prefill", "0s"),
-        *("--listen", ports["http"], "--grpc", ports["grpc"], "--openai", ports["openai"], "--metrics-listen", ""),
-    )
-    return {"name": name, "models": [MODEL], **ports}
+    return fleet.start_simulated(name, host, MODEL, f"--slots={SLOTS}", f"--inter-token={token_gap}", "--prefill=0s")
 
 
-def wait_for_route(url: str) -> None:
-    """Waits until the route has all regions, ready and in their order."""
-    want = [(region, "ready") for region in REGIONS]
-    deadline = time.monotonic() + STARTUP_SECONDS
-    while time.monotonic() < deadline:
-        with contextlib.suppress(OSError), urllib.request.urlopen(url, context=ssl.create_default_context()) as route:
-            if [(e["region"], e["state"]) for e in json.load(route)["endpoints"]] == want:
-                return
-        time.sleep(0.2)
-    raise Failure(f"{url} did not list {want}")
+def is_in_order(route: Any) -> bool:
+    """Reports whether a route has all regions, ready and in their order."""
+    return [(found["region"], found["state"]) for found in route["endpoints"]] == [(name, "ready") for name in REGIONS]
 
 
 def start_site(fleet: Fleet, real: bool, token_gap: str = "200ms", home_pods: int = PODS) -> Site:
     site = Site(fleet, f"{fleet.host(9, 1)}:{HTTP_PORT}")
     os.environ["GODEBUG"] = "multipathtcp=0"  # for drop_packets
-    make_certificate(fleet)
-    fleet.start_directors(2, BY_DISTANCE, port=HTTP_PORT, tls=TLS)
+    settings = {"tls": TLS, "models": [{"name": MODEL} | ({} if real else {"profile": "vllm", "slots": SLOTS})]}
+    regions = []
     for subnet, (region, location) in enumerate(REGIONS.items(), 1):
-        host = fleet.host(subnet, 1)
-        url = f"https://{host}:{HTTP_PORT}"
-        fleet.keygen("region", region, f"--endpoint={url}={host}")
         count = home_pods if region == HOME else PODS
         pods = [start_pod(site, region, subnet, number, real, token_gap) for number in range(count)]
-        model = {"name": MODEL} | ({} if real else {"profile": "vllm", "slots": SLOTS})
-        endpoints = [{"url": url, "addresses": [host]}]
-        fleet.start_region(region, location, [host], pods, endpoints=endpoints, tls=TLS, models=[model])
-        fleet.wait_for(http_url(host, ADMIN_PORT) + "/api/v1/pods", lambda page: all(p.get("config") for p in page))
-    redirector = f"https://{fleet.directors[0]}:{HTTP_PORT}"
-    wait_for_route(f"{redirector}/v1/route?model={MODEL}")
+        regions.append(Region(region, [fleet.host(subnet, 1)], pods, location=location, settings=settings))
+    gateways = [region.hosts[0] for region in regions]
+    addresses = (f"IP:{host}" for host in (*DIRECTORS.hosts(fleet).values(), *gateways))
+    os.environ["SSL_CERT_FILE"] = str(make_certificate(fleet, f"DNS:*.route.{ZONE}", *addresses))
+    launch(fleet, DIRECTORS, *regions)
+    for host in gateways:
+        wait_for_pods(fleet, host, lambda rows: all(row.get("config") for row in rows))
+    redirector = DIRECTORS.redirectors(fleet)[0]
+    fleet.wait_for(f"{redirector}/v1/route?model={MODEL}", is_in_order)
     fleet.start("connect", fleet.rhumb, "connect", redirector, "--listen", site.address)
     fleet.wait_for(f"http://{site.address}/v2/health/ready")
     return site

@@ -22,6 +22,7 @@ from harness.fleet import (
     http_url,
     open_fleet,
 )
+from harness.launch import Directors, Region, Serve, launch
 from suites.differential.compare import abbreviate, describe_difference, is_valid_baseline, normalize
 from suites.differential.deltas import join_deltas
 from suites.differential.explained import EXPLANATIONS, Explanation
@@ -57,20 +58,14 @@ def start_paths(
     fleet: Fleet, engine: str, chats: list[dict[str, Any]], reranker: dict[str, Any], tritons: list[dict[str, Any]]
 ) -> list[dict[str, Any]]:
     """Puts Rhumb in front of running pods and returns the targets (see clients/common.py), the direct one first."""
-    fleet.start_directors(1, location="endpoint")
-    agents = [fleet.host(1, n) for n in (1, 2)]
-    pods = [*chats, reranker, *tritons]
-    models = {model for pod in pods for model in pod["models"]}
-    fleet.start_region("eu-west", "aws/eu-west-1", agents, pods)
-    for model in models:
-        fleet.wait_for_routes(model, regions=1)
-
-    standalone = fleet.host(5, 1)
+    agents, standalone = [fleet.host(1, n) for n in (1, 2)], fleet.host(5, 1)
     triton_http = [pod["http"] for pod in tritons[:1]]
-    backends = [f"--backend=http://{pod}" for pod in (chats[0]["openai"], reranker["openai"], *triton_http)]
-    fleet.start("serve", fleet.rhumb, "serve", f"--listen={standalone}:{HTTP_PORT}", *backends)
-    for model in models:
-        fleet.wait_for(f"{http_url(standalone)}/v1/models/{model}")
+    launch(
+        fleet,
+        Directors(redirect={"location": "endpoint"}),
+        Region("eu-west", agents, [*chats, reranker, *tritons]),
+        Serve("serve", standalone, [f"http://{pod}" for pod in (chats[0]["openai"], reranker["openai"], *triton_http)]),
+    )
 
     direct = {
         "path": "direct",

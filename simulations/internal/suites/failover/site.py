@@ -15,7 +15,7 @@ import dns.message
 import dns.query
 
 from harness.distant import RESOLVER, DistantMachines
-from harness.fleet import GRPC_PORT, POD_PORT, TOOLS, open_fleet
+from harness.fleet import TOOLS, open_fleet
 from harness.machines import CLONE_NEWNET, ZONE, inside, shell, start_resolver
 from harness.observe import find_child, wait_until
 from suites.failover.messages_pod import MessagesPod
@@ -24,7 +24,7 @@ HOME, CLIENTS = "eu-west", "clients"
 ONE_WAY_DELAYS = {HOME: "5ms", "us-east": "40ms", "tokyo": "110ms"}  # from the clients to each region
 RESOLVERS = {"Unbound": RESOLVER, "CoreDNS": "127.0.0.54"}
 CHAT_MODEL, MESSAGES_MODEL = "llama", "scribe"
-OPENAI_PORT, MESSAGES_PORT = 9000, 9001
+MESSAGES_PORT = 9001
 CLONE_NEWNS = 0x20000
 
 
@@ -36,18 +36,12 @@ class Site(DistantMachines):
 
     def start(self, machine: str) -> None:
         """Starts the pods and the service of a machine that has joined."""
-        ports = {"http": POD_PORT, "grpc": GRPC_PORT, "openai": OPENAI_PORT}
-        pod = {protocol: f"127.0.0.1:{port}" for protocol, port in ports.items()}
+        flags = (f"--inter-token={self.token_seconds}s", "--slots=512", "--batch-penalty=0")
         with inside(machine):
             MessagesPod(("127.0.0.1", MESSAGES_PORT), MESSAGES_MODEL, self.token_seconds)
-            self.fleet.start(
-                f"{machine}-pod",
-                *(self.fleet.rhumb, "pod", f"--model={CHAT_MODEL}", f"--inter-token={self.token_seconds}s"),
-                *(f"--listen={pod['http']}", f"--grpc={pod['grpc']}", f"--openai={pod['openai']}"),
-                *("--slots=512", "--batch-penalty=0", "--metrics-listen="),
-            )
+            pod = self.fleet.start_simulated(f"{machine}-pod", "127.0.0.1", CHAT_MODEL, *flags)
         pods = [
-            {"name": "pod", "models": [CHAT_MODEL], **pod},
+            pod | {"name": "pod"},
             {"name": "messages", "models": [MESSAGES_MODEL], "openai": f"127.0.0.1:{MESSAGES_PORT}"},
         ]
         models = [{"name": model, "slots": 512} for model in (CHAT_MODEL, MESSAGES_MODEL)]

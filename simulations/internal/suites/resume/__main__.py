@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from harness import launch
 from harness.fleet import ADMIN_PORT, POD_PORT, ROOT, TOOLS, Failure, Fleet, get_json, http_url, open_fleet
 from harness.observe import sum_metric, wait_until
 from suites.resume.assembled import APIS, MODEL, Answer, Client, ask, require
@@ -75,7 +76,7 @@ class Region:
             {"name": f"pod-{number}", "openai": f"{self.fleet.host(2, number)}:{POD_PORT}", "models": [MODEL]}
             for number in range(1, DEATHS + 2)
         ]
-        self.fleet.start_region("resume", "aws/eu-west-1", [self.host], pods)
+        launch.launch(self.fleet, launch.Region("resume", [self.host], pods))
 
     def stop(self) -> None:
         if AGENT in self.fleet.processes:

@@ -6,10 +6,11 @@ from collections.abc import Collection, Sequence
 from typing import Any
 
 from harness.fleet import ADMIN_PORT, HTTP_PORT, Failure, Fleet, get_json
+from harness.launch import Directors, Region, launch
 from suites.survival.engines import Engine
 
 REGIONS = ("east", "north", "west")
-LOCATION = "aws/eu-west-1"  # of them all, since loopback has no distance
+DIRECTOR = Directors()
 EXIT_CODES = {"survives": 0, "fails": 1, "unproven": 3}
 
 
@@ -28,8 +29,7 @@ class Site:
         self.engine = engine
         self.pods: dict[str, list[dict[str, Any]]] = {}
         fleet.keygen("operator", "alice")
-        fleet.start_directors(1)
-        self.admin = f"{fleet.directors[0]}:{ADMIN_PORT}"
+        self.admin = f"{DIRECTOR.hosts(fleet)['ns1']}:{ADMIN_PORT}"
         (fleet.folder / "rhumb").symlink_to(fleet.rhumb)
         path = f"{fleet.folder}:{os.environ['PATH']}"
         self.environment = os.environ | {"PATH": path, "RHUMB_ADMIN": self.admin, "RHUMB_OPERATOR": "alice"}
@@ -54,14 +54,17 @@ class Site:
     def restart(self) -> None:
         """Kills and starts the director and the agents."""
         self.fleet.kill(*(name for name in self.fleet.processes if "-pod-" not in name))
-        self.fleet.start("ns1", self.fleet.rhumb, "director", "--config", "ns1.yaml")
-        for region, pods in self.pods.items():
-            settings: dict[str, Any] = {"state_file": f"{region}.state"}
-            if self.engine.has_adapters:  # a configured list of models would hide them
-                unlisted: list[dict[str, Any]] = [pod | {"models": []} for pod in pods]
-                settings |= {"models": [], "discovery": [{"type": "static", "pods": unlisted}]}
-            self.fleet.start_region(region, LOCATION, [self.host(region, 1)], pods, **settings)
-        self.fleet.wait_for_routes(self.engine.model, len(REGIONS))
+        regions = (
+            Region(
+                name,
+                [self.host(name, 1)],
+                pods,
+                settings={"state_file": f"{name}.state"},
+                discovers_models=self.engine.has_adapters,  # a configured list of models would hide them
+            )
+            for name, pods in self.pods.items()
+        )
+        launch(self.fleet, DIRECTOR, *regions)
         self.fleet.wait_for(f"http://{self.admin}/api/v1/overview", self.has_all_pods)
 
     def has_all_pods(self, overview: Any) -> bool:

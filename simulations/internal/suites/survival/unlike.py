@@ -9,7 +9,7 @@ from harness.fleet import POD_PORT, Fleet
 from suites.survival.clients import percentile
 from suites.survival.engines import CHAT_FLAGS, Engine, chat
 from suites.survival.scenario import Scenario, advised_commands, require
-from suites.survival.site import EXIT_CODES, REGIONS
+from suites.survival.site import DIRECTOR, EXIT_CODES, REGIONS
 
 PODS = (4, 1, 2)
 SLOTS = {"east": 8, "north": 20, "west": 7}
@@ -32,7 +32,7 @@ class UnlikeScenario(Scenario):
         slots = max(SLOTS.values())
         engine = Engine("chat", "/v1/chat/completions", chat_or_adapter, self.start_pod, slots, PODS, True, CHAT_FLAGS)
         super().__init__(fleet, engine, share)
-        fleet.wait_for_routes(ADAPTER, len(self.copies))
+        DIRECTOR.wait_for_routes(fleet, ADAPTER, len(self.copies))
         self.flags = ("--accept", ADAPTER)
 
     def start_pod(self, fleet: Fleet, name: str, host: str) -> dict[str, Any]:
@@ -75,7 +75,7 @@ class UnlikeScenario(Scenario):
         self.copies.add(SECOND_COPY)
         self.flags = ()
         self.site.resize(PODS)
-        self.site.fleet.wait_for_routes(ADAPTER, len(self.copies))
+        DIRECTOR.wait_for_routes(self.site.fleet, ADAPTER, len(self.copies))
         detail = self.require_proof()
         require("single_copies" not in self.answer, f"there is a single copy: {self.answer.get('single_copies')}")
         return detail

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.fleet import ADMIN_PORT, HARNESS, ROOT, TOOLS, Failure, Fleet, get_json, http_url, open_fleet
+from harness.launch import Directors, Region, launch
 from harness.observe import wait_until
 from suites.usage import prices
 from suites.vllm import launcher
@@ -150,9 +151,8 @@ class Comparison:
         self.since = time.strftime("%Y-%m-%d", time.gmtime())
         self.prompts_read = 0  # by the engine, which reads a prompt once for each choice
         prices.join_team(fleet, self.tokens)
-        fleet.start_directors(1, scheme="http")
-        fleet.start_region("eu-west", "aws/eu-west-1", [self.host], [engine.pod], probe={"canary": "off"})
-        fleet.wait_for_routes(MODEL, 1)
+        region = Region("eu-west", [self.host], [engine.pod], settings={"probe": {"canary": "off"}})
+        launch(fleet, Directors(redirect={"scheme": "http"}), region)
         prices.set_up(fleet, MODEL)
 
     def prompt_tokens(self, kind: Kind, prompt: str) -> int:

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.fleet import ADMIN_PORT, ROOT, Failure, Fleet, get_json, http_url, open_fleet
+from harness.launch import Directors, Region, launch
 from suites.usage import prices
 
 MODEL = "smol"
@@ -111,7 +112,7 @@ class Client:
 
 def start(fleet: Fleet) -> dict[str, str]:
     """Starts the fleet and returns the URL of each pod by name."""
-    fleet.start_directors(1, scheme="http")
+    regions = []
     urls: dict[str, str] = {}
     for subnet, (region, location) in enumerate(REGIONS.items(), 1):
         pods = [
@@ -120,9 +121,9 @@ def start(fleet: Fleet) -> dict[str, str]:
         ]
         # Small files, so that the run includes rotation.
         usage = {"file": f"{region}.jsonl", "max_size": "64KiB"}
-        fleet.start_region(region, location, [fleet.host(subnet, 1)], pods, usage=usage)
+        regions.append(Region(region, [fleet.host(subnet, 1)], pods, location=location, settings={"usage": usage}))
         urls |= {pod["name"]: f"http://{pod['openai']}" for pod in pods}
-    fleet.wait_for_routes(MODEL, len(REGIONS))
+    launch(fleet, Directors(redirect={"scheme": "http"}), *regions)
     return urls
 
 

@@ -1,16 +1,15 @@
 """Compares Rhumb's cache hit rate with vllm-router's, for questions on shared documents."""
 
 import json
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
 from typing import Any
 
 import openai
 
-from harness.fleet import ADMIN_PORT, HTTP_PORT, Failure, Fleet, http_url
+from harness.fleet import Failure, Fleet
+from harness.launch import CacheAwareRouter, Serve, count_missing_tokens, launch, running
 from harness.observe import wait_until
-from harness.routers import Site, count_missing_tokens, start_cache_aware
 from suites.vllm.load import connect
 from suites.vllm.pod import Pod
 from suites.vllm.region import MODEL
@@ -85,29 +84,18 @@ def measure(url: str, pods: list[Pod]) -> float:
     return counters.hit_rate()
 
 
-def measure_rival(site: Site, pods: list[Pod]) -> float:
-    start_cache_aware(site, "vllm_router")
-    hit_rate = measure(site.urls[0], pods)
-    if missing := count_missing_tokens(site):
-        raise Failure(f"the comparison is unfair: vllm-router routed {missing} requests without their tokens")
-    site.fleet.kill(site.name)
+def measure_rival(fleet: Fleet, pods: list[Pod]) -> float:
+    router = CacheAwareRouter("vllm-router", fleet.host(1, 1), [pod.url for pod in pods])
+    with running(fleet, router):
+        hit_rate = measure(router.url, pods)
+        if missing := count_missing_tokens(router.host):
+            raise Failure(f"the comparison is unfair: vllm-router routed {missing} requests without their tokens")
     return hit_rate
 
 
-def start_serve(site: Site) -> None:
-    (host,) = site.hosts
-    addresses = ("--listen", f"{host}:{HTTP_PORT}", "--admin", f"{host}:{ADMIN_PORT}")
-    site.fleet.start(site.name, site.fleet.rhumb, "serve", "--backend", ",".join(site.pods), *addresses)
-    site.fleet.wait_for(
-        http_url(host, ADMIN_PORT) + "/api/v1/pods",
-        lambda page: [pod["state"] for pod in page] == ["ready"] * len(site.pods),
-    )
-
-
-def check_status(fleet: Fleet, hit_rate: float) -> None:
+def check_status(fleet: Fleet, gateway: Serve, hit_rate: float) -> None:
     def shows_hit_rate() -> bool:
-        output = subprocess.run([fleet.rhumb, "status", "-o", "json"], capture_output=True, check=True).stdout
-        shown = json.loads(output)[0]["models"][0].get("cache_hit_rate")
+        shown = json.loads(gateway.run(fleet, "status", "-o", "json"))[0]["models"][0].get("cache_hit_rate")
         return shown is not None and abs(shown - hit_rate) <= MAX_STATUS_ERROR
 
     wait_until(shows_hit_rate, f"rhumb status showed the pods' hit rate of {hit_rate:.1%}", seconds=15)
@@ -119,15 +107,14 @@ def documents(fleet: Fleet) -> str:
         pod.start(FLAGS, ENVIRONMENT)
     for pod in pods:
         pod.wait_until_ready()
-    urls = [pod.url for pod in pods]
-    rival_rate = measure_rival(Site(fleet, "vllm-router", [fleet.host(1, 1)], urls), pods)
+    rival_rate = measure_rival(fleet, pods)
 
-    site = Site(fleet, "rhumb", [fleet.host(1, 2)], urls)
-    start_serve(site)
+    gateway = Serve("rhumb", fleet.host(1, 2), [pod.url for pod in pods])
+    launch(fleet, gateway)
     since_start = Counters(pods)
-    own_rate = measure(site.urls[0], pods)
+    own_rate = measure(gateway.url, pods)
     summary = f"{own_rate:.1%} cache hits through Rhumb, {rival_rate:.1%} through vllm-router"
     if own_rate < rival_rate - MAX_SHORTFALL:
         raise Failure(f"{summary}: more than {100 * MAX_SHORTFALL:.0f} points behind")
-    check_status(fleet, since_start.hit_rate())
+    check_status(fleet, gateway, since_start.hit_rate())
     return summary

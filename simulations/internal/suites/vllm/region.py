@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import Any
 
+from harness import launch
 from harness.fleet import ADMIN_PORT, Failure, Fleet, get_json, http_url
 from harness.observe import sum_metric
 from suites.vllm.load import KINDS, Answer, Load, Request, connect, send
@@ -48,8 +49,7 @@ class Region:
         self.other.wait_until_ready()
         # The agent has default settings. It finds the models and their slots by itself.
         pods = [self.victim.config, self.other.config]
-        discovery = [{"type": "static", "pods": [{"name": pod["name"], "openai": pod["openai"]} for pod in pods]}]
-        self.fleet.start_region("paced", "aws/eu-west-1", [self.host], pods, models=[], discovery=discovery)
+        launch.launch(self.fleet, launch.Region("paced", [self.host], pods, discovers_models=True))
         self.loads = []
 
     def stop_agent(self) -> None:

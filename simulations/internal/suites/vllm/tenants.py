@@ -1,7 +1,6 @@
 """Checks that tenants' caches are separate on vLLM with its own defaults, and measures what that costs."""
 
 import json
-import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -9,7 +8,8 @@ from random import Random
 from statistics import mean
 from typing import Any
 
-from harness.fleet import ADMIN_PORT, HTTP_PORT, Failure, Fleet, http_url
+from harness.fleet import Failure, Fleet
+from harness.launch import Serve, launch
 from harness.observe import wait_until
 from suites.vllm.documents import WORDS, Counters
 from suites.vllm.load import connect
@@ -50,27 +50,21 @@ class Gateway:
     def __init__(self, fleet: Fleet, name: str, host: str, pods: list[Pod]) -> None:
         self.fleet = fleet
         self.name = name
-        self.pods = len(pods)
-        self.url = http_url(host)
-        self.pods_url = http_url(host, ADMIN_PORT) + "/api/v1/pods"
-        self.home = str(fleet.folder / name)
+        self.serve = Serve(name, host, [pod.url for pod in pods])
+        self.url = self.serve.url
         self.tokens: list[str] = []
         for pod in pods:
             pod.post("/reset_prefix_cache")
-        self.command = ["serve", "--backend", ",".join(pod.url for pod in pods)]
-        self.command += ["--listen", f"{host}:{HTTP_PORT}", "--admin", f"{host}:{ADMIN_PORT}"]
 
     def run(self, *args: str) -> str:
-        command = ["env", f"RHUMB_HOME={self.home}", str(self.fleet.rhumb), *args]
-        return subprocess.run(command, capture_output=True, text=True, check=True).stdout
+        return self.serve.run(self.fleet, *args)
 
     def start(self, teams: list[str]) -> None:
         """Creates a key in each of the teams, and starts the gateway."""
         for team in set(teams):
             self.run("teams", "set", team)
-        self.tokens = [self.run("keys", "create", f"key{n}", "--team", team).strip() for n, team in enumerate(teams)]
-        self.fleet.start(self.name, "env", f"RHUMB_HOME={self.home}", self.fleet.rhumb, *self.command)
-        self.fleet.wait_for(self.pods_url, lambda page: [pod["state"] for pod in page] == ["ready"] * self.pods)
+        self.tokens = [self.run("keys", "create", f"key{n}", "--team", team) for n, team in enumerate(teams)]
+        launch(self.fleet, self.serve)
 
     def chat(self, key: int, messages: list[Message]) -> tuple[float, Message]:
         """Returns the time to the first token, and the reply."""
