@@ -31,7 +31,7 @@ var (
 func helmTemplate(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	if *helmPath == "" {
-		t.Skip("needs helm; run make test-chart")
+		t.Skip("needs helm; run make suite NAME=chart")
 	}
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), *helmPath, append([]string{"template", "rhumb", "chart", "--namespace", "inference"}, args...)...)
@@ -99,7 +99,7 @@ type fleet struct{ rhumb, dir string }
 func newFleet(t *testing.T) fleet {
 	t.Helper()
 	if *helmPath == "" {
-		t.Skip("needs helm; run make test-chart")
+		t.Skip("needs helm; run make suite NAME=chart")
 	}
 	f := fleet{rhumbtest.Binary(t), t.TempDir()}
 	_, guide, _ := strings.Cut(read(t, "init.md"), "## Three regions")
@@ -352,7 +352,7 @@ func TestChartRejects(t *testing.T) {
 // providers' schemas would need to download them.
 func TestTerraform(t *testing.T) {
 	if *tofuPath == "" {
-		t.Skip("needs tofu; run make test-chart")
+		t.Skip("needs tofu; run make suite NAME=chart")
 	}
 	if out, err := exec.CommandContext(t.Context(), *tofuPath, "fmt", "-check", "-diff", "-recursive", newFleet(t).dir).CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)

@@ -63,7 +63,7 @@ func TestIngressBalancesAndPassesGRPC(t *testing.T) {
 // TestCompose has Compose validate the file, and rhumb parse its command. It starts no container.
 func TestCompose(t *testing.T) {
 	if *composePath == "" {
-		t.Skip("needs docker-compose; run make test-chart")
+		t.Skip("needs docker-compose; run make suite NAME=chart")
 	}
 	cmd := exec.CommandContext(t.Context(), *composePath, "--file", "compose.yaml", "config", "--format", "json")
 	cmd.Env, cmd.Stderr = append(os.Environ(), "RHUMB_IMAGE=rhumb:test", "MODEL=/model.gguf"), t.Output()

@@ -258,7 +258,7 @@ func TestNewAgentPullsTheKeysOfAFormerOperator(t *testing.T) {
 // TestChangeInLargeFleet measures one revocation: first pushed, then pulled by a region that missed it.
 func TestChangeInLargeFleet(t *testing.T) {
 	if !*largeFleet {
-		t.Skip("run make test-changes")
+		t.Skip("run make suite NAME=changes")
 	}
 	const keys, directors, members, regionCount = 100_000, 4, 200, 20
 	withCluster(t, func(w *cluster) {

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Installation functions shared by setup and lint.
+# Installation functions shared by setup, lint and the suites.
 
 here=$(cd "${BASH_SOURCE[0]%/*}" && pwd)
 root=$(cd "$here/../.." && pwd)

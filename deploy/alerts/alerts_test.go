@@ -28,7 +28,7 @@ func readAll(t *testing.T, pattern string) (texts []string) {
 }
 
 // Every alert must link to its own runbook entry and fire in a promtool test, and the runbook must
-// have no entry for an alert that was removed. make test-alerts runs the promtool tests themselves.
+// have no entry for an alert that was removed. make suite NAME=alerts runs the promtool tests themselves.
 func TestAlertsHaveRunbookEntriesAndTests(t *testing.T) {
 	entries := map[string]bool{}
 	for _, m := range regexp.MustCompile(`(?m)^### (\w+)$`).FindAllStringSubmatch(readAll(t, "../../docs/runbook.md")[0], -1) {

@@ -337,7 +337,7 @@ var maxMindDir = flag.String("maxmind", "", "`folder` with MaxMind's own test da
 
 func TestMaxMindsTestDatabases(t *testing.T) {
 	if *maxMindDir == "" {
-		t.Skip("run make test-geoip")
+		t.Skip("run make suite NAME=geoip")
 	}
 	for name, ok := range map[string]bool{
 		"GeoIP2-City-Test.mmdb": true, "GeoLite2-City-Test.mmdb": true, "GeoLite2-Country-Test.mmdb": true,

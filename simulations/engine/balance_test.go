@@ -35,7 +35,7 @@ load: [{%s}]`, model, load)
 }
 
 // TestDefaultKeepsUpWithRoundRobin checks that the default's p50 and p99 time to first token are at
-// most 5% above round-robin's. make balance-sweep runs the whole grid.
+// most 5% above round-robin's. make suite NAME=balance-sweep runs the whole grid.
 func TestDefaultKeepsUpWithRoundRobin(t *testing.T) {
 	t.Parallel()
 	sizes, fills, seeds := []int{8, 128}, []float64{0.3, 0.8}, 1

@@ -1,4 +1,4 @@
-# Tests of the alert summaries that use template functions; run them with make test-alerts.
+# Tests of the alert summaries that use template functions; run them with make suite NAME=alerts.
 rule_files: [../*.yaml]
 tests:
   - interval: 1m

@@ -1,4 +1,4 @@
-# Tests of the alerts on scrapes, reloads and certificates; run them with make test-alerts.
+# Tests of the alerts on scrapes, reloads and certificates; run them with make suite NAME=alerts.
 # Each check lists every firing alert, so it also fails if an unrelated alert fires.
 rule_files: [../*.yaml]
 evaluation_interval: 30s

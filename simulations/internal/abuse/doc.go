@@ -3,6 +3,6 @@
 // client and a long stream must be unaffected.
 //
 // By default the tests run at small scale against an in-process gateway. With -heavy
-// ("make abuse") they run at full scale against an agent process and print its peak
+// ("make suite NAME=abuse") they run at full scale against an agent process and print its peak
 // memory and CPU time.
 package abuse

@@ -32,7 +32,7 @@ const (
 // TestDrill checks that dead addresses leave the answers within 3 s, and that errors end within a further TTL.
 func TestDrill(t *testing.T) {
 	if *rhumb == "" {
-		t.Skip("run make drill-addresses")
+		t.Skip("run make suite NAME=drill-addresses")
 	}
 	for _, c := range []struct {
 		name   string

@@ -1,5 +1,5 @@
 // Package faults applies seeded faults, singly and in pairs, to fleets of live processes on an emulated WAN, and checks
-// what clients and bills show. Run it with make test-faults; a plain go test runs only the unit tests.
+// what clients and bills show. Run it with make suite NAME=faults; a plain go test runs only the unit tests.
 //
 // Suggested reading order:
 //

@@ -33,7 +33,7 @@ const (
 
 func TestFaults(t *testing.T) {
 	if *binary == "" {
-		t.Skip("run make test-faults")
+		t.Skip("run make suite NAME=faults")
 	}
 	wanted, err := regexp.Compile(*filter)
 	if err != nil {

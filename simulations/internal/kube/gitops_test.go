@@ -71,7 +71,7 @@ func TestGitOps(t *testing.T) {
 // startGitFleet starts clusters that have what the guide asks for, but no release.
 func startGitFleet(t *testing.T, names []string) *gitFleet {
 	if *tools == "" {
-		t.Skip("run make test-kube")
+		t.Skip("run make suite NAME=kube")
 	}
 	root, err := filepath.Abs("../../..")
 	check(t, err)

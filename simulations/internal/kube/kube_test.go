@@ -38,7 +38,7 @@ Stand-ins: the scheduler, the kubelet and the container runtime, cluster DNS, cl
 // TestKubernetes installs a fleet and then operates it. Any step after the installation can run without the others.
 func TestKubernetes(t *testing.T) {
 	if *tools == "" {
-		t.Skip("run make test-kube")
+		t.Skip("run make suite NAME=kube")
 	}
 	t.Log(parts)
 	deploy, err := filepath.Abs("../../../deploy")

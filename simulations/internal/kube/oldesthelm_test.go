@@ -11,7 +11,7 @@ import (
 // It needs a sandbox of its own.
 func TestOldestHelm(t *testing.T) {
 	if *tools == "" {
-		t.Skip("run make test-kube")
+		t.Skip("run make suite NAME=kube")
 	}
 	chart, err := filepath.Abs("../../../deploy/chart")
 	check(t, err)

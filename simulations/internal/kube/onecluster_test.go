@@ -30,7 +30,7 @@ type oneCluster struct {
 // TestOneCluster follows the guides for one cluster with real Triton servers. It needs a sandbox of its own.
 func TestOneCluster(t *testing.T) {
 	if *triton == "" {
-		t.Skip("run make test-kube")
+		t.Skip("run make suite NAME=kube")
 	}
 	startTritonCluster(t)
 	followGuides(t)

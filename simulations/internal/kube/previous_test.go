@@ -16,7 +16,7 @@ import (
 // TestPreviousRelease upgrades one cluster from the previous release's chart and image. It needs a sandbox of its own.
 func TestPreviousRelease(t *testing.T) {
 	if *tools == "" {
-		t.Skip("run make test-kube")
+		t.Skip("run make suite NAME=kube")
 	}
 	o := installPrevious(t)
 	o.steady = o.createKey(t, "steady")

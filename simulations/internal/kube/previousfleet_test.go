@@ -35,7 +35,7 @@ func TestPreviousFleetByManifests(t *testing.T) {
 // testPreviousFleet installs the previous release with the guide's commands, as adapt rewrites them, and upgrades it under load.
 func testPreviousFleet(t *testing.T, adapt func(install string) string, upgrade func()) {
 	if *tools == "" {
-		t.Skip("run make test-kube")
+		t.Skip("run make suite NAME=kube")
 	}
 	deploy, err := filepath.Abs("../../../deploy")
 	check(t, err)

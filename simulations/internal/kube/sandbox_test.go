@@ -50,7 +50,7 @@ func TestMain(m *testing.M) {
 	}
 	if err := cmd.Run(); err != nil {
 		if errors.Is(err, syscall.EPERM) {
-			fmt.Fprintln(os.Stderr, "cannot create namespaces: run make test-kube as root, in a container with --privileged")
+			fmt.Fprintln(os.Stderr, "cannot create namespaces: run make suite NAME=kube as root, in a container with --privileged")
 		} else {
 			fmt.Fprintln(os.Stderr, err)
 		}

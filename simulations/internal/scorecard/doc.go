@@ -5,5 +5,5 @@
 // rule, for each class of request.
 // A [Mixture] puts several kinds of traffic on one model.
 // algorithms_test.go compares the balancing algorithms with each other.
-// The tests are the entry points; see "make scorecard" and "make scorecard-live".
+// The tests are the entry points; see "make scorecard" and "make suite NAME=scorecard-live".
 package scorecard

@@ -45,7 +45,7 @@ func pickLive() (picked []Workload) {
 // TestLiveRunsAgree puts real proxies between the scorecard's clients and pods, in real time.
 func TestLiveRunsAgree(t *testing.T) {
 	if *rhumbBinary == "" {
-		t.Skip("make scorecard-live runs this")
+		t.Skip("make suite NAME=scorecard-live runs this")
 	}
 	workloads := pickLive()
 	runs := make([][3]*live, len(workloads))

@@ -40,7 +40,7 @@ llama 5/5 DYNA simplefo!llama
 // TestUnderGdnsd lets gdnsd steer clients by the gateways' health URL. The director answers no query.
 func TestUnderGdnsd(t *testing.T) {
 	if *rhumb == "" {
-		t.Skip("run make test-stacks")
+		t.Skip("run make suite NAME=stacks")
 	}
 	near, far := &region{name: "paris", location: "aws/eu-west-3"}, &region{name: "dublin", location: "aws/eu-west-1"}
 	f := startFleet(t, near, far)

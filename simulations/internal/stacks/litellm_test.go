@@ -28,7 +28,7 @@ litellm_settings: {drop_params: false}
 // TestLiteLLM finds a field that LiteLLM refuses while the pods still serve, drops it, and then loses the pods.
 func TestLiteLLM(t *testing.T) {
 	if *rhumb == "" {
-		t.Skip("run make test-stacks")
+		t.Skip("run make suite NAME=stacks")
 	}
 	f := startFleetWithProvider(t, liteLLMProvider, &region{name: "paris", location: "aws/eu-west-3"}, &region{name: "dublin", location: "aws/eu-west-1"})
 	f.startLiteLLM()

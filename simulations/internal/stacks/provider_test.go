@@ -63,7 +63,7 @@ http {
 // TestProvider has llama-server behind NGINX as the provider of three regions with simulated pods.
 func TestProvider(t *testing.T) {
 	if *rhumb == "" {
-		t.Skip("run make test-stacks")
+		t.Skip("run make suite NAME=stacks")
 	}
 	providers := fmt.Sprintf(providerConfig, providerIP, providerConcurrency, providerCap)
 	f := startFleetWithProvider(t, providers, &region{name: "paris", location: "aws/eu-west-3"}, &region{name: "dublin", location: "aws/eu-west-1"},

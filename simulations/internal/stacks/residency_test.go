@@ -44,7 +44,7 @@ var senders = []sender{
 // geography is farther away than the four that are ordinary spillover targets.
 func TestResidency(t *testing.T) {
 	if *rhumb == "" {
-		t.Skip("run make test-stacks")
+		t.Skip("run make suite NAME=stacks")
 	}
 	near, far := &region{name: "paris", location: "aws/eu-west-3", geography: "eu"}, &region{name: "helsinki", location: "{lat: 60.2, lon: 24.9}", geography: "eu"}
 	outside := []*region{

@@ -91,7 +91,7 @@ const stalledWorker = "stalled worker"
 
 func startRouters(t *testing.T, stacks ...func(*fleet, netip.Addr) stack) (f *fleet, a, b *routedRegion) {
 	if *rhumb == "" || *engines == "" {
-		t.Skip("run make test-stacks")
+		t.Skip("run make suite NAME=stacks")
 	}
 	f = startFleet(t)
 	a, b = f.addRoutedRegion("paris", "aws/eu-west-3", 1, stacks[0]), f.addRoutedRegion("dublin", "aws/eu-west-1", 2, stacks[1])

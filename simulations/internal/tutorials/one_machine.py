@@ -22,7 +22,7 @@ from tutorials.three_machines import start_authority
 
 PAGE = ROOT / "docs/tutorial-one-machine.md"
 FIRST_SECTION = "Serve a request"
-SERVICE_SECTION = "Make it a service"  # it needs systemd, so make test-guest runs it
+SERVICE_SECTION = "Make it a service"  # it needs systemd, so make suite NAME=guest runs it
 MOST_COMMANDS = 3
 CERTIFICATE_SECONDS = 30
 

@@ -25,7 +25,7 @@ from tutorials.scraping import check_metrics, start_prometheus
 
 PAGE = ROOT / "docs/tutorial-fleet.md"
 COMMANDS = 15
-# The namespaces have no systemd, so they run what the page offers instead. make test-guest runs the service.
+# The namespaces have no systemd, so they run what the page offers instead. make suite NAME=guest runs the service.
 INSTALL = "rhumb service install"
 CERTIFICATE_SECONDS = 90
 FAILOVER_SECONDS = 30

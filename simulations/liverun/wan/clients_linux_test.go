@@ -272,7 +272,7 @@ var geolocation = flag.Bool("geolocation", false, "run TestGeolocation, which ne
 // the one far from Virginia must move to Oregon.
 func TestGeolocation(t *testing.T) {
 	if !*geolocation {
-		t.Skip("this test measures round trips under load in real time; run make test-geolocation on an idle machine")
+		t.Skip("this test measures round trips under load in real time; run make suite NAME=geolocation on an idle machine")
 	}
 	needsRoot(t)
 	f := newFleet(t, rhumbtest.Binary(t))

@@ -137,7 +137,7 @@ def check_goals(names: Sequence[str], proxies: Sequence[str], binaries: Mapping[
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="make bench-parity", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make suite NAME=bench-parity", description=__doc__)
     add = parser.add_argument
     add("--row", action="append", choices=ROWS, help="run only this row; can be repeated")
     add("--proxy", choices=(CANDIDATE, PREVIOUS), help="compare only this proxy with NGINX")

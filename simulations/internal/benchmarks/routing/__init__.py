@@ -1,1 +1,1 @@
-"""The race against other LLM routers: make bench-routing."""
+"""The race against other LLM routers: make suite NAME=bench-routing."""

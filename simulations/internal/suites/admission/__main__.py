@@ -20,7 +20,7 @@ STEPS = {
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="make test-admission", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make suite NAME=admission", description=__doc__)
     parser.add_argument("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to test")
     parser.add_argument("--step", action="append", choices=STEPS, help="run only this step; may be repeated")
     args = parser.parse_args()

@@ -1,1 +1,1 @@
-"""The suite of make test-backends. Run it with: python -m suites.backends."""
+"""The suite named backends. Run it with: python -m suites.backends."""

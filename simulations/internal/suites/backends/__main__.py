@@ -43,7 +43,7 @@ def name_of(step: Step) -> str:
 
 def main() -> None:
     names = list(dict.fromkeys(name_of(step) for _, steps in ENGINES.values() for step in steps))
-    parser = argparse.ArgumentParser(prog="make test-backends", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make suite NAME=backends", description=__doc__)
     parser.add_argument("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to test")
     parser.add_argument("--engine", action="append", choices=ENGINES, help="run only this engine; may be repeated")
     parser.add_argument("--step", action="append", choices=names, help="run only this step; may be repeated")

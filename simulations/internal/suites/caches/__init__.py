@@ -1,1 +1,1 @@
-"""The suite of make test-caches."""
+"""The suite named caches."""

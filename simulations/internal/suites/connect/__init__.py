@@ -1,1 +1,1 @@
-"""The suite of make test-connect."""
+"""The suite named connect."""

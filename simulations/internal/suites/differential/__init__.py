@@ -1,1 +1,1 @@
-"""The suite of make test-engines."""
+"""The suite named engines."""

@@ -1,1 +1,1 @@
-"""The suite of make test-clients."""
+"""The suite named clients."""

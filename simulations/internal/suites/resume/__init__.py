@@ -1,1 +1,1 @@
-"""The suite of make test-resume."""
+"""The suite named resume."""

@@ -62,7 +62,7 @@ def fleet_command(rhumb: Path, kind: str, load: int, names: Sequence[str]) -> li
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="make test-survival", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make suite NAME=survival", description=__doc__)
     parser.add_argument("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to test")
     parser.add_argument("--engine", action="append", choices=STEPS, help="run only these fleets; may be repeated")
     parser.add_argument("--load", action="append", type=int, help="percent of the survivors' throughput, or of caches")

@@ -117,7 +117,7 @@ def main() -> None:
     add("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to test")
     add("--fill", type=float, choices=TRUTHS, required=True, help="the contexts' share of the caches before the loss")
     add("--seed", type=int, default=1, help="selects the conversations")
-    add("--pod-speed", type=positive_number, default=POD_SPEED, help="as a multiple of that in make test-caches")
+    add("--pod-speed", type=positive_number, default=POD_SPEED, help="as a multiple of that in make suite NAME=caches")
     options = parser.parse_args()
     steps = Steps(name_width=28)
     with contextlib.ExitStack() as stack:

@@ -1,1 +1,1 @@
-"""The suite of make test-fleet."""
+"""The suite named fleet."""

@@ -16,7 +16,7 @@ STEPS = {"models": models, "job": job, "upgrade": upgrade}
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="make test-fleet", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make suite NAME=fleet", description=__doc__)
     parser.add_argument("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to test, named rhumb")
     parser.add_argument("--step", action="append", choices=STEPS, help="run only this step; may be repeated")
     args = parser.parse_args()

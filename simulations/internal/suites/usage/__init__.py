@@ -1,1 +1,1 @@
-"""The suite of make test-usage."""
+"""The suite named usage."""

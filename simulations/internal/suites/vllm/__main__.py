@@ -30,7 +30,7 @@ def run_paced(region: Region, name: str) -> str:
 
 def main() -> None:
     names = [DIFFERENTIAL, *PACED_STEPS, *CACHE_STEPS]
-    parser = argparse.ArgumentParser(prog="make test-vllm", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make suite NAME=vllm", description=__doc__)
     parser.add_argument("--rhumb", type=Path, default=ROOT / "bin/rhumb", help="the binary to test")
     parser.add_argument("--step", action="append", choices=names, help="run only this step; may be repeated")
     parser.add_argument("--client", action="append", choices=OPENAI_CLIENTS, help="compare only this client")

@@ -30,7 +30,7 @@ PAUSE_SECONDS = 4
 DOCUMENTS = 3
 DOCUMENT_TOKENS = 2000
 
-# Each pod caches 320,000 tokens and reads 16,000 a second, like those of make bench-routing.
+# Each pod caches 320,000 tokens and reads 16,000 a second, like those of make suite NAME=bench-routing.
 FLAGS = (
     *("--hf-overrides", '{"num_hidden_layers": 1, "max_position_embeddings": 16384}'),
     *("--num-gpu-blocks-override", "5000"),
