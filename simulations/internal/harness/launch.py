@@ -80,7 +80,7 @@ def make_certificate(fleet: Fleet, *names: str) -> Path:
     return fleet.folder / TLS["cert_file"]
 
 
-def write_config(fleet: Fleet, name: str, host: str, **sections: Any) -> Path:
+def write_config(fleet: Fleet, name: str, host: str, /, **sections: Any) -> Path:
     path = fleet.folder / f"{name}.yaml"
     path.write_text(json.dumps({"admin": {"listen": f"{host}:{ADMIN_PORT}"}} | sections, indent=2))
     return path
